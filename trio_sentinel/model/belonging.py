@@ -111,14 +111,25 @@ def _is_copy(reading: InfoReading, kin: Kin) -> bool:
 
 
 def adopt(s: Situation, master: Master, address: Address) -> None:
-    """Remember a server that was promoted by us, or is named by a newer configuration: it is ours by that. A sentinel
-    that was started again may know no other history yet."""
+    """Remember a server that was promoted by us: it is ours by that. A sentinel that was started again may know no
+    other history yet."""
     observed, kin = s.server(master, address), s.observations.masters[master.name].kin
     for history in filter(None, (observed.replid, observed.replid2)):
         _remember(kin.histories, history)
     if observed.process is not None:
         _remember(kin.processes, observed.process)
     observed.foreign, kin.in_doubt = "", False
+
+
+def follow_hello(s: Situation, master: Master) -> None:
+    """A newer configuration names the master. It may be old news from a sentinel that was off as well, and somebody
+    else may have that address by now. So data that have nothing in common with ours are in doubt, as after a start."""
+    observed, kin = s.server(master), s.observations.masters[master.name].kin
+    known = observed.process in kin.processes or not kin.histories.keys().isdisjoint((observed.replid, observed.replid2))
+    if known or not kin.histories:
+        adopt(s, master, master.address)
+    else:
+        kin.in_doubt, kin.doubted_at_ms, observed.identified = True, s.now_ms, False
 
 
 def forget_all(s: Situation, name: str) -> None:
@@ -244,7 +255,8 @@ def note_hello(s: Situation, heard: HelloHeard) -> bool:
     observed = None if server is None else s.observations.servers.get((server.master, server.address))
     if heard.proof is Proof.NONE:
         if observed is not None and observed.is_master and s.observations.masters[observed.master].kin.in_doubt:
-            observed.claim = claim
+            if not (hello.master == observed.master and hello.run_id in s.observations.peers):  # a peer for another one
+                observed.claim = claim
         if not _names_our_master(s, heard, named) and _members_know_better(
             s, hello.master, named, direct=server is None
         ):
@@ -311,7 +323,8 @@ def _compare_with_file(s: Situation, master: Master, observed: ServerObservation
     kin = s.observations.masters[master.name].kin
     if reading.replid is not None and kin.histories.keys().isdisjoint((reading.replid, reading.replid2)):
         if not _members_call_it_master(s, master, reading):
-            if observed.loading or s.now_ms - (observed.command.opened_at_ms or s.now_ms) < ACQUAINTED_MS:
+            since_ms = max(observed.command.opened_at_ms or s.now_ms, kin.doubted_at_ms)
+            if observed.loading or s.now_ms - since_ms < ACQUAINTED_MS:
                 return None
             claim = observed.claim
             if claim is not None and s.now_ms - claim.at_ms < CLAIM_MS:

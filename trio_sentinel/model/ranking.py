@@ -310,6 +310,8 @@ def _is_better(s: Situation, master: Master, other: tuple[Rank, Address], first:
     fit = rank.fitness in (Fitness.UP_TO_DATE, Fitness.OLDER_DATA, Fitness.OTHER_HISTORY)
     if rank.failures or not fit:
         return False
+    if _has_gone_on_unseen(s, master, one, first_one):
+        return True
     if first_rank.fitness is Fitness.FOLLOWED:  # it has what its replicas have, though it may have told less
         return here.replid != there.replid and _has_more(s, master, one, first_one)
     kin = s.observations.masters[master.name].kin
@@ -323,6 +325,25 @@ def _is_better(s: Situation, master: Master, other: tuple[Rank, Address], first:
         return True  # the master has taken more since its restart than it had lost
     alike = rank.fitness is first_rank.fitness and here.replid == there.replid  # there the priority comes first
     return not alike and _has_more(s, master, one, first_one)
+
+
+def _has_gone_on_unseen(s: Situation, master: Master, one: Address, other: Address) -> bool:
+    """Whether a replica has a history that began while this sentinel did not see the master, and more data than another
+    one. A server tells two histories only, so after two restarts or promotions nothing connects it with the known ones.
+
+    Offsets alone would not show that: they begin anew when a master loads an append-only file. And where the other one
+    has the history that the master told last, only a link to the master after that moment shows a later one."""
+    here, there, at_master = s.server(master, one), s.server(master, other), s.server(master)
+    most, least = _offset(s, master, master.replicas[one]), _offset(s, master, master.replicas[other])
+    if here.replid is None or there.replid is None or most <= least or (here.keys or 0) <= (there.keys or 0):
+        return False
+    kin = s.observations.masters[master.name].kin
+    if here.replid in master.histories or shared(kin, (here.replid, most), (there.replid, least)) >= 0:
+        return False
+    if there.replid != at_master.replid or master.role is not Role.MASTER or at_master.wrote_at_ms is None:
+        return True
+    linked = here.master_link_down_ms != NEVER_SYNCED_MS and not follows_another(s, master, here)
+    return linked and _link_lost_at_ms(here) - INFO_STEP_MS > at_master.wrote_at_ms
 
 
 def _ran_ms(s: Situation, master: Master, address: Address, eligible: Sequence[tuple[Rank, Address]]) -> Millis:

@@ -362,10 +362,13 @@ def _exchange_roles(s: Situation, master: Master, phase: SendingPromotion, pause
 
 
 def _has_caught_up(s: Situation, master: Master, phase: SendingPromotion) -> bool:
-    """Whether the candidate has all that the master had written when its writers were paused."""
-    written = s.server(master).paused_at_offset
-    candidate = s.server(master, phase.candidate)
+    """Whether the candidate has all that the master had written when its writers were paused. The offset of one that
+    has not noticed a restart of the master belongs to the history before it."""
+    observed, candidate = s.server(master), s.server(master, phase.candidate)
+    written = observed.paused_at_offset
     if written is None or candidate.info_at_ms is None or phase.paused_at_ms is None:
+        return False
+    if observed.replid not in (None, candidate.replid or observed.replid):
         return False
     return candidate.info_at_ms >= phase.paused_at_ms and candidate.repl_offset >= written
 

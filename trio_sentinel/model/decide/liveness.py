@@ -68,7 +68,8 @@ def doubts(s: Situation, master: Master) -> Iterator[tuple[Code, Millis, Millis]
         yield Code.MASTER_SILENT, since_ms, master.settings.down_after_ms
     if s.state.extras.detect.crash_after_ms is not None and (gone_ms := crash.gone_since_ms(s, master)) is not None:
         yield Code.MASTER_GONE, gone_ms, s.state.extras.detect.crash_after_ms
-    if observed.foreign:
+    unknown = observed.command.open and not observed.identified  # the right server may be there again
+    if observed.foreign and (master.s_down or not unknown):
         yield Code.FOREIGN_MASTER, observed.foreign_since_ms, master.settings.down_after_ms
     if master.role is Role.REPLICA:
         wrong_role_ms = master.settings.down_after_ms + UNTOLD_PERIODS * s.state.timing.publish_period_ms

@@ -10,6 +10,7 @@ from collections.abc import Callable, Iterator
 from msgspec.structs import replace
 
 from trio_sentinel.model import belonging, trust
+from trio_sentinel.model.decide.agreement import stands
 from trio_sentinel.model.events import (
     Abort,
     ConfigEpochAdopted,
@@ -140,7 +141,8 @@ def follow_replica(s: Situation, master: Master, reading: InfoReading, switch: S
     master under the same epoch. Any higher one comes with a hello, or with the next election.
     """
     observed = s.server(master)
-    if reading.role is not Role.REPLICA or master.failover is not None or not observed.identified:
+    at_work = master.failover is not None and not stands(master)  # an election that nobody joins begins again and again
+    if reading.role is not Role.REPLICA or at_work or not observed.identified:
         return
     listened_ms = s.now_ms - (observed.pubsub.opened_at_ms or s.now_ms)
     if listened_ms < 2 * s.state.timing.publish_period_ms or observed.claim is not None:

@@ -501,8 +501,8 @@ class FakeServer:
         replica = self.network.processes.get(to)
         if self.master is not None or self.handing_over or not isinstance(replica, FakeServer):
             return
-        if replica.master != self.address or not replica.link_up or not replica.up:
-            return
+        if replica.master != self.address or not replica.link_up or not replica.up or to not in self.feeds:
+            return  # its link may be one to the process before this one
         self.handing_over = True
         self.handover_began_ms = self.world.now_ms
         self.handover_until_ms = self.world.now_ms + timeout_ms

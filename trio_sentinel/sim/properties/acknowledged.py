@@ -72,6 +72,8 @@ class Acknowledged:
         if not lacking:
             return
         ordered = master.failover is not None and master.failover.mode is FailoverMode.FORCED
+        if ordered and master.address != self._named(master.name):
+            return  # it is forced to go on from a master that does not count, in a part without a majority
         old = self.cluster.servers.get(master.address)
         known = sentinel.engine.observations.servers
         was_told = known[master.name, master.address].keys != 0  # it may have got its first keys since its last INFO

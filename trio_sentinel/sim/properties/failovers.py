@@ -229,13 +229,14 @@ def _known_epoch(history: History, replayed: ReplayedSentinel, address: Address)
 
 def _is_named(history: History, master: Master, address: Address, known_epoch: int, *, unsaved: bool) -> bool:
     """Whether a sentinel goes by `address` under a newer configuration that can be known, or is promoting that
-    server. `unsaved`: also if it has not saved that, and so cannot tell anybody."""
+    server. `unsaved`: also if it has not seen or saved that yet, and so cannot tell anybody."""
     for other in history.cluster.sentinels.values():
         known = other.engine.state.masters.get(master.name) if other.up else None
         running = None if known is None else known.failover
         if running is not None and running.promoted == address and master.config_epoch < running.epoch <= known_epoch:
-            silent = isinstance(running.phase, ReconfiguringReplicas) and not running.phase.published
-            return unsaved or not silent
+            phase = running.phase
+            told = isinstance(phase, UpdatingConfig) or (isinstance(phase, ReconfiguringReplicas) and phase.published)
+            return unsaved or told
         if known is not None and known.current_address == address:
             if master.config_epoch < known.config_epoch <= known_epoch:
                 return True
@@ -283,6 +284,8 @@ def _unpause(history: History, sentinel: SimSentinel, replayed: ReplayedSentinel
         _order(history, sentinel, replayed, effect)
         return
     server = history.cluster.servers[effect.link.address]
+    if server.master is not None:
+        return  # it has handed over already, and takes no writes
     held_ms = history.cluster.world.now_ms - (server.held_at_ms or 0)
     require(held_ms >= AT_WORK_MS, 13, f"{sentinel.name} ends a pause at {effect.link.address} after {held_ms} ms")
 
