@@ -51,6 +51,12 @@ def is_ours(observed: ServerObservation) -> bool:
     return observed.identified and observed.command.open and not observed.foreign
 
 
+def claim_on(s: Situation, observed: ServerObservation) -> Claim | None:
+    """What a sentinel of others has said of a server lately."""
+    claim = observed.claim
+    return claim if claim is not None and s.now_ms - claim.at_ms < CLAIM_MS else None
+
+
 def foreign_server(s: Situation, master: Master, address: Address) -> Reason | None:
     """Why the server at the address of a replica is left alone, and the command that says otherwise; None if it is
     ours."""
@@ -78,7 +84,8 @@ def judge(s: Situation, master: Master, observed: ServerObservation, reading: In
         observed.was_master = observed.was_master or reading.role is Role.MASTER
         return ""  # nearly always
     unknown = _unknown_replicas(s, master, reading)
-    goes_on = reading.replid2 in kin.histories and not unknown and not _ran_before(s, observed, reading)
+    used_by_others = bool(unknown) and not _follows_ours(s, master, reading)
+    goes_on = reading.replid2 in kin.histories and not used_by_others and not _ran_before(s, observed, reading)
     by_history = reading.replid in kin.histories or goes_on  # else it may be a copy that others made of our data
     if not (by_history or reading.run_id in kin.processes):
         other = _other_master_of(s, master, reading, kin)
@@ -129,7 +136,8 @@ def follow_hello(s: Situation, master: Master) -> None:
     if known or not kin.histories:
         adopt(s, master, master.address)
     else:
-        kin.in_doubt, kin.doubted_at_ms, observed.identified = True, s.now_ms, False
+        kin.in_doubt, kin.doubted_at_ms = True, s.now_ms
+        observed.identified, observed.foreign = False, ""  # its next INFO is judged anew
 
 
 def forget_all(s: Situation, name: str) -> None:
@@ -184,8 +192,7 @@ def _why_no_replica_of_ours(
     unknown: list[Address],
     kin: Kin,
 ) -> str:
-    claim = observed.claim
-    if claim is not None and s.now_ms - claim.at_ms < CLAIM_MS:
+    if (claim := claim_on(s, observed)) is not None:
         return f'the sentinel {claim.by} calls it the master "{claim.master}"'
     if unknown:
         named = ", ".join(map(str, unknown[:MAX_NAMED]))
@@ -326,8 +333,7 @@ def _compare_with_file(s: Situation, master: Master, observed: ServerObservation
             since_ms = max(observed.command.opened_at_ms or s.now_ms, kin.doubted_at_ms)
             if observed.loading or s.now_ms - since_ms < ACQUAINTED_MS:
                 return None
-            claim = observed.claim
-            if claim is not None and s.now_ms - claim.at_ms < CLAIM_MS:
+            if (claim := claim_on(s, observed)) is not None:
                 return f'it has other data, and the sentinel {claim.by} watches it for the master "{claim.master}"'
         kin.histories.clear()
         kin.from_file = False

@@ -103,6 +103,11 @@ def compare(kin: Kin, master: ServerObservation, history: str | None, server: Se
     return Data.OTHER
 
 
+def was_known_first(kin: Kin, history: str, other: str) -> bool:
+    """Whether a history was known to belong to a master before the other one was, also before the last start."""
+    return next((one for one in kin.histories if one in (history, other)), None) == history
+
+
 def is_older(kin: Kin, mine: str | None, its: str | None) -> bool:
     """Whether a history was known before the current one of a master. A server that had followed the master since that
     began, or had been promoted, would have another one."""

@@ -24,7 +24,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from trio_sentinel.model import belonging, in_force
-from trio_sentinel.model.histories import NO_END, Data, compare, goes_on_from, is_older, shared
+from trio_sentinel.model.histories import NO_END, Data, compare, goes_on_from, is_older, shared, was_known_first
 from trio_sentinel.model.observations import ServerObservation
 from trio_sentinel.model.problems import refusal, refused_orders
 from trio_sentinel.model.reasons import Code, Reason, because, hint_about, length
@@ -338,7 +338,7 @@ def _has_gone_on_unseen(s: Situation, master: Master, one: Address, other: Addre
     if here.replid is None or there.replid is None or most <= least or (here.keys or 0) <= (there.keys or 0):
         return False
     kin = s.observations.masters[master.name].kin
-    if here.replid in master.histories or shared(kin, (here.replid, most), (there.replid, least)) >= 0:
+    if shared(kin, (here.replid, most), (there.replid, least)) >= 0 or was_known_first(kin, here.replid, there.replid):
         return False
     if there.replid != at_master.replid or master.role is not Role.MASTER or at_master.wrote_at_ms is None:
         return True
@@ -426,10 +426,10 @@ def _last_told(s: Situation, master: Master) -> str | None:
     linked = [
         one.replid for one in known if one.master_link_up and one.master_host and not follows_another(s, master, one)
     ]
-    for history in (*linked, kin.led):
-        if history is not None and (told is None or goes_on_from(kin, history, told)):
+    for history in linked:  # after a full copy it does not tell from which one that goes on
+        if history not in (None, told) and not is_older(kin, told, history):
             return history
-    return told
+    return kin.led if kin.led is not None and (told is None or goes_on_from(kin, kin.led, told)) else told
 
 
 def _newest_history(s: Situation, master: Master, told: str | None) -> str | None:

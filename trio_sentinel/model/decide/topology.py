@@ -145,7 +145,7 @@ def follow_replica(s: Situation, master: Master, reading: InfoReading, switch: S
     if reading.role is not Role.REPLICA or at_work or not observed.identified:
         return
     listened_ms = s.now_ms - (observed.pubsub.opened_at_ms or s.now_ms)
-    if listened_ms < 2 * s.state.timing.publish_period_ms or observed.claim is not None:
+    if listened_ms < 2 * s.state.timing.publish_period_ms or belonging.claim_on(s, observed) is not None:
         return  # the sentinels of others would have said by now that the server belongs to them
     timer = s.observations.masters[master.name]
     if timer.followed >= MAX_STEPS or (timer.followed and s.now_ms - timer.followed_at_ms < FOLLOW_GAP_MS):

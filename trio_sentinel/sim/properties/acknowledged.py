@@ -65,6 +65,8 @@ class Acknowledged:
         chosen = self.cluster.servers.get(address)
         if chosen is None or master.name not in self._writes:
             return
+        if master.failover is not None and master.failover.mode is FailoverMode.COORDINATED:
+            return  # it gets everything before the master hands over (property 38)
         if sentinel.place_of(address) != address:
             return  # its name leads this sentinel to another server, whose data it has seen
         writes = self._writes[master.name]

@@ -8,7 +8,14 @@ from typing import TYPE_CHECKING, Any, Final
 from trio_sentinel.model import effects as fx
 from trio_sentinel.model import events as e
 from trio_sentinel.model.inputs import HelloHeard
-from trio_sentinel.model.state import Master, ReconfiguringReplicas, SelectingReplica, SendingPromotion, UpdatingConfig
+from trio_sentinel.model.state import (
+    FailoverMode,
+    Master,
+    ReconfiguringReplicas,
+    SelectingReplica,
+    SendingPromotion,
+    UpdatingConfig,
+)
 from trio_sentinel.model.values import MAX_EPOCH, Address, Role
 from trio_sentinel.sim.properties.broken import require
 from trio_sentinel.sim.properties.records import EffectRule, EventRule, History, ReplayedSentinel, kept_line
@@ -123,7 +130,7 @@ def _lost_nothing(history: History, master: Master, promoted: Address) -> None:
     running, servers = master.failover, history.cluster.servers
     old, new = servers.get(master.address), servers.get(promoted)
     left = None if old is None else old.left
-    if running is None or running.order is None or new is None or left is None:
+    if running is None or running.mode is not FailoverMode.COORDINATED or new is None or left is None:
         return
     if left.to == promoted and left.life == new.life:
         require(new.has_all(left), 38, f"{promoted} lacks writes of {master.address}, which handed over to it")
