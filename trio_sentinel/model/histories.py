@@ -104,8 +104,9 @@ def compare(kin: Kin, master: ServerObservation, history: str | None, server: Se
 
 
 def was_known_first(kin: Kin, history: str, other: str) -> bool:
-    """Whether a history was known to belong to a master before the other one was, also before the last start."""
-    return next((one for one in kin.histories if one in (history, other)), None) == history
+    """Whether a history was known to belong to a master before the other one, and all from which that goes on."""
+    others = _parts(kin, other, 0)
+    return next((one for one in kin.histories if one == history or one in others), None) == history
 
 
 def is_older(kin: Kin, mine: str | None, its: str | None) -> bool:

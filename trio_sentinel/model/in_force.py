@@ -88,7 +88,7 @@ def forgets_replica(s: Situation, master: Master, address: Address) -> Known | N
     if not s.state.standing:
         return None
     for known, what in forgotten(s, master.name):
-        if what.replica is not None and s.state.same_address(what.replica, address):
+        if what.replica is not None and s.state.names_same_server(what.replica, address):
             return known
     return None
 

@@ -62,6 +62,31 @@ def settle(s: Situation, hello: Hello, switch: Switch) -> Iterator[Event]:
         yield switch(s, master, other, epoch, by)
 
 
+def give_way(s: Situation, master: Master, switch: Switch) -> Iterator[Event]:
+    """Take the next epoch for the server that my master follows, if a majority goes on naming that one under a lower
+    epoch. They have replaced my master and then lost their files, so they take me for a stranger, and would never agree
+    that it is down."""
+    observed, since_ms, epoch = s.server(master), master.s_down_since_ms, s.state.current_epoch + 1
+    if not (master.s_down and observed.master_link_up) or since_ms is None or observed.foreign or epoch > MAX_EPOCH:
+        return
+    if master.failover is not None or s.state.disk_failing or s.state.tilt_since_ms is not None:
+        return
+    other = Address(observed.master_host or "", observed.master_port)
+    witnesses = [
+        peer
+        for run_id, peer in master.peers.items()
+        if (opinion := s.opinion(master, run_id)).hello_at_ms > since_ms
+        and (said := opinion.known_hello) is not None
+        and said.config_epoch < master.config_epoch
+        and s.state.same_address(said.named, other)
+    ]
+    if witnesses and 1 + len(witnesses) > master.voters // 2 and _works(s, master, other):
+        yield EpochRaised(epoch=epoch, subject=s.state.subject_of_master(master))
+        yield switch(
+            s, master, other, epoch, s.state.subject_of_peer(master, witnesses[0].run_id, witnesses[0].address)
+        )
+
+
 def _votes(s: Situation, said: list[Address], address: Address) -> int:
     return sum(s.state.same_address(named, address) for named in said)
 

@@ -122,7 +122,7 @@ def _named(s: Situation, master: Master, what: Forget) -> Replica | Peer | None:
     if what.sentinel is not None:
         return master.peers.get(what.sentinel)
     for address, replica in master.replicas.items():
-        if what.replica is not None and s.state.same_address(address, what.replica):
+        if what.replica is not None and s.state.names_same_server(address, what.replica):
             return replica
     return None
 

@@ -481,6 +481,11 @@ class FakeServer:
         known = self.offset if write.branch == self.branch else self.lineage.get(write.branch, -1)
         return known >= write.offset
 
+    @property
+    def has_own_writes(self) -> bool:
+        """Whether anything was written in its present branch."""
+        return self.offset > max(self.lineage.values(), default=0)
+
     def has_all(self, left: Left) -> bool:
         """Whether this server has what another one had written when it handed over."""
         return self.has(Write(0, left.branch, left.offset))

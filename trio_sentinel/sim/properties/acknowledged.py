@@ -67,8 +67,9 @@ class Acknowledged:
             return
         if master.failover is not None and master.failover.mode is FailoverMode.COORDINATED:
             return  # it gets everything before the master hands over (property 38)
-        if sentinel.place_of(address) != address:
-            return  # its name leads this sentinel to another server, whose data it has seen
+        names = self.cluster.network.names
+        if any(sentinel.place_of(one) != one or one.host in names.shared for one in (address, master.address)):
+            return  # a name leads this sentinel to another server, whose data it has seen
         writes = self._writes[master.name]
         lacking = [write for write in writes if not chosen.has(write)]
         if not lacking:
@@ -77,6 +78,8 @@ class Acknowledged:
         if ordered and master.address != self._named(master.name):
             return  # it is forced to go on from a master that does not count, in a part without a majority
         old = self.cluster.servers.get(master.address)
+        if old is not None and old.master == address and chosen.master is None and chosen.has_own_writes:
+            return  # operators have made it the master of the old one, and it has taken writes that no other one has
         known = sentinel.engine.observations.servers
         was_told = known[master.name, master.address].keys != 0  # it may have got its first keys since its last INFO
         keys = known[master.name, address].keys

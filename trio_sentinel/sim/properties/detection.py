@@ -8,6 +8,7 @@ from trio_sentinel.model import events as e
 from trio_sentinel.model.crash import GONE
 from trio_sentinel.model.state import Master, SentinelState
 from trio_sentinel.model.values import Address, PeerLink, Role, is_ip
+from trio_sentinel.sim.fast.reading import replid
 from trio_sentinel.sim.properties.broken import require
 from trio_sentinel.sim.properties.records import EventRule, History, ReplayedSentinel
 
@@ -29,8 +30,9 @@ def _went_down(history: History, sentinel: SimSentinel, replayed: ReplayedSentin
             return
         if _has_lost_writes(history, sentinel, master) or _is_elsewhere(sentinel, master):
             return
-        if history.duplicate_ids and sentinel.engine.observations.servers[master.name, master.address].foreign:
-            return  # with the file of another sentinel it does not know that one
+        if sentinel.engine.observations.servers[master.name, master.address].foreign:
+            if history.duplicate_ids or _knows_nobody(history, master):
+                return  # with the file of another sentinel it does not know that one
         if event.why.startswith(GONE):
             _is_gone(history, sentinel, master)
             return
@@ -40,6 +42,15 @@ def _went_down(history: History, sentinel: SimSentinel, replayed: ReplayedSentin
         silent_ms = sentinel.clock_ms() - heard_ms
         late = silent_ms >= master.settings.down_after_ms
         require(late, 26, f"{sentinel.name} calls {event.subject} down {silent_ms} ms after a PONG")
+
+
+def _knows_nobody(history: History, master: Master) -> bool:
+    """Whether the master tells no history that is in the file of a sentinel, and known sentinels have lost their
+    identity as well. It looks just the same when another deployment has got all these addresses."""
+    server = history.cluster.servers[master.address]
+    told = {server.replid, *(() if server.former is None else (replid(server.former[0]),))}
+    living = {one.own_id for one in history.cluster.sentinels.values()}
+    return told.isdisjoint(master.histories) and not living.issuperset(master.peers)
 
 
 def _is_gone(history: History, sentinel: SimSentinel, master: Master) -> None:

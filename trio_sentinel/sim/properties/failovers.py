@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from trio_sentinel.model import effects as fx
 from trio_sentinel.model import events as e
-from trio_sentinel.model.inputs import HelloHeard
+from trio_sentinel.model.inputs import HelloHeard, InfoHeard
 from trio_sentinel.model.state import (
     FailoverMode,
     Master,
@@ -200,7 +200,7 @@ def _epoch_adopted(
 def _note_settled(history: History, sentinel: SimSentinel, master: Master, epoch: int) -> None:
     """A sentinel may take an epoch to settle a conflict. Nobody is asked for votes, so there may be a leader, too."""
     heard = sentinel.current_input
-    if isinstance(heard, HelloHeard) and heard.hello.config_epoch < epoch:
+    if isinstance(heard, InfoHeard) or (isinstance(heard, HelloHeard) and heard.hello.config_epoch < epoch):
         history.contested.add((master.name, epoch))
 
 
