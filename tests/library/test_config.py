@@ -11,9 +11,11 @@ from attrs import fields
 from trio_sentinel import BufferLimit, ConfigError, Monitor, SentinelConfig, Tls
 from trio_sentinel.adapters import disk
 from trio_sentinel.library import text
+from trio_sentinel.library.sentinel import MasterChanges
 from trio_sentinel.model.settings import GlobalSettings, MasterSettings
 from trio_sentinel.wire.conf import Configuration, directives
 from trio_sentinel.wire.conf.directives import Directives
+from trio_sentinel.wire.master_options import OPTIONS
 
 OF_A_PROCESS = frozenset(
     """
@@ -40,6 +42,14 @@ def test_every_directive_is_a_field() -> None:
     of_masters = set(MasterSettings.__struct_fields__) - {"renamed_commands"}
     assert {name.removesuffix("_ms") for name in of_masters} <= {each.name for each in fields(Monitor)}
     assert set(GlobalSettings.__struct_fields__) <= {each.name for each in fields(SentinelConfig)}
+
+
+def test_every_setting_of_a_master_has_its_row_and_its_keywords() -> None:
+    in_table = {option.field for option in OPTIONS.values()}
+    assert in_table == set(MasterSettings.__struct_fields__) - {"quorum", "renamed_commands"}
+    keywords = {option.keyword for option in OPTIONS.values()}
+    assert keywords == set(MasterChanges.__annotations__) - {"quorum", "rename_command"}
+    assert keywords <= {each.name for each in fields(Monitor)}
 
 
 def test_without_a_value_the_defaults_are_those_of_a_file() -> None:

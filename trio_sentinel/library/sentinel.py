@@ -38,6 +38,7 @@ from trio_sentinel.reports.switchover import SwitchoverReport, plan_of, report_o
 from trio_sentinel.running import Running
 from trio_sentinel.runtime.publisher import EventStream
 from trio_sentinel.wire import requests, standing_requests
+from trio_sentinel.wire.master_options import OPTIONS
 
 SPREAD_S = 3.0
 """How long `pause` waits for the other sentinels. Stock ones never say that they know an order."""
@@ -471,7 +472,7 @@ def _in_ms(settings: MasterChanges) -> dict[str, SettingValue]:
     """The settings with the names and the unit of the model."""
     found: dict[str, SettingValue] = {}
     for name, value in cast("dict[str, SettingValue]", settings).items():
-        if name in ("down_after", "failover_timeout", "reboot_down_after"):
+        if any(option.is_time and option.keyword == name for option in OPTIONS.values()):
             try:
                 found[f"{name}_ms"] = to_ms(value)
             except (TypeError, ValueError) as error:

@@ -11,11 +11,14 @@ from typing import Any, Final, TypeAlias
 
 from attrs import fields
 from msgspec import Struct
+from msgspec.structs import asdict
 
 from trio_sentinel.errors import ConfigError
 from trio_sentinel.library.config import Monitor, SentinelConfig, Tls
+from trio_sentinel.model.settings import GlobalSettings
 from trio_sentinel.wire import lexer
 from trio_sentinel.wire.conf import directives
+from trio_sentinel.wire.master_options import OPTIONS, Option
 from trio_sentinel.wire.resp import encode
 
 HEADER: Final = b"# Of a program with trio-sentinel inside, which has the settings and writes this file."
@@ -112,27 +115,18 @@ SECONDS: Final = frozenset("timeout tcp-keepalive tls-auto-reload-interval tls-s
 PORTS: Final = frozenset({"port", "tls-port"})
 
 OF_SENTINEL: Final[dict[str, Writer]] = {
-    "announce_ip": _text,
-    "announce_port": _number,
-    "resolve_hostnames": _yes_no,
-    "announce_hostnames": _yes_no,
-    "sentinel_user": _text,
-    "sentinel_pass": _text,
-    "deny_scripts_reconfig": _yes_no,
+    name: {bool: _yes_no, int: _number}.get(type(default), _text) for name, default in asdict(GlobalSettings()).items()
 }
 """Fields of `SentinelConfig` with a ``sentinel`` line."""
 
-OF_MASTER: Final[dict[str, tuple[str, Writer]]] = {
-    "down_after": ("down-after-milliseconds", _ms),
-    "failover_timeout": ("failover-timeout", _ms),
-    "parallel_syncs": ("parallel-syncs", _number),
-    "reboot_down_after": ("master-reboot-down-after-period", _ms),
-    "auth_user": ("auth-user", _text),
-    "auth_pass": ("auth-pass", _text),
-    "notification_script": ("notification-script", _path),
-    "client_reconfig_script": ("client-reconfig-script", _path),
-}
-"""Fields of `Monitor` with a line of their own."""
+OF_MASTER: Final = {option.keyword: word for word, option in OPTIONS.items()}
+"""Fields of `Monitor` with a line of their own, and its directive."""
+
+
+def _writer_of_option(option: Option) -> Writer:
+    if option.limits is not None:
+        return _ms if option.is_time else _number
+    return _path if option.no_script else _text
 
 
 def writer_of(directive: str) -> Writer:
@@ -202,7 +196,8 @@ def _master_lines(master: Monitor) -> Iterator[Line]:
     yield Line(place, b" ".join((b"sentinel monitor", name, address, _written(place, _number, master.quorum))))
     for option, value in _changed(master):
         if option in OF_MASTER:
-            directive, writer = OF_MASTER[option]
+            directive = OF_MASTER[option]
+            writer = _writer_of_option(OPTIONS[directive])
             place = f"Monitor({master.name!r}).{option}"
             yield Line(place, b" ".join((b"sentinel", directive.encode(), name, _written(place, writer, value))))
     place = f"Monitor({master.name!r}).rename_commands"

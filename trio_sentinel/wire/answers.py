@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Sequence
-from typing import Final
+from collections.abc import Iterable, Sequence
 
 from msgspec import Struct
 
@@ -154,18 +153,13 @@ def timing(values: Timing, proto: int) -> bytes:
     return resp.fields(pairs, proto)
 
 
-def _yes(value: bool) -> str:
-    return "yes" if value else "no"
-
-
-_GLOBALS: Final[dict[bytes, Callable[[GlobalSettings], str]]] = {
-    b"resolve-hostnames": lambda settings: _yes(settings.resolve_hostnames),
-    b"announce-hostnames": lambda settings: _yes(settings.announce_hostnames),
-    b"announce-ip": lambda settings: settings.announce_ip or "",
-    b"announce-port": lambda settings: str(settings.announce_port),
-    b"sentinel-user": lambda settings: settings.sentinel_user or "",
-    b"sentinel-pass": lambda settings: requests.MASK if settings.sentinel_pass else "",
-}
+def _shown_global(name: bytes, settings: GlobalSettings) -> str:
+    value = getattr(settings, requests.field_of(name))
+    if isinstance(value, bool):
+        return "yes" if value else "no"
+    if name == b"sentinel-pass" and value:
+        return requests.MASK
+    return "" if value is None else str(value)
 
 
 def global_settings(patterns: Iterable[bytes], settings: GlobalSettings, loglevel: str, proto: int) -> bytes:
@@ -175,7 +169,7 @@ def global_settings(patterns: Iterable[bytes], settings: GlobalSettings, logleve
         compiled = glob.compiled(pattern, ignore_case=True)
         for name in requests.GLOBALS:
             if name not in shown and compiled.matches(name):
-                shown[name] = loglevel if name == b"loglevel" else _GLOBALS[name](settings)
+                shown[name] = loglevel if name == b"loglevel" else _shown_global(name, settings)
     return resp.mapping([(resp.bulk(name), resp.bulk(value)) for name, value in shown.items()], proto)
 
 

@@ -29,12 +29,12 @@ from trio_sentinel.model.inputs import (
 from trio_sentinel.model.settings import GlobalSettings, Timing
 from trio_sentinel.model.values import Address, Level, RunId
 from trio_sentinel.wire import readings
+from trio_sentinel.wire.master_options import ALIASES, MAX_NUMBER, OPTIONS, Option
 from trio_sentinel.wire.resp import Argv, decode, encode, strict_int
 
 MakeRequest: TypeAlias = Callable[[int], Request]
 """Makes the request when its number is known."""
 
-MAX_QUORUM: Final = 2**31 - 1  # redis-sentinel keeps 32 bits and wraps around; larger numbers are refused here
 LOGLEVELS: Final[dict[str, Level | None]] = {
     "debug": Level.DEBUG,
     "verbose": Level.VERBOSE,
@@ -154,7 +154,7 @@ def checked_quorum(quorum: int) -> int:
     """The quorum of MONITOR, if it can be one."""
     if quorum <= 0:
         raise refuse("Quorum must be 1 or greater.")
-    if quorum > MAX_QUORUM:
+    if quorum > MAX_NUMBER:
         raise refuse("Invalid quorum")
     return quorum
 
@@ -248,34 +248,13 @@ def checked_reason(text: str) -> str:
     return text
 
 
-class _Option(Struct, frozen=True):
-    """An option of SET."""
-
-    field: str
-    """See `inputs.Setting`."""
-    limits: tuple[int, int] | None = None
-    """The lowest and the highest value of a number; None for a text."""
-    no_script: str = ""
-    """The refusal of a path that cannot be executed; empty when the value is no path."""
-
-
 _OPTIONS: Final = {
-    "down-after-milliseconds": _Option("down_after_ms", (1, 2**63 - 1)),
-    "failover-timeout": _Option("failover_timeout_ms", (1, 2**63 - 1)),
-    "parallel-syncs": _Option("parallel_syncs", (1, MAX_QUORUM)),
-    "quorum": _Option("quorum", (1, MAX_QUORUM)),
-    "primary-reboot-down-after-period": _Option("reboot_down_after_ms", (0, 2**63 - 1)),
-    "master-reboot-down-after-period": _Option("reboot_down_after_ms", (0, 2**63 - 1)),
-    "notification-script": _Option(
-        "notification_script", no_script="Notification script seems non existing or non executable"
-    ),
-    "client-reconfig-script": _Option(
-        "client_reconfig_script", no_script="Client reconfiguration script seems non existing or non executable"
-    ),
-    "auth-pass": _Option("auth_pass"),
-    "auth-user": _Option("auth_user"),
-    "rename-command": _Option("rename_command"),
+    "quorum": Option("quorum", "QUORUM", (1, MAX_NUMBER)),
+    **{alias: OPTIONS[word] for alias, word in ALIASES.items()},
+    **OPTIONS,
+    "rename-command": Option("rename_command", "COMMAND NEW-NAME"),
 }
+"""The options of SET. Of two words for one field, the later one is shown."""
 _OPTION_OF_FIELD: Final = {option.field: word for word, option in _OPTIONS.items()}
 SCRIPTS_LOCKED: Final = (
     "Reconfiguration of scripts path is denied for security reasons. Check the deny-scripts-reconfig "

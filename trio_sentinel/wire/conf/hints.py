@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from typing import Final
 
 from trio_sentinel.wire.conf import directives
+from trio_sentinel.wire.master_options import OPTIONS
 from trio_sentinel.wire.signs import slips_in
 
 BAD_DIRECTIVE: Final = "Bad directive or wrong number of arguments"
@@ -18,25 +19,18 @@ FORMS: Final = {
     "announce-hostnames": "yes|no",
     "announce-ip": "IP",
     "announce-port": "PORT",
-    "auth-pass": "NAME PASSWORD",
-    "auth-user": "NAME USER",
-    "client-reconfig-script": "NAME PATH",
     "deny-scripts-reconfig": "yes|no",
-    "down-after-milliseconds": "NAME MILLISECONDS",
-    "failover-timeout": "NAME MILLISECONDS",
     "known-replica": "NAME IP PORT",
     "known-sentinel": "NAME IP PORT ID",
-    "master-reboot-down-after-period": "NAME MILLISECONDS",
     "monitor": "NAME HOST PORT QUORUM",
     "myid": "ID",
-    "notification-script": "NAME PATH",
-    "parallel-syncs": "NAME NUMBER",
     "rename-command": "NAME COMMAND NEW-NAME",
     "resolve-hostnames": "yes|no",
     "sentinel-pass": "PASSWORD",
     "sentinel-user": "USER",
+    **{word: f"NAME {option.form}" for word, option in OPTIONS.items()},
 }
-"""How the ``sentinel`` lines are written that people write."""
+"""The forms of the ``sentinel`` lines that people write."""
 
 
 def hint_for(problem: str, words: Sequence[str]) -> str:

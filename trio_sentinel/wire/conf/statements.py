@@ -26,6 +26,7 @@ from trio_sentinel.model.values import MAX_EPOCH, Address, Epoch, RunId, is_ip
 from trio_sentinel.wire.conf.directives import INT_MAX, BadValue
 from trio_sentinel.wire.conf.hints import NO_SUCH_MASTER, UNRECOGNIZED, UNRESOLVED, hint_for
 from trio_sentinel.wire.conf.numbers import meant_ms, meant_number, read_beginning, read_int
+from trio_sentinel.wire.master_options import ALIASES, OPTIONS
 from trio_sentinel.wire.readings import MAX_REPLICAS
 
 BAD_PORT: Final = "Invalid port number."
@@ -70,7 +71,6 @@ class _Number(Struct, frozen=True):
 _PORT: Final = _Number("port", 0, 65535, BAD_PORT, "a number from 1 to 65535")
 _ANNOUNCED_PORT: Final = _Number("port", -INT_MAX, INT_MAX, BAD_PORT, "a number from 1 to 65535")
 _QUORUM: Final = _Number("quorum", 1, INT_MAX, "Quorum must be 1 or greater.", "a number of sentinels")
-_PARALLEL_SYNCS: Final = _Number("number", -INT_MAX, INT_MAX, "parallel-syncs is out of range.", "1")
 _EPOCH: Final = _Number("epoch", 0, MAX_EPOCH, BAD_EPOCH, "a number")
 _MILLISECONDS: Final = "a number of milliseconds"
 _TIME: Final = _Number("time", 1, INT_MAX, "negative or zero time parameter.", _MILLISECONDS, meant_ms)
@@ -258,15 +258,17 @@ class Statements(Struct, eq=False, kw_only=True):
 
     # ------------------------------------------------------------ pass 3
 
-    def _notification_script(self, master: _Master, values: Sequence[str], origin: Origin) -> None:
-        if not self.is_executable(values[0]):
-            raise BadValue("Notification script seems non existing or non executable.")
-        master.set(notification_script=values[0])
-
-    def _client_reconfig_script(self, master: _Master, values: Sequence[str], origin: Origin) -> None:
-        if not self.is_executable(values[0]):
-            raise BadValue("Client reconfiguration script seems non existing or non executable.")
-        master.set(client_reconfig_script=values[0])
+    def _option(self, master: _Master, word: str, text: str) -> None:
+        option = OPTIONS[word]
+        if option.no_script and not self.is_executable(text):
+            raise BadValue(f"{option.no_script}.")
+        value: str | int = text
+        if option.limits is not None:
+            kind = _Number("number", -INT_MAX, INT_MAX, f"{word} is out of range.", str(option.default))
+            if option.is_time:
+                kind = _TIME if option.limits[0] > 0 else _TIME_OR_NONE
+            value = self._number(text, kind)
+        master.set(**{option.field: value})
 
     def _config_epoch(self, master: _Master, values: Sequence[str], origin: Origin) -> None:
         master.config_epoch = self._number(values[0], _EPOCH)
@@ -338,12 +340,8 @@ def _text(field: str) -> _ReadGlobal:
     return lambda statements, value: statements._set(**{field: value}) if value else None
 
 
-def _number_of_master(field: str, kind: _Number) -> _ReadOfMaster:
-    return lambda statements, master, values, origin: master.set(**{field: statements._number(values[0], kind)})
-
-
-def _text_of_master(field: str) -> _ReadOfMaster:
-    return lambda statements, master, values, origin: master.set(**{field: values[0]})
+def _option(word: str) -> _ReadOfMaster:
+    return lambda statements, master, values, origin: statements._option(master, ALIASES.get(word, word), values[0])
 
 
 _GLOBAL: Final[dict[str, _ReadGlobal]] = {
@@ -359,15 +357,7 @@ _GLOBAL: Final[dict[str, _ReadGlobal]] = {
 }
 
 _OF_MASTER: Final[dict[str, tuple[int, _ReadOfMaster]]] = {
-    "down-after-milliseconds": (2, _number_of_master("down_after_ms", _TIME)),
-    "failover-timeout": (2, _number_of_master("failover_timeout_ms", _TIME)),
-    "parallel-syncs": (2, _number_of_master("parallel_syncs", _PARALLEL_SYNCS)),
-    "notification-script": (2, Statements._notification_script),
-    "client-reconfig-script": (2, Statements._client_reconfig_script),
-    "auth-pass": (2, _text_of_master("auth_pass")),
-    "auth-user": (2, _text_of_master("auth_user")),
-    "master-reboot-down-after-period": (2, _number_of_master("reboot_down_after_ms", _TIME_OR_NONE)),
-    "primary-reboot-down-after-period": (2, _number_of_master("reboot_down_after_ms", _TIME_OR_NONE)),
+    **{word: (2, _option(word)) for word in (*OPTIONS, *ALIASES)},
     "config-epoch": (2, Statements._config_epoch),
     "leader-epoch": (2, Statements._leader_epoch),
     "rename-command": (3, Statements._rename_command),
@@ -376,3 +366,7 @@ _OF_MASTER: Final[dict[str, tuple[int, _ReadOfMaster]]] = {
     "known-sentinel": (4, Statements._known_sentinel),
 }
 """Option -> the number of words after it, with the name of the master, and the function for the words after that."""
+
+GLOBAL_WORDS: Final = frozenset(_GLOBAL)
+MASTER_WORDS: Final = frozenset({"monitor", *_OF_MASTER})
+"""The words that may follow ``sentinel``: in lines about the whole sentinel, and in lines about one master."""
