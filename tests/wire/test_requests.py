@@ -84,6 +84,18 @@ def test_monitor_leaves_host_and_port_to_later_checks() -> None:
     assert requests.checked_port(0) == 0
 
 
+@pytest.mark.parametrize("options", [("REASON", "why", "PLAN"), ("plan", "reason", "why")])
+def test_rescue_takes_its_options_in_any_order(options: tuple[str, ...]) -> None:
+    wanted = requests.rescue(argv("SENTINEL", "RESCUE", "m", *options))
+    assert (wanted.reason, wanted.plan, wanted.to) == ("why", True, None)
+
+
+@pytest.mark.parametrize("options", [("TO", "10.0.0.1", "6379"), ("PLAN", "TO", "plan", "6379"), ("REASON",)])
+def test_rescue_refuses_other_options_under_its_own_name(options: tuple[str, ...]) -> None:
+    text = refusal(lambda: requests.rescue(argv("SENTINEL", "RESCUE", "m", *options)))
+    assert text.endswith("SENTINEL RESCUE takes REASON text and PLAN")
+
+
 def test_failover() -> None:
     """7.6."""
     assert requests.failover(argv("S", "FAILOVER", "m"))(1) == FailoverAsked(1, "m", False)

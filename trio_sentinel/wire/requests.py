@@ -67,7 +67,7 @@ def refuse_control(words: Iterable[str], first: int, command: str) -> None:
             raise refuse(f"{place}: control characters are not allowed")
 
 
-def _decoded(argv: Argv, first: int, command: str) -> tuple[str, ...]:
+def decoded(argv: Argv, first: int, command: str) -> tuple[str, ...]:
     """The words of a request from number `first` on, without control characters."""
     words = tuple([decode(word) for word in argv[first:]])
     refuse_control(words, first, command)
@@ -141,7 +141,7 @@ class MonitorRequest(Struct, frozen=True):
 
 def monitor(argv: Argv) -> MonitorRequest:
     """MONITOR name ip port quorum, up to the check of the host; `checked_port` follows it."""
-    name, host, _, _ = _decoded(argv, 2, "MONITOR")
+    name, host, _, _ = decoded(argv, 2, "MONITOR")
     quorum, port = strict_int(argv[5]), strict_int(argv[4])
     if quorum is None:
         raise refuse("Invalid quorum")
@@ -187,43 +187,46 @@ MOST_SWITCHOVER_MS: Final = 600_000
 MAX_REASON: Final = 300
 
 
-class SwitchoverWanted(Struct, frozen=True, kw_only=True):
-    """What a client wants of SWITCHOVER."""
+class MoveOptions(Struct, frozen=True, kw_only=True):
+    """The options of the commands that move masters: SWITCHOVER, RESCUE and DRAIN."""
 
+    timeout_ms: int
     to: Address | None = None
-    timeout_ms: int = SWITCHOVER_MS
     reason: str = ""
     plan: bool = False
     """Only tell what would be done."""
 
 
-def switchover(argv: Argv) -> SwitchoverWanted:
+def switchover(argv: Argv) -> MoveOptions:
     """SWITCHOVER name [TO ip port] [TIMEOUT ms] [REASON text] [PLAN]; the name is known to exist."""
-    words, wanted = _decoded(argv, 3, "SWITCHOVER"), SwitchoverWanted()
-    at = taken = 0
-    while at < len(words):
-        match words[at].lower(), words[at + 1 :]:
-            case "plan", _:
-                wanted, taken = replace(wanted, plan=True), 1
-            case "to", [host, port, *_]:
-                wanted, taken = replace(wanted, to=Address(host, checked_port(number_of(port)))), 3
-            case "timeout", [length, *_]:
-                wanted, taken = replace(wanted, timeout_ms=checked_time(number_of(length))), 2
-            case "reason", [text, *_]:
-                wanted, taken = replace(wanted, reason=checked_reason(text)), 2
-            case word, _:
-                told = "SENTINEL SWITCHOVER takes TO ip port, TIMEOUT ms, REASON text and PLAN"
-                raise refuse(f"Unknown or incomplete option '{word}': {told}")
-        at += taken
-    return wanted
+    return move_options(argv, "SWITCHOVER", ("TO ip port", "TIMEOUT ms", "REASON text"), SWITCHOVER_MS)
 
 
-def rescue(argv: Argv) -> SwitchoverWanted:
+def rescue(argv: Argv) -> MoveOptions:
     """RESCUE name [REASON text] [PLAN]; the name is known to exist."""
-    words = [word.lower() for word in argv[3::2]]
-    if any(word not in (b"reason", b"plan") for word in words):
-        raise refuse("Unknown option: SENTINEL RESCUE takes REASON text and PLAN")
-    return switchover(argv)
+    return move_options(argv, "RESCUE", ("REASON text",), SWITCHOVER_MS)
+
+
+def move_options(argv: Argv, command: str, forms: tuple[str, ...], timeout_ms: int) -> MoveOptions:
+    """The options from the fourth word on, in any order. `forms` are those that `command` takes besides PLAN, and
+    `timeout_ms` is its time without TIMEOUT."""
+    taken = {"plan", *(form.split()[0].lower() for form in forms)}
+    words, wanted = list(decoded(argv, 3, command)), MoveOptions(timeout_ms=timeout_ms)
+    while words:
+        option = words[0].lower()
+        match option if option in taken else None, words[1:]:
+            case "plan", words:
+                wanted = replace(wanted, plan=True)
+            case "to", [host, port, *words]:
+                wanted = replace(wanted, to=Address(host, checked_port(number_of(port))))
+            case "timeout", [length, *words]:
+                wanted = replace(wanted, timeout_ms=checked_time(number_of(length)))
+            case "reason", [text, *words]:
+                wanted = replace(wanted, reason=checked_reason(text))
+            case _:
+                told = f"SENTINEL {command} takes {', '.join(forms)} and PLAN"
+                raise refuse(f"Unknown or incomplete option '{option}': {told}")
+    return wanted
 
 
 def number_of(word: str) -> int:
@@ -273,7 +276,7 @@ class ScriptRules(Struct, frozen=True):
 def settings_change(argv: Argv, scripts: ScriptRules) -> MakeRequest:
     """SET name option value ...: the options before the first bad one, and the error of that one
     (protocol/sentinel-commands.md 1.10)."""
-    words = _decoded(argv, 3, "SET")
+    words = decoded(argv, 3, "SET")
     name = decode(argv[2])
     options: list[Setting] = []
     refusal: str | None = None
@@ -403,7 +406,7 @@ def config_verb(argv: Argv) -> bytes:
 
 def globals_change(argv: Argv, settings: GlobalSettings) -> GlobalsChange:
     """CONFIG SET param value ...: all pairs are good, or nothing changes (protocol/sentinel-commands.md 1.11)."""
-    words = _decoded(argv, 3, "CONFIG SET")
+    words = decoded(argv, 3, "CONFIG SET")
     values: dict[str, GlobalValue] = {}
     for at in range(0, len(words), 2):
         option, typed = argv[3 + at].lower(), words[at]

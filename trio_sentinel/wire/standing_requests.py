@@ -6,9 +6,6 @@ import re
 from collections.abc import Iterable, Sequence
 from typing import Final
 
-from msgspec import Struct
-from msgspec.structs import replace
-
 from trio_sentinel.model.decide.standing import MAX_NAMED
 from trio_sentinel.model.hosts import fault_of
 from trio_sentinel.model.inputs import StandingOrderAsked, StandingOrderEndAsked
@@ -19,14 +16,14 @@ from trio_sentinel.model.values import Millis, Origin, RunId, canonical_ip
 from trio_sentinel.wire import standing
 from trio_sentinel.wire.requests import (
     MakeRequest,
+    MoveOptions,
     checked_port,
     checked_reason,
-    checked_time,
-    number_of,
+    decoded,
+    move_options,
     refuse,
-    refuse_control,
 )
-from trio_sentinel.wire.resp import Argv, decode
+from trio_sentinel.wire.resp import Argv
 
 FORGOTTEN_MS: Final = 7 * 86_400_000
 """Nothing that is older brings anybody back."""
@@ -46,7 +43,7 @@ def length_ms(word: str) -> Millis | None:
 
 def pause(argv: Argv) -> tuple[What, Millis, str]:
     """PAUSE name|* length [REASON text]: what is wanted, for how long, and why."""
-    words = _words(argv, "PAUSE")
+    words = decoded(argv, 2, "PAUSE")
     lasts_ms = length_ms(words[1])
     if lasts_ms is None:
         raise refuse("Write for how long: 1800, 30m or 2h")
@@ -55,48 +52,26 @@ def pause(argv: Argv) -> tuple[What, Millis, str]:
 
 def resume(argv: Argv) -> tuple[What, str]:
     """RESUME name|* [REASON text]."""
-    words = _words(argv, "RESUME")
+    words = decoded(argv, 2, "RESUME")
     return _master_or_all(words[0]), _reason(words[1:], "RESUME")
 
 
 def forget(argv: Argv) -> tuple[str, str]:
     """FORGET name id|host:port EVERYWHERE [REASON text]: who, and why."""
-    words = _words(argv, "FORGET")
+    words = decoded(argv, 2, "FORGET")
     return words[1], _reason(words[3:], "FORGET EVERYWHERE")
 
 
-class DrainWanted(Struct, frozen=True, kw_only=True):
-    """What a client wants of DRAIN."""
-
-    what: Drain
-    reason: str = ""
-    wait_ms: Millis = 0
-    """For so long at most the answer waits until the machine may stop."""
-    plan: bool = False
-    """Only tell what would happen."""
-
-
-def drain(argv: Argv) -> DrainWanted:
-    """DRAIN host|host:port [REASON text] [TIMEOUT ms] [PLAN]."""
-    first, *options = _words(argv, "DRAIN")
-    wanted = DrainWanted(what=machine(first))
-    while options:
-        match [options[0].lower(), *options[1:]]:
-            case ["plan", *options]:
-                wanted = replace(wanted, plan=True)
-            case ["reason", text, *options]:
-                wanted = replace(wanted, reason=checked_reason(text))
-            case ["timeout", length, *options]:
-                wanted = replace(wanted, wait_ms=checked_time(number_of(length)))
-            case [word, *_]:
-                told = "SENTINEL DRAIN takes REASON text, TIMEOUT ms and PLAN"
-                raise refuse(f"Unknown or incomplete option '{word}': {told}")
-    return wanted
+def drain(argv: Argv) -> tuple[Drain, MoveOptions]:
+    """DRAIN host|host:port [REASON text] [TIMEOUT ms] [PLAN]. The answer waits until the machine may stop, at most for
+    the timeout."""
+    what = machine(decoded(argv, 2, "DRAIN")[0])
+    return what, move_options(argv, "DRAIN", ("REASON text", "TIMEOUT ms"), 0)
 
 
 def return_(argv: Argv) -> tuple[Drain, str]:
     """RETURN host|host:port [REASON text]: where, and why."""
-    words = _words(argv, "RETURN")
+    words = decoded(argv, 2, "RETURN")
     return machine(words[0]), _reason(words[1:], "RETURN")
 
 
@@ -115,7 +90,7 @@ def machine(word: str) -> Drain:
 
 
 def member_of(master: Master, known: Iterable[What], word: str) -> Forget:
-    """The replica or sentinel that is called so, also one that is forgotten already. Raises CommandRefused."""
+    """The replica or sentinel that `word` names, also one that is forgotten already. Raises CommandRefused."""
     if word in master.peers:
         return Forget(master=master.name, sentinel=RunId(word))
     for address in master.replicas:
@@ -161,12 +136,6 @@ def _require_room(what: What, origin: Origin) -> None:
     )
     if not standing.fits(longest):
         raise refuse("The order is too long for a line of the configuration file: shorten the reason")
-
-
-def _words(argv: Argv, command: str) -> tuple[str, ...]:
-    words = tuple([decode(word) for word in argv[2:]])
-    refuse_control(words, 2, command)
-    return words
 
 
 def _master_or_all(word: str) -> Pause:

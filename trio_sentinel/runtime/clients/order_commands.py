@@ -40,14 +40,14 @@ def forget(session: Session, argv: Argv) -> Reply:
 
 def drain(session: Session, argv: Argv) -> Reply:
     """DRAIN host|host:port [REASON text] [TIMEOUT ms] [PLAN]. With a time, it is answered when the machine may stop."""
-    wanted = standing_requests.drain(argv)
+    what, wanted = standing_requests.drain(argv)
     if wanted.plan:
         model = session.context.model
-        found = plan_of_drain(model.state, model.observations, model.now_ms(), wanted.what)
+        found = plan_of_drain(model.state, model.observations, model.now_ms(), what)
         if isinstance(found, Refusal | Refused):
             raise refuse(found.value.partition(" ")[2])
         return documents.write(found, session.proto)
-    return _give(session, wanted.what, standing_requests.DRAINED_MS, wanted.reason, wait_ms=wanted.wait_ms)
+    return _give(session, what, standing_requests.DRAINED_MS, wanted.reason, wait_ms=wanted.timeout_ms)
 
 
 def return_(session: Session, argv: Argv) -> Reply:
