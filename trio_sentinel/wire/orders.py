@@ -65,11 +65,7 @@ class Order(NamedTuple):
 
 def command(*words: str) -> bytes:
     """One command in RESP. Surrogates become the bytes they stand for."""
-    parts = [b"*%d\r\n" % len(words)]
-    for word in words:
-        raw = word.encode("utf-8", "surrogateescape")
-        parts.append(b"$%d\r\n%b\r\n" % (len(raw), raw))
-    return b"".join(parts)
+    return resp.bulks(words)
 
 
 def commands(renamed: Renamed | None, *lines: tuple[str, ...]) -> bytes:
@@ -82,6 +78,7 @@ def commands(renamed: Renamed | None, *lines: tuple[str, ...]) -> bytes:
 _NOTHING: Final = (Awaited.NOTHING,)
 _PING: Final = Order(command("PING"), (Awaited.PONG,))
 _INFO: Final = Order(command("INFO"), (Awaited.INFO,))
+_PUBLISH: Final = b"*3" + command("PUBLISH", HELLO_CHANNEL)[2:]  # the payload follows
 _KILL_CLIENTS: Final = (("CLIENT", "KILL", "TYPE", "normal"), ("CLIENT", "KILL", "TYPE", "pubsub"))
 
 
@@ -128,25 +125,23 @@ def _hello_payload(hello: Hello, local_host: str) -> bytes:
     ).encode("utf-8", "surrogateescape")[:MAX_HELLO]
 
 
+def _publish(payload: bytes, renamed: Renamed | None = None) -> bytes:
+    """PUBLISH on the channel of hellos."""
+    name = "PUBLISH" if renamed is None else renamed("PUBLISH")
+    head = _PUBLISH if name == "PUBLISH" else b"*3" + command(name, HELLO_CHANNEL)[2:]
+    return b"%b$%d\r\n%b\r\n" % (head, len(payload), payload)
+
+
 def say_hello(effect: SayHello, local_host: str, renamed: Renamed | None = None) -> Order:
     """PUBLISH our hello; `local_host` fills in where it names no host."""
-    payload = _hello_payload(effect.hello, local_host)
-    publish = "PUBLISH" if renamed is None else renamed("PUBLISH")
-    head = _PUBLISH if publish == "PUBLISH" else b"*3" + command(publish, HELLO_CHANNEL)[2:]
-    return Order(b"%b$%d\r\n%b\r\n" % (head, len(payload), payload), (effect,))
-
-
-_PUBLISH: Final = b"*3" + command("PUBLISH", HELLO_CHANNEL)[2:]  # the payload follows
+    return Order(_publish(_hello_payload(effect.hello, local_host), renamed), (effect,))
 
 
 def signed_hello(effect: SayHello, local_host: str, renamed: Renamed | None, keys: Keys, *, only: bool) -> Order:
     """PUBLISH our hello on a server, with its signatures; unless `only`, after the plain one, which stock reads."""
-    plain = say_hello(effect, local_host, renamed)
     payload = _hello_payload(effect.hello, local_host)
-    publish = "PUBLISH" if renamed is None else renamed("PUBLISH")
-    text = payload + keys.signatures(payload)
-    signed = b"*3" + command(publish, HELLO_CHANNEL)[2:] + b"$%d\r\n%b\r\n" % (len(text), text)
-    return Order(signed, (effect,)) if only else Order(plain.data + signed, (effect, Awaited.NOTHING))
+    signed = _publish(payload + keys.signatures(payload), renamed)
+    return Order(signed, (effect,)) if only else Order(_publish(payload, renamed) + signed, (effect, Awaited.NOTHING))
 
 
 def prove(call: Call) -> Order:
@@ -170,8 +165,7 @@ def ask(effect: AskPeer) -> Order:
 
 def tell_orders(effect: TellOrders) -> Order:
     """PUBLISH our standing orders to another sentinel, where hellos go."""
-    payload = standing.message(effect.sender, effect.orders, effect.left_ms)
-    return Order(b"%b$%d\r\n%b\r\n" % (_PUBLISH, len(payload), payload), (effect,))
+    return Order(_publish(standing.message(effect.sender, effect.orders, effect.left_ms)), (effect,))
 
 
 def promote(renamed: Renamed | None, *, keeps_clients: bool = False) -> Order:

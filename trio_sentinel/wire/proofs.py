@@ -129,11 +129,6 @@ class Signer(Struct, eq=False):
 
     __repr__ = hiding("_key")
 
-    @property
-    def used(self) -> bool:
-        """Whether a message was signed or checked. The side that is called knows the other one only then."""
-        return self._asked > 0
-
     def sign_request(self, body: bytes) -> bytes:
         """The proof for the next request."""
         self._asked += 1

@@ -187,12 +187,7 @@ def _run_id(text: bytes) -> str | None:
 
 
 def _replica(value: bytes) -> Address | None:
-    """``ip=1.2.3.4,port=6379,state=online,...``, or ``1.2.3.4,6379,online`` of servers before 2.8.
-
-    While a replica copies data, Valkey 8 and 9.0 list it a second time, under the source address of that connection.
-    """
-    if value.endswith(b"type=rdb-channel"):
-        return None
+    """``ip=1.2.3.4,port=6379,state=online,...``, or ``1.2.3.4,6379,online`` of servers before 2.8."""
     found = _REPLICA.match(value) or _OLD_REPLICA.match(value)
     return None if found is None else _address(found[1], found[2])
 

@@ -18,6 +18,7 @@ from msgspec import Struct
 from trio_sentinel.model.structs import hiding
 from trio_sentinel.wire import lexer as conf_lexer
 from trio_sentinel.wire.requests import LOGLEVELS
+from trio_sentinel.wire.resp import encode, strict_int
 
 INT_MAX: Final = 2**31 - 1
 LONG_MAX: Final = 2**63 - 1
@@ -148,9 +149,10 @@ class Integer(Struct, frozen=True):
     high: int
 
     def read(self, value: str) -> int:
-        if not re.fullmatch(r"0|-?[1-9][0-9]{0,18}", value) or not -LONG_MAX - 1 <= int(value) <= LONG_MAX:
+        number = strict_int(encode(value))
+        if number is None:
             raise BadValue("argument couldn't be parsed into an integer")
-        return _in_range(int(value), self.low, self.high)
+        return _in_range(number, self.low, self.high)
 
     def write(self, value: int) -> bytes:
         return b"%d" % value

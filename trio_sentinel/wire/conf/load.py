@@ -60,15 +60,6 @@ class Configuration(Struct, frozen=True, kw_only=True):
     __repr__ = hiding("included_values", "absorbed_includes")
 
 
-class FileAccess(Struct, frozen=True, kw_only=True):
-    """The functions that loading needs for files. All take absolute paths; `enter` and `open_log` raise `OSError`."""
-
-    read_file: Callable[[str], bytes]
-    glob_files: Callable[[str], list[str]]
-    enter: Callable[[str], None] = _nothing
-    open_log: Callable[[str], None] = _nothing
-
-
 def load_configuration(
     text: bytes,
     *,
@@ -86,6 +77,8 @@ def load_configuration(
 ) -> Configuration:
     """Load `text`, the content of `path`, with what came on standard input and the words after the file name.
 
+    The functions get absolute paths; `enter_dir` and `open_log` raise `OSError`.
+
     Args:
         options: words such as ``--port``, ``5000``; ``-`` is skipped (it asks for `stdin`).
         read_file: reads an included file; an `OSError` becomes a `StartupError`.
@@ -101,15 +94,19 @@ def load_configuration(
         ConfigError: a line is wrong, or the lines do not fit together.
         StartupError: an included file cannot be read.
     """
-    files = FileAccess(read_file=read_file, glob_files=glob_files, enter=enter_dir, open_log=open_log)
     loading = _Loading(
-        files=files, known=Directives(dir=working_dir), table=dict(commands.COMMANDS), absorb_all=absorb_includes
+        read_file=read_file,
+        glob_files=glob_files,
+        enter_dir=enter_dir,
+        known=Directives(dir=working_dir),
+        table=dict(commands.COMMANDS),
+        absorb_all=absorb_includes,
     )
-    typed = text if stdin is None else _joined(text, stdin)
+    typed = text if stdin is None else _ended(text) + stdin
     whole = typed + b"\n" + option_lines(options) if options else typed
-    loading.read(whole, own_lines=text.count(b"\n") + (not text.endswith(b"\n") and text != b""))
+    loading.read(whole, own_lines=_ended(text).count(b"\n"))
     loading.known = replace(loading.known, users=tuple(loading.users.values()))
-    loading.check_log()
+    loading.check_log(open_log)
     final_dir = loading.known.dir
 
     def may_run(script: str) -> bool:
@@ -127,10 +124,6 @@ def load_configuration(
         included_values=loading.kept_included(),
         absorbed_includes=loading.taken_over(),
     )
-
-
-def _joined(text: bytes, more: bytes) -> bytes:
-    return text + (b"" if text.endswith(b"\n") or not text else b"\n") + more
 
 
 def option_lines(options: Sequence[str]) -> bytes:
@@ -154,7 +147,9 @@ def option_lines(options: Sequence[str]) -> bytes:
 class _Loading(Struct, eq=False, kw_only=True):
     """The state of loading: `known` are the directives so far, `statements` the ``sentinel`` lines so far."""
 
-    files: FileAccess
+    read_file: Callable[[str], bytes]
+    glob_files: Callable[[str], list[str]]
+    enter_dir: Callable[[str], None]
     known: Directives
     table: dict[bytes, commands.Command]
     statements: list[Statement] = field(default_factory=list)
@@ -232,7 +227,7 @@ class _Loading(Struct, eq=False, kw_only=True):
             raise BadValue("dir can't be empty")
         target = posixpath.normpath(posixpath.join(self.known.dir, word))
         try:
-            self.files.enter(target)
+            self.enter_dir(target)
         except OSError as error:
             raise BadValue(error.strerror or str(error)) from None
         return target
@@ -243,7 +238,7 @@ class _Loading(Struct, eq=False, kw_only=True):
         if self.depth == MAX_INCLUDES:
             raise BadValue("Configuration files include each other too deeply")
         target = posixpath.join(self.known.dir, values[0])
-        found = self.files.glob_files(target) if any(sign in values[0] for sign in "*?[") else [target]
+        found = self.glob_files(target) if any(sign in values[0] for sign in "*?[") else [target]
         outermost = self.depth == 0 and self.origin is Origin.FILE
         if outermost:
             self.source = values[0]
@@ -257,7 +252,7 @@ class _Loading(Struct, eq=False, kw_only=True):
 
     def read_included(self, name: str) -> bytes:
         try:
-            return self.files.read_file(name)
+            return self.read_file(name)
         except OSError as error:
             reason = error.strerror or str(error)
             raise StartupError(f"Fatal error, can't open config file '{name}': {reason}") from None
@@ -310,12 +305,12 @@ class _Loading(Struct, eq=False, kw_only=True):
             word: tuple(pair for pair, source in self.renamings if source == word) for word in sorted(self.absorbed)
         }
 
-    def check_log(self) -> None:
+    def check_log(self, open_log: Callable[[str], None]) -> None:
         """Check that the log file can be written; its path is relative to the last ``dir``."""
         if self.known.logfile:
             path = posixpath.join(self.known.dir, self.known.logfile)
             try:
-                self.files.open_log(path)
+                open_log(path)
             except OSError as error:
                 hint = f"The line 'logfile' names {path}"
                 raise ConfigError(f"Can't open the log file: {error.strerror or error}", hint=hint) from None
@@ -334,7 +329,7 @@ def _split(values: list[str]) -> list[str]:
 
 
 def _ended(text: bytes) -> bytes:
-    """`text` with a line end, so that the next file of a pattern begins on a line of its own."""
+    """`text` with a line end, so that the next text begins on a line of its own."""
     return text if text.endswith(b"\n") or not text else text + b"\n"
 
 

@@ -19,13 +19,12 @@ from msgspec.structs import replace
 
 from trio_sentinel.model.settings import GlobalSettings, MasterSettings
 from trio_sentinel.model.snapshot import MasterSnapshot, Snapshot
-from trio_sentinel.wire.acl.file import default_user, line_words
 from trio_sentinel.wire.conf.directives import Directives
 from trio_sentinel.wire.conf.load import Configuration
+from trio_sentinel.wire.conf.rewrite import users_by_name
 
 T = TypeVar("T")
 A = TypeVar("A", Directives, GlobalSettings, MasterSettings)
-User = tuple[str, ...]
 
 
 def merge(before: Configuration, now: Configuration, state: Configuration) -> Configuration:
@@ -63,14 +62,9 @@ def _directives(before: Directives, now: Directives, state: Directives) -> Direc
     merged = _fields(before, now, state)
     if merged.aclfile:
         return replace(merged, users=())
-    users = _items(_users(before), _users(now), _users(state), lambda old, new, kept: kept if new == old else new)
-    return replace(merged, users=users)
-
-
-def _users(directives: Directives) -> dict[str, User]:
-    """The users by name. ``requirepass`` is the password of the default user; a saved file has a line for that user,
-    too, which would win over a changed ``requirepass``."""
-    return {user[0]: user for user in (line_words(default_user(directives.requirepass)), *directives.users)}
+    # The default user is compared, too: a saved file has a line for it, which would win over a changed requirepass.
+    old, new, kept = map(users_by_name, (before, now, state))
+    return replace(merged, users=_items(old, new, kept, lambda was, wanted, saved: saved if wanted == was else wanted))
 
 
 def _snapshot(before: Snapshot, now: Snapshot, state: Snapshot) -> Snapshot:

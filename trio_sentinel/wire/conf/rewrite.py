@@ -261,11 +261,15 @@ def _buffer_limits(page: _Page, configuration: Configuration) -> Iterator[Line]:
             yield from _unless_included(configuration, attribute, line)
 
 
+def users_by_name(known: Directives) -> dict[str, tuple[str, ...]]:
+    """The words of each user's line. Without a line of its own, the default user has the password ``requirepass``."""
+    return {user[0]: user for user in (line_words(default_user(known.requirepass)), *known.users)}
+
+
 def _user_lines(known: Directives) -> Iterator[Line]:
     if known.aclfile:
         return
-    users = {user[0]: user for user in (line_words(default_user(known.requirepass)), *known.users)}
-    for _, user in sorted(users.items()):
+    for _, user in sorted(users_by_name(known).items()):
         yield Line(Key("user", user[0]), b" ".join((b"user", *map(word, user))))
 
 
