@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from contextlib import contextmanager
-from types import TracebackType
 
 
 class _Block:
@@ -15,9 +14,7 @@ class _Block:
     def __enter__(self) -> None:
         pass
 
-    def __exit__(
-        self, kind: type[BaseException] | None, failure: BaseException | None, trace: TracebackType | None
-    ) -> bool:
+    def __exit__(self, kind: object, failure: BaseException | None, trace: object) -> bool:
         self.failure = failure
         return True
 

@@ -78,7 +78,7 @@ class ScriptRunner:
     timing: Callable[[], Timing]
     start_script: StartScript
     _jobs: list[_Job] = Factory(list)
-    _running: int = 0
+
     _changed: AsyncBool = Factory(AsyncBool)
     """Whether the queue has changed since the last look at it."""
 
@@ -91,7 +91,8 @@ class ScriptRunner:
 
     @property
     def running(self) -> int:
-        return self._running
+        """How many scripts run now."""
+        return sum(job.running for job in self._jobs)
 
     @property
     def queued(self) -> int:
@@ -126,14 +127,14 @@ class ScriptRunner:
 
     def _next_due(self) -> _Job | None:
         """The oldest job that may start now."""
-        if self._running >= MAX_RUNNING:
+        if self.running >= MAX_RUNNING:
             return None
         now = trio.current_time()
         return next((job for job in self._jobs if not job.running and job.due_at <= now), None)
 
     def _look_again_at(self) -> float:
         """When the next job is due. Never while MAX_RUNNING scripts run: the end of one changes the queue."""
-        if self._running >= MAX_RUNNING:
+        if self.running >= MAX_RUNNING:
             return math.inf
         return min((job.due_at for job in self._jobs if not job.running), default=math.inf)
 
@@ -141,7 +142,6 @@ class ScriptRunner:
         """Begin one run of `job`."""
         job.running, job.started_at = True, trio.current_time()
         job.runs += 1
-        self._running += 1
         try:
             script = await self.start_script(job.path, job.arguments)
         except OSError as error:
@@ -163,24 +163,18 @@ class ScriptRunner:
 
     async def _wait_or_kill(self, script: Script, job: _Job, tell: Tell) -> int:
         """Wait for the end of `script`; kill it when it runs for too long."""
-        ended = False
         try:
             with trio.move_on_after(self.timing().script_max_runtime_ms / 1000):
-                status = await script.wait()
-                ended = True
-            if not ended:
-                tell(notification(Level.WARNING, "-script-timeout", f"{job.path} {script.pid}", scripted=False))
-                script.kill()
-                status = await script.wait()
-                ended = True
-            return status
-        finally:
-            if not ended:
-                script.abandon()
+                return await script.wait()
+            tell(notification(Level.WARNING, "-script-timeout", f"{job.path} {script.pid}", scripted=False))
+            script.kill()
+            return await script.wait()
+        except BaseException:  # the service stops
+            script.abandon()
+            raise
 
     def _repeat_or_remove(self, job: _Job, tell: Tell, *, code: int, signal: int, published: bool = False) -> None:
         """Repeat the job later, or remove it; `published` when its failure has been published already."""
-        self._running -= 1
         job.running, job.pid = False, 0
         self._changed.value = True
         if (code == 1 or signal) and job.runs < MAX_RUNS:

@@ -26,15 +26,12 @@ from trio_sentinel.runtime.clients.registry import SessionContext
 from trio_sentinel.web.access import Access
 from trio_sentinel.web.sockets import listen
 from trio_sentinel.web.threads import Loop, SentinelSide, ServerThread
-from trio_sentinel.wire.acl.log import Refusal
 from trio_sentinel.wire.conf.extras import Http
 
 PACKAGES: Final = ("anycorn", "prometheus_client", "starlette")
 """Each is imported under the name by which it is installed."""
 LEAST_ANYIO: Final = (4, 10)
 """With an older one no request is ever answered, and nothing says why."""
-MAX_NAME: Final = 1024
-"""At most this many bytes of a wrong name are kept."""
 STOP_S: Final = 1.0
 """How long the sentinel waits for the thread when it stops. A thread that takes longer does not keep the process."""
 
@@ -63,16 +60,7 @@ def missing_packages() -> str | None:
 def _note_failed_login(port: SessionContext, name: bytes, client: str) -> None:
     """Record it for ACL LOG and INFO, like one at the port of the sentinel."""
     port.clients.denied_auth += 1
-    now_ms = port.model.wall_ms()
-    refusal = Refusal(
-        reason="auth",
-        object=b"HTTP",
-        user=name[:MAX_NAME],
-        client=f"addr={client}".encode(),
-        created_at_ms=now_ms,
-        updated_at_ms=now_ms,
-    )
-    port.acl_log.note(refusal)
+    port.acl_log.note("auth", b"HTTP", name, f"addr={client}".encode(), port.model.wall_ms())
 
 
 @asynccontextmanager

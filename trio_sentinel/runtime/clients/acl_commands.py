@@ -18,7 +18,6 @@ from trio_sentinel.runtime.clients.session import Session
 from trio_sentinel.wire import resp
 from trio_sentinel.wire.acl import file as acl_file
 from trio_sentinel.wire.acl.changes import changes
-from trio_sentinel.wire.acl.log import Refusal
 from trio_sentinel.wire.acl.selector import Denial, Selector
 from trio_sentinel.wire.acl.user import BAD_NAME, BadWord, Unmatched, User, is_name, merged
 from trio_sentinel.wire.commands import CATEGORIES, COMMANDS, every
@@ -34,8 +33,6 @@ _BITS: Final = "ACL GENPASS argument must be the number of bits for the output p
 _NOT_SAVED: Final = "There was an error trying to save the ACLs. Please check the server logs for more information"
 _SHOWN_REFUSALS: Final = 10
 MAX_USERS: Final = 4096  # stock has no limit
-_KEPT: Final = 1024  # bytes of a name in ACL LOG: clients without a login choose it
-_KEPT_LINE: Final = 4096  # bytes of the description of the client, which contains its name
 
 
 def _wrong(argv: Argv) -> str:
@@ -68,16 +65,7 @@ def note_unknown_certificate(session: Session, name: str) -> None:
 
 
 def _note(session: Session, reason: str, what: bytes, user: bytes) -> None:
-    now_ms = session.context.model.wall_ms()
-    refusal = Refusal(
-        reason=reason,
-        object=what[:_KEPT],
-        user=user[:_KEPT],
-        client=line_of(session)[:_KEPT_LINE],
-        created_at_ms=now_ms,
-        updated_at_ms=now_ms,
-    )
-    session.context.acl_log.note(refusal)
+    session.context.acl_log.note(reason, what, user, line_of(session), session.context.model.wall_ms())
 
 
 def log(session: Session, argv: Argv) -> Reply:
@@ -100,7 +88,7 @@ def log(session: Session, argv: Argv) -> Reply:
 
 def whoami(session: Session, argv: Argv) -> Reply:
     """ACL WHOAMI."""
-    return bulk(acl_file.DEFAULT if session.user is None else session.user.name)
+    return bulk(session.user_name)
 
 
 def users(session: Session, argv: Argv) -> Reply:

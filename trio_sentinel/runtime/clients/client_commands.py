@@ -11,7 +11,6 @@ from trio_sentinel.runtime.clients.outbox import NOTHING, Mute, Reply
 from trio_sentinel.runtime.clients.registry import CommandHandler
 from trio_sentinel.runtime.clients.session import Session
 from trio_sentinel.wire import resp
-from trio_sentinel.wire.acl.file import DEFAULT
 from trio_sentinel.wire.requests import NOT_INTEGER, refuse
 from trio_sentinel.wire.resp import Argv, decode, strict_int
 
@@ -59,7 +58,7 @@ def _of_user(asking: Session, value: bytes) -> Filter:
     name = decode(value)
     if asking.context.acl.account(name) is None:
         raise refuse(f"No such user '{name}'")
-    return lambda client: name == (DEFAULT if client.user is None else client.user.name)
+    return lambda client: name == client.user_name
 
 
 def _with_flags(value: bytes, place: str) -> Filter:
@@ -177,24 +176,17 @@ def list_(session: Session, argv: Argv) -> Reply:
 
 def kill(session: Session, argv: Argv) -> Reply:
     """CLIENT KILL ip:port, or with filters. A client that closes itself still gets the reply."""
-    if len(argv) == 3:
-        found = [client for client in session.context.clients if client.transport.remote == decode(argv[2])]
-        if not found:
-            raise refuse("No such client")
-        _close(session, found)
-        return resp.OK
-    fits = wanted(session, argv[2:], skip_me=True)
+    by_address = len(argv) == 3
+    fits = wanted(session, (b"addr", argv[2]) if by_address else argv[2:], skip_me=not by_address)
     found = [client for client in session.context.clients if fits(client)]
-    _close(session, found)
-    return resp.integer(len(found))
-
-
-def _close(session: Session, found: list[Session]) -> None:
+    if by_address and not found:
+        raise refuse("No such client")
     for client in found:
         if client is session:
             client.closing = True
         else:
             client.close(flush=False)
+    return resp.OK if by_address else resp.integer(len(found))
 
 
 # ---------------------------------------------------------------- the connection itself

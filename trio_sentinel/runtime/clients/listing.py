@@ -18,7 +18,6 @@ from trio_sentinel.model.values import Origin
 from trio_sentinel.runtime.clients.outbox import Reply
 from trio_sentinel.runtime.clients.session import Session
 from trio_sentinel.wire import resp
-from trio_sentinel.wire.acl.file import DEFAULT
 from trio_sentinel.wire.resp import decode
 
 Filter = Callable[["Session"], bool]
@@ -48,15 +47,14 @@ def client_summary(session: Session) -> str:
     """A client's addresses, name and user, for a line of the log."""
     return (
         f"id={session.id} addr={session.transport.remote} laddr={session.transport.local} fd=0 "
-        f"name={decode(session.name)} user={DEFAULT if session.user is None else session.user.name} "
+        f"name={decode(session.name)} user={session.user_name} "
         f"lib-name={decode(session.lib_name)} lib-ver={decode(session.lib_ver)}"
     )
 
 
 def origin_of(session: Session, reason: str = "") -> Origin:
     """Who gives an order over this connection."""
-    user = DEFAULT if session.user is None else session.user.name
-    return Origin(user=user, name=decode(session.name), address=session.transport.remote, reason=reason)
+    return Origin(user=session.user_name, name=decode(session.name), address=session.transport.remote, reason=reason)
 
 
 def note_change(session: Session, what: str) -> None:
@@ -81,7 +79,7 @@ def line_of(session: Session) -> bytes:
         f"qbuf={session.reader.unread} qbuf-free=0 argv-mem={session.held_words} multi-mem=0 rbs=0 rbp=0 obl=0 "
         f"oll={len(session.outbox.slots)} omem={unsent} tot-mem={CONNECTION_COST + session.memory} "
         f"events={'rw' if unsent else 'r'} cmd={session.last_command or 'NULL'} "
-        f"user={DEFAULT if session.user is None else session.user.name} "
+        f"user={session.user_name} "
         f"redir={-1 if session.tracking is None else session.tracking.redirect} resp={session.proto} "
         f"lib-name={decode(session.lib_name)} lib-ver={decode(session.lib_ver)} "
         f"tot-net-in={session.net_input} tot-net-out={session.net_output} tot-cmds={session.commands_run}"

@@ -30,10 +30,6 @@ class Rates:
 
     samples: deque[Sample] = Factory(lambda: deque(maxlen=SAMPLES))
 
-    def note(self, sample: Sample) -> None:
-        """Add the current totals."""
-        self.samples.append(sample)
-
     def fields(self) -> dict[str, str | int]:
         """The fields of INFO; empty before there are two samples."""
         if len(self.samples) < 2:

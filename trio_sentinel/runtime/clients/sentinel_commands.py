@@ -168,16 +168,14 @@ def monitor(session: Session, argv: Argv) -> Reply:
         place = Address(wanted.host, wanted.port)
         return MonitorAsked(request, wanted.name, place, wanted.quorum, origin_of(session))
 
-    def found(ip: str | None, slot: Slot) -> None:
-        requests.checked_host(ip is not None)
+    def ask(is_known: bool, slot: Slot | None = None) -> Reply:
+        requests.checked_host(is_known)
         requests.checked_port(wanted.port)
-        session.ask(make, slot=slot)
+        return session.ask(make, slot=slot)
 
     if is_ip(wanted.host) or not model.state.settings.resolve_hostnames:
-        requests.checked_host(is_ip(wanted.host))
-        requests.checked_port(wanted.port)
-        return session.ask(make)
-    return session.resolve(wanted.host, found)
+        return ask(is_ip(wanted.host))
+    return session.resolve(wanted.host, lambda ip, slot: ask(ip is not None, slot))
 
 
 def remove(session: Session, argv: Argv) -> Reply:
@@ -211,26 +209,21 @@ def failover(session: Session, argv: Argv) -> Reply:
 
 def switchover(session: Session, argv: Argv) -> Reply:
     """SWITCHOVER name [TO ip port] [TIMEOUT ms] [REASON text] [PLAN]. Answered when it is over."""
-    name, wanted = _master(session, argv).name, requests.switchover(argv)
-    model, proto = session.context.model, session.proto
+    master, wanted, model = _master(session, argv), requests.switchover(argv), session.context.model
     if wanted.plan:
-        master = _master(session, argv)
-        return documents.write(plan_of(model.state, model.observations, master, model.now_ms(), wanted.to), proto)
-
+        plan = plan_of(model.state, model.observations, master, model.now_ms(), wanted.to)
+        return documents.write(plan, session.proto)
     origin = origin_of(session, wanted.reason)
-    return _move(session, SwitchoverAsked(0, name, wanted.to, wanted.timeout_ms, origin))
+    return _move(session, SwitchoverAsked(0, master.name, wanted.to, wanted.timeout_ms, origin))
 
 
 def rescue(session: Session, argv: Argv) -> Reply:
     """RESCUE name [REASON text] [PLAN]. Answered when it is over."""
-    name, wanted = _master(session, argv).name, requests.rescue(argv)
-    model, proto = session.context.model, session.proto
+    master, wanted, model = _master(session, argv), requests.rescue(argv), session.context.model
     if wanted.plan:
-        plan = plan_of_rescue(model.state, model.observations, _master(session, argv), model.now_ms())
-        return documents.write(plan, proto)
-
+        return documents.write(plan_of_rescue(model.state, model.observations, master, model.now_ms()), session.proto)
     origin = origin_of(session, wanted.reason)
-    return _move(session, SwitchoverAsked(0, name, None, wanted.timeout_ms, origin, rescue=True))
+    return _move(session, SwitchoverAsked(0, master.name, None, wanted.timeout_ms, origin, rescue=True))
 
 
 def _move(session: Session, asked: SwitchoverAsked) -> Reply:

@@ -6,6 +6,7 @@ from itertools import pairwise
 from typing import Final
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from trio_sentinel.wire.requests import refuse
 from trio_sentinel.wire.resp import decode
@@ -30,7 +31,7 @@ class Tracking(Struct, frozen=True, kw_only=True):
         """What is left once `command` has run: CLIENT CACHING is valid for one command outside CLIENT."""
         if not self.caching or command.startswith("client|"):
             return self
-        return Tracking(modes=self.modes, redirect=self.redirect, prefixes=self.prefixes)
+        return replace(self, caching=False)
 
 
 def joined(known: Tracking, asked: Tracking, *, is_on: bool) -> Tracking:

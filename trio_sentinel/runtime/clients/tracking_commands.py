@@ -7,6 +7,8 @@ from __future__ import annotations
 
 from typing import Final
 
+from msgspec.structs import replace
+
 from trio_sentinel.runtime.clients.outbox import Reply
 from trio_sentinel.runtime.clients.registry import CommandHandler
 from trio_sentinel.runtime.clients.session import Session
@@ -96,7 +98,7 @@ def caching(session: Session, argv: Argv) -> Reply:
     if mode not in known.modes:
         what, needed = decode(word).upper(), decode(mode).upper()
         raise refuse(f"CLIENT CACHING {what} is only valid when tracking is enabled in {needed} mode.")
-    session.tracking = Tracking(modes=known.modes, redirect=known.redirect, prefixes=known.prefixes, caching=True)
+    session.tracking = replace(known, caching=True)
     return resp.OK
 
 

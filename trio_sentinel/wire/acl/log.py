@@ -11,6 +11,8 @@ from trio_sentinel.model.values import Millis
 from trio_sentinel.wire import resp
 
 _MERGED_WITHIN_MS: Final = 60_000
+_KEPT: Final = 1024  # bytes of a name: clients without a login choose it
+_KEPT_LINE: Final = 4096  # bytes of the description of the client, which contains its name
 _LOOKED_AT: Final = 10  # how many entries are compared with a new refusal, to merge them
 
 
@@ -25,11 +27,6 @@ class Refusal(Struct, frozen=True, kw_only=True):
     number: int = 0
     created_at_ms: Millis
     updated_at_ms: Millis
-
-    def is_like(self, other: Refusal) -> bool:
-        """Whether `other` is the same refusal again, within some time."""
-        alike = (self.reason, self.object, self.user) == (other.reason, other.object, other.user)
-        return alike and abs(other.created_at_ms - self.updated_at_ms) <= _MERGED_WITHIN_MS
 
     def entry(self, now_ms: Millis, proto: int) -> bytes:
         """The map that ACL LOG shows."""
@@ -57,15 +54,17 @@ class AclLog(Struct, eq=False):
     """Newest first."""
     _next_number: int = 0
 
-    def note(self, refusal: Refusal) -> None:
+    def note(self, reason: str, what: bytes, user: bytes, client: bytes, now_ms: Millis) -> None:
         """Add a refusal. If it is there already, its entry is counted up and moves to the front."""
+        what, user, client = what[:_KEPT], user[:_KEPT], client[:_KEPT_LINE]
         for place, known in enumerate(self.entries[:_LOOKED_AT]):
-            if known.is_like(refusal):
+            alike = (known.reason, known.object, known.user) == (reason, what, user)
+            if alike and abs(now_ms - known.updated_at_ms) <= _MERGED_WITHIN_MS:
                 del self.entries[place]
-                count, at_ms = known.count + 1, refusal.updated_at_ms
-                self.entries.insert(0, replace(known, count=count, updated_at_ms=at_ms, client=refusal.client))
+                self.entries.insert(0, replace(known, count=known.count + 1, updated_at_ms=now_ms, client=client))
                 return
-        self.entries.insert(0, replace(refusal, number=self._next_number))
+        new = Refusal(reason=reason, object=what, user=user, client=client, created_at_ms=now_ms, updated_at_ms=now_ms)
+        self.entries.insert(0, replace(new, number=self._next_number))
         self._next_number += 1
         del self.entries[self.limit :]
 
