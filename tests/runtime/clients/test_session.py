@@ -595,6 +595,14 @@ def test_the_next_event_clears_the_cached_replies() -> None:
     assert port.context.clients.commands == 12
 
 
+def test_an_error_that_is_repeated_is_counted_each_time() -> None:
+    port = ClientPort()
+    client = port.client()
+    for _ in range(3):
+        assert client.do("PING", "one", "two").startswith(b"-ERR wrong number of arguments")
+    assert port.context.clients.errors == 3
+
+
 def test_replies_are_cached_for_each_protocol_version() -> None:
     client = ClientPort().client()
     asked = request("SENTINEL", "get-master-addr-by-name", "nobody")
