@@ -84,11 +84,11 @@ class _OtherOwner(Exception):
 
 
 @contextmanager
-def _step(text: Callable[[], str], kind: type[SaveError] = SaveError) -> Iterator[None]:
+def _step(text: str, kind: type[SaveError] = SaveError) -> Iterator[None]:
     try:
         yield
     except OSError as error:
-        raise kind(f"{text()} ({error.strerror or error})", error) from error
+        raise kind(f"{text} ({error.strerror or error})", error) from error
 
 
 def save_file(path: str, content: bytes) -> SaveMethod:
@@ -103,20 +103,11 @@ def save_file(path: str, content: bytes) -> SaveMethod:
         SaveError: with the text that stock logs for the step that failed (protocol/configuration.md 2.5).
     """
     target, before = _target(path)
-    if before is not None and _is_mounted(target):
-        _save_in_place(target, content)
-        return SaveMethod.IN_PLACE
-    try:
-        _replace(target, content, before)
-    except _OtherOwner:
-        _save_in_place(target, content)
-        return SaveMethod.IN_PLACE
-    except _NoRenameError as error:
-        if error.errno not in NO_RENAME or not _can_be_written(target):
-            raise
-        _save_in_place(target, content)
-        return SaveMethod.IN_PLACE
-    return SaveMethod.RENAME
+    if _by_rename(target, before, lambda: _replace(target, content, before)):
+        return SaveMethod.RENAME
+    with _opened_in_place(target) as descriptor:
+        _write_in_place(descriptor, content)
+    return SaveMethod.IN_PLACE
 
 
 def try_save(path: str) -> SaveMethod:
@@ -130,24 +121,38 @@ def try_save(path: str) -> SaveMethod:
         SaveError: it could not be saved.
     """
     target, before = _target(path)
-    if before is None or not _is_mounted(target):
-        try:
-            _try_beside(target, before)
-        except _OtherOwner:
-            pass
-        except _NoRenameError as error:
-            if error.errno not in NO_RENAME or not _can_be_written(target):
-                raise
-        else:
-            return SaveMethod.RENAME
-    with _step(lambda: "Could not open config file"):
+    if _by_rename(target, before, lambda: _try_beside(target, before)):
+        return SaveMethod.RENAME
+    with _opened_in_place(target) as descriptor:
+        _refuse_full_disk(descriptor)
+    return SaveMethod.IN_PLACE
+
+
+def _by_rename(target: Path, before: os.stat_result | None, attempt: Callable[[], None]) -> bool:
+    """Make `attempt`, which creates a file beside `target`. False where `target` must be written in place instead."""
+    if before is not None and _mounted_at(target) is not None:  # no other file can be renamed to it
+        return False
+    try:
+        attempt()
+    except _OtherOwner:
+        return False
+    except _NoRenameError as error:
+        if error.errno not in NO_RENAME or not _can_be_written(target):
+            raise
+        return False
+    return True
+
+
+@contextmanager
+def _opened_in_place(target: Path) -> Iterator[int]:
+    """The descriptor of `target` itself. Errors of the block become SaveError."""
+    with _step("Could not open config file"):
         descriptor = os.open(target, os.O_RDWR | os.O_CLOEXEC)
     try:
-        with _step(lambda: "Could not write config file in place"):
-            _refuse_full_disk(descriptor)
+        with _step("Could not write config file in place"):
+            yield descriptor
     finally:
         os.close(descriptor)
-    return SaveMethod.IN_PLACE
 
 
 def _refuse_full_disk(descriptor: int) -> None:
@@ -160,7 +165,7 @@ def _refuse_full_disk(descriptor: int) -> None:
 
 def _try_beside(target: Path, before: os.stat_result | None) -> None:
     """Create a file in the directory of `target` and write as many bytes; nothing stays behind."""
-    with _step(lambda: "Could not create tmp config file", _NoRenameError):
+    with _step("Could not create tmp config file", _NoRenameError):
         descriptor = _create_nameless(target.parent)
         if descriptor is None:
             descriptor, temporary = _create_beside(target)
@@ -188,7 +193,7 @@ def _create_nameless(directory: Path) -> int | None:
 def _target(path: str) -> tuple[Path, os.stat_result | None]:
     """The file behind all links, and what it is now. A device is refused: /dev/null must neither keep votes nor be
     replaced by a file."""
-    with _step(lambda: "Could not create tmp config file"):
+    with _step("Could not create tmp config file"):
         target = Path(path).resolve()
         before = _stat_or_none(target)
         if before is not None and not stat.S_ISREG(before.st_mode):
@@ -211,12 +216,6 @@ def is_replaced_outside(path: str) -> bool:
     return found is not None and found.endswith(b"//deleted")
 
 
-def _is_mounted(target: Path) -> bool:
-    """Whether something is mounted at `target` itself, so that no other file can be renamed to it. (A rename that is
-    impossible for another reason is noticed when it fails.)"""
-    return _mounted_at(target) is not None
-
-
 def _mounted_at(target: Path) -> bytes | None:
     """What is mounted at `target` itself: its path in its own file system."""
     try:
@@ -234,13 +233,13 @@ def _replace(target: Path, content: bytes, before: os.stat_result | None) -> Non
     """Save by a rename."""
     temporary = _write_beside(target, content, before)
     try:
-        with _step(lambda: "Could not rename tmp config file", _NoRenameError):
+        with _step("Could not rename tmp config file", _NoRenameError):
             temporary.rename(target)
     except BaseException:
         with suppress(OSError):
             temporary.unlink()
         raise
-    with _step(lambda: "Could not sync config file dir"):
+    with _step("Could not sync config file dir"):
         try:
             _sync(target.parent, os.O_RDONLY | os.O_DIRECTORY)
         except OSError as error:
@@ -250,15 +249,15 @@ def _replace(target: Path, content: bytes, before: os.stat_result | None) -> Non
 
 def _write_beside(target: Path, content: bytes, before: os.stat_result | None) -> Path:
     """A temporary file with `content`, synced, with the owner and mode of `before`."""
-    with _step(lambda: "Could not create tmp config file", _NoRenameError):
+    with _step("Could not create tmp config file", _NoRenameError):
         descriptor, temporary = _create_beside(target)
     try:
         try:
             _keep_owner(descriptor, target, before)
             _write_all(descriptor, content)
-            with _step(lambda: "Could not sync tmp config file to disk"):
+            with _step("Could not sync tmp config file to disk"):
                 os.fsync(descriptor)
-            with _step(lambda: "Could not chmod config file"):
+            with _step("Could not chmod config file"):
                 _copy_mode(descriptor, before)
         finally:
             os.close(descriptor)
@@ -269,25 +268,20 @@ def _write_beside(target: Path, content: bytes, before: os.stat_result | None) -
     return temporary
 
 
-def _save_in_place(target: Path, content: bytes) -> None:
+def _write_in_place(descriptor: int, content: bytes) -> None:
     """Save without another file. If one of the last two steps fails, the new content counts, although the caller hears
     of a failure; if an earlier one fails, the old content does."""
-    with _step(lambda: "Could not open config file"):
-        descriptor = os.open(target, os.O_RDWR | os.O_CLOEXEC)
+    with open(descriptor, "rb", closefd=False) as file:
+        present = file.read()
+    *first, rewrite, cut = steps_to_write(present, content)
     try:
-        with _step(lambda: "Could not write config file in place"):
-            present = _read_all(descriptor)
-            *first, rewrite, cut = steps_to_write(present, content)
-            try:
-                for step in first:
-                    _do(descriptor, step)
-            except OSError:
-                os.ftruncate(descriptor, len(present))
-                raise
-            _do(descriptor, rewrite)
-            _do(descriptor, cut)
-    finally:
-        os.close(descriptor)
+        for step in first:
+            _do(descriptor, step)
+    except OSError:
+        os.ftruncate(descriptor, len(present))
+        raise
+    _do(descriptor, rewrite)
+    _do(descriptor, cut)
 
 
 def _do(descriptor: int, step: Step) -> None:
@@ -298,11 +292,6 @@ def _do(descriptor: int, step: Step) -> None:
     else:
         os.ftruncate(descriptor, step.size)
     os.fsync(descriptor)
-
-
-def _read_all(descriptor: int) -> bytes:
-    with open(descriptor, "rb", closefd=False) as file:
-        return file.read()
 
 
 def refuse_unsaved_votes(path: str | None) -> None:
@@ -364,20 +353,17 @@ def _create_beside(target: Path) -> tuple[int, Path]:
 
 def _write_all(descriptor: int, content: bytes) -> None:
     rest = memoryview(content)
-    with _step(lambda: f"Failed after writing ({len(content) - len(rest)}) bytes to tmp config file"):
-        while rest:
+    while rest:
+        with _step(f"Failed after writing ({len(content) - len(rest)}) bytes to tmp config file"):
             rest = rest[os.write(descriptor, rest) :]
 
 
 def _keep_owner(descriptor: int, target: Path, before: os.stat_result | None) -> None:
     """Raises _OtherOwner where only writing in place keeps the owner and the group."""
-    if before is not None and not _has_owner(descriptor, before) and _can_be_written(target):
-        raise _OtherOwner
-
-
-def _has_owner(descriptor: int, before: os.stat_result) -> bool:
-    now = os.fstat(descriptor)
-    return (now.st_uid, now.st_gid) == (before.st_uid, before.st_gid)
+    if before is not None:
+        now = os.fstat(descriptor)
+        if (now.st_uid, now.st_gid) != (before.st_uid, before.st_gid) and _can_be_written(target):
+            raise _OtherOwner
 
 
 def _copy_mode(descriptor: int, before: os.stat_result | None) -> None:
@@ -492,7 +478,7 @@ def load_text(
         resolve=asking_until(NAMES_S),
         working_dir=str(Path.cwd()),
         enter_dir=_must_be_a_directory,
-        open_log=open_for_append if open_log else _leave_alone,
+        open_log=open_for_append if open_log else lambda path: None,  # the library and `check` create no log file
         absorb_includes=absorb_includes,
     )
 
@@ -504,7 +490,3 @@ def absolute(path: str | os.PathLike[str]) -> str:
 
 def _must_be_a_directory(path: str) -> None:
     os.close(os.open(path, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC))
-
-
-def _leave_alone(path: str) -> None:
-    """Used where no log file may be created: by the library and by ``check``."""
