@@ -33,9 +33,12 @@ from trio_sentinel.reports.standing import OrderReport, orders_of
 from trio_sentinel.reports.status import (
     MasterReport,
     OwnReport,
+    StatusReport,
     StrangerReport,
     own_report,
     report_of_master,
+    report_on,
+    status,
     strangers_of,
 )
 from trio_sentinel.runtime.as_raised import as_raised
@@ -111,6 +114,14 @@ class Running:
         """What ``SENTINEL MYID`` answers."""
         return self.bridge.state.my_id
 
+    def status(self, name: str | None = None) -> StatusReport:
+        """The whole status, or what SENTINEL EXPLAIN answers about one master. Raises KeyError for an unknown one."""
+        state, observations, now_ms = self.bridge.state, self.bridge.observations, self.bridge.now_ms()
+        version, last = self.port.identity.version, self.journal.last_failover
+        if name is None:
+            return status(state, observations, now_ms, version=version, last_failover=last)
+        return report_on(state, observations, state.masters[name], now_ms, version=version, last_failover=last)
+
     def own_report(self) -> OwnReport:
         """The part of the status on this sentinel itself."""
         return own_report(self.bridge.state, self.bridge.observations, version=self.port.identity.version)
@@ -128,11 +139,9 @@ class Running:
         """The part of the status on sentinels that did not prove themselves."""
         return strangers_of(self.bridge.observations)
 
-    def standing_orders(self, name: str | None = None) -> tuple[OrderReport, ...]:
-        """The part of the status on what operators want, of one master or of all."""
-        bridge = self.bridge
-        masters = None if name is None else (bridge.state.masters[name],)
-        return orders_of(bridge.state, bridge.observations, bridge.now_ms(), masters)
+    def standing_orders(self) -> tuple[OrderReport, ...]:
+        """The part of the status on what operators want."""
+        return orders_of(self.bridge.state, self.bridge.observations, self.bridge.now_ms())
 
     def figures(self, name: str) -> MasterFigures | None:
         """The numbers of one master for monitoring systems; None for an unknown one."""
@@ -297,7 +306,7 @@ async def run_sentinel(
             ports = tuple(sock.getsockname()[1] for sock in (*listeners.plain, *listeners.tls))
             running = Running(parts, ports, owns_process=owns_process)
             async with parts.service.run(parts.start):
-                for sock in (*listeners.plain, *((listeners.unix,) if listeners.unix else ())):
+                for sock in listeners.without_tls:
                     parts.listen(sock)
                 if listeners.early is not None:
                     for client, remote in listeners.early.take():

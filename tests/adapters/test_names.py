@@ -43,7 +43,7 @@ async def test_one_answer_serves_all_who_asked_meanwhile() -> None:
         for host in ("a", "b", "a", "a"):
             resolver.resolve(host)
         assert answers.found == []
-        assert resolver.in_flight == 2
+        assert len(nursery.child_tasks) == 2
         gate.set()
         await answers.wait(2)
         assert sorted(answers.found) == [("a", "ip of a"), ("b", "ip of b")]

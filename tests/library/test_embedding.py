@@ -22,6 +22,8 @@ from trio_sentinel import (
     events,
     open_sentinel,
 )
+from trio_sentinel.model.observations import Stranger
+from trio_sentinel.model.values import RunId
 
 NOBODY = 9
 LIMIT_S = 60
@@ -51,6 +53,17 @@ async def test_a_restart_knows_what_was_before(tmp_path: Path) -> None:
         assert sentinel.masters["orders"].down_after_ms == 7500, "the program has not changed it since"
     async with open_sentinel(config(tmp_path, down_after=3.0)) as sentinel:
         assert sentinel.masters["orders"].down_after_ms == 3000
+
+
+async def test_the_status_of_one_master_has_only_its_own_strangers(tmp_path: Path) -> None:
+    async with open_sentinel(config(tmp_path)) as sentinel:
+        for master in ("orders", "users"):
+            stranger = Stranger(RunId(master), Address("127.0.0.1", NOBODY), master)
+            sentinel._running.bridge.observations.strangers[stranger.run_id] = stranger
+        assert [one.master for one in sentinel.status().strangers] == ["orders", "users"]
+        assert [one.master for one in sentinel.status("orders").strangers] == ["orders"]
+        with pytest.raises(KeyError, match="users"):
+            sentinel.status("users")
 
 
 async def test_where_the_state_cannot_be_saved_it_does_not_start(tmp_path: Path) -> None:

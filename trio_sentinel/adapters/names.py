@@ -44,11 +44,6 @@ class Resolver:
         self._asked: set[str] = set()
         self._threads = trio.CapacityLimiter(MAX_THREADS)
 
-    @property
-    def in_flight(self) -> int:
-        """How many lookups are running."""
-        return len(self._asked)
-
     def resolve(self, host: str) -> None:
         """Look `host` up. `on_result` is never called before this returns."""
         if host in self._asked:

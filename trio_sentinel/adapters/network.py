@@ -61,14 +61,18 @@ class Listeners(Struct, frozen=True, kw_only=True):
     early: EarlyClients | None = None
     """The clients that connected before the sentinel runs, if somebody answers them."""
 
+    @property
+    def without_tls(self) -> tuple[socket.socket, ...]:
+        """The plain ones and the unix socket."""
+        return self.plain if self.unix is None else (*self.plain, self.unix)
+
     def answer(self, ping: bytes) -> Listeners:
         """Answer `ping` to each PING from now on, until the sentinel runs."""
-        plain = (*self.plain, *((self.unix,) if self.unix else ()))
-        return replace(self, early=EarlyClients(plain, ping))
+        return replace(self, early=EarlyClients(self.without_tls, ping))
 
     def close(self) -> None:
         """Close all of them (only if no reactor has taken them over)."""
-        for sock in (*self.plain, *self.tls, *((self.unix,) if self.unix else ())):
+        for sock in (*self.without_tls, *self.tls):
             sock.close()
 
 

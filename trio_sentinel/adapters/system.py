@@ -195,13 +195,10 @@ def write_pid_file(path: str) -> str | None:
     return None
 
 
-def remove_pid_file(path: str) -> bool:
-    """Remove it; False when it could not be removed."""
-    try:
+def remove_pid_file(path: str) -> None:
+    """Remove it, if that is possible."""
+    with suppress(OSError):
         Path(path).unlink()
-    except OSError:
-        return False
-    return True
 
 
 def main_port(directives: Directives) -> int:

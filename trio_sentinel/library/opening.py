@@ -64,7 +64,11 @@ async def open_sentinel(
         StartupError: it cannot listen, the state cannot be saved, or another sentinel uses the same state.
         RuntimeError: it was called outside Trio.
     """
-    _check_trio()
+    if not trio.lowlevel.in_trio_task():
+        raise RuntimeError(
+            "open_sentinel needs Trio, and this is another event loop, or none. Run the sentinel in a thread of its "
+            "own with trio.run; docs/library.md has a program that does it"
+        )
     write: Log = LoggerLog(logging.getLogger(LOGGER) if logger is None else logger)
     if log is not None or listeners is not None:
         from trio_sentinel import deprecated
@@ -92,16 +96,6 @@ async def open_sentinel(
         ):
             with callers_block:
                 yield Sentinel(running)
-
-
-def _check_trio() -> None:
-    try:
-        trio.lowlevel.current_task()
-    except RuntimeError:
-        raise RuntimeError(
-            "open_sentinel needs Trio, and this is another event loop, or none. Run the sentinel in a thread of its "
-            "own with trio.run; docs/library.md has a program that does it"
-        ) from None
 
 
 @frozen(kw_only=True)

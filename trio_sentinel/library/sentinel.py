@@ -139,17 +139,7 @@ class Sentinel:
     def status(self, name: str | None = None) -> StatusReport:
         """All that it knows of each master, or of one, and whether a failover would work now, with the reasons if not.
         It takes some 0.1 ms for each master."""
-        running = self._running
-        names = tuple(self.masters) if name is None else (name,)
-        reports = [report for one in names if (report := running.report(one)) is not None]
-        if name is not None and not reports:
-            raise KeyError(name)
-        return StatusReport(
-            sentinel=running.own_report(),
-            masters=tuple(reports),
-            strangers=running.strangers(),
-            standing_orders=running.standing_orders(name),
-        )
+        return self._running.status(name)
 
     async def history(self, name: str | None = None, *, after: int | None = None, limit: int = 100) -> HistoryReport:
         """What it decided, also before this start, of one master or of all: the last `limit` failovers and the last
@@ -207,12 +197,8 @@ class Sentinel:
             KeyError: there is no such master, or it was removed meanwhile.
         """
         while True:
-            names = tuple(self.masters) if name is None else (name,)
             self._running.must_run()
-            reports = [self._running.report(one) for one in names]
-            if None in reports:
-                raise KeyError(name)
-            if all(report is not None and report.failover.possible for report in reports):
+            if all(master.failover.possible for master in self.status(name).masters):
                 return
             await self._running.until_over(partial(trio.sleep, LOOK_AGAIN_S))
 
@@ -254,13 +240,14 @@ class Sentinel:
             CommandRefused: it cannot begin.
             FailoverFailed: it has begun and was given up. The old master is still the master.
         """
+        ask = partial(self._running.ask, lambda number: FailoverAsked(number, name, coordinated))
         if not wait:
-            await self._ask_failover(name, coordinated)
+            await ask()
             return
         ends = (events.FailoverStarted, events.FailoverAborted, events.MasterSwitched)
         gone = (events.MasterReset, events.MasterRemoved)
         async with self._running.publisher.open_stream(kinds=(*ends, *gone)) as stream:
-            await self._ask_failover(name, coordinated)
+            await ask()
             begun = False
             async for event in stream:
                 if event.subject.master != name:
@@ -377,14 +364,11 @@ class Sentinel:
         return self._running.standing_orders()
 
     async def _until_known(self, text: str) -> OrderReport | None:
-        """The order that is called so, once all sentinels that are up know it, or have had enough time."""
+        """The order named `text`, once all sentinels that are up know it, or have had enough time."""
         with trio.move_on_after(SPREAD_S):
             while any(one.order == text and not one.is_known for one in self.standing_orders):
                 await self._running.until_over(partial(trio.sleep, LOOK_AGAIN_S))
         return next((one for one in self.standing_orders if one.order == text), None)
-
-    async def _ask_failover(self, name: str, coordinated: bool) -> None:
-        await self._running.ask(lambda number: FailoverAsked(number, name, coordinated))
 
     async def monitor(self, name: str, host: str, port: int, quorum: int) -> None:
         """Watch one more master (``SENTINEL MONITOR``). `host` is a number, or a name where names are resolved."""
