@@ -81,7 +81,6 @@ class Server:
     entrance: Entrance
     source: str
     process: subprocess.Popen[bytes] | None = None
-    frozen: bool = False
 
     @property
     def directory(self) -> Path:
@@ -139,7 +138,6 @@ class Server:
         if self.process is not None:
             self.process.kill()
             self.process.wait()
-        self.frozen = False
 
     async def wait_replication(self, *, replicas: int) -> None:
         """Wait until it answers, and `replicas` replicas have its data. Raises StartupError when it ends instead."""

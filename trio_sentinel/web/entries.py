@@ -36,9 +36,8 @@ async def follow(sentinel: Running, deliver: Callable[[tuple[JournalEntry, ...]]
     last = None
     while True:
         entries = await sentinel.journal.wait_entries(last)
-        if entries:
-            last = entries[-1].id
-            deliver(entries)
+        last = entries[-1].id
+        deliver(entries)
         await trio.sleep(JOIN_S)
 
 

@@ -18,7 +18,7 @@ from typing import Any, Final, Literal, TypeAlias
 import trio
 from attrs import define, field, frozen
 from msgspec.structs import replace
-from trio_util import RepeatedEvent
+from trio_util import AsyncBool, RepeatedEvent
 
 from trio_sentinel.reports.figures import MasterFigures, ProcessFigures
 from trio_sentinel.reports.status import MasterReport, OwnReport, StatusReport
@@ -71,24 +71,21 @@ class Collector:
     sentinel: Running
     deliver: Callable[[Delivery], None]
     _wanted: dict[Key, None] = field(factory=dict, init=False)
-    _asked: trio.Event = field(factory=trio.Event, init=False)
+    _asked: AsyncBool = field(factory=AsyncBool, init=False)
 
     def ask(self, kind: Kind, names: Iterable[str] | None) -> None:
         """Look at these masters soon; None: at all."""
         self._wanted.update(dict.fromkeys((kind, name) for name in (self.sentinel.masters if names is None else names)))
-        self._asked.set()
+        self._asked.value = True
 
     async def run(self) -> None:
         """Until cancelled."""
         while True:
-            await self._asked.wait()
-            self._asked = trio.Event()
-            while True:
-                began_s = time.thread_time()
-                self.deliver(self._slice(began_s + SLICE_S))
-                await trio.sleep(REST * (time.thread_time() - began_s))
-                if not self._wanted:
-                    break
+            await self._asked.wait_value(True)
+            began_s = time.thread_time()
+            self.deliver(self._slice(began_s + SLICE_S))
+            self._asked.value = bool(self._wanted)
+            await trio.sleep(REST * (time.thread_time() - began_s))
 
     def _slice(self, until_s: float) -> Delivery:
         sentinel, at_s = self.sentinel, time.monotonic()

@@ -25,6 +25,7 @@ from anycorn.worker_context import WorkerContext
 from anyio.abc import SocketStream
 from anyio.streams.tls import TLSAttribute, TLSStream
 from attrs import Factory, define, field
+from trio_util import RepeatedEvent
 
 Message: TypeAlias = MutableMapping[str, Any]
 Receive: TypeAlias = Callable[[], Awaitable[Message]]
@@ -179,7 +180,7 @@ class Server:
     _hosts: Counter[str] = field(factory=Counter, init=False)
     """How many connections each host has."""
     _budget: Budget = field(factory=Budget, init=False)
-    _all_ended: trio.Event = field(factory=trio.Event, init=False)
+    _one_ended: RepeatedEvent = field(factory=RepeatedEvent, init=False)
     _config: Config = field(factory=_config, init=False)
 
     @property
@@ -198,7 +199,8 @@ class Server:
                     accepting.cancel_scope.cancel()
                 self._end(lambda connection: not connection.requests)
                 with trio.move_on_after(GRACE_S):
-                    await self._all_ended.wait()
+                    while self._connections:
+                        await self._one_ended.wait()
                 self._end(lambda connection: True)
                 connections.cancel_scope.cancel()
 
@@ -206,8 +208,6 @@ class Server:
         for connection in self._connections:
             if which(connection):
                 connection.shut_down()
-        if self.stopping.is_set() and not self._connections:
-            self._all_ended.set()
 
     async def _accept(self, connections: trio.Nursery) -> None:
         while True:
@@ -277,8 +277,7 @@ class Server:
                 await self._speak(connection)
         finally:
             self._forget(connection)
-            if self.stopping.is_set() and not self._connections:
-                self._all_ended.set()
+            self._one_ended.set()
             connection.sock.close()
 
     async def _speak(self, connection: Connection) -> None:
