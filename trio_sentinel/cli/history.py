@@ -53,9 +53,8 @@ def history(words: Sequence[str]) -> int:
     if len(names) > 1:
         parser.error(f"Name one master, not {' and '.join(names)}. An address is written as HOST:PORT")
     given.master = names[0] if names else None
-    from trio_sentinel.cli.client.run import run
-
-    return run(_history, given, [word for word in given.words if access.is_where(word)])
+    given.where = [word for word in given.words if access.is_where(word)]
+    return access.ask(_history, given)
 
 
 async def _history(given: argparse.Namespace, wheres: Sequence[Where], login: Access) -> int:

@@ -15,7 +15,7 @@ from typing import Any, Final
 
 from trio_sentinel.errors import SentinelError
 from trio_sentinel.follow.known import Known, MasterAddress, Told
-from trio_sentinel.follow.lines import BYTES_AT_ONCE, Line, connect, text_of
+from trio_sentinel.follow.lines import Line, connect, read_some, text_of
 from trio_sentinel.follow.replicas import Replicas
 from trio_sentinel.follow.rules import Answer, AskRole, AskSentinel, Disconnect, Order
 from trio_sentinel.follow.settings import Login, Settings
@@ -195,10 +195,9 @@ async def _role(server: Address, login: Login) -> str:
     try:
         talk = ServerTalk(login.user, login.password, "ROLE")
         writer.write(talk.greeting + talk.question)
-        while data := await reader.read(BYTES_AT_ONCE):
-            if (reply := talk.feed(data)) is not None:
-                return str(reply[0]) if isinstance(reply, list) and reply else "?"
-        raise ConnectionResetError("the connection was closed")
+        while (reply := talk.feed(await read_some(reader))) is None:
+            pass
+        return str(reply[0]) if isinstance(reply, list) and reply else "?"
     finally:
         writer.transport.abort()
 

@@ -118,6 +118,13 @@ async def connect(where: Address, login: Login) -> tuple[asyncio.StreamReader, a
     return await asyncio.open_connection(where.host, where.port, ssl=login.tls)
 
 
+async def read_some(reader: asyncio.StreamReader) -> bytes:
+    """The next bytes. Raises OSError, also at the end of the connection."""
+    if data := await reader.read(BYTES_AT_ONCE):
+        return data
+    raise ConnectionResetError("the connection was closed")
+
+
 def text_of(error: BaseException) -> str:
     """What the system says, for people. asyncio has its own text, with the address once more."""
     if isinstance(error, ssl.SSLError) and error.reason == "WRONG_VERSION_NUMBER":

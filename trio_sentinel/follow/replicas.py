@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable, Coroutine, Mapping
+from contextlib import suppress
 from typing import Any, Final
 
 from trio_sentinel.errors import SentinelError
 from trio_sentinel.follow.lag import Lags, Replication, replication_of
-from trio_sentinel.follow.lines import BYTES_AT_ONCE, connect, text_of
+from trio_sentinel.follow.lines import connect, read_some, text_of
 from trio_sentinel.follow.settings import Settings
 from trio_sentinel.follow.talk import ServerTalk
 from trio_sentinel.model.values import Address
@@ -89,14 +90,12 @@ class Replicas:
             while True:
                 writer.write(talk.question)
                 async with asyncio.timeout(timeout):
-                    while (reply := talk.feed(await _read(reader))) is None:
+                    while (reply := talk.feed(await read_some(reader))) is None:
                         pass
                 self._heard(server, replication_of(str(reply)))
-                try:
+                with suppress(TimeoutError):
                     async with asyncio.timeout(ASK_EVERY_S):
-                        talk.feed(await _read(reader))  # it says nothing now, but the connection may end
-                except TimeoutError:
-                    pass
+                        talk.feed(await read_some(reader))  # it says nothing now, but the connection may end
         finally:
             writer.transport.abort()
 
@@ -112,9 +111,3 @@ class Replicas:
             elif said.link_down_s is None:
                 self._problems[server] = "it has no data of its master yet"
         self._changed()
-
-
-async def _read(reader: asyncio.StreamReader) -> bytes:
-    if data := await reader.read(BYTES_AT_ONCE):
-        return data
-    raise ConnectionResetError("the connection was closed")

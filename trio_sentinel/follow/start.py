@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import ssl
 from collections.abc import Iterable
-from types import TracebackType
 from typing import TYPE_CHECKING, Final
 
 from trio_sentinel.follow import url
@@ -125,9 +124,7 @@ class Following:
         self._inside = master = FollowedMaster(self._settings)
         return master
 
-    async def __aexit__(
-        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
-    ) -> None:
+    async def __aexit__(self, *_: object) -> None:
         self._leave()
 
     def _check_free(self) -> None:

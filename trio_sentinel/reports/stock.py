@@ -37,7 +37,7 @@ from trio_sentinel.model.state import (
 )
 from trio_sentinel.model.values import Address, PeerLink, Role, RunId, ServerLink
 from trio_sentinel.reports.status import StatusReport, status
-from trio_sentinel.wire.fields import Fields, address_of, number
+from trio_sentinel.wire.fields import Fields, address_of, flags_of, number
 
 NOW_MS: Final = 2**50
 """The answers say how long ago something was; any time will do from which all that can be taken away."""
@@ -72,12 +72,8 @@ def _ago_ms(fields: Fields, name: str) -> int:
     return NOW_MS - number(fields, name)
 
 
-def _flags(fields: Fields) -> set[str]:
-    return set(str(fields.get("flags", "")).split(","))
-
-
 def _master(told: Told, observations: Observations) -> Master:
-    fields, flags = told.master, _flags(told.master)
+    fields, flags = told.master, flags_of(told.master)
     master = Master(
         name=str(fields.get("name", "")),
         address=address_of(fields),
@@ -100,7 +96,7 @@ def _master(told: Told, observations: Observations) -> Master:
         replica = _replica(each)
         master.replicas[replica.address] = replica
         _observe(master, each, observations)
-        promoted = replica.address if "promoted" in _flags(each) else promoted
+        promoted = replica.address if "promoted" in flags_of(each) else promoted
     for each in told.peers:
         peer = _peer(each)
         master.peers[peer.run_id] = peer
@@ -128,7 +124,7 @@ def _phase(word: str, promoted: Address | None) -> Phase:
 
 
 def _replica(fields: Fields) -> Replica:
-    down = "s_down" in _flags(fields)
+    down = "s_down" in flags_of(fields)
     return Replica(
         address=address_of(fields),
         run_id=str(fields.get("runid", "")) or None,
@@ -139,7 +135,7 @@ def _replica(fields: Fields) -> Replica:
 
 
 def _peer(fields: Fields) -> Peer:
-    down = "s_down" in _flags(fields)
+    down = "s_down" in flags_of(fields)
     since_ms = _ago_ms(fields, "s-down-time") if down else None
     run_id = str(fields.get("runid") or fields.get("name", ""))
     return Peer(run_id=RunId(run_id), address=address_of(fields), s_down=down, s_down_since_ms=since_ms)
@@ -187,7 +183,7 @@ def _hear(master: Master, peer: Peer, fields: Fields, observations: Observations
         master=master.name,
         run_id=peer.run_id,
         answered_at_ms=NOW_MS,
-        master_down="master_down" in _flags(fields),
+        master_down="master_down" in flags_of(fields),
         voted_for=None if leader == "?" else RunId(leader),
         vote_epoch=number(fields, "voted-leader-epoch"),
         hello_at_ms=_ago_ms(fields, "last-hello-message"),
@@ -195,4 +191,4 @@ def _hear(master: Master, peer: Peer, fields: Fields, observations: Observations
 
 
 def _channel(fields: Fields) -> ChannelObservation:
-    return ChannelObservation(open="disconnected" not in _flags(fields), opened_at_ms=0)
+    return ChannelObservation(open="disconnected" not in flags_of(fields), opened_at_ms=0)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from functools import partial
 from typing import Final
 
 import trio
@@ -9,10 +10,10 @@ from trio_util import move_on_when
 
 from trio_sentinel.cli.client.connection import NoAnswer
 from trio_sentinel.interfaces import Log
-from trio_sentinel.model.values import Address, Level
+from trio_sentinel.model.values import Level
 from trio_sentinel.serve.machine import is_here
 from trio_sentinel.serve.rules import Standing, can_take_over
-from trio_sentinel.serve.sentinels import Sentinels
+from trio_sentinel.serve.sentinels import Sentinels, wait_named
 from trio_sentinel.serve.server_conf import ServerConf
 from trio_sentinel.wire.fields import number
 
@@ -35,7 +36,9 @@ LED_S: Final = 3.0
 async def hand_over(sentinels: Sentinels, conf: ServerConf, log: Log) -> None:
     """If this server is the master, make another one the master, and wait until clients are led there. Returns early
     where nobody can take over. The caller has a deadline."""
-    named = await _wait_named(sentinels)
+    with trio.move_on_after(ANSWER_S):
+        await wait_named(sentinels)
+    named = sentinels.told.named
     if named is None or not await is_here(named, conf):
         return
     said = ""
@@ -46,13 +49,13 @@ async def hand_over(sentinels: Sentinels, conf: ServerConf, log: Log) -> None:
             log(Level.WARNING, f"This server stops as master: {reason}")
             return
         problem = ""
-        async with move_on_when(_wait_other, sentinels, named):
+        async with move_on_when(partial(wait_named, sentinels, other_than=named)):
             problem = await _order(sentinels, conf, standing)
         if problem and problem != said and not problem.startswith("INPROG"):
             log(Level.WARNING, f"The sentinels do not hand over now: {problem}")
             said = problem
         with trio.move_on_after(AGAIN_S if problem else SWITCH_S):
-            await _wait_other(sentinels, named)
+            await wait_named(sentinels, other_than=named)
     log(Level.NOTICE, f"{sentinels.told.named} is the master now, and this server stops")
     with trio.move_on_after(LED_S):
         while True:
@@ -76,19 +79,6 @@ async def _wait_standing(sentinels: Sentinels) -> Standing | None:
                 return standing
             await trio.sleep(AGAIN_S)
     return None
-
-
-async def _wait_named(sentinels: Sentinels) -> Address | None:
-    with trio.move_on_after(ANSWER_S):
-        while (told := sentinels.told).named is None:
-            await sentinels.changed(told)
-    return sentinels.told.named
-
-
-async def _wait_other(sentinels: Sentinels, named: Address) -> None:
-    """Wait until the sentinels name another master."""
-    while (told := sentinels.told).named in (None, named):
-        await sentinels.changed(told)
 
 
 async def _order(sentinels: Sentinels, conf: ServerConf, standing: Standing) -> str:

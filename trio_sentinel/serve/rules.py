@@ -16,7 +16,7 @@ from attrs import frozen
 
 from trio_sentinel.model.values import Address
 from trio_sentinel.serve.saved import Saved
-from trio_sentinel.wire.fields import Fields, address_of, number
+from trio_sentinel.wire.fields import Fields, address_of, flags_of, number
 
 SLACK_S: Final = 3.0
 """Servers count whole seconds, and a sentinel sends a PING each second."""
@@ -63,7 +63,7 @@ def replica_of_info(address: Address, info: Fields) -> Replica:
 
 def replica_of_sentinel(fields: Fields) -> Replica | None:
     """What a sentinel says of a replica that cannot be asked; None when it is down."""
-    if {"s_down", "disconnected", "o_down"} & set(str(fields.get("flags")).split(",")):
+    if {"s_down", "disconnected", "o_down"} & flags_of(fields):
         return None
     linked = fields.get("master-link-status") == "ok"
     unlinked_ms = number(fields, "master-link-down-time")

@@ -10,7 +10,7 @@ import trio
 from msgspec import ValidationError
 
 from trio_sentinel.cli.client.access import Access
-from trio_sentinel.cli.client.connection import FOUND_SERVER, NoAnswer, open_connection
+from trio_sentinel.cli.client.connection import FOUND_SERVER, NoAnswer, at_once, open_connection
 from trio_sentinel.follow import hub
 from trio_sentinel.follow.known import Known, Told
 from trio_sentinel.follow.settings import Settings
@@ -57,20 +57,17 @@ class Sentinels:
                 continue
             master, listed = as_map(answers[0]), answers[1] if isinstance(answers[1], list) else []
             if address_of(master) == self.told.named:
-                found: list[Replica | None] = [None] * min(len(listed), MAX_REPLICAS)
-                async with trio.open_nursery() as nursery:
-                    for at in range(len(found)):
-                        nursery.start_soon(self._look_at, as_map(listed[at]), found, at)
+                found = await at_once(self._look_at, map(as_map, listed[:MAX_REPLICAS]))
                 is_stock = isinstance(answers[2], ErrorText)
                 paused = not is_stock and _is_paused(self.name, answers[2])
                 return standing_of(master, filter(None, found), paused=paused, is_stock=is_stock)
         return None
 
-    async def _look_at(self, fields: dict[str, Any], found: list[Replica | None], at: int) -> None:
+    async def _look_at(self, fields: dict[str, Any]) -> Replica | None:
         """Ask a replica itself: a sentinel knows only what it was some seconds ago."""
         address = address_of(fields)
         info = await self.info(address)
-        found[at] = replica_of_sentinel(fields) if info is None else replica_of_info(address, info)
+        return replica_of_sentinel(fields) if info is None else replica_of_info(address, info)
 
     async def info(self, server: Address) -> dict[str, str] | None:
         """INFO of a server; None if it cannot be had."""
@@ -78,9 +75,7 @@ class Sentinels:
             reply = await self.tell(server, "INFO")
         except NoAnswer:
             return None
-        if not isinstance(reply, str):
-            return None
-        return info_fields(reply)
+        return info_fields(reply) if isinstance(reply, str) else None
 
     async def tell(self, server: Address, *words: str) -> Any:
         """Send a command to a server; its reply, which may be an ErrorText. Raises NoAnswer."""
@@ -104,17 +99,10 @@ class Sentinels:
 
     async def named_by_all(self) -> set[Address]:
         """Whom each sentinel names that answers."""
-        named = set()
-
-        async def ask(sentinel: Address) -> None:
-            answers = await self._ask(sentinel, ["SENTINEL", "GET-MASTER-ADDR-BY-NAME", self.name])
-            if answers is not None and isinstance(answers[0], list) and len(answers[0]) == 2:
-                named.add(address_of({"ip": answers[0][0], "port": answers[0][1]}))
-
-        async with trio.open_nursery() as nursery:
-            for sentinel in self._places:
-                nursery.start_soon(ask, sentinel)
-        return named
+        question = ["SENTINEL", "GET-MASTER-ADDR-BY-NAME", self.name]
+        answers = await at_once(lambda sentinel: self._ask(sentinel, question), self._places)
+        named = [answer[0] for answer in answers if answer is not None]
+        return {address_of({"ip": one[0], "port": one[1]}) for one in named if isinstance(one, list) and len(one) == 2}
 
     async def _ask(self, sentinel: Address, *questions: Sequence[str]) -> list[Any] | None:
         try:
@@ -124,6 +112,13 @@ class Sentinels:
             self._places.remove(sentinel)
             self._places.append(sentinel)
             return None
+
+
+async def wait_named(sentinels: Sentinels, *, other_than: Address | None = None) -> Address:
+    """Wait until the sentinels name a master, or another one than `other_than`."""
+    while (told := sentinels.told).named is None or told.named == other_than:
+        await sentinels.changed(told)
+    return told.named
 
 
 def _is_paused(name: str, reply: Any) -> bool:

@@ -10,7 +10,7 @@ from trio_sentinel.interfaces import Log
 from trio_sentinel.model.values import Address, Level
 from trio_sentinel.serve.machine import is_here, saved_data
 from trio_sentinel.serve.rules import may_force, with_more_data
-from trio_sentinel.serve.sentinels import Sentinels
+from trio_sentinel.serve.sentinels import Sentinels, wait_named
 from trio_sentinel.serve.server_conf import ServerConf
 
 AGAIN_S: Final = 1.0
@@ -54,9 +54,7 @@ async def _wait_named(sentinels: Sentinels, log: Log) -> Address:
     said, pause_s = "", PATIENCE_S
     while True:
         with trio.move_on_after(pause_s):
-            while (named := (told := sentinels.told).named) is None:
-                await sentinels.changed(told)
-            return named
+            return await wait_named(sentinels)
         problems = sentinels.told.problems
         log(Level.WARNING, f"The server must wait: no sentinel names the master {sentinels.name}: {problems}")
         pause_s = PATIENCE_S if problems != said else TELL_S

@@ -25,3 +25,8 @@ def info_fields(reply: object) -> dict[str, str]:
 def address_of(fields: Fields) -> Address:
     """Where the instance listens."""
     return Address(str(fields.get("ip", "")), number(fields, "port"))
+
+
+def flags_of(fields: Fields) -> set[str]:
+    """Its flags, such as ``s_down``."""
+    return set(str(fields.get("flags", "")).split(","))

@@ -178,7 +178,7 @@ def ask(command: Command, given: argparse.Namespace, *, endless: bool = False) -
     """Run it for the sentinels that were named; the exit status. People end an `endless` one with Ctrl-C."""
     from trio_sentinel.cli.client.run import run
 
-    return run(command, given, given.where, endless=endless)
+    return run(command, given, endless=endless)
 
 
 def complain(text: object) -> int:

@@ -7,13 +7,20 @@ from typing import Any, Final
 
 import attrs
 import msgspec
-import trio
 from attrs import Factory, frozen
 from msgspec.structs import replace
 
 from trio_sentinel.adapters.system import NAME
 from trio_sentinel.cli.client.access import Access, Unusable, Where, parse_where
-from trio_sentinel.cli.client.connection import FOUND_SENTINEL, SERVER, Connection, NoAnswer, denial, open_connection
+from trio_sentinel.cli.client.connection import (
+    FOUND_SENTINEL,
+    SERVER,
+    Connection,
+    NoAnswer,
+    at_once,
+    denial,
+    open_connection,
+)
 from trio_sentinel.cli.client.reach import best_informed, cuts, seen
 from trio_sentinel.errors import ProtocolError
 from trio_sentinel.model.reasons import HINTS, Code, Reason, can_vote
@@ -114,11 +121,10 @@ async def _ask_status(where: Where, access: Access, *, master: str | None = None
     async with open_connection(where, access) as connection:
         told = await ask_masters(connection)
         names = [one.get("name", "") for one in told]
-        if master is not None and master not in names:
-            raise NoAnswer(where, unknown_master(master, names))
         if master is not None:
-            told = tuple(one for one in told if one.get("name") == master)
-            names = [master]
+            if master not in names:
+                raise NoAnswer(where, unknown_master(master, names))
+            told, names = tuple(one for one in told if one.get("name") == master), [master]
         report = await explained(connection, names)
         if report is not None:
             return _located(report, where)
@@ -134,12 +140,11 @@ async def require_master(connection: Connection, name: str) -> None:
 
 def unknown_master(name: str, known: Iterable[str] | None) -> Reason:
     """The sentinel watches others, `known` if we asked for them."""
-    if known is None:
-        hint = "trio-sentinel status shows which it watches"
-        return Reason(code="unknown-master", text=f"This sentinel does not watch a master named {name}", hint=hint)
-    known = sorted(known)
-    shown = ", ".join(known[:5]) + (f" and {len(known) - 5} more" if len(known) > 5 else "")
-    hint = f"It watches {shown}" if known else "It watches none. SENTINEL MONITOR adds one"
+    hint = "trio-sentinel status shows which it watches"
+    if known is not None:
+        known = sorted(known)
+        shown = ", ".join(known[:5]) + (f" and {len(known) - 5} more" if len(known) > 5 else "")
+        hint = f"It watches {shown}" if known else "It watches none. SENTINEL MONITOR adds one"
     return Reason(code="unknown-master", text=f"This sentinel does not watch a master named {name}", hint=hint)
 
 
@@ -241,25 +246,19 @@ def _unproven(report: StatusReport) -> frozenset[str]:
 
 async def _ask_others(
     named: Sequence[Where], found: Mapping[str, Where], access: Access, unproven: Collection[str]
-) -> tuple[_Answer, ...]:
+) -> list[_Answer]:
     """All at the same time, except `unproven` ones that would get a password."""
-    answers: dict[int, _Answer] = {}
 
-    async def ask(number: int, where: Where, run_id: str | None) -> None:
+    async def ask(sentinel: tuple[str | None, Where]) -> _Answer:
+        run_id, where = sentinel
         if run_id in unproven and access.password is not None:
-            asked = AskedSentinel(address=str(where), id=run_id, answers=False, reason=UNPROVEN)
-            answers[number] = _Answer(asked=asked)
-        else:
-            answers[number] = await _ask_briefly(where, access, run_id)
+            return _Answer(asked=AskedSentinel(address=str(where), id=run_id, answers=False, reason=UNPROVEN))
+        return await _ask_briefly(where, access, run_id)
 
-    async with trio.open_nursery() as nursery:
-        all_of_them = [*((None, where) for where in named), *found.items()]
-        for number, (run_id, where) in enumerate(all_of_them):
-            nursery.start_soon(ask, number, where, run_id)
-    return tuple(answers[number] for number in sorted(answers))
+    return await at_once(ask, [*((None, where) for where in named), *found.items()])
 
 
-async def _ask_briefly(where: Where, access: Access, run_id: str | None = None) -> _Answer:
+async def _ask_briefly(where: Where, access: Access, run_id: str | None) -> _Answer:
     """Its identity, which address it names for each master, and what else it knows of few ones."""
     try:
         async with open_connection(where, access, longest=FOUND_SENTINEL) as connection:

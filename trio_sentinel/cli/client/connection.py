@@ -7,7 +7,7 @@ import socket
 import ssl
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Sequence
 from contextlib import asynccontextmanager
-from typing import Any, Final
+from typing import Any, Final, TypeVar
 
 import trio
 
@@ -19,6 +19,9 @@ from trio_sentinel.model.reasons import Code, Reason, hint_about
 from trio_sentinel.model.values import Address
 from trio_sentinel.wire import resp
 from trio_sentinel.wire.resp3 import INCOMPLETE, MAX_REPLY, ErrorText, ValueReader
+
+T = TypeVar("T")
+R = TypeVar("R")
 
 CHUNK: Final = 256 * 1024
 BATCH: Final = 200
@@ -88,7 +91,7 @@ class Connection:
         raise NoAnswer(self.where, _silent(self.where, self.timeout_s))
 
     async def _hear_why(self) -> None:
-        """Who has no place for us says so, and closes the connection before we have said anything. Raises NoAnswer."""
+        """A process without a free place says so, and closes the connection before it reads. Raises NoAnswer."""
         reply = await self.hear(self.timeout_s)
         if isinstance(reply, ErrorText):
             raise NoAnswer(self.where, denial(reply) or Reason(code="closed", text=f"It answers: {reply.text[:300]}"))
@@ -139,6 +142,19 @@ async def open_connection(
             with trio.move_on_after(0):  # does not wait to say goodbye in TLS if the other side does not read
                 await stream.aclose()
     raise NoAnswer(where, _silent(where, access.timeout_s if stream is None else PATIENCE * access.timeout_s))
+
+
+async def at_once(ask: Callable[[T], Awaitable[R]], everybody: Iterable[T]) -> list[R]:
+    """Ask them all at the same time. The answers are in the order of `everybody`."""
+    answers: dict[int, R] = {}
+
+    async def note(number: int, one: T) -> None:
+        answers[number] = await ask(one)
+
+    async with trio.open_nursery() as nursery:
+        for number, one in enumerate(everybody):
+            nursery.start_soon(note, number, one)
+    return [answers[number] for number in range(len(answers))]
 
 
 async def _connect(where: Where, access: Access) -> trio.abc.Stream:

@@ -24,7 +24,7 @@ from trio_sentinel.model.reasons import Reason
 from trio_sentinel.reports.history import HistoryReport
 from trio_sentinel.reports.merged import SentinelHistory
 from trio_sentinel.wire import documents
-from trio_sentinel.wire.fields import address_of
+from trio_sentinel.wire.fields import address_of, flags_of
 from trio_sentinel.wire.resp3 import ErrorText
 
 KEEPS_NONE = Reason(
@@ -128,9 +128,5 @@ async def _find_others(where: Where, access: Access, master: str | None) -> dict
         wanted = [name for name in names if master in (None, name)]
         replies = await connection.ask_all([("SENTINEL", "SENTINELS", name) for name in wanted])
     peers = (peer for reply in replies for peer in as_text_maps(reply))
-    found = {str(address_of(peer)): not {"unproven", "disconnected"} <= _flags(peer) for peer in peers}
+    found = {str(address_of(peer)): not {"unproven", "disconnected"} <= flags_of(peer) for peer in peers}
     return dict(islice(found.items(), MAX_ASKED))
-
-
-def _flags(peer: Mapping[str, str]) -> set[str]:
-    return set(peer.get("flags", "").split(","))

@@ -12,7 +12,7 @@ from rich.console import RenderableType
 
 from trio_sentinel.cli.client.access import GOOD, WARNING, Access, Where, parse_where
 from trio_sentinel.cli.client.cluster import require_master
-from trio_sentinel.cli.client.connection import Connection, NoAnswer, denial, open_connection
+from trio_sentinel.cli.client.connection import Connection, NoAnswer, at_once, denial, open_connection
 from trio_sentinel.cli.client.run import tell
 from trio_sentinel.cli.screens import page
 from trio_sentinel.cli.switchover import who
@@ -160,21 +160,14 @@ async def foresee(report: StatusReport, login: Access, hint: str, *, binds: bool
         if problem.code == Code.DISK.value:
             raise NoAnswer(report.sentinel.address, problem)
     places = dict.fromkeys(one.address for master in report.masters for one in master.sentinels)
-    stock: set[str] = set()
-    silent: set[str] = set()
-
-    async def ask_one(place: str) -> None:
-        if (why := await _no_orders_of(place, login)) is not None:
-            (stock if why.code == STOCK else silent).add(place)
-
-    async with trio.open_nursery() as nursery:
-        for place in places:
-            nursery.start_soon(ask_one, place)
+    found = zip(places, await at_once(lambda place: _no_orders_of(place, login), places), strict=True)
+    codes = {place: why.code for place, why in found if why is not None}
     binding = True
     for master in report.masters:
-        unaware = {one.address for one in master.sentinels} & (stock | silent)
+        unaware = {one.address for one in master.sentinels} & codes.keys()
         binding = binding and not (binds and len(unaware) >= votes_needed(len(master.sentinels), master.quorum))
-    return _problems(sorted(stock), sorted(silent), hint, binding=binding)
+    stock = {place for place, code in codes.items() if code == STOCK}
+    return _problems(sorted(stock), sorted(codes.keys() - stock), hint, binding=binding)
 
 
 def show(given: argparse.Namespace, done: Ordered) -> int:

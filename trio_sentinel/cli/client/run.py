@@ -26,10 +26,10 @@ LOST = "lost"
 """The code of the reason when a sentinel got an order and did not answer."""
 
 
-def run(command: Command, given: argparse.Namespace, places: Sequence[str], *, endless: bool = False) -> int:
-    """Run it for the sentinels at `places`, by default the one on this machine; the exit status."""
+def run(command: Command, given: argparse.Namespace, *, endless: bool) -> int:
+    """Run it for the sentinels that were named, by default the one on this machine; the exit status."""
     try:
-        wheres = [access.parse_where(place) for place in places] or [access.USUAL]
+        wheres = [access.parse_where(place) for place in given.where] or [access.USUAL]
         login = access.access_of(given)
         if endless:
             return trio.run(_until_signal, command, given, wheres, login)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Sequence
-from itertools import islice
+from itertools import chain, islice
 from typing import Final
 
 import trio
@@ -13,9 +13,10 @@ from trio_sentinel.adapters.tls import make_contexts
 from trio_sentinel.cli.check import Checked
 from trio_sentinel.cli.client.access import Access
 from trio_sentinel.cli.client.cluster import MAX_ASKED
+from trio_sentinel.cli.client.connection import at_once
 from trio_sentinel.cli.doctor import advice
 from trio_sentinel.cli.doctor.advice import Finding
-from trio_sentinel.cli.doctor.sentinels import SILENT, about_itself, ask_peers, foreign_servers, is_running
+from trio_sentinel.cli.doctor.sentinels import SILENT, about_itself, ask_peer, foreign_servers, is_running
 from trio_sentinel.cli.doctor.servers import Server, ask_server, hear_hellos, refused_logins
 from trio_sentinel.cli.doctor.trust import Trust
 from trio_sentinel.errors import StartupError
@@ -42,18 +43,14 @@ async def examine(checked: Checked, timeout_s: float) -> list[Finding]:
     user, password = snapshot.settings.peer_login(directives.requirepass or None)
     peers = Access(user=user, password=password, tls=tls, timeout_s=timeout_s)
     answer = await is_running(directives, snapshot.my_id, peers)
-    found: dict[str, list[Finding]] = {}
     limit = trio.CapacityLimiter(AT_ONCE)
 
-    async def look(master: MasterSnapshot) -> None:
+    async def look(master: MasterSnapshot) -> list[Finding]:
         async with limit:
-            found[master.name] = await _about_master(checked, master, peers, answer)
+            return await _about_master(checked, master, peers, answer)
 
-    async with trio.open_nursery() as nursery:
-        for master in snapshot.masters:
-            nursery.start_soon(look, master)
-    own = about_itself(directives, snapshot.my_id, answer)
-    return [*own] + [finding for master in snapshot.masters for finding in found[master.name]]
+    found = await at_once(look, snapshot.masters)
+    return [*about_itself(directives, snapshot.my_id, answer), *chain.from_iterable(found)]
 
 
 async def _about_master(
@@ -100,7 +97,10 @@ async def _about_master(
     ]
     others = _peers(master, snapshot.my_id, hellos)
     hangs = isinstance(answer, Reason) and answer.code == SILENT  # then nobody reaches it
-    return found + await ask_peers(master.name, others, snapshot, peers, trust, running=bool(answer) and not hangs)
+    running = bool(answer) and not hangs
+    return found + await at_once(
+        lambda peer: ask_peer(master.name, peer, snapshot.my_id, peers, trust, running=running), others.items()
+    )
 
 
 async def _all_servers(master: MasterSnapshot, login: Access, foreign: Collection[Address]) -> list[Server]:
@@ -109,13 +109,9 @@ async def _all_servers(master: MasterSnapshot, login: Access, foreign: Collectio
     found: dict[Address, Server] = {}
     wanted = [address for address in (master.address, *master.replicas) if address not in foreign]
 
-    async def ask(address: Address) -> None:
-        found[address] = await ask_server(address, master.settings, login)
-
     for _ in range(3):  # from a replica to its master, and from there to the other replicas
-        async with trio.open_nursery() as nursery:
-            for address in wanted:
-                nursery.start_soon(ask, address)
+        asked = await at_once(lambda address: ask_server(address, master.settings, login), wanted)
+        found |= {server.address: server for server in asked}
         told = [server.reading for server in found.values()]
         named = [address for reading in told for address in reading.replicas]
         named += [

@@ -2,10 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Iterator, Mapping
+from collections.abc import Iterator
+from functools import partial
 from typing import Final
-
-import trio
 
 from trio_sentinel.adapters import system
 from trio_sentinel.cli.client.access import Access
@@ -13,7 +12,6 @@ from trio_sentinel.cli.client.cluster import as_text_maps, explained
 from trio_sentinel.cli.client.connection import (
     FOUND_SERVER,
     WRONG_LOGIN,
-    Connection,
     NoAnswer,
     denial,
     open_connection,
@@ -21,9 +19,9 @@ from trio_sentinel.cli.client.connection import (
 from trio_sentinel.cli.doctor.advice import Finding
 from trio_sentinel.cli.doctor.trust import Trust
 from trio_sentinel.model.reasons import Code, Reason
-from trio_sentinel.model.snapshot import Snapshot
 from trio_sentinel.model.values import Address, RunId
 from trio_sentinel.wire.conf import Directives
+from trio_sentinel.wire.fields import flags_of
 from trio_sentinel.wire.resp3 import ErrorText
 
 SILENT: Final = "timeout"
@@ -79,33 +77,12 @@ def about_itself(directives: Directives, my_id: RunId | None, answer: bool | Rea
     yield Finding(level="warning", about=about, code=answer.code, text=text, hint=hint)
 
 
-async def ask_peers(
-    name: str, peers: Mapping[RunId, Address], snapshot: Snapshot, access: Access, trust: Trust, *, running: bool
-) -> list[Finding]:
-    """One finding for each other sentinel of the master `name`."""
-    found: dict[RunId, Finding] = {}
-
-    async def ask(run_id: RunId, address: Address) -> None:
-        def check(connection: Connection) -> Awaitable[None]:
-            return trust.check(connection, run_id, address)
-
-        found[run_id] = await _ask(name, address, snapshot.my_id, access, check, running=running)
-
-    async with trio.open_nursery() as nursery:
-        for run_id, address in peers.items():
-            nursery.start_soon(ask, run_id, address)
-    return [found[run_id] for run_id in peers]
-
-
-async def _ask(
-    name: str,
-    address: Address,
-    my_id: RunId | None,
-    access: Access,
-    check: Callable[[Connection], Awaitable[None]],
-    *,
-    running: bool,
+async def ask_peer(
+    name: str, peer: tuple[RunId, Address], my_id: RunId | None, access: Access, trust: Trust, *, running: bool
 ) -> Finding:
+    """What is found at one other sentinel of the master `name`."""
+    run_id, address = peer
+    check = partial(trust.check, run_id=run_id, address=address)
     about = str(address)
     try:
         async with open_connection(address, access, check=check, longest=FOUND_SERVER) as connection:
@@ -127,7 +104,7 @@ async def _ask(
             text = "It does not know the sentinel of this file, which runs"
             hint = "Sentinels find each other through the master: does each of them reach the same one?"
             return Finding(level="problem", about=about, code="not-known", text=text, hint=hint)
-        if {"s_down", "disconnected"} & set(mine.get("flags", "").split(",")):
+        if {"s_down", "disconnected"} & flags_of(mine):
             text = f"It does not reach the sentinel of this file at {mine.get('ip')}:{mine.get('port')}"
             hint = "Open that port for it, or announce another address: sentinel announce-ip, sentinel announce-port"
             return Finding(level="problem", about=about, code="not-reached", text=text, hint=hint)

@@ -7,14 +7,24 @@ never comes: the connection ends.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
+from itertools import product
 from typing import Any, Final, TypeAlias
 
 import trio
 from attrs import frozen
+from msgspec.structs import replace
 
 from trio_sentinel.cli.client.access import Access
 from trio_sentinel.cli.client.cluster import as_text_map
-from trio_sentinel.cli.client.connection import FOUND_SERVER, WRONG_LOGIN, Connection, NoAnswer, denial, open_connection
+from trio_sentinel.cli.client.connection import (
+    FOUND_SERVER,
+    WRONG_LOGIN,
+    Connection,
+    NoAnswer,
+    at_once,
+    denial,
+    open_connection,
+)
 from trio_sentinel.model.reasons import Code, Reason
 from trio_sentinel.model.settings import MasterSettings
 from trio_sentinel.model.values import Address, Hello, InfoReading, Role
@@ -123,27 +133,20 @@ async def refused_logins(
     addresses: Iterable[Address], logins: Iterable[Login], access: Access
 ) -> dict[tuple[Address, Login], str]:
     """Which server refuses which login, and how: a replica logs in at its master with its `masterauth`."""
-    refused: dict[tuple[Address, Login], str] = {}
 
-    async def attempt(address: Address, login: Login) -> None:
-        user, password = login
-        one = Access(user=user, password=password, tls=access.tls, timeout_s=access.timeout_s)
+    async def refusal(attempt: tuple[Address, Login]) -> str | None:
+        address, (user, password) = attempt
+        login = replace(access, user=user, password=password)
         try:
-            async with open_connection(address, one, resp3=False, longest=FOUND_SERVER) as connection:
+            async with open_connection(address, login, resp3=False, longest=FOUND_SERVER) as connection:
                 reply = await connection.ask("PING")
         except NoAnswer as error:
-            if error.reason.code in (*WRONG_LOGIN, "refused-login"):
-                refused[address, login] = error.reason.text
-            return
-        if isinstance(reply, ErrorText) and reply.text.startswith("NOAUTH"):
-            refused[address, login] = "A password is needed"
+            return error.reason.text if error.reason.code in (*WRONG_LOGIN, "refused-login") else None
+        return "A password is needed" if isinstance(reply, ErrorText) and reply.text.startswith("NOAUTH") else None
 
-    known = tuple(logins)
-    async with trio.open_nursery() as nursery:
-        for address in addresses:
-            for login in known:
-                nursery.start_soon(attempt, address, login)
-    return refused
+    attempts = list(product(addresses, logins))
+    refusals = zip(attempts, await at_once(refusal, attempts), strict=True)
+    return {attempt: text for attempt, text in refusals if text is not None}
 
 
 async def hear_hellos(

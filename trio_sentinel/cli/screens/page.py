@@ -27,11 +27,11 @@ UNKNOWN: Final = "?"
 Cell: TypeAlias = str | Text
 
 
-def safe(text: object, *, longest: int = LONGEST) -> str:
+def safe(text: object) -> str:
     """A text from outside without anything that a terminal obeys, and not endless."""
     shown = str(text)
-    if len(shown) > longest:
-        shown = shown[: longest - 3] + "..."
+    if len(shown) > LONGEST:
+        shown = shown[: LONGEST - 3] + "..."
     if shown.isprintable():
         return shown
     return "".join(char if char.isprintable() else _escaped(char) for char in shown)
@@ -152,12 +152,11 @@ def size(number: int | None) -> str:
     """Bytes as people read them."""
     if number is None:
         return UNKNOWN
-    amount = float(number)
-    for unit in ("B", "kB", "MB", "GB"):
-        if amount < 1000 or unit == "GB":
-            return f"{amount:.0f} {unit}" if unit == "B" or amount >= 10 else f"{amount:.1f} {unit}"
-        amount /= 1000
-    raise AssertionError
+    amount, unit = float(number), "B"
+    for larger in ("kB", "MB", "GB"):
+        if amount >= 1000:
+            amount, unit = amount / 1000, larger
+    return f"{amount:.0f} {unit}" if unit == "B" or amount >= 10 else f"{amount:.1f} {unit}"
 
 
 def length(ms: int) -> str:

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from rich.console import RenderableType
-from rich.text import Text
 
 from trio_sentinel.cli.screens import page
 from trio_sentinel.cli.screens.page import BAD, GOOD, say
@@ -34,7 +33,7 @@ def _lines(report: SwitchoverReport) -> Iterator[RenderableType]:
             yield say(f"{name}: the master cannot be moved now. Nothing was changed.", BAD)
             yield page.reasons(report.reasons)
         case "given-up":
-            yield Text.assemble(say(f"{name}: the master was not moved.", BAD))
+            yield say(f"{name}: the master was not moved.", BAD)
             yield page.reasons(report.reasons)
 
 
