@@ -21,7 +21,7 @@ NAMES: Final = {
     "WatcherTooSlow": ("trio_sentinel.runtime.publisher", "EventReaderTooSlow"),
     "bulletins_of": ("trio_sentinel.wire.notifications", "notifications_of"),
 }
-"""Of the package: where it is now, and its name there."""
+"""Old names of the package: the module that has each one now, and its name there."""
 
 EVENT_FIELDS: Final = {
     "MasterMonitored": {"twin": "same_address_as"},
@@ -45,7 +45,7 @@ SIM_NAMES: Final = {
     "rehearse": "simulate_incident",
     "spread": "distribute",
 }
-"""Of trio_sentinel.sim."""
+"""Old names of trio_sentinel.sim."""
 
 SIM_FIELDS: Final = {
     "Loss": {"told": "text"},

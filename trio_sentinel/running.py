@@ -105,7 +105,7 @@ class Running:
         self._version = AsyncValue(parts.bridge.version)
         """Changes with each decision."""
         self._addresses: dict[str, AsyncValue[Address]] = {}
-        """Of the masters whose address somebody has asked for."""
+        """Only for the masters whose address somebody has asked for."""
 
     # ------------------------------------------------------------ reading
 

@@ -47,7 +47,7 @@ _SIZE: Final = (
     "SELECT (page_count - freelist_count) * page_size FROM pragma_page_count, pragma_freelist_count, pragma_page_size"
 )
 _MORE_FAILOVERS: Final = "SELECT (SELECT count(*) FROM failovers) > (SELECT count(*) FROM entries)"
-"""Then they go when the file is too large, else the entries: strangers can cause any number of these."""
+"""If so, failovers are removed from a file that is too large; else entries, of which strangers can cause any number."""
 _TABLES: Final = """
 CREATE TABLE entries(id INTEGER PRIMARY KEY, at_ms INTEGER, master TEXT, version INTEGER, body TEXT);
 CREATE TABLE failovers(id INTEGER PRIMARY KEY, at_ms INTEGER, master TEXT, version INTEGER, body TEXT);
@@ -63,7 +63,7 @@ class JournalFile:
     max_bytes: int
     max_age_ms: int
     is_usual: bool = False
-    """Whether the path is the usual one. Whatever is there was a journal."""
+    """Whether the path is the default one, where any file must have been a journal."""
     keep_free_bytes: int = KEEP_FREE_BYTES
     wall_s: Callable[[], float] = time.time
     migrations: tuple[Migration, ...] = MIGRATIONS
@@ -175,8 +175,8 @@ class JournalFile:
                 self._prune(connection)
 
     def _prune(self, connection: sqlite3.Connection) -> None:
-        """Remove the oldest rows when the file is too large or they are too old. Of these at most a part at a time: the
-        clock may be wrong."""
+        """Remove the oldest rows when the file is too large or they are too old. Only a part of the old ones
+        goes each time: the clock may be wrong."""
         too_old_ms = self.wall_s() * 1000 - self.max_age_ms
         for table in ("entries", "failovers"):
             self._remove_oldest(connection, table, before_ms=too_old_ms)

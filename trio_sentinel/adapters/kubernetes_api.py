@@ -23,7 +23,7 @@ CORE: Final = "/api/v1"
 DISCOVERY: Final = "/apis/discovery.k8s.io/v1"
 ANSWER_S: Final = 3.0
 MAX_BYTES: Final = 4 * 1024 * 1024
-"""A longer answer is none to our questions."""
+"""No answer to our questions is longer."""
 
 
 class ApiError(Exception):
@@ -67,7 +67,7 @@ class Session:
             raise ApiError(_told(self._connection, error)) from error
         try:
             found = json.loads(content)
-        except ValueError:  # of something that stands between, such as a proxy
+        except ValueError:  # the answer of a proxy, for example
             found = None
         return Answer(answer.status, found if isinstance(found, dict) else {})
 
@@ -80,7 +80,7 @@ def _told(connection: http.client.HTTPSConnection, error: Exception) -> str:
 @contextmanager
 def connected(settings: Kubernetes, *, answer_s: float = ANSWER_S) -> Iterator[Session]:
     """A connection with the token and the certificate as they are on disk now: the cluster renews them. Raises ApiError
-    if that cannot be."""
+    if they cannot be used."""
     where = settings.api or _in_this_cluster()
     host, _, port = where.rpartition(":")
     try:

@@ -73,7 +73,7 @@ async def start_script(path: str, arguments: tuple[str, ...]) -> ChildScript:
 
 async def reap_orphans(*, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED) -> None:
     """Remove ended processes whose parents are gone, such as those of a health check that was killed. The kernel gives
-    them to the first process of a container; they would stay until it may have no more processes."""
+    them to the first process of a container; they would pile up until it reaches its limit of processes."""
     with trio.open_signal_receiver(signal.SIGCHLD) as ends:
         task_status.started()
         async for _ in ends:

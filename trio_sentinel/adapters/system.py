@@ -129,7 +129,7 @@ def _unwatched(maxclients: int, links: int) -> tuple[str, ...]:
 
 def growing_client_limit(warn: Callable[[str], None] = lambda text: None) -> Callable[[int, int], int]:
     """`client_limit` for a process of our own: masters may be added while it runs, and then its limit of open files is
-    raised again. `warn` gets a text when that fails, and whenever a quarter more links are needed than then."""
+    raised again. `warn` gets a text when that fails, and whenever the links have grown by a quarter since."""
     known = told = 0
 
     def limit(maxclients: int, links: int) -> int:

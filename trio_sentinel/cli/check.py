@@ -116,7 +116,7 @@ def _is_one_place() -> bool:
 
 
 def read(words: Sequence[str], command: str) -> Checked | None:
-    """Read FILE and the options behind it, for `command`. None if impossible; then the reason was printed."""
+    """Read FILE and the options after it, for `command`. None if impossible; then the reason was printed."""
     from trio_sentinel.adapters.disk import NAMES_S
     from trio_sentinel.adapters.extras_file import load_proofs
     from trio_sentinel.adapters.logs import Log, LogOptions

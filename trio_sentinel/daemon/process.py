@@ -39,7 +39,7 @@ REFUSED: Final = 1
 CRASHED: Final = 99
 INTERRUPTED: Final = 130
 END_LIMIT_S: Final = 8.0
-"""How long the end may take. It saves what is unsaved, which takes milliseconds, or for ever where a disk hangs."""
+"""How long the end may take. It saves what is unsaved, which takes milliseconds, or forever where a disk hangs."""
 LAST_WORDS_S: Final = 1.0
 SWITCH_S: Final = 0.0005
 """How long one thread may go on when another one wants to run. With Python's default, which is ten times as long, the

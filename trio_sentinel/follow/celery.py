@@ -73,7 +73,7 @@ class Backend(RedisBackend):  # type: ignore[misc]
     """Where results are kept: before the URL in ``result_backend``."""
 
     def _params_from_url(self, address: str, defaults: dict[str, Any]) -> dict[str, Any]:
-        url.read(address)  # a mistake is told at the start
+        url.read(address)  # a mistake is reported at the start
         kept = {name: value for name, value in defaults.items() if name not in ("host", "port", "db", "password")}
         return {**kept, "url": address}
 

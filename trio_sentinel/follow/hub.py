@@ -49,7 +49,7 @@ class Hub:
         await asyncio.sleep(0)  # transports that were aborted close their sockets now
 
     def start(self, work: Coroutine[Any, Any, None]) -> asyncio.Task[None]:
-        """Run a task, which ends with the thread at last."""
+        """Run a task, which ends with the thread at the latest."""
         task = self.loop.create_task(work)
         self._tasks.add(task)
         task.add_done_callback(self._tasks.discard)
@@ -209,7 +209,7 @@ _lock = threading.RLock()  # the garbage collector may end a pool, and with it a
 _hub: Hub | None = None
 _followers: set[Known] = set()
 _from_parent: list[object] = []
-"""Of the process that was forked. To clean it up would disturb the parent, or wait for a thread that is not there."""
+"""Objects of the parent process. Cleaning them up would disturb the parent, or wait for a thread that is not there."""
 
 
 def join(known: Known) -> None:

@@ -19,7 +19,7 @@ BYTES_AT_ONCE = 65536
 
 
 class Listener(Protocol):
-    """Who asks for a master, and hears of it."""
+    """An object that asks for a master, and gets the answers."""
 
     settings: Settings
     wants_replicas: bool

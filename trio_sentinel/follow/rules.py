@@ -22,12 +22,12 @@ from trio_sentinel.model.values import Address
 MAX_SENTINELS: Final = 32
 """At most this many are asked; addresses beyond them that sentinels name are ignored."""
 HURRY_S: Final = 0.5
-"""Between two questions while there is no master. Sentinels also tell a switch without being asked."""
+"""The time between two questions while there is no master. Sentinels also tell a switch without being asked."""
 FORGET_S: Final = 60.0
 """How long a sentinel that the program did not name is still asked after it last answered or another one named it. It
 may be starting again, and the others may have been reset."""
 ROLE_AGAIN_S: Final = (0.05, 0.1, 0.2, 0.5)
-"""Between two questions to a server that did not prove to be a master."""
+"""The time between two questions to a server that did not prove to be a master."""
 
 
 @frozen
@@ -298,7 +298,7 @@ class Follower:
     def _may_follow(self, best: Address, epoch: int, count: int, known: int, now: float) -> bool:
         """Whether `best` is right, which `count` of `known` sentinels name with the newest `epoch` heard now."""
         if epoch < self._epoch:
-            # They have old knowledge, unless an operator has configured all of them anew. One may be gone for good.
+            # They have old knowledge, unless an operator has reconfigured all of them. One may be gone for good.
             return count == sum(1 for one in self._sentinels.values() if not one.is_gone(now))
         if best == self._named or count * 2 > known:
             return True

@@ -13,7 +13,7 @@ from trio_sentinel.follow.settings import NoMaster, NoReplica, Settings
 from trio_sentinel.model.values import Address
 
 AVOIDED_S: Final = 1.0
-"""For this long a replica to which a connection failed is the last choice."""
+"""A replica to which a connection failed is the last choice for this long."""
 
 
 class MasterTarget:

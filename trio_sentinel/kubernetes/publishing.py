@@ -27,7 +27,7 @@ ATTEMPT_S: Final = 10.0
 FIRST_DELAY_S: Final = 0.25
 MAX_DELAY_S: Final = 15.0
 LOOK_S: Final = 60.0
-"""How often a Service is looked at that nobody has changed, as far as we know: somebody may have deleted its slice."""
+"""How often an unchanged Service is checked: somebody may have deleted its slice."""
 DOUBTED_S: Final = (0.02, 1.0)
 """How soon it looks again whether the master has been found, at first and in the end: an INFO that says so may be no
 news for anybody else."""

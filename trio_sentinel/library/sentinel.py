@@ -45,7 +45,7 @@ SPREAD_S = 3.0
 LOOK_AGAIN_S = 0.05
 """How often `wait_ready` looks, because not all that it needs to know comes as an event."""
 DRAIN_AGAIN_MS = 60_000
-"""The order to drain a machine is given anew after this time, so that nobody waits for a caller who is gone."""
+"""The order to drain a machine is renewed after this time, so that nobody waits for a caller who is gone."""
 
 A = TypeVar("A", bound=Event)
 B = TypeVar("B", bound=Event)

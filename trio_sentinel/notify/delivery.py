@@ -32,7 +32,7 @@ MAX_QUEUED: Final = 64
 LOOK_S: Final = 5.0
 """Events within this time share a message."""
 QUIET_S: Final = 30.0
-"""At least this much time lies between two messages."""
+"""The least time between two messages."""
 
 
 @frozen(kw_only=True)

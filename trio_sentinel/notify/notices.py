@@ -34,7 +34,7 @@ PROBLEMS: Final = {
 
 
 CHANGES: Final = frozenset({"+monitor", "-monitor", "+set", "+reset-master", "globals-changed", "command-run"})
-"""What people order of one sentinel. Those who order something of all of them are named when it matters."""
+"""What people order of one sentinel. People who give an order to all of them are named when it matters."""
 T = TypeVar("T")
 _Waiting: TypeAlias = dict[str, tuple[float, T]]
 """By master: when something is reported, unless it is over by then, and what."""

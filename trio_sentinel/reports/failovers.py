@@ -16,7 +16,7 @@ from trio_sentinel.reports.history import FailoverRecord, JournalEntry, PhaseTim
 
 CAUSES: Final = {"forced": "ordered by an operator", "coordinated": "ordered by an operator, without losing a write"}
 TURN_MS: Final = 1000
-"""The time until it is a sentinel's turn belongs to the election. Whoever begins later had a reason to wait."""
+"""The wait for a sentinel's turn belongs to the election. A sentinel that begins later had a reason to wait."""
 TOO_FEW_VOTES: Final = "too few sentinels voted for it"
 ABORTS: Final = {
     "-failover-abort-not-elected": TOO_FEW_VOTES,

@@ -24,10 +24,10 @@ MAX_JOIN_S: Final = 10.0
 """... or JOIN_SHARE times the duration of the last save, at most MAX_JOIN_S: a start with a thousand masters changes a
 large file a thousand times."""
 FIRST_SAVE_S: Final = 3.0
-"""When the file is saved after the start, if nothing has asked for it before: the first save makes all lines anew,
+"""When the file is saved after the start, if nothing has asked for it before: the first save builds every line,
 which takes a tenth of a second with a thousand masters, and a vote should not wait for that."""
 HANGS_S: Final = 5.0
-"""A disk that takes longer for a save does not answer. A file server that is gone gives no error, and every vote waits
+"""A disk that takes longer for a save counts as hung. A file server that is gone gives no error, and every vote waits
 for it."""
 BUSY_FACTOR: Final = 12
 """While this process gets too little time, a save may take this many times as long: its thread gets no more, either."""

@@ -47,8 +47,8 @@ class Forewarnings:
         self._log = log
         self._waiting: list[str] = []
         self._found: dict[str, dict[tuple[str, str, bool], int]] = {}
-        """Master -> place, code, and whether the master was down -> how often it was there, or `SAID`. What stands in
-        the way is told again when a failover is needed."""
+        """Master -> place, code, and whether the master was down -> how often it was there, or `SAID`. An obstacle
+        is logged again when a failover is needed."""
 
     def look(self) -> None:
         masters = self._model.state.masters

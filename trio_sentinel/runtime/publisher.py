@@ -32,8 +32,8 @@ from trio_sentinel.wire.notifications import Notification, Notifications, notifi
 E_co = TypeVar("E_co", covariant=True)
 
 SLICE_S: Final = 0.003
-"""Subscribers are served for this long before other clients are. Each slice waits for a turn of the reactor, so with
-shorter ones the last subscriber would wait longer."""
+"""Subscribers are served for this long, then other clients get their turn. Each slice waits for a turn of the
+reactor, so with shorter ones the last subscriber would wait longer."""
 STEP: Final = 32
 """How many subscribers are served between two looks at the time."""
 MAX_WAITING: Final = 8192
@@ -179,7 +179,7 @@ class EventStream(Generic[E_co]):
 
 @define(eq=False, repr=False)
 class EventPublisher:
-    """One for each sentinel; its rules stand at the top of this module."""
+    """One for each sentinel; its rules are at the top of this module."""
 
     log: Log
     run_script: RunScript

@@ -22,13 +22,13 @@ ANSWER_S: Final = 2.0
 LATER: Final = ("INPROG", "NOGOODSLAVE", "GIVENUP")
 """Errors that may be gone in a moment."""
 AGAIN_S: Final = 0.3
-"""Between two attempts."""
+"""The time between two attempts."""
 SWITCH_S: Final = 10.0
 """A failover that has begun is over by then, or has failed."""
 CAUGHT_UP_S: Final = 1.0
 """How long paused writers wait, at most, for replicas to catch up."""
 ACKNOWLEDGED_S: Final = 0.01
-"""Between two looks at how far they are."""
+"""The time between two checks of their offsets."""
 LED_S: Final = 3.0
 """Other sentinels hear of a switch at once, or within two seconds from a stock sentinel."""
 

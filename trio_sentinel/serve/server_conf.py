@@ -98,13 +98,13 @@ def read(words: Sequence[str], files: Reader) -> ServerConf:
 
 
 def arguments(words: Sequence[str]) -> Sequence[str]:
-    """What follows the program of the server. It may stand behind another one, such as ``gosu valkey``."""
+    """What follows the program of the server. That may follow another program, such as ``gosu valkey``."""
     servers = [at for at, word in enumerate(words) if word.endswith("-server")]
     return words[(servers or [0])[0] + 1 :]
 
 
 def with_master(words: Sequence[str], master: Address | None, conf: ServerConf) -> list[str]:
-    """The command that starts the server as a replica of `master`, or as a master without one. Options behind the file
+    """The command that starts the server as a replica of `master`, or as a master without one. Options after the file
     win over a line ``replicaof`` in it, which the server itself may have written."""
     more = ["--replicaof", *(("no", "one") if master is None else (master.host, str(master.port)))]
     if conf.daemonize:

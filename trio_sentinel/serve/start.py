@@ -14,11 +14,11 @@ from trio_sentinel.serve.sentinels import Sentinels, wait_named
 from trio_sentinel.serve.server_conf import ServerConf
 
 AGAIN_S: Final = 1.0
-"""Between two looks at the replicas while one of them should take over."""
+"""The time between two checks of the replicas while one of them should take over."""
 PATIENCE_S: Final = 2.0
 """Sentinels that do not answer in this time are worth a line in the log."""
 TELL_S: Final = 30.0
-"""Between two equal lines."""
+"""The time between two equal lines in the log."""
 
 
 async def find_master(sentinels: Sentinels, conf: ServerConf, timeout_s: float, log: Log) -> Address | None:

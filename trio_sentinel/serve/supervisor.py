@@ -35,10 +35,10 @@ from trio_sentinel.wire.resp3 import ErrorText
 STOPS: Final = (signal.SIGTERM, signal.SIGINT)
 PASSED_ON: Final = (signal.SIGHUP, signal.SIGQUIT, signal.SIGUSR1, signal.SIGUSR2)
 CORRECT_S: Final = 10.0
-"""For this long after its start a master is compared with what the sentinels say. Then they correct it themselves."""
+"""A master is compared with what the sentinels say for this long after its start. Then they correct it themselves."""
 REPLACED_S: Final = 3.0
-"""For this long after the end of its server this process sees to it that the sentinels replace it. The next start goes
-on with that."""
+"""After the end of its server, this process asks the sentinels to replace it for this long. The next start
+continues that."""
 REFUSED: Final = 1
 """The status of a server that cannot start."""
 AGAIN_S: Final = 0.2

@@ -1,4 +1,4 @@
-"""Deployments of one process take turns with what needs much time of the interpreter: to start, and to fail over.
+"""Deployments of one process take turns with the work that keeps the interpreter busy: starts and failovers.
 
 All together they would be so slow that sentinels find healthy servers down, and no failover ends.
 """
@@ -15,7 +15,7 @@ import trio
 
 AT_ONCE: Final = 3
 TURN_S: Final = 10.0
-"""How long a failover may have its turn. A test may prevent that it ends."""
+"""How long a failover may have its turn. A test may keep it from ending."""
 POLL_S: Final = 0.02
 
 
@@ -26,7 +26,7 @@ class Turns:
         self._lock = threading.Lock()
         self._free = AT_ONCE
         self._urgent = 0
-        """How many wait that go before the others."""
+        """How many urgent ones wait. They go before the others."""
 
     def take(self, *, urgent: bool) -> bool:
         """Whether there is one."""

@@ -117,7 +117,7 @@ class Counters:
             yield metric
 
     def failovers(self, name: str, result: str) -> int:
-        """How many of one master ended so."""
+        """How many failovers of one master ended with this result."""
         return self._failovers.get((name, result), 0)
 
     def keep(self, names: Collection[str]) -> None:
@@ -133,7 +133,7 @@ class Text:
         self._counters = counters
         self._kept: dict[str, tuple[Sequence[str], Sequence[Value], bytes]] = {}
         self._labels: tuple[list[str], list[str], list[str]] = ([], [], [])
-        """Of the last scrape: names, addresses, the labels made of them."""
+        """The names and addresses of the last scrape, and the labels made from them."""
 
     def families(
         self,

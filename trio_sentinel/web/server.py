@@ -82,7 +82,7 @@ class Budget:
     _turn: trio.StrictFIFOLock = field(factory=trio.StrictFIFOLock, init=False)
 
     async def wait(self) -> None:
-        """As long as too much was used. One after the other: if all waiting tasks went on together, they would use up
+        """Wait while too much was used. Tasks wait one after the other: if all went on together, they would use up
         the next seconds, too."""
         async with self._turn:
             while (left_s := self._count()) < 0:  # noqa: ASYNC110 - a clock sets no event
@@ -141,7 +141,7 @@ class Connection:
     first: bytes = b""
     """What was read when it was accepted."""
     scope: trio.CancelScope = field(factory=trio.CancelScope)
-    """Of the task that serves it."""
+    """The scope of the task that serves it."""
     sends_since_s: float | None = None
     """When the current send began."""
     certificate: Mapping[str, Any] | None = None

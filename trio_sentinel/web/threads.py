@@ -49,7 +49,7 @@ class Loop:
 class SentinelSide:
     """The loop that monitors: tasks that tell the server what it asks for. `nursery` is theirs.
 
-    An error in one of them is told in the log and to the request, and never reaches the sentinel.
+    An error in one of them is reported in the log and to the request, and never reaches the sentinel.
     """
 
     def __init__(self, sentinel: Running, nursery: trio.Nursery, log: Log) -> None:
@@ -99,7 +99,7 @@ class SentinelSide:
         raise NoReport
 
     def report_bug(self, error: Exception) -> None:
-        """Tell it in the log, once. May be called from both threads."""
+        """Log it, once. May be called from both threads."""
         text = f"A bug in the HTTP port, which goes on: {error!r}"
         if text not in self._reported and len(self._reported) < MAX_REPORTED:
             self._reported.add(text)

@@ -18,7 +18,7 @@ _ALL: Final = 2**256 - 1
 _UPPER: Final = sum(1 << char for char in range(65, 91))
 
 Piece: TypeAlias = bytes | tuple[int, ...]
-"""What stands between two stars. Plain characters are `bytes`; with classes or ``?``, each character is a set of those
+"""The part between two stars. Plain characters are `bytes`; with classes or ``?``, each character is a set of those
 that fit: a number with a bit for each. Sets of Python would take a hundred times the memory."""
 
 

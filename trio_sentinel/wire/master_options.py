@@ -60,7 +60,7 @@ OPTIONS: Final = {
     "auth-user": Option("auth_user", "USER"),
     "master-reboot-down-after-period": Option("reboot_down_after_ms", "MILLISECONDS", (0, MAX_MS)),
 }
-"""By the word behind ``sentinel``, in the order in which they are written to the file."""
+"""By the word after ``sentinel``, in the order in which they are written to the file."""
 
 ALIASES: Final = {"primary-reboot-down-after-period": "master-reboot-down-after-period"}
 """Other words for them, which are read and never written."""

@@ -34,7 +34,7 @@ MAX_SECRETS: Final = 2
 NONCE: Final = 16  # bytes
 _PROOF: Final = 32  # hexadecimal characters
 _FINGERPRINT: Final = 12  # the same
-_PLAIN: Final = re.compile(rb"(?!\w+ *= )(?:(?! #)[ -~])+")  # neither a setting nor a comment behind it
+_PLAIN: Final = re.compile(rb"(?!\w+ *= )(?:(?! #)[ -~])+")  # not a setting, and no comment follows
 _QUOTED: Final = re.compile(rb"([\"'])(.*)\1")
 _HELLO_WORDS: Final = 8
 _MAX_HELLO: Final = 2048  # bytes, with its proofs; what was checked is remembered

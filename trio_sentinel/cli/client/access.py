@@ -72,12 +72,12 @@ Command: TypeAlias = Callable[[argparse.Namespace, Sequence[Where], Access], Awa
 
 
 class Parser(argparse.ArgumentParser):
-    """Wrong words end with the status that monitoring systems read as: nothing is known."""
+    """A wrong command line ends with the status that monitoring systems read as unknown."""
 
     refused = UNKNOWN
 
     def read(self, words: Sequence[str]) -> argparse.Namespace:
-        """The meaning of `words`; names and addresses may stand between options."""
+        """The meaning of `words`; names and addresses may come between options."""
         given = self.parse_intermixed_args(words)
         name = getattr(given, "name", None)
         if name is not None and is_where(name) and not (any(map(is_where, given.where)) or getattr(given, "all", None)):

@@ -35,7 +35,7 @@ from trio_sentinel.wire.resp3 import ErrorText, as_map
 MAX_ASKED: Final = 64
 """Other sentinels that are asked; few deployments have more than seven."""
 MAX_VIEWS: Final = 10
-"""Where a sentinel watches more masters, it is not asked for all that it knows."""
+"""A sentinel that watches more masters than this is not asked for all that it knows."""
 MAX_PROBLEMS: Final = 5
 """At most this many problems of each of them are shown."""
 
@@ -69,7 +69,7 @@ class AskedSentinel:
     differs: tuple[NamedMaster, ...] = ()
     """The masters for which it names another address."""
     problems: tuple[Reason, ...] = ()
-    """What keeps it from its part, by its own word. Other sentinels do not see that."""
+    """What keeps it from doing its part, as it reports itself. Other sentinels do not see that."""
 
 
 @frozen(kw_only=True)
@@ -320,7 +320,7 @@ def _compared(report: StatusReport, answers: Sequence[_Answer]) -> ClusterReport
 
 
 def _with_reports(report: StatusReport, master: MasterReport, answers: Sequence[_Answer]) -> MasterReport:
-    """What the sentinel says that is informed best, and what only some of them reach."""
+    """What the best informed sentinel says, and what only some of them reach."""
     reports = {one.asked.address: one.reports[master.name] for one in answers if master.name in one.reports}
     if not reports:
         return master
@@ -346,7 +346,7 @@ def _with_reports(report: StatusReport, master: MasterReport, answers: Sequence[
 
 
 def _knowledge(failover: FailoverRecord) -> tuple[int, int, float]:
-    """Of the last failover its leader knows most, and then who saw it first: others have heard of it later."""
+    """The leader knows most about the last failover. Next comes the sentinel that saw it first."""
     return failover.epoch, len(failover.phases), -failover.started_at.timestamp()
 
 

@@ -38,7 +38,7 @@ class Ordered(Struct, frozen=True, kw_only=True):
     plan: bool = False
     """Whether nothing was done."""
     text: str
-    """What is so now, for people."""
+    """The result, for people."""
     orders: tuple[OrderReport, ...] = ()
     """The standing orders concerned."""
     problems: tuple[Reason, ...] = ()
@@ -100,7 +100,7 @@ async def ask_orders(connection: Connection) -> tuple[OrderReport, ...]:
 
 
 async def wait_until_known(connection: Connection, text: str) -> OrderReport | None:
-    """The order that is called so, once all sentinels that are up know it, or have had enough time; None if it is over
+    """The order named `text`, once all sentinels that are up know it, or have had enough time; None if it is over
     already."""
     found = None
     with trio.move_on_after(SPREAD_S):

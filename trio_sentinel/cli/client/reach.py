@@ -24,8 +24,8 @@ View = Mapping[str, bool]
 
 
 def seen(report: MasterReport) -> View:
-    """What the sentinel reaches that made this report. It comes first there. With those that do not prove themselves it
-    does not speak, however near they are."""
+    """What the author of this report reaches; it is the first sentinel there. It does not speak with unproven
+    sentinels, even if it could reach them."""
     answers = any(problem.code in ANSWERS for problem in report.problems)
     found = {report.address: answers or report.state not in ("sdown", "odown")}
     found |= {one.address: one.state == "ok" for one in report.replicas}

@@ -52,7 +52,7 @@ def doctor(words: Sequence[str]) -> int:
     from trio_sentinel.cli.client.run import tell
     from trio_sentinel.cli.doctor.deployment import examine
 
-    # Each once: many masters have the same sentinels.
+    # Each finding is shown once: many masters have the same sentinels.
     examined = trio.run(examine, checked, given.timeout)
     told = {finding.text for finding in examined}
     findings = list(dict.fromkeys([*(one for one in _about_file(checked) if one.text not in told), *examined]))

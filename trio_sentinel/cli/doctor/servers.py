@@ -67,7 +67,7 @@ class Server:
 
     @property
     def is_master(self) -> bool:
-        """By its own word."""
+        """Whether it says so itself."""
         return self.reading.role is Role.MASTER
 
 
@@ -87,7 +87,7 @@ async def ask_server(address: Address, settings: MasterSettings, access: Access)
             config = await _ask_config(connection, settings)
             refused |= await _try_subscribe(connection, settings)  # after this it may ask nothing else
         async with open_connection(address, access, resp3=False, longest=FOUND_SERVER) as connection:
-            refused |= await _try_orders(connection, settings)  # here neither
+            refused |= await _try_orders(connection, settings)  # nor after this
     except NoAnswer as error:
         return Server(address=address, unreachable=error.reason, refused={}, config=None)
     reading = readings.info(resp.encode(info)) if isinstance(info, str) else NO_INFO
@@ -165,5 +165,5 @@ async def hear_hellos(
                         if hello is not None:
                             heard[hello] = None
     except NoAnswer:
-        pass  # that the server does not answer is told elsewhere
+        pass  # a server that does not answer is reported elsewhere
     return tuple(heard)

@@ -132,7 +132,7 @@ def _differs(master: MasterReport, named: str | None) -> Reason:
 
 
 def _group(title: str, rows: Iterable[tuple[str, Iterable[Reason]]], style: str) -> Iterator[RenderableType]:
-    """What is so for several is told once."""
+    """A reason that applies to several instances is shown once."""
     alike: dict[Reason, list[str]] = {}
     for address, found in rows:
         for reason in dict.fromkeys(found):

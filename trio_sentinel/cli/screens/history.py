@@ -40,9 +40,9 @@ STEPS: Final = (
 )
 """Events that are part of a failover are shown there."""
 AHEAD: Final = timedelta(minutes=1)
-"""A clock may be wrong by so much before it is told."""
+"""A clock that is further ahead than this is reported."""
 REST: Final = timedelta(minutes=10)
-"""An event that comes again after more than this time is told again."""
+"""An event that is repeated after more than this time is shown again."""
 ENDS: Final = ("-sdown", "-odown", "-tilt", "+switch-master", "+failover-end", "disk-recovered")
 
 
@@ -86,7 +86,7 @@ class _Row:
 
 
 def _repeated(entries: Iterable[SeenEntry]) -> list[_Row]:
-    """What comes again and again has two lines, for the first and the last time. Otherwise it would hide everything
+    """A repeated event has two lines, for the first and the last time. Otherwise it would hide everything
     else."""
     rows: dict[int, _Row] = {}
     last: dict[tuple[str, str], int] = {}
@@ -102,7 +102,7 @@ def _repeated(entries: Iterable[SeenEntry]) -> list[_Row]:
 
 
 def _wrong_clocks(history: MergedHistory) -> Iterator[RenderableType]:
-    """Whose entries lie in the future: they stand behind what happened after them."""
+    """The sentinels whose entries are in the future, and are therefore listed after later events."""
     limit = datetime.now(UTC) + AHEAD
     found = sorted({name for seen in history.entries if seen.entry.at > limit for name in seen.sentinels})
     if found:
@@ -188,7 +188,7 @@ def _events(rows: Sequence[_Row]) -> RenderableType:
 
 
 def _brief(entry: JournalEntry, *, several: bool = True) -> str:
-    """An event without what a reader can do without: the protocol names most things twice. `several` masters are told
+    """An event without its needless parts: the protocol names most things twice. `several` masters are told
     apart by their names."""
     fields = entry.fields
     kind, host, port = (fields.get(name) for name in ("instance_type", "host", "port"))

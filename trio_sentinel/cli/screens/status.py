@@ -26,7 +26,7 @@ SHOWN_WHOLE: Final = 10
 LISTED: Final = 30
 """If there are more, up to this many masters with problems have one line each."""
 NAMED: Final = 3
-"""If nothing is wrong with the master itself, up to this many problems of its replicas and sentinels stand above it."""
+"""If nothing is wrong with the master itself, up to this many problems of its members are shown above it."""
 STATES: Final = {
     "ok": ("ok", page.GOOD),
     "sdown": ("DOWN", BAD),
@@ -236,8 +236,7 @@ def _replica(master: MasterReport, replica: ReplicaReport) -> Sequence[page.Cell
 
 
 def _brief(reason: Reason) -> str:
-    """What is so, without what follows from it and what the other side said: a column is narrow. It stands behind other
-    words."""
+    """Only the first clause of a reason, because a column is narrow. It follows other words, so it has no capital."""
     text = re.split(r"[.:;,](?: |$)", reason.text, maxsplit=1)[0]
     return text[:1].lower() + text[1:]
 
@@ -267,7 +266,7 @@ def _sentinel(report: ClusterReport, master: MasterReport, one: SentinelReport) 
 
 
 def _own_problems(report: ClusterReport, sentinel: SentinelReport) -> tuple[Reason, ...]:
-    """By its own word."""
+    """The problems that a sentinel reports itself."""
     if sentinel.id == report.sentinel.id:
         return report.sentinel.problems
     asked = _asked(report, sentinel)

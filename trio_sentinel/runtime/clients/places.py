@@ -25,7 +25,7 @@ if TYPE_CHECKING:
 
 LOGIN_MS: Final = 60_000
 LOGIN_SHARE: Final = 4
-"""How many places there are for clients that must log in and have not."""
+"""One of this many places may be taken by clients that must log in and have not."""
 MIN_LOGINS: Final = 16
 FEW: Final = 16
 COMPARED: Final = 64
@@ -40,7 +40,7 @@ class Places:
     _by_host: dict[str, dict[Session, None]] = Factory(dict)
     """Those that have been connected longest come first."""
     _waiting: dict[Session, Millis] = Factory(dict)
-    """Clients that must log in and have not, since when; who waits longest comes first."""
+    """Clients that must log in and have not, and since when; the one that has waited longest comes first."""
 
     def enter(self, client: Session) -> None:
         """`client` has connected."""
@@ -107,5 +107,5 @@ class Places:
 
 
 def _worth(client: Session) -> tuple[bool, bool, Millis]:
-    """Least for who never asked anything, then for who is silent for longest; most for subscribers."""
+    """Lowest for a client that never asked anything, then for the one silent for longest; highest for subscribers."""
     return client.subscriptions > 0, client.commands_run > 0, client.active_at_ms

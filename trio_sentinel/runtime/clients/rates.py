@@ -12,7 +12,7 @@ from trio_sentinel.model.values import Millis
 
 SAMPLES: Final = 16
 PERIOD_MS: Final = 1600
-"""Rates are those of this time, or since the last sample but one if that is older."""
+"""Rates are measured over this time, or since the last sample but one if that is older."""
 
 
 class Sample(Struct, frozen=True):

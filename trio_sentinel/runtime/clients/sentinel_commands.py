@@ -155,7 +155,7 @@ def opinion(session: Session, argv: Argv) -> Reply:
 
 
 def _order(session: Session, make: MakeRequest) -> Reply:
-    """Feed a request, with who makes it."""
+    """Feed a request, with its origin."""
     return session.ask(lambda request: replace(make(request), origin=origin_of(session)))
 
 

@@ -5,8 +5,8 @@ saves most of the work for them.
 
 1. Nothing about a master in trouble waits, and nothing while few are watched: then connections are read as usual.
 2. Nothing new waits: the hellos of a master are gathered only while every sentinel says the same directly to us, and
-   at once when it changes. For four seconds may wait only the first hello of a new sentinel, and one whose sender has
-   lost its connection to us.
+   at once when it changes. Only two kinds may wait for four seconds: the first hello of a new sentinel, and one whose
+   sender has lost its connection to us.
 3. The model takes a connection for dead after six seconds without a hello, but never because hellos were not read: a
    connection that brings nothing for four seconds is read as usual again, and each is read before the model judges it.
 4. When time becomes short, the reading pauses once for one and a half seconds, so that others are served first.
@@ -104,5 +104,5 @@ class Gathering:
         return self._number() - (LATE_PARTS if self.lacks_time() else 0)
 
     def _number(self) -> int:
-        """That of the part whose time it is."""
+        """The number of the part that belongs to this moment."""
         return int((self.clock_s() + EARLY_S) / PART_S)

@@ -1,7 +1,7 @@
 """Asks a server whether it would carry out the orders of a failover, and changes nothing there.
 
 After MULTI a server looks at the name and the right of each command, and carries out none before EXEC. That never
-comes: the connection ends. It is one of its own, because a user without the right to EXEC would stay in the
+comes: the connection ends. It is a separate connection, because a user without the right to EXEC would stay in the
 transaction."""
 
 from __future__ import annotations

@@ -41,7 +41,7 @@ class Supervisor:
     log: Log
     scope: trio.CancelScope = Factory(trio.CancelScope)
     _phase: AsyncValue[Phase | None] = field(init=False, factory=lambda: AsyncValue(None))
-    """That of the failover that runs now."""
+    """The phase of the failover that runs now."""
 
     async def run(self, probing: AbstractContextManager[object], gossip: AbstractContextManager[object]) -> None:
         """Hold the links of the master, and start a task for each of its failovers, until the scope is cancelled."""

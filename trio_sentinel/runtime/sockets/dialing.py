@@ -23,7 +23,7 @@ UNANSWERED_S: Final = (1.0, 3.0)
 """How long a socket waits for an answer before another one takes its place, in turn. The system repeats its packet ever
 more rarely, and would find a machine that is back up to eight seconds late. The longer time is for slow networks."""
 RENEWED_A_SECOND: Final = 100
-"""At most about this many sockets are renewed, however many attempts are unanswered."""
+"""At most about this many sockets are renewed each second, however many attempts are unanswered."""
 
 CANNOT_BIND: Final = "Can't bind socket"
 """The first words of the reason when ``bind-source-addr`` cannot be used; the text is stock's."""

@@ -1,4 +1,4 @@
-"""What changed in the users, in words for the log and the history. No password stands in them, and no hash."""
+"""What changed in the users, in words for the log and the history. They contain no password and no hash."""
 
 from __future__ import annotations
 

@@ -27,7 +27,7 @@ class BadFile(Exception):
 
 
 def shown_rule(rule: str) -> str:
-    """A rule as it may stand in a log: a mask replaces the password or hash in it, unlike in redis-sentinel."""
+    """A rule as it may appear in a log: a mask replaces the password or hash in it, unlike in redis-sentinel."""
     return rule[:1] + MASK if rule[:1] in ("<", ">", "#", "!") else rule
 
 

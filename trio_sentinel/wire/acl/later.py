@@ -29,7 +29,7 @@ class NoSuchRole(Exception):
 
 
 def roles_in(lines: Iterable[bytes]) -> dict[str, tuple[str, ...]]:
-    """The roles that a file defines. They may stand behind the users that have them."""
+    """The roles that a file defines. They may come after the users that have them."""
     roles = {}
     for line in lines:
         if line[:5].lower() in (b"role ", b"role\t") and len(words := decode(line).split()) > 1:

@@ -271,9 +271,9 @@ _KINDS: Final[dict[str, Kind]] = {
     "tls-session-cache-size": _NATURAL,
     "tls-session-cache-timeout": _NATURAL,
 }
-"""Of the directives that take neither yes or no nor just any text."""
+"""The kinds of the directives that take neither yes or no nor just any text."""
 _BY_TYPE: Final[dict[type, Kind]] = {bool: YesNo(), str: Text()}
-"""Of the others."""
+"""The kinds of the other directives, by the type of their default."""
 
 
 def attribute(name: str) -> str:
@@ -296,7 +296,7 @@ KINDS: Final[dict[str, Kind]] = {
 # ---------------------------------------------------------------- directives with several values
 
 LISTS: Final = frozenset({"bind", "client-output-buffer-limit"})
-"""All values may stand in one pair of quotes."""
+"""Directives whose values may all be in one pair of quotes."""
 
 
 def read_bind(words: Sequence[str]) -> tuple[str, ...]:

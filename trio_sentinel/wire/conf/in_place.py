@@ -2,10 +2,10 @@
 
 A file that is mounted alone into a container is such a file. A save has three steps, each synced before the next:
 
-1. The whole new content goes behind the current one, as comment lines (the journal). From here on the new content
+1. The whole new content goes after the current one, as comment lines (the journal). From here on the new content
    counts.
 2. The new content is written from the start of the file, with line ends up to the journal.
-3. The file is cut behind the new content.
+3. The file is cut after the new content.
 
 `content_of` reads such a file after a crash. Another program that reads it sees comments, but in the middle of step 2 a
 mix of old and new lines above them.
@@ -94,7 +94,7 @@ def _saved(present: bytes, header: re.Match[bytes]) -> bytes | None:
 
     It does not count when somebody else has changed the file since: an operator, or a stock sentinel that ran on the
     file and kept the comments. Its old votes must not come back then. So each sector above must be as it was before
-    step 2, or as step 2 writes it, and nothing may stand behind the journal.
+    step 2, or as step 2 writes it, and nothing may follow the journal.
     """
     end = header.end() + int(header[1])
     lines = present[header.end() : end]

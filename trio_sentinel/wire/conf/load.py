@@ -322,7 +322,7 @@ class _Loading(Struct, eq=False, kw_only=True):
 
 
 def _split(values: list[str]) -> list[str]:
-    """The values of a list, which may all stand in one pair of quotes, as scripts write them."""
+    """The values of a list, which may all be in one pair of quotes, as scripts write them."""
     if len(values) != 1 or not values[0]:
         return values
     return [decode(word) for word in conf_lexer.split_line(resp.encode(values[0]))]

@@ -1,6 +1,6 @@
 """Numbers in ``sentinel`` lines: what redis-sentinel reads, and what was probably meant.
 
-redis-sentinel reads them with C's ``atoi``: leading blanks, a sign, digits, and nothing behind them. So ``5s`` is 5 and
+redis-sentinel reads them with C's ``atoi``: leading blanks, a sign, digits, and nothing after them. So ``5s`` is 5 and
 ``abc`` is 0. A file with such a word starts here, too, with the same number and a warning.
 """
 

@@ -90,7 +90,7 @@ class _Edits:
         return True
 
     def apply(self, lines: list[bytes]) -> list[bytes] | None:
-        """The new lines. None if an old one does not stand there once."""
+        """The new lines. None unless each old one occurs exactly once."""
         old = {*self.changed, *(line for gone, _ in self.replaced for line in gone)}
         places: dict[bytes, int] = {}
         for number, line in enumerate(lines):

@@ -205,7 +205,7 @@ class Statements(Struct, eq=False, kw_only=True):
         return host if is_ip(host) else self.resolve(host)
 
     def _leads_to_known(self, master: _Master, address: Address) -> bool:
-        """Whether a new address leads to a replica that stands there under another one. Names are looked up only when
+        """Whether a new address leads to a replica that is listed under another one. Names are looked up only when
         the ports are equal."""
         hosts, ips = master.hosts.get(address.port, {}), master.ips.get(address.port)
         if ips is None:
