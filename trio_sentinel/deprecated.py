@@ -8,6 +8,7 @@ from __future__ import annotations
 import importlib
 import warnings
 from collections.abc import Callable
+from functools import partial
 from typing import Any, Final
 
 from trio_sentinel.adapters.network import Listeners
@@ -81,24 +82,18 @@ def sim_name(old: str) -> Any:
     return getattr(importlib.import_module("trio_sentinel.sim"), new)
 
 
-def sim_field(result: object, old: str) -> Any:
-    """A field or method of a result of the simulator. Raises AttributeError for what it never had."""
-    kind = type(result).__name__
-    new = SIM_FIELDS.get(kind, {}).get(old)
+def _field(renamed: dict[str, dict[str, str]], one: object, old: str) -> Any:
+    """A field or method of `one` under its old name. Raises AttributeError for what it never had."""
+    kind = type(one).__name__
+    new = renamed.get(kind, {}).get(old)
     if new is None:
         raise AttributeError(f"{kind!r} object has no attribute {old!r}")
     warn(f"{kind}.{old}", new)
-    return getattr(result, new)
+    return getattr(one, new)
 
 
-def event_field(event: object, old: str) -> Any:
-    """A field of an event. Raises AttributeError for what it never had."""
-    kind = type(event).__name__
-    new = EVENT_FIELDS.get(kind, {}).get(old)
-    if new is None:
-        raise AttributeError(f"{kind!r} object has no attribute {old!r}")
-    warn(f"{kind}.{old}", new)
-    return getattr(event, new)
+sim_field: Final = partial(_field, SIM_FIELDS)
+event_field: Final = partial(_field, EVENT_FIELDS)
 
 
 def log(write: Callable[[Level, str], None]) -> Callable[[Level, str], None]:

@@ -9,7 +9,6 @@ from typing import Final
 from attrs import frozen
 from rich.console import RenderableType
 from rich.padding import Padding
-from rich.table import Table
 from rich.text import Text
 
 from trio_sentinel.cli.client.history import NoHistory
@@ -121,9 +120,7 @@ def failover_lines(
     """One failover. `addresses` are those of the sentinels, by id; `elections` those that nobody won before it."""
     began = moment(_began(record, elections))
     yield Text.assemble(f"  {began}  ", (safe(record.master), "bold"), "  ", _result(record))
-    grid = Table.grid(padding=(0, 2, 0, 0))
-    grid.add_column(style=QUIET, no_wrap=True)
-    grid.add_column(overflow="fold")
+    grid = page.columns(gap=2, style=QUIET, no_wrap=True)
     for name, text in _facts(record, addresses, elections):
         if text:
             grid.add_row(name, say(text))
@@ -172,9 +169,7 @@ def _times(record: FailoverRecord) -> Iterator[tuple[str, str]]:
 
 
 def _events(rows: Sequence[_Row]) -> RenderableType:
-    grid = Table.grid(padding=(0, 2, 0, 0))
-    grid.add_column(no_wrap=True)
-    grid.add_column(overflow="fold")
+    grid = page.columns(gap=2, no_wrap=True)
     grid.add_column(no_wrap=True, justify="right", style=QUIET)
     several = len({row.seen.entry.master for row in rows} - {None}) > 1
     for row in rows:
@@ -227,8 +222,6 @@ def event_line(entry: JournalEntry, sentinel: str | None) -> RenderableType:
     line = Text(entry.at.astimezone().strftime("%Y-%m-%d %H:%M:%S.%f")[:-3], style=QUIET)
     if sentinel is not None:
         line.append(f"  {safe(sentinel)}", style="")
-    grid = Table.grid(padding=(0, 2, 0, 0))
-    grid.add_column(no_wrap=True)
-    grid.add_column(overflow="fold")
+    grid = page.columns(gap=2, no_wrap=True)
     grid.add_row(line, _coloured(entry, entry.text or entry.event))
     return grid

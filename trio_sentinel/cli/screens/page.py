@@ -5,7 +5,7 @@ from __future__ import annotations
 import io
 import sys
 from collections.abc import Iterable, Sequence
-from typing import Final, TypeAlias
+from typing import Any, Final, TypeAlias
 
 from rich.console import Console, Group, RenderableType
 from rich.padding import Padding
@@ -105,11 +105,17 @@ def indented(text: Text) -> RenderableType:
     return Padding(text, (0, 0, 0, 2))
 
 
+def columns(*, gap: int, **first: Any) -> Table:
+    """Two columns without a header: the first one as `first` says, and one whose long texts go on in the next line."""
+    grid = Table.grid(padding=(0, gap, 0, 0))
+    grid.add_column(**first)
+    grid.add_column(overflow="fold")
+    return grid
+
+
 def reasons(found: Iterable[Reason], style: str = POOR, *, hints: bool = True) -> RenderableType:
     """Each reason, with its hint below it."""
-    grid = Table.grid(padding=(0, 1, 0, 0))
-    grid.add_column(width=1)
-    grid.add_column(overflow="fold")
+    grid = columns(gap=1, width=1)
     for reason in found:
         grid.add_row(Text("-", style=style), say(sentence(reason.text)))
         if reason.hint and hints:
@@ -119,9 +125,7 @@ def reasons(found: Iterable[Reason], style: str = POOR, *, hints: bool = True) -
 
 def steps(found: Iterable[str]) -> RenderableType:
     """What a plan does, one after the other."""
-    grid = Table.grid(padding=(0, 1, 0, 0))
-    grid.add_column()
-    grid.add_column(overflow="fold")
+    grid = columns(gap=1)
     for number, step in enumerate(found, 1):
         grid.add_row(f"{number}.", say(sentence(step)))
     return Padding(grid, (0, 0, 0, 2))
@@ -129,9 +133,7 @@ def steps(found: Iterable[str]) -> RenderableType:
 
 def marked(mark: str, style: str, text: str, hint: str) -> RenderableType:
     """A line that begins with a word of its own colour, with a hint below it."""
-    grid = Table.grid(padding=(0, 1, 0, 0))
-    grid.add_column(width=7)
-    grid.add_column(overflow="fold")
+    grid = columns(gap=1, width=7)
     grid.add_row(Text(mark, style=style), say(text))
     if hint:
         grid.add_row("", say(hint, QUIET))
