@@ -101,7 +101,9 @@ def status_of(code: int) -> int:
 
 def ended_with(code: int) -> str:
     """How a process ended, for people."""
-    return f"status {code}" if code >= 0 else signal.Signals(-code).name
+    if code >= 0:
+        return f"status {code}"
+    return next((one.name for one in signal.Signals if one == -code), f"signal {-code}")  # real-time ones have no name
 
 
 def is_first_process() -> bool:
