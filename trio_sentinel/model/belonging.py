@@ -196,6 +196,9 @@ def _why_no_replica_of_ours(
 ) -> str:
     if (claim := claim_on(s, observed)) is not None:
         return f'the sentinel {claim.by} calls it the master "{claim.master}"'
+    of_master = reading.role is Role.REPLICA and s.state.same_address(_leader(reading), master.address)
+    if of_master and not _ran_before(s, observed, reading):
+        return ""  # whoever follows it in turn
     if unknown:
         named = ", ".join(map(str, unknown[:MAX_NAMED]))
         return f"it has replicas that are none of this master: {named}"
@@ -204,9 +207,6 @@ def _why_no_replica_of_ours(
     data = "data" if reading.keys is None else "1 key" if reading.keys == 1 else f"{reading.keys} keys"
     if reading.role is Role.REPLICA:
         leader, ours = _leader(reading), _follows_ours(s, master, reading)
-        of_master = s.state.same_address(leader, master.address)
-        if of_master and not _ran_before(s, observed, reading):
-            return ""
         if ours and not _is_new_to_me(s, master, observed, reading) and not _ran_before(s, observed, reading):
             return ""
         if not ours and reading.keys == 0 and not reading.master_link_up:

@@ -18,7 +18,7 @@ from typing import Final
 from trio_sentinel.model.ranking import disqualified, has_the_only_data
 from trio_sentinel.model.reasons import Code
 from trio_sentinel.model.situation import Situation
-from trio_sentinel.model.state import Failover, Master
+from trio_sentinel.model.state import Failover, FailoverMode, Master, WaitingForVotes
 from trio_sentinel.model.values import Millis, RunId
 
 STAND_STEP_MS: Final = 100
@@ -61,6 +61,12 @@ and then so late that the others come first, who may reach what I do not."""
 
 
 # ---------------------------------------------------------------- whose turn it is
+
+
+def stands(master: Master) -> bool:
+    """Whether I am a candidate for `master` and it is not decided yet."""
+    running = master.failover
+    return running is not None and running.mode is FailoverMode.AUTOMATIC and isinstance(running.phase, WaitingForVotes)
 
 
 def stand_delay_ms(s: Situation, master: Master) -> Millis:

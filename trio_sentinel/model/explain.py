@@ -103,7 +103,7 @@ def outlook(state: SentinelState, observations: Observations, master: Master, no
     """Look at one master, without changing anything."""
     s = situation_at(state, observations, now_ms)
     if master.o_down:
-        s.candidacies = dict.fromkeys(name for name, other in state.masters.items() if agreement.stands(other))
+        s.candidacies = dict.fromkeys(name for name, other in state.masters.items() if candidacy.stands(other))
     moved = master.failover is not None and master.failover.mode is FailoverMode.COORDINATED
     ranking = rank(s, master, moved=moved)
     missing = sum(_is_missing(s, peer) and not peer.s_down for peer in master.peers.values())

@@ -10,7 +10,7 @@ from collections.abc import Callable, Iterator
 from msgspec.structs import replace
 
 from trio_sentinel.model import belonging, trust
-from trio_sentinel.model.decide.agreement import stands
+from trio_sentinel.model.candidacy import stands
 from trio_sentinel.model.events import (
     Abort,
     ConfigEpochAdopted,

@@ -159,6 +159,11 @@ class FakeServer:
         return replid(self.branch)
 
     @property
+    def replid2(self) -> str | None:
+        """That of the branch from which it goes on, if this process knows it."""
+        return None if self.former is None else replid(self.former[0])
+
+    @property
     def loading(self) -> bool:
         """Whether it loads data: its file after a start, or a full copy."""
         return self.condition is Condition.LOADING
@@ -482,9 +487,10 @@ class FakeServer:
         return known >= write.offset
 
     @property
-    def has_own_writes(self) -> bool:
-        """Whether anything was written in its present branch."""
-        return self.offset > max(self.lineage.values(), default=0)
+    def last_write(self) -> Write:
+        """The newest write that it has. Whoever has that one has all its data."""
+        branch = next((one for one, offset in self.lineage.items() if offset >= self.offset), self.branch)
+        return Write(0, branch, self.offset)
 
     def has_all(self, left: Left) -> bool:
         """Whether this server has what another one had written when it handed over."""

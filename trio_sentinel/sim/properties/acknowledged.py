@@ -78,8 +78,7 @@ class Acknowledged:
         if ordered and master.address != self._named(master.name):
             return  # it is forced to go on from a master that does not count, in a part without a majority
         old = self.cluster.servers.get(master.address)
-        if old is not None and old.master == address and chosen.master is None and chosen.has_own_writes:
-            return  # operators have made it the master of the old one, and it has taken writes that no other one has
+        by_hand = old is not None and old.master == address and chosen.master is None
         known = sentinel.engine.observations.servers
         was_told = known[master.name, master.address].keys != 0  # it may have got its first keys since its last INFO
         keys = known[master.name, address].keys
@@ -89,6 +88,8 @@ class Acknowledged:
             told = self._told(sentinel, master, other) if other is not chosen else None
             if told is None or (other.priority > chosen.priority and other.branch == chosen.branch):
                 continue
+            if by_hand and not other.has(chosen.last_write):
+                continue  # operators have made it the master of the old one, and either choice loses writes
             more = sum(told.get(write.branch, -1) >= write.offset for write in lacking)
             whole = all(told.get(write.branch, -1) >= write.offset for write in writes if chosen.has(write))
             text = f"{sentinel.name} chooses {address}, which lacks {more} acknowledged writes that {other.address} has"

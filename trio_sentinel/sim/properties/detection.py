@@ -8,7 +8,6 @@ from trio_sentinel.model import events as e
 from trio_sentinel.model.crash import GONE
 from trio_sentinel.model.state import Master, SentinelState
 from trio_sentinel.model.values import Address, PeerLink, Role, is_ip
-from trio_sentinel.sim.fast.reading import replid
 from trio_sentinel.sim.properties.broken import require
 from trio_sentinel.sim.properties.records import EventRule, History, ReplayedSentinel
 
@@ -48,7 +47,7 @@ def _knows_nobody(history: History, master: Master) -> bool:
     """Whether the master tells no history that is in the file of a sentinel, and known sentinels have lost their
     identity as well. It looks just the same when another deployment has got all these addresses."""
     server = history.cluster.servers[master.address]
-    told = {server.replid, *(() if server.former is None else (replid(server.former[0]),))}
+    told = {server.replid, server.replid2}
     living = {one.own_id for one in history.cluster.sentinels.values()}
     return told.isdisjoint(master.histories) and not living.issuperset(master.peers)
 
@@ -62,15 +61,17 @@ def _is_gone(history: History, sentinel: SimSentinel, master: Master) -> None:
     who = f"{sentinel.name} calls {master.name} down"
     require(for_ms >= least_ms > 0, 43, f"{who} because its process is gone, and was refused for {for_ms} ms")
     if refusals is not None and refusals.lives:
-        linked = [one for one in master.replicas if _is_linked(history, sentinel, master, one)]
+        linked = [one for one in master.replicas if _is_linked(history, sentinel, master, one, refusals.since_ms)]
         require(not linked, 43, f"{who} because its process is gone, and {linked} still have a link to it")
 
 
-def _is_linked(history: History, sentinel: SimSentinel, master: Master, replica: Address) -> bool:
-    """Whether a replica that this sentinel reaches well has its link to the master."""
+def _is_linked(history: History, sentinel: SimSentinel, master: Master, replica: Address, since_ms: int) -> bool:
+    """Whether a replica that this sentinel reaches well has had its link to the master all the time since then."""
     server, network = history.cluster.servers.get(replica), history.cluster.network
     if server is None or not server.up or server.frozen or not server.obeys or server.info_lag_ms:
         return False
+    if server.link_lost_at_ms >= since_ms:
+        return False  # the process did end, and something keeps this sentinel from the next one
     here = sentinel.engine.observations.servers[master.name, replica].command.open
     return here and server.link_up and server.master == master.address and network.is_clear(sentinel.name, replica.host)
 
