@@ -93,5 +93,6 @@ def find_master(s: Situation, observed: ServerObservation, reading: InfoReading)
     if since_ms is not None:
         observed.ping_since_ms = since_ms
     if others and observed.refusals % others:  # each address is tried at once, and after all of them there is a pause
-        observed.command.wanted_at_ms = observed.polling.sent_at_ms = None
+        observed.command.wanted_at_ms = None
+        observed.polling.make_due()
     yield CloseLink(observed.link, None, "its name has led to a server that is no master")
