@@ -231,12 +231,19 @@ def _was_linked(s: Situation, master: Master, observed: ServerObservation, mine:
     if is_older(kin, mine, its):
         return False
     other = its != mine and not goes_on_from(kin, its or "", mine or "")
+    if other and _was_demoted(master, at_master):
+        return False
     if other and not observed.master_link_up and _has_told_last(master, at_master):
         if not _was_linked_later(at_master, observed):
             return False
     if follows_another(s, master, observed) or observed.master_link_down_ms == NEVER_SYNCED_MS:
         return False
     return observed.master_link_up or _link_lost_at_ms(observed) >= at_master.last_ok_at_ms - LINK_MARGIN_MS
+
+
+def _was_demoted(master: Master, at_master: ServerObservation) -> bool:
+    """Whether somebody has made the master a replica. What it passes on since then are the data of another server."""
+    return master.role is Role.REPLICA and at_master.was_leading
 
 
 def _was_linked_later(at_master: ServerObservation, observed: ServerObservation) -> bool:
@@ -422,6 +429,8 @@ def _last_told(s: Situation, master: Master) -> str | None:
     told = at_master.replid
     if at_master.told_as_master:
         return told
+    if _was_demoted(master, at_master) and kin.led is not None:
+        return told if goes_on_from(kin, told or "", kin.led) else kin.led  # it may have copied other data since
     known = [s.server(master, one.address) for one in master.replicas.values() if one.role is Role.REPLICA]
     linked = [
         one.replid for one in known if one.master_link_up and one.master_host and not follows_another(s, master, one)

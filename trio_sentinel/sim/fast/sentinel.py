@@ -89,6 +89,8 @@ class SimSentinel:
         """For the checkers: when each peer last reported that a master is down."""
         self.following: dict[LinkId, Following] = {}
         """For the checkers: which master each server reports."""
+        self.origins: dict[str, str | None] = {}
+        """For the checkers: the histories that servers have told, in that order, and from which each one goes on."""
         self.current_input: i.Input | None = None
         """For the checkers: the input of the current turn."""
         self._computed_us = 0
@@ -132,7 +134,7 @@ class SimSentinel:
         self.up, self.host_up, self.frozen = True, True, False
         self.life += 1
         self.links, self.commands, self.answers, self.stalled, self.pongs, self.down_reports = {}, {}, {}, [], {}, {}
-        self.following = {}
+        self.following, self.origins = {}, {}
         self._computing, self._backlog = False, deque()
         self._saver = Saver(self)
         self._started_at_ms = self.world.now_ms
@@ -297,6 +299,8 @@ class SimSentinel:
                 down_reports.pop(heard.peer.run_id, None)
         elif type(heard) is i.InfoHeard and heard.reading is not None:
             note_following(self.following, heard.link, heard.reading, now_ms)
+            if (history := heard.reading.replid) is not None:
+                self.origins[history] = heard.reading.replid2 or self.origins.get(history)
 
     def ask(self, make: Callable[[int], i.Request], on_answer: Callable[[Any], None] = lambda answer: None) -> None:
         self.requests += 1

@@ -90,6 +90,8 @@ class Acknowledged:
                 continue
             if by_hand and not other.has(chosen.last_write):
                 continue  # operators have made it the master of the old one, and either choice loses writes
+            if _looks_older(sentinel, master, other.replid, chosen.replid):
+                continue
             more = sum(told.get(write.branch, -1) >= write.offset for write in lacking)
             whole = all(told.get(write.branch, -1) >= write.offset for write in writes if chosen.has(write))
             text = f"{sentinel.name} chooses {address}, which lacks {more} acknowledged writes that {other.address} has"
@@ -121,3 +123,21 @@ class Acknowledged:
         if not usable or observed.info_at_ms < fresh_ms or observed.replid != server.replid or observed.priority == 0:
             return None
         return {**server.lineage, server.branch: observed.repl_offset}
+
+
+def _looks_older(sentinel: SimSentinel, master: Master, history: str, chosen: str) -> bool:
+    """Whether no INFO has told a sentinel what two histories have in common, and it has known the first one longer. The
+    servers forget that after two restarts. It looks just the same when a master has loaded an append-only file, and the
+    other one has missed that."""
+    parts = _parts(sentinel, chosen)
+    first = next((one for one in (*master.histories, *sentinel.origins) if one == history or one in parts), None)
+    return first == history and parts.isdisjoint(_parts(sentinel, history))
+
+
+def _parts(sentinel: SimSentinel, history: str | None) -> set[str]:
+    """A history, and all from which a sentinel has heard that it goes on."""
+    found = set[str]()
+    while history is not None and history not in found:
+        found.add(history)
+        history = sentinel.origins.get(history)
+    return found

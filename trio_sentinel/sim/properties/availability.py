@@ -127,7 +127,9 @@ class Availability:
 
     def _is_unknown(self, deciding: list[SimSentinel], server: FakeServer) -> bool:
         """Whether a server became a master before all these sentinels were started. While the master is dead, nothing
-        shows them whose data it has, and they leave it alone."""
+        shows them whose data it has, and they leave it alone. So they do with a master that has replicas of others."""
+        if server.master is None and server.guests:
+            return True
         if server.master is not None or not server.history:
             return False
         began_ms = (self.cluster.checker.replays[one].began_ms for one in deciding)

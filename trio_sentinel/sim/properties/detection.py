@@ -30,7 +30,7 @@ def _went_down(history: History, sentinel: SimSentinel, replayed: ReplayedSentin
         if _has_lost_writes(history, sentinel, master) or _is_elsewhere(sentinel, master):
             return
         if sentinel.engine.observations.servers[master.name, master.address].foreign:
-            if history.duplicate_ids or _knows_nobody(history, master):
+            if history.duplicate_ids or _looks_foreign(history, sentinel, master):
                 return  # with the file of another sentinel it does not know that one
         if event.why.startswith(GONE):
             _is_gone(history, sentinel, master)
@@ -43,13 +43,13 @@ def _went_down(history: History, sentinel: SimSentinel, replayed: ReplayedSentin
         require(late, 26, f"{sentinel.name} calls {event.subject} down {silent_ms} ms after a PONG")
 
 
-def _knows_nobody(history: History, master: Master) -> bool:
-    """Whether the master tells no history that is in the file of a sentinel, and known sentinels have lost their
-    identity as well. It looks just the same when another deployment has got all these addresses."""
+def _looks_foreign(history: History, sentinel: SimSentinel, master: Master) -> bool:
+    """Whether the master tells no history that is in the file of a sentinel, and an unknown sentinel watches it. It
+    looks just the same when another deployment has got its address."""
     server = history.cluster.servers[master.address]
     told = {server.replid, server.replid2}
-    living = {one.own_id for one in history.cluster.sentinels.values()}
-    return told.isdisjoint(master.histories) and not living.issuperset(master.peers)
+    others = {one.own_id for one in history.cluster.sentinels.values() if one is not sentinel}
+    return told.isdisjoint(master.histories) and not others.issubset(master.peers)
 
 
 def _is_gone(history: History, sentinel: SimSentinel, master: Master) -> None:

@@ -77,7 +77,8 @@ def _best(sentinel: SimSentinel, master: Master, selected: Address, limit_ms: in
         observed = observations.get((master.name, replica.address))
         if observed is None:
             continue  # it was forgotten at the same moment
-        fresh = observed.info_at_ms is not None and now_ms - observed.info_at_ms <= 1000
+        fell_at_ms = master.s_down_since_ms if master.s_down else None  # one that has not answered since may hang
+        fresh = observed.info_at_ms is not None and observed.info_at_ms >= max(now_ms - 1000, fell_at_ms or 0)
         if not fresh or replica.s_down or not observed.command.open or now_ms - observed.last_ok_at_ms > 1000:
             continue
         if not observed.identified:

@@ -126,6 +126,8 @@ def follow_another(faults: Faults) -> str:
     others = [a for a, name in faults.cluster.master_names.items() if a != server.address and name == home]
     others = [a for a in others if a not in faults.cluster.tenants]  # a server that copies another's data belongs to it
     target = faults.rng.choice([None, *others])
+    if server.handing_over:
+        return ""  # REPLICAOF is refused during a FAILOVER
     server.follow(target)
     server.touched_at_ms = faults.world.now_ms
     return f"{server.address} " + ("becomes a master" if target is None else f"follows {target}")
