@@ -19,12 +19,13 @@ no sentinel of others speaks on it.
 
 from __future__ import annotations
 
+from trio_sentinel.model.histories import lineage
 from trio_sentinel.model.inputs import HelloHeard
 from trio_sentinel.model.observations import Claim, Kin, ServerObservation
 from trio_sentinel.model.reasons import Code, Reason, because, length
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master
-from trio_sentinel.model.values import Address, InfoReading, Proof, Role
+from trio_sentinel.model.values import Address, InfoReading, Millis, Proof, Role
 
 MAX_KIN = 4096
 """At most this many histories and processes of one master are remembered."""
@@ -49,6 +50,16 @@ def may_follow(s: Situation, master: Master, server: Address, to: Address) -> bo
 def is_ours(observed: ServerObservation) -> bool:
     """Whether it is known who answers there now, and nothing speaks against it."""
     return observed.identified and observed.command.open and not observed.foreign
+
+
+def was_exchanged(s: Situation, master: Master, address: Address, since_ms: Millis) -> bool:
+    """Whether another process has been found at an address since then, which shows none of our data. That it is a master
+    is no promotion: it was started empty, or belongs to others, and all our servers would copy it."""
+    observed, kin = s.server(master, address), s.observations.masters[master.name].kin
+    if observed.reborn_at_ms is None or observed.reborn_at_ms < since_ms or observed.replid is None:
+        return False
+    unloaded = observed.told_by != observed.process  # it has not told yet what is in its file
+    return bool(observed.foreign) or unloaded or kin.histories.keys().isdisjoint(lineage(kin, observed.replid))
 
 
 def claim_on(s: Situation, observed: ServerObservation) -> Claim | None:
@@ -202,7 +213,8 @@ def _why_no_replica_of_ours(
     if unknown:
         named = ", ".join(map(str, unknown[:MAX_NAMED]))
         return f"it has replicas that are none of this master: {named}"
-    if not kin.histories and reading.role is not Role.MASTER:
+    elsewhere = reading.master_link_up and not _follows_ours(s, master, reading)
+    if not kin.histories and reading.role is not Role.MASTER and not elsewhere:
         return ""  # the master has not been heard yet
     data = "data" if reading.keys is None else "1 key" if reading.keys == 1 else f"{reading.keys} keys"
     if reading.role is Role.REPLICA:

@@ -8,6 +8,7 @@ both are the same (`master_replid2`, `second_repl_offset`). Offsets of different
 from __future__ import annotations
 
 import enum
+from collections.abc import Collection
 from typing import Final
 
 from trio_sentinel.model.observations import Kin, ServerObservation
@@ -74,6 +75,11 @@ def _parts(kin: Kin, history: str, offset: int) -> dict[str, int]:
     return parts
 
 
+def lineage(kin: Kin, history: str) -> Collection[str]:
+    """A history, and all from which it is known to go on."""
+    return _parts(kin, history, 0)
+
+
 def shared(kin: Kin, one: tuple[str, int], other: tuple[str, int]) -> int:
     """Up to which offset two servers have the same data, each with a history and an offset in it; -1: nothing that is
     known. Offsets go on when a history does."""
@@ -83,7 +89,7 @@ def shared(kin: Kin, one: tuple[str, int], other: tuple[str, int]) -> int:
 
 def goes_on_from(kin: Kin, history: str, other: str) -> bool:
     """Whether a history is a later one that goes on from the other."""
-    return history != other and other in _parts(kin, history, 0)
+    return history != other and other in lineage(kin, history)
 
 
 def compare(kin: Kin, master: ServerObservation, history: str | None, server: ServerObservation, offset: int) -> Data:
@@ -105,14 +111,14 @@ def compare(kin: Kin, master: ServerObservation, history: str | None, server: Se
 
 def was_known_first(kin: Kin, history: str, other: str) -> bool:
     """Whether a history was known to belong to a master before the other one, and all from which that goes on."""
-    others = _parts(kin, other, 0)
+    others = lineage(kin, other)
     return next((one for one in kin.histories if one == history or one in others), None) == history
 
 
 def is_older(kin: Kin, mine: str | None, its: str | None) -> bool:
     """Whether a history was known before the current one of a master. A server that had followed the master since that
     began, or had been promoted, would have another one."""
-    if mine is None or its is None or its == mine:
+    if mine is None or its is None or its == mine or goes_on_from(kin, its, mine):
         return False
     known = kin.origins
     told_before = its in known and mine in known and [*known].index(its) < [*known].index(mine)

@@ -71,6 +71,7 @@ DEMOTION_MS = 1000
 """How long such a master may take to become a replica, and the candidate to show that it has everything."""
 GAVE_UP_MS = 1000
 """A master whose INFO shows no handover this long after the order has refused it or given up."""
+EXCHANGED = "is another process now, without the data that it was chosen for"
 
 
 def check(s: Situation, master: Master) -> Iterator[Event]:
@@ -269,7 +270,9 @@ def _is_back(s: Situation, master: Master, failover: Failover) -> bool:
 
 def _send_promotion(s: Situation, master: Master, failover: Failover, phase: SendingPromotion) -> Iterator[Event]:
     subject = s.state.subject_of_replica(master, phase.candidate)
-    if failover.mode is FailoverMode.COORDINATED:
+    if belonging.was_exchanged(s, master, phase.candidate, failover.phase_since_ms):
+        yield _abort(s, master, Abort.REPLICA_TIMEOUT, f"{phase.candidate} {EXCHANGED}")
+    elif failover.mode is FailoverMode.COORDINATED:
         yield from _hand_over(s, master, failover, phase)
     elif belonging.is_ours(s.server(master, phase.candidate)):
         yield PromotionSent(subject=subject, address=phase.candidate, handover_ms=None, at_ms=s.now_ms)
@@ -374,7 +377,9 @@ def _has_caught_up(s: Situation, master: Master, phase: SendingPromotion) -> boo
 
 
 def _await_promotion(s: Situation, master: Master, failover: Failover, phase: WaitingForPromotion) -> Iterator[Event]:
-    if _out_of_time(s, master, failover) or _is_lost(s, master, failover, phase):
+    if belonging.was_exchanged(s, master, phase.candidate, failover.phase_since_ms):
+        yield _abort(s, master, Abort.REPLICA_TIMEOUT, f"{phase.candidate} {EXCHANGED}")
+    elif _out_of_time(s, master, failover) or _is_lost(s, master, failover, phase):
         yield _abort(s, master, Abort.REPLICA_TIMEOUT)
     elif failover.mode is FailoverMode.COORDINATED and not phase.demoted and _gave_up(s, master, failover, phase):
         yield _abort(s, master, Abort.MASTER_TIMEOUT)
@@ -561,7 +566,8 @@ def hear_info(s: Situation, master: Master, replica: Replica, reading: InfoReadi
         return
     phase = failover.phase
     if isinstance(phase, WaitingForPromotion):
-        if phase.candidate == replica.address and reading.role is Role.MASTER:
+        promoted = phase.candidate == replica.address and reading.role is Role.MASTER
+        if promoted and not belonging.was_exchanged(s, master, replica.address, failover.phase_since_ms):
             yield PromotionSeen(
                 subject=s.state.subject_of_replica(master, replica.address),
                 address=replica.address,

@@ -30,7 +30,7 @@ from trio_sentinel.model.events import (
     ServerIdentified,
     ServerRebooted,
 )
-from trio_sentinel.model.histories import MAX_HISTORIES, ROLLBACK_MS, is_older
+from trio_sentinel.model.histories import MAX_HISTORIES, ROLLBACK_MS, goes_on_from, is_older
 from trio_sentinel.model.hosts import fault_of
 from trio_sentinel.model.in_force import forgets_replica, forgets_sentinel, over
 from trio_sentinel.model.observations import ServerObservation
@@ -236,8 +236,9 @@ def _was_replaced(s: Situation, master: Master, replica: Replica, observed: Serv
     or was cut off, or was started again. Then the current master has a newer history, or its process is a new one;
     and a majority of sentinels still names the current master, so nobody has just promoted this one.
 
-    An epoch above that of the configuration may be one in which it was promoted again. Then the majority must have said
-    so two seconds after it was seen as a master, since its leader may need this long to save the promotion."""
+    It may have been promoted again if there is an epoch above that of the configuration, or if its data go on from
+    those of the current master. Then the majority must have said so two seconds after it was seen as a master, since
+    its leader may need this long to save the promotion."""
     if max(master.leader_epoch, s.observations.masters[master.name].vote_refused_epoch) > master.config_epoch:
         return False
     since_ms, period_ms = observed.restarted_at_ms, s.state.timing.publish_period_ms
@@ -245,7 +246,8 @@ def _was_replaced(s: Situation, master: Master, replica: Replica, observed: Serv
         since_ms = s.now_ms - 3 * period_ms
     if since_ms is None:
         return False
-    if s.state.current_epoch > master.config_epoch:
+    kin, mine = s.observations.masters[master.name].kin, s.server(master).replid
+    if s.state.current_epoch > master.config_epoch or goes_on_from(kin, observed.replid or "", mine or ""):
         since_ms = max(since_ms, replica.role_since_ms + period_ms)
     return _name_it(s, master, since_ms) > master.voters // 2
 

@@ -528,6 +528,8 @@ class SimSentinel:
         connection = self.commands.get(link)
         if connection is None or not connection.open or connection.out.free_at_ms > self.world.now_ms:
             return False  # it would wait behind what a slow line still carries
+        if connection.out.waiting and type(connection.out.waiting[0]) is not fx.SayHello:
+            return False  # or behind what a cut has taken, until that is sent again
         return bool(connection.far.life == connection.far_life)
 
     def _send_item(self, link: LinkId, item: Any) -> None:

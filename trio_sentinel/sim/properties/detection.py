@@ -73,6 +73,7 @@ def _is_linked(history: History, sentinel: SimSentinel, master: Master, replica:
     if server.link_lost_at_ms >= since_ms:
         return False  # the process did end, and something keeps this sentinel from the next one
     here = sentinel.engine.observations.servers[master.name, replica].command.open
+    here = here and not master.replicas[replica].s_down  # its answers may still be on a line that was slow
     return here and server.link_up and server.master == master.address and network.is_clear(sentinel.name, replica.host)
 
 
@@ -95,7 +96,8 @@ def _is_elsewhere(sentinel: SimSentinel, master: Master) -> bool:
         return False
     observed, now_ms = sentinel.engine.observations.servers[master.name, master.address], sentinel.clock_ms()
     if observed.foreign and sentinel.place_of(master.address) != master.address:
-        return now_ms - observed.foreign_since_ms >= master.settings.down_after_ms
+        if now_ms - observed.foreign_since_ms >= master.settings.down_after_ms:
+            return True
     return observed.trial_since_ms is not None and now_ms - observed.trial_since_ms >= master.settings.down_after_ms
 
 

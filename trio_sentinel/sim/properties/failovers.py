@@ -262,7 +262,8 @@ def _followed_another_for_long(history: History, sentinel: SimSentinel, master: 
     shown = sentinel.following.get(master.link(address))
     require(shown is not None, 18, f"{sentinel.name} corrects {address} without an INFO from it")
     assert shown is not None
-    follows_replica = _was_replica(history, Address(shown.whom[1] or "", shown.whom[2] or 0))
+    leader = Address(shown.whom[1] or "", shown.whom[2] or 0)
+    follows_replica = _was_replica(history, leader) or sentinel.place_of(leader) != leader  # or its name says so
     changed_at_ms = master.changing_since_ms
     settled = changed_at_ms is None or now_ms - changed_at_ms > patience_ms
     if settled and follows_replica and not shown.hands_over:
