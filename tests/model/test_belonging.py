@@ -488,3 +488,76 @@ def test_a_replica_that_somebody_promoted_is_ours_although_this_sentinel_never_h
     kit.info(R1, master_info(replid=NEW, replid2=OURS, replid2_until=100, **mine))
     assert kit.engine.observations.servers[NAME, R1].was_master
     assert kit.engine.observations.servers[NAME, R1].foreign == ""
+
+
+EXCHANGED = {
+    "of others": stranger(),
+    "empty": master_info(run_id="5" * 40, replid=OTHERS, keys=0, uptime_ms=1000),
+}
+
+
+@pytest.mark.parametrize("reading", EXCHANGED.values(), ids=list(EXCHANGED))
+def test_another_master_at_the_address_of_the_chosen_replica_is_no_promotion(reading: InfoReading) -> None:
+    """All our servers would copy it."""
+    kit = healthy()
+    assert kit.elected().one(e.PromotionSent).address == R1
+    heard = kit.info(R1, reading)
+    assert not heard.has(e.PromotionSeen)
+    assert "another process" in heard.one(e.FailoverAborted).why
+    heard.events += kit.wait(2000).events
+    assert heard.one(e.PromotionSent).address == R2
+
+
+def test_chosen_replica_that_was_started_again_as_the_master_with_our_data_is_promoted() -> None:
+    kit = healthy()
+    kit.elected()
+    assert kit.info(R1, OWN["restarted from its snapshot"]).has(e.PromotionSeen)
+
+
+def test_old_news_do_not_make_a_server_of_others_ours() -> None:
+    """The hello comes from a sentinel that was off as well, and the address in it has gone to others since."""
+    kit = healthy()
+    kit.hello(P1)
+    replaced(kit, R1, THEIRS["a master"])
+    kit.hello(P1, epoch=1, config_epoch=1, master=R1)
+    kit.wait(3000)
+    assert THEIR_REPLICA not in kit.master.replicas
+    kit.hello(P1, epoch=2, config_epoch=2, master=MASTER)
+    assert orders(kit, R1) == []
+
+
+def test_master_of_a_newer_configuration_with_unknown_data_is_believed_if_nobody_claims_it() -> None:
+    """This sentinel has missed more changes than a server tells."""
+    kit = healthy()
+    kit.hello(P1)
+    replaced(kit, R1, stranger(replicas=(R2, R3)))
+    kit.hello(P1, epoch=1, config_epoch=1, master=R1)
+    assert R1 not in {event.address for event in kit.wait(21_000).all(e.WentDown)}
+    assert R3 in kit.master.replicas
+
+
+def test_replica_of_our_master_is_ours_whoever_follows_it() -> None:
+    kit = healthy()
+    replaced(kit, R1, replica_info(run_id="5" * 40, replid=NEW, keys=5, uptime_ms=1000, replicas=(THEIR_REPLICA,)))
+    assert kit.engine.observations.servers[NAME, R1].foreign == ""
+
+
+def test_replica_of_a_living_master_of_others_is_foreign_before_ours_was_heard() -> None:
+    kit = given(settled=False)
+    kit.lose(MASTER)
+    kit.wait(100)
+    kit.info(R1, THEIRS["a replica"])
+    assert "it follows 10.7.0.1:6379" in kit.engine.observations.servers[NAME, R1].foreign
+
+
+def test_master_is_not_down_for_what_was_heard_over_an_earlier_connection() -> None:
+    """Somebody else had its address for a moment. After RESET the next INFO would come a second later."""
+    kit = healthy()
+    ours = kit.servers[MASTER].info
+    replaced(kit, MASTER, THEIRS["a master"], gone_ms=0)
+    kit.wait(3500)
+    assert kit.engine.observations.servers[NAME, MASTER].foreign
+    kit.servers[MASTER].info = ours
+    kit.ask(lambda n: i.ResetAsked(n, (NAME,)))
+    assert not kit.wait(100).has(e.WentDown)
+    assert kit.engine.observations.servers[NAME, MASTER].foreign == ""

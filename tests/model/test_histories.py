@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from trio_sentinel.model.histories import Data, compare, note_origin, shared
+from trio_sentinel.model.histories import Data, compare, is_older, note_origin, shared
 from trio_sentinel.model.observations import Former, Kin, ServerObservation
 from trio_sentinel.model.values import Address, InfoReading, Role, ServerLink
 
@@ -101,3 +101,9 @@ def test_who_has_fewer_keys_than_a_restarted_master_has_nothing_that_it_lost(key
     master, replica = server("new"), server("old")
     master.former, master.keys, replica.keys = Former("old", 0), 40, keys
     assert compare(Kin(), master, "new", replica, 500) is data
+
+
+def test_a_history_is_not_older_than_the_one_from_which_it_goes_on_although_it_was_told_first() -> None:
+    kin = family(("promoted", "mine", 50), ("mine", "first", 10))
+    assert not is_older(kin, "mine", "promoted")
+    assert is_older(kin, "promoted", "mine")

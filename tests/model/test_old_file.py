@@ -9,6 +9,8 @@ from tests.model.given import MASTER, NAME, P1, P2, R1, R2, R3, Given, Server, g
 from trio_sentinel.model import effects as fx
 from trio_sentinel.model import events as e
 from trio_sentinel.model import inputs as i
+from trio_sentinel.model.belonging import CLAIM_MS
+from trio_sentinel.model.observations import Claim
 from trio_sentinel.model.values import Hello, ServerLink
 
 
@@ -139,3 +141,35 @@ def test_the_master_of_others_is_not_followed() -> None:
     )
     kit.hear(i.HelloHeard(theirs, server=ServerLink(NAME, MASTER)))
     assert not kit.info(MASTER, FOLLOWS_R1).has(e.MasterSwitched)
+
+
+def test_what_a_sentinel_of_others_said_long_ago_keeps_nobody_from_the_master() -> None:
+    kit = old_file()
+    observed = kit.engine.observations.servers[NAME, MASTER]
+    observed.was_leading, observed.claim = False, Claim(R3, "other", kit.now_ms)
+    assert not kit.info(MASTER, FOLLOWS_R1).has(e.MasterSwitched)
+    assert kit.wait(CLAIM_MS + 10_000).one(e.MasterSwitched).new == R1
+
+
+def test_an_election_that_nobody_joins_keeps_nobody_from_the_master() -> None:
+    kit = given(settled=False, replicas=0, quorum=1)
+    kit.servers[MASTER].info = replace(FOLLOWS_R1, master_link_up=False)
+    kit.servers[R1] = Server(info=master_info(replid="1" * 40))
+    for _ in range(60):
+        if kit.master.failover is None:
+            kit.wait(1000)
+    assert kit.master.failover is not None
+    kit.engine.observations.servers[NAME, MASTER].was_leading = False
+    assert kit.info(MASTER, FOLLOWS_R1).one(e.MasterSwitched).new == R1
+
+
+def test_a_majority_that_has_replaced_my_master_and_lost_its_files_is_followed_under_a_new_epoch() -> None:
+    """They take this sentinel for a stranger, and would never agree that its master is down."""
+    kit = given(config_epoch=3, epoch=3)
+    kit.info(R1, master_info(replid="1" * 40))
+    kit.info(MASTER, FOLLOWS_R1)
+    kit.hello(P1, master=R1)
+    assert not kit.wait(30_000).has(e.MasterSwitched), "it may not have heard of my epoch then"
+    kit.hello(P1, master=R1)
+    switched = kit.info(MASTER, FOLLOWS_R1).one(e.MasterSwitched)
+    assert (switched.new, switched.config_epoch) == (R1, 4)

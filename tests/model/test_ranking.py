@@ -284,7 +284,7 @@ def test_nobody_is_promoted_who_lacks_what_another_one_has_beside_the_same_data(
 def test_where_the_master_never_told_its_history_those_who_follow_it_come_first() -> None:
     """This sentinel was started when the master was dead already."""
     kit = given()
-    kit.info(R1, replica_info(R3, replid="old", repl_offset=9000))
+    kit.info(R1, replica_info(R3, replid="old", repl_offset=9000, master_link_up=False))
     kit.info(R2, replica_info(replid="new"))
     assert ranking(kit) == (R2, {R1: Code.OTHER_HISTORY})
     kit.info(R1, replica_info(R2, replid="new", repl_offset=9000))
@@ -542,3 +542,75 @@ def test_q8_server_that_says_it_is_a_master_is_the_last_resort_while_the_master_
         kit.hear(i.InfoHeard(ServerLink(NAME, address), master_info(), b""))
     assert kit.master.s_down
     assert ranking(kit)[0] in (R1, R2)
+
+
+UNLINKED = {"master_link_up": False, "master_link_down_ms": 0}
+
+
+def test_a_history_that_began_unseen_comes_before_less_data() -> None:
+    """The master was started twice while this sentinel was cut off from it, and only R2 has followed."""
+    kit = given()
+    kit.info(MASTER, master_info(replid="old", keys=10))
+    kit.silence(MASTER)
+    kit.wait(3000)
+    kit.info(R1, replica_info(replid="old", repl_offset=1000, keys=10))
+    kit.info(R2, replica_info(replid="c", replid2="b", replid2_until=1500, repl_offset=2000, keys=20, **UNLINKED))
+    assert ranking(kit)[0] == R2
+
+
+@pytest.mark.parametrize("known_before", [True, False])
+def test_a_long_offset_from_before_an_append_only_file_was_loaded_does_not_come_first(known_before: bool) -> None:
+    """Offsets begin anew then. Keys were deleted since, and R1 has missed all that."""
+    kit = given()
+    if known_before:
+        kit.info(MASTER, master_info(replid="old", keys=20))
+    kit.info(MASTER, master_info(replid="new", keys=10))
+    kit.info(R1, replica_info(replid="old", repl_offset=9000, keys=20, master_link_up=False, master_link_down_ms=9000))
+    kit.info(R2, replica_info(replid="new", repl_offset=50, keys=10))
+    assert ranking(kit)[0] == R2
+
+
+def test_a_replica_with_a_full_copy_tells_the_history_of_a_new_master_that_was_never_heard() -> None:
+    """The master before it is back with writes that nobody else has."""
+    kit = given()
+    kit.info(R1, replica_info(replid="a"))
+    kit.info(MASTER, master_info(replid="b", replid2="a", replid2_until=1001))
+    kit.lose(R1)
+    kit.hello(epoch=1, config_epoch=1, master=R1)
+    kit.wait(DOWN_AFTER_MS + 1)
+    kit.info(MASTER, master_info(replid="c", replid2="b", replid2_until=2001, written_offset=2000))
+    kit.info(R2, replica_info(R1, replid="x", repl_offset=1100))
+    assert ranking(kit)[0] == R2
+
+
+def test_a_link_to_a_master_that_was_made_a_replica_shows_nothing() -> None:
+    """Somebody made it follow R1, which had other data, and R1 follow it."""
+    kit = given()
+    kit.info(MASTER, master_info(replid="mine", replid2="a", replid2_until=901))
+    fork = {"replid": "fork", "replid2": "a", "replid2_until": 801, "repl_offset": 5000}
+    kit.info(MASTER, replica_info(R1, **fork, **UNLINKED))
+    kit.info(R1, replica_info(**fork))
+    kit.info(R2, replica_info(replid="mine", repl_offset=1000, master_link_up=False, master_link_down_ms=9000))
+    assert ranking(kit)[0] == R2
+
+
+def test_a_deployment_whose_master_has_copied_an_empty_server_gets_a_master() -> None:
+    kit = given()
+    kit.info(MASTER, master_info(replid="mine", keys=5))
+    kit.info(R1, master_info(replid="empty", keys=0))
+    kit.info(R2, replica_info(R1, replid="empty", keys=0))
+    kit.info(MASTER, replica_info(R1, replid="empty", keys=0))
+    kit.wait(20_000)
+    assert ranking(kit)[0] == R1
+
+
+def test_the_file_tells_the_history_of_a_master_that_has_been_a_replica_since_the_start() -> None:
+    kit = given()
+    kit.info(MASTER, master_info(replid="fork"))
+    kit.info(MASTER, master_info(replid="mine"))
+    kit.servers[MASTER].info = replica_info(R1, replid="mine", **UNLINKED)
+    kit.servers[R1].info = replica_info(replid="fork", repl_offset=9000, **UNLINKED)
+    kit.servers[R2].info = replica_info(replid="mine")
+    kit.restart()
+    kit.wait(1000)
+    assert ranking(kit)[0] == R2

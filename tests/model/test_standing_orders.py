@@ -26,7 +26,7 @@ from trio_sentinel.model import inputs as i
 from trio_sentinel.model.in_force import in_force
 from trio_sentinel.model.ranking import disqualified
 from trio_sentinel.model.refusals import Refusal
-from trio_sentinel.model.settings import PeerRules
+from trio_sentinel.model.settings import GlobalSettings, PeerRules
 from trio_sentinel.model.standing import MAX_LENGTH_MS, MAX_ORDERS, MOST_AHEAD_MS, Drain, Forget, Pause, StandingOrder
 from trio_sentinel.model.state import FailoverMode
 from trio_sentinel.model.values import Address, Origin, Proof, RunId
@@ -355,6 +355,25 @@ def test_a_forgotten_replica_stays_forgotten_until_the_master_hears_from_it_agai
     heard = kit.info(MASTER, master_info(replicas=(R1, R2), heard_ago_ms=(0, 1000)))
     assert heard.one(e.ReplicaFound).address == R2
     assert heard.one(e.StandingOrderEnded).known.order.over, "so the others find it, too"
+
+
+def test_an_info_that_was_long_on_its_way_does_not_bring_a_forgotten_replica_back() -> None:
+    kit = dead_replica()
+    kit.servers[MASTER].info = None
+    kit.wait(10_000)
+    forget(kit, replica=R2)
+    kit.wait(3000)
+    assert not kit.info(MASTER, master_info(replicas=(R1, R2), heard_ago_ms=(0, 0))).has(e.ReplicaFound)
+
+
+def test_a_name_that_leads_to_a_forgotten_replica_for_a_moment_is_not_forgotten() -> None:
+    kit = given(replicas=0, globals_=GlobalSettings(resolve_hostnames=True))
+    one, other = Address("db2", 6379), Address("db3", 6379)
+    kit.info(MASTER, master_info(replicas=(one, other)))
+    kit.hear(i.NameResolved(one.host, R1.host), i.NameResolved(other.host, R1.host))
+    kit.wait(DOWN_AFTER_MS + 1000)
+    forget(kit, replica=other)
+    assert set(kit.master.replicas) == {one}
 
 
 def test_a_forgotten_sentinel_is_no_voter_until_it_goes_on_to_say_hello() -> None:

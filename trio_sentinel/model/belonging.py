@@ -53,13 +53,14 @@ def is_ours(observed: ServerObservation) -> bool:
 
 
 def was_exchanged(s: Situation, master: Master, address: Address, since_ms: Millis) -> bool:
-    """Whether another process has been found at an address since then, which shows none of our data. That it is a master
-    is no promotion: it was started empty, or belongs to others, and all our servers would copy it."""
+    """Whether another process has been found at an address since then, without the data of the one before. That it
+    is a master is no promotion: it was started empty, or belongs to others, and all our servers would copy it."""
     observed, kin = s.server(master, address), s.observations.masters[master.name].kin
-    if observed.reborn_at_ms is None or observed.reborn_at_ms < since_ms or observed.replid is None:
+    if observed.reborn_at_ms is None or observed.reborn_at_ms < since_ms or observed.before_replid is None:
         return False
-    unloaded = observed.told_by != observed.process  # it has not told yet what is in its file
-    return bool(observed.foreign) or unloaded or kin.histories.keys().isdisjoint(lineage(kin, observed.replid))
+    if observed.foreign or observed.told_by != observed.process:  # or it has not told yet what is in its file
+        return True
+    return observed.before_replid not in lineage(kin, observed.replid or "")
 
 
 def claim_on(s: Situation, observed: ServerObservation) -> Claim | None:
@@ -146,7 +147,7 @@ def follow_hello(s: Situation, master: Master) -> None:
     known = observed.process in kin.processes or not kin.histories.keys().isdisjoint(
         (observed.replid, observed.replid2)
     )
-    if known or not kin.histories:
+    if (known and not observed.foreign) or not kin.histories:
         adopt(s, master, master.address)
     else:
         kin.in_doubt, kin.doubted_at_ms = True, s.now_ms

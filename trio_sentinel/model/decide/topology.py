@@ -113,8 +113,8 @@ def _new_replicas(s: Situation, master: Master, reading: InfoReading) -> Iterato
         if usable(s, address) and known.isdisjoint(places):
             if (forgotten := forgets_replica(s, master, address)) is not None:
                 heard_ago_ms = reading.heard_ago_ms[number] if reading.heard_ago_ms else 0
-                asked_at_ms = s.server(master).polling.sent_at_ms or 0  # the answer may have been long on its way
-                if asked_at_ms - heard_ago_ms - 1000 <= forgotten.since_ms:  # INFO has whole seconds
+                heard_at_ms = s.server(master).info_asked_at_ms - heard_ago_ms
+                if heard_at_ms - 1000 <= forgotten.since_ms:  # INFO has whole seconds
                     continue  # the master has not noticed yet that it is gone
                 yield over(s, forgotten, "it is back")
             known.update(places)
