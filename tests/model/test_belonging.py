@@ -561,3 +561,13 @@ def test_master_is_not_down_for_what_was_heard_over_an_earlier_connection() -> N
     kit.ask(lambda n: i.ResetAsked(n, (NAME,)))
     assert not kit.wait(100).has(e.WentDown)
     assert kit.engine.observations.servers[NAME, MASTER].foreign == ""
+
+
+def test_order_to_a_replica_that_does_not_follow_is_not_repeated_to_somebody_else() -> None:
+    kit = healthy(replicas=3)
+    kit.elected()
+    promoted = master_info(run_id="10.0.0.2".ljust(40, "0"), replid=NEW, replid2=OURS, keys=5)
+    assert kit.info(R1, promoted).one(e.ReconfSent).address == R2
+    replaced(kit, R2, stranger(), gone_ms=1000)
+    assert orders(kit, R2) == []
+    assert [event.repeated for event in kit.log if isinstance(event, e.ReconfTimedOut)][0] is False

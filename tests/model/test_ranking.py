@@ -574,13 +574,14 @@ def test_a_replica_with_a_full_copy_tells_the_history_of_a_new_master_that_was_n
     """The master before it is back with writes that nobody else has."""
     kit = given()
     kit.info(R1, replica_info(replid="a"))
-    kit.info(MASTER, master_info(replid="b", replid2="a", replid2_until=1001))
+    kit.info(MASTER, master_info(run_id="9" * 40, replid="b", replid2="a", replid2_until=1001))
+    kit.hello()
     kit.lose(R1)
     kit.hello(epoch=1, config_epoch=1, master=R1)
     kit.wait(DOWN_AFTER_MS + 1)
-    kit.info(MASTER, master_info(replid="c", replid2="b", replid2_until=2001, written_offset=2000))
+    kit.info(MASTER, master_info(replid="c", replid2="b", replid2_until=2001, written_offset=2000, keys=9))
     kit.info(R2, replica_info(R1, replid="x", repl_offset=1100))
-    assert ranking(kit)[0] == R2
+    assert ranking(kit) == (R2, {MASTER: Code.SAYS_MASTER})
 
 
 def test_a_link_to_a_master_that_was_made_a_replica_shows_nothing() -> None:

@@ -48,8 +48,10 @@ def note_failed_attempt(s: Situation, observed: ServerObservation, *, refused: b
 
 
 def _has_worked(s: Situation, observed: ServerObservation) -> bool:
-    """Whether connections were accepted at this address before."""
-    known = observed.accepted_ip in (None, s.state.ip(observed.address.host))
+    """Whether connections were accepted at this address before. Where a name has several, that is known only after the
+    master has answered at one of them."""
+    host = observed.address.host
+    known = observed.accepted_ip == s.state.ip(host) if observed.accepted_ip else host not in s.observations.addresses
     return known and observed.command.opened_at_ms is not None
 
 

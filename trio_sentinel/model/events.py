@@ -631,6 +631,8 @@ class ReconfTimedOut(Struct, frozen=True, kw_only=True):
     durable: ClassVar[bool] = False
     subject: Subject
     address: Address
+    repeated: bool = True
+    """False where it is not known who has its address by now, or that of the promoted one."""
 
 
 class FailoverEnded(Struct, frozen=True, kw_only=True):

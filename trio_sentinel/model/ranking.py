@@ -243,7 +243,7 @@ def _was_linked(s: Situation, master: Master, observed: ServerObservation, mine:
 
 def _was_demoted(master: Master, at_master: ServerObservation) -> bool:
     """Whether somebody has made the master a replica. What it passes on since then are the data of another server."""
-    return master.role is Role.REPLICA and at_master.was_leading
+    return master.role is Role.REPLICA and (at_master.was_leading or (at_master.replid,) == master.histories[-1:])
 
 
 def _was_linked_later(at_master: ServerObservation, observed: ServerObservation) -> bool:
@@ -396,7 +396,7 @@ def _fitness(
         if _is_followed_by_master(s, master, replica):
             return Fitness.FOLLOWED, common
         return (Fitness.UP_TO_DATE if data is Data.LATER else Fitness.SAYS_MASTER), common
-    never_led = master.role is Role.REPLICA and not (at_master.was_leading or (told,) == master.histories[-1:])
+    never_led = master.role is Role.REPLICA and not _was_demoted(master, at_master)
     left = data in (Data.EARLIER, Data.BEFORE_RESTART)  # the master has another history since
     if never_led or (not left and _was_linked(s, master, observed, told)):
         data, common = Data.SAME, offset  # where the master was a replica all the time, nobody knows the right history

@@ -108,7 +108,8 @@ def _repoint(s: Situation, master: Master, replica: Address, to: Address) -> Eff
 def _follow_promoted(s: Situation, event: e.ReconfSent | e.ReconfTimedOut) -> Iterator[Effect]:
     master = _master(s, event)
     assert master.failover is not None and master.failover.promoted is not None
-    yield _repoint(s, master, event.address, master.failover.promoted)
+    if isinstance(event, e.ReconfSent) or event.repeated:
+        yield _repoint(s, master, event.address, master.failover.promoted)
 
 
 def _follow_master(s: Situation, event: e.ReplicaConverted | e.ReplicaRepointed) -> Iterator[Effect]:

@@ -251,6 +251,11 @@ def _failover_aborted(event: e.FailoverAborted) -> Notifications:
     return (notification(WARNING, f"-failover-abort-{event.reason.value}", str(event.subject)),)
 
 
+def _reconf_timed_out(event: e.ReconfTimedOut) -> Notifications:
+    late = notification(NOTICE, "-slave-reconf-sent-timeout", str(event.subject))
+    return (late, notification(NOTICE, "+slave-reconf-sent", str(event.subject))) if event.repeated else (late,)
+
+
 def _reconf_sent(event: e.ReconfSent) -> Notifications:
     channel = "+slave-reconf-sent-be" if event.best_effort else "+slave-reconf-sent"
     return (notification(NOTICE, channel, str(event.subject)),)
@@ -328,6 +333,6 @@ TABLE: Final[dict[type[e.Event], _Row]] = {
     e.ReconfSent: _reconf_sent,
     e.ReconfInProgress: _about_subject((NOTICE, "+slave-reconf-inprog")),
     e.ReconfDone: _about_subject((NOTICE, "+slave-reconf-done")),
-    e.ReconfTimedOut: _about_subject((NOTICE, "-slave-reconf-sent-timeout"), (NOTICE, "+slave-reconf-sent")),
+    e.ReconfTimedOut: _reconf_timed_out,
     e.FailoverEnded: _failover_ended,
 }

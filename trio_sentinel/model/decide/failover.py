@@ -418,7 +418,11 @@ def _reconfigure(s: Situation, master: Master, failover: Failover, phase: Reconf
     ordered = [replica for replica in master.replicas.values() if replica.being_reconfigured]
     late = [replica for replica in ordered if _is_late(replica, s.now_ms, timeout_ms)]
     for replica in late:
-        yield ReconfTimedOut(subject=s.state.subject_of_replica(master, replica.address), address=replica.address)
+        yield ReconfTimedOut(
+            subject=s.state.subject_of_replica(master, replica.address),
+            address=replica.address,
+            repeated=belonging.may_follow(s, master, replica.address, phase.promoted),
+        )
     if late:
         return
     if s.now_ms - failover.phase_since_ms > master.settings.failover_timeout_ms:

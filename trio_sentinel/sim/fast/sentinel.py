@@ -102,7 +102,7 @@ class SimSentinel:
         """Names that are being resolved."""
         self._said: dict[str, tuple[Hello, Hello]] = {}
         """The last hello about each master, without and with the address of this process."""
-        self._started_at_ms = 0
+        self.started_at_ms = 0
         self._saver = Saver(self)
 
     # ------------------------------------------------------------ clocks
@@ -111,7 +111,7 @@ class SimSentinel:
         """Its monotonic clock, which runs too fast or too slow from the start of the process on."""
         if not self.clock_ppm:
             return self.world.now_ms
-        past_ms = self.world.now_ms - self._started_at_ms
+        past_ms = self.world.now_ms - self.started_at_ms
         return self.world.now_ms + past_ms * self.clock_ppm // 1_000_000
 
     def wall_ms(self) -> int:
@@ -137,7 +137,7 @@ class SimSentinel:
         self.following, self.origins = {}, {}
         self._computing, self._backlog = False, deque()
         self._saver = Saver(self)
-        self._started_at_ms = self.world.now_ms
+        self.started_at_ms = self.world.now_ms
         self._asked, self.current_input = set(), None
         self.engine = self._new_engine()
         self.checker.started(self)

@@ -129,7 +129,7 @@ class DaemonSentinel(SimSentinel):
         self.up, self.host_up, self.frozen = True, True, False
         self.life += 1
         self.pongs, self.down_reports, self.shown = {}, {}, {}
-        self._started_at_ms = self.world.now_ms
+        self.started_at_ms = self.world.now_ms
         self.kernel = Kernel(self.network, self)
         self.scope = trio.CancelScope()
         self._thawed = trio.Event()

@@ -246,9 +246,19 @@ def _is_named(history: History, master: Master, address: Address, known_epoch: i
             told = isinstance(phase, UpdatingConfig) or (isinstance(phase, ReconfiguringReplicas) and phase.published)
             return unsaved or told
         if known is not None and known.current_address == address:
-            if master.config_epoch < known.config_epoch <= known_epoch:
+            heard = unsaved or history.cluster.world.now_ms - other.started_at_ms > SEEN_MS  # else it was off till now
+            if heard and master.config_epoch < known.config_epoch <= known_epoch and _was_chosen(history, known):
                 return True
     return False
+
+
+def _was_chosen(history: History, master: Master) -> bool:
+    """Whether a configuration comes from a promotion or a settled conflict of this deployment. One that a sentinel has
+    from others, or that a stock sentinel has saved without its address, makes nobody the master."""
+    seen = (one.event for one in history.cluster.event_log if isinstance(one.event, e.PromotionSeen))
+    promoted = any((event.address, event.epoch) == (master.current_address, master.config_epoch) for event in seen)
+    settled = (master.name, master.config_epoch) in history.contested and not history.cluster.has_stock
+    return promoted or settled
 
 
 def _followed_another_for_long(history: History, sentinel: SimSentinel, master: Master, address: Address) -> None:
@@ -295,7 +305,12 @@ def _unpause(history: History, sentinel: SimSentinel, replayed: ReplayedSentinel
     server = history.cluster.servers[effect.link.address]
     if server.master is not None:
         return  # it has handed over already, and takes no writes
-    held_ms = history.cluster.world.now_ms - (server.held_at_ms or 0)
+    master = sentinel.engine.state.masters[effect.link.master]
+    if master.failover is None and master.voted_for == replayed.my_id:
+        return  # the pause is its own: after RESET there may be a second leader of whom it knows nothing
+    log = ((one.at_ms, one.event) for one in reversed(history.cluster.event_log))
+    sent_at_ms = next((at for at, it in log if isinstance(it, e.WritersPaused) and it.subject.master == master.name), 0)
+    held_ms = history.cluster.world.now_ms - min(sent_at_ms, server.held_at_ms or 0)  # a cut may have delayed the order
     require(held_ms >= AT_WORK_MS, 13, f"{sentinel.name} ends a pause at {effect.link.address} after {held_ms} ms")
 
 

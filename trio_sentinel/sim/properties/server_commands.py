@@ -102,7 +102,7 @@ def _explained(state: SentinelState, event: Any) -> Iterator[Order]:
                 yield fx.KillClients, master.link(promoted), "", 0
             else:
                 yield _repoint(state, master.link(), promoted)
-        case e.ReconfSent() | e.ReconfTimedOut() if promoted is not None:
+        case e.ReconfSent() | e.ReconfTimedOut(repeated=True) if promoted is not None:
             yield _repoint(state, master.link(event.address), promoted)
         case e.ReplicaConverted() | e.ReplicaRepointed():
             yield _repoint(state, master.link(event.address), master.address)

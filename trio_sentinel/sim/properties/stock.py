@@ -120,6 +120,7 @@ class StockChecker:
 
     def ended(self, sentinel: StockSentinel) -> None:
         """A process ends, or the run is over. There is nothing to check."""
+        self._note_wrong_epochs(sentinel)
 
     # ------------------------------------------------------------ events
 
@@ -256,13 +257,16 @@ class StockChecker:
 
     def effect(self, sentinel: StockSentinel, effect: fx.Effect) -> None:
         """Check one effect before it is carried out."""
-        for key in sentinel.stock_engine.wrong_epochs - self.history.contested:
-            self.history.note_contested_by_stock(*key, "a stock sentinel adopts an epoch without its address (Q5)")
+        self._note_wrong_epochs(sentinel)
         if isinstance(effect, fx.SayHello):
             self._hello(sentinel, effect)
         elif isinstance(effect, fx.Repoint):
             there = Address(effect.host, effect.port)
             require(there != effect.link.address, 14, f"{sentinel.name} orders {there} to follow itself")
+
+    def _note_wrong_epochs(self, sentinel: StockSentinel) -> None:
+        for key in sentinel.stock_engine.wrong_epochs - self.history.contested:
+            self.history.note_contested_by_stock(*key, "a stock sentinel adopts an epoch without its address (Q5)")
 
     def _hello(self, sentinel: StockSentinel, effect: fx.SayHello) -> None:
         """Properties 1, 20, 21 and 22."""
