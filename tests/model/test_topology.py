@@ -757,3 +757,10 @@ def test_a_name_that_no_name_server_can_know_is_not_looked_up() -> None:
     kit = given(globals_=GlobalSettings(resolve_hostnames=True))
     for length, asked in ((255, True), (256, False)):
         assert kit.vote_asked(None, 0, about=Address("é" * length, 1)).has(fx.ResolveName) == asked
+
+
+def test_a_peer_that_announces_my_address_by_mistake_still_tells_of_a_new_master() -> None:
+    kit = given()
+    heard = kit.hello(P1, at=HERE, epoch=1, config_epoch=1, master=R1)
+    assert heard.one(e.MasterSwitched).new == R1
+    assert kit.master.peers[P1].address == peer_address(P1)

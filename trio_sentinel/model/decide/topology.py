@@ -301,8 +301,9 @@ def hear_hello(s: Situation, hello: Hello, proof: Proof, switch: Switch) -> Iter
     address = Address(hello.host, hello.port)
     known = master.peers.get(hello.run_id)
     if is_mine(s, master, address):
-        return
-    if not trust.may_join(s.state, hello.run_id, address, proof):
+        if known is None:
+            return  # a peer that announces my address by mistake stays where it is known, and still tells the master
+    elif not trust.may_join(s.state, hello.run_id, address, proof):
         pass  # it may be a recording: it says what was decided, and not who is there now
     elif known is None:
         if not usable(s, address) or len(master.peers) >= MAX_PEERS:

@@ -116,6 +116,7 @@ class Availability:
             and server.up
             and not server.frozen
             and server.obeys
+            and not (server.old and server.paused)  # it answers nobody then
             and server.priority != 0
             and server.offset > 0
             and not any(is_drained(one.engine.state, address, one.clock_ms()) for one in deciding)

@@ -119,7 +119,7 @@ class StockChecker:
             require(voted, 4, f"{sentinel.name} restarted without its vote for {line.name}")
 
     def ended(self, sentinel: StockSentinel) -> None:
-        """A process ends, or the run is over. There is nothing to check."""
+        """A process ends, or the run is over. Its file may have an epoch of which it has not spoken yet."""
         self._note_wrong_epochs(sentinel)
 
     # ------------------------------------------------------------ events
