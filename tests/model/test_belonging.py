@@ -570,4 +570,4 @@ def test_order_to_a_replica_that_does_not_follow_is_not_repeated_to_somebody_els
     assert kit.info(R1, promoted).one(e.ReconfSent).address == R2
     replaced(kit, R2, stranger(), gone_ms=1000)
     assert orders(kit, R2) == []
-    assert [event.repeated for event in kit.log if isinstance(event, e.ReconfTimedOut)][0] is False
+    assert not next(event for event in kit.log if isinstance(event, e.ReconfTimedOut)).repeated

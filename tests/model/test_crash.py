@@ -195,3 +195,21 @@ def test_a_refused_replica_or_sentinel_is_down_as_late_as_usual() -> None:
     kit.lose(R1)
     kit.peers[P1].reachable = False
     assert not kit.wait(4000).has(e.WentDown)
+
+
+def test_a_process_that_accepted_any_connection_meanwhile_is_not_gone() -> None:
+    """It was started again at once, and ended once more just before the attempt that decides."""
+    kit = watching()
+    kit.kill_master()
+    kit.wait(CRASH_AFTER_MS - 50)
+    kit.hear(i.LinkOpened(LINK, Channel.PUBSUB, "10.0.1.1"), i.LinkLost(LINK, Channel.PUBSUB, "reset"))
+    assert not kit.wait(110).has(e.WentDown)
+
+
+def test_refusals_at_one_of_several_addresses_of_a_name_show_nothing_before_the_master_answered_there() -> None:
+    kit = watching()
+    observations = kit.engine.observations
+    observations.servers[NAME, MASTER].accepted_ip = None
+    observations.addresses[MASTER.host] = (MASTER.host, MASTER.host)
+    kit.kill_master()
+    assert not kit.wait(CRASH_AFTER_MS + 200).has(e.WentDown)
