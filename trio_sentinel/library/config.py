@@ -44,7 +44,7 @@ class Monitor:
     down_after: float = field(default=DEFAULT_DOWN_AFTER_MS / 1000, kw_only=True)
     """Seconds without an answer after which a server is down for this sentinel."""
     failover_timeout: float = field(default=DEFAULT_FAILOVER_TIMEOUT_MS / 1000, kw_only=True)
-    """Seconds that a failover may take. The next attempt comes after twice as long."""
+    """Seconds that a failover may take. After an attempt that could not succeed, the next one waits twice as long."""
     parallel_syncs: int = field(default=1, kw_only=True)
     """How many replicas are told at the same time to follow a new master."""
     reboot_down_after: float = field(default=0.0, kw_only=True)

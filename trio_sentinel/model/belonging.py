@@ -144,9 +144,7 @@ def follow_hello(s: Situation, master: Master) -> None:
     """A newer configuration names the master. It may be old news from a sentinel that was off as well, and somebody
     else may have that address by now. So data that have nothing in common with ours are in doubt, as after a start."""
     observed, kin = s.server(master), s.observations.masters[master.name].kin
-    known = observed.process in kin.processes or not kin.histories.keys().isdisjoint(
-        (observed.replid, observed.replid2)
-    )
+    known = observed.process in kin.processes or observed.replid in kin.histories or observed.replid2 in kin.histories
     if (known and not observed.foreign) or not kin.histories:
         adopt(s, master, master.address)
     else:

@@ -347,7 +347,8 @@ def _has_gone_on_unseen(s: Situation, master: Master, one: Address, other: Addre
     kin = s.observations.masters[master.name].kin
     if shared(kin, (here.replid, most), (there.replid, least)) >= 0 or was_known_first(kin, here.replid, there.replid):
         return False
-    if there.replid != at_master.replid or master.role is not Role.MASTER or at_master.wrote_at_ms is None:
+    told_last = master.role is Role.MASTER and at_master.told_by == at_master.process
+    if there.replid != at_master.replid or not told_last or at_master.wrote_at_ms is None:
         return True
     linked = here.master_link_down_ms != NEVER_SYNCED_MS and not follows_another(s, master, here)
     return linked and _link_lost_at_ms(here) - INFO_STEP_MS > at_master.wrote_at_ms

@@ -82,7 +82,9 @@ class Endpoint:
     user: User | None = None
     inbox: bytearray = Factory(bytearray)
     unread_since_ms: int = 0
-    """When the first byte came that waits in `inbox`."""
+    """When the first byte came that waits in `inbox` ..."""
+    most_unread: int = 0
+    """... and how many have waited there at most since then."""
     connected: bool = False
     ended: bool = False
     """Whether the other side has closed its direction."""
@@ -318,8 +320,9 @@ class StreamNetwork(Network):
             if type(item) is bytes:
                 flow.underway -= len(item)
                 if not far.inbox:
-                    far.unread_since_ms = self.world.now_ms
+                    far.unread_since_ms, far.most_unread = self.world.now_ms, 0
                 far.inbox += item
+                far.most_unread = max(far.most_unread, len(far.inbox))
                 far.tell()
             elif item is Mark.END:
                 far.ended = True

@@ -53,7 +53,7 @@ FIRST_LINES: Final = "port {port}\ndir /\nprotected-mode no\n"
 UNREAD_MS: Final = 500
 """What came within this time may still be unread."""
 MUCH_UNREAD: Final = 4096
-"""If this much is unread, strangers send more than the share of one connection, and it waits its turn."""
+"""If this much was unread, strangers send more than the share of one connection, and it waits its turn."""
 DAEMON_FAILURES: Final = (Broken, InvariantViolation, Exception)
 
 
@@ -277,7 +277,7 @@ class DaemonSentinel(SimSentinel):
         """No hellos come from a server: then none may wait in the kernel either."""
         if isinstance(link, ServerLink):
             for end in self.network.ends.get(self.address, {}).values():
-                if end.remote == link.address and 0 < len(end.inbox) < MUCH_UNREAD:
+                if end.remote == link.address and end.inbox and end.most_unread < MUCH_UNREAD:
                     waited_ms = self.world.now_ms - end.unread_since_ms
                     require(
                         waited_ms < UNREAD_MS, "unread", f"{self.name} calls {link} silent, unread for {waited_ms} ms"

@@ -201,7 +201,8 @@ def _epoch_adopted(
 def _note_settled(history: History, sentinel: SimSentinel, master: Master, epoch: int) -> None:
     """A sentinel may take an epoch to settle a conflict. Nobody is asked for votes, so there may be a leader, too."""
     heard = sentinel.current_input
-    if isinstance(heard, InfoHeard) or (isinstance(heard, HelloHeard) and heard.hello.config_epoch < epoch):
+    first = heard is None and (master.name, epoch) not in history.configurations  # where the input is not known
+    if first or isinstance(heard, InfoHeard) or (isinstance(heard, HelloHeard) and heard.hello.config_epoch < epoch):
         history.contested.add((master.name, epoch))
 
 

@@ -20,6 +20,11 @@ def _whoever_is_there_is_ours(patch: Patch) -> None:
     patch.setattr(belonging, "judge", lambda s, master, observed, reading: "")
 
 
+def _any_master_there_is_the_promoted_one(patch: Patch) -> None:
+    """As in stock: who says at the address of the chosen replica that it is a master, is the new master."""
+    patch.setattr(belonging, "was_exchanged", lambda s, master, address, since_ms: False)
+
+
 def _the_file_has_no_histories(patch: Patch) -> None:
     """As in stock: after a restart, who answers at the address of the master is the master."""
     patch.setattr(observation_updates, "Kin", lambda histories, **doubts: Kin())
@@ -40,6 +45,12 @@ DEFECTS: dict[str, Defect] = {
     "whoever has the address of a replica is taken for it": Defect(_whoever_is_there_is_ours, ("37",), GIVEN_AWAY),
     "whoever has the address of the master after a restart is the master": Defect(
         _the_file_has_no_histories, ("37",), UNSEEN
+    ),
+    "whoever has the address of the chosen replica is the new master": Defect(
+        _any_master_there_is_the_promoted_one,
+        ("37",),
+        (("address of others", 5), ("operator failover", 5)),
+        (("pause_ms", 300), ("failover_timeout_ms", 20_000), ("down_after_ms", 5000)),
     ),
     "who has the name of the master is the master": Defect(_a_name_is_an_identity, ("42",), SHARED, SLOWLY),
     "a replica is the master because the file says so": Defect(

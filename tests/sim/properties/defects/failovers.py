@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterator
 from typing import Any
 
 from tests.sim.properties.defects.planting import FAILOVERS, Defect, Patch, without_assertions
-from trio_sentinel.model import candidacy, engine, evolve, perception, ranking, react, replay
+from trio_sentinel.model import belonging, candidacy, engine, evolve, perception, ranking, react, replay
 from trio_sentinel.model import effects as fx
 from trio_sentinel.model import events as e
 from trio_sentinel.model.decide import agreement, failover
@@ -258,6 +258,7 @@ def _no_time_limit(patch: Patch) -> None:
     """No phase before the promotion has a time limit, and a silent replica is waited for (defect Q14)."""
     patch.setattr(failover, "_timeout_ms", lambda master, running: NEVER_MS)
     patch.setattr(failover, "_is_lost", lambda s, master, running, phase: False)
+    patch.setattr(belonging, "was_exchanged", lambda s, master, address, since_ms: False)
 
 
 def _questions_stay_open(patch: Patch) -> None:
