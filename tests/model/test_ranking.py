@@ -615,3 +615,34 @@ def test_the_file_tells_the_history_of_a_master_that_has_been_a_replica_since_th
     kit.restart()
     kit.wait(1000)
     assert ranking(kit)[0] == R2
+
+
+def test_a_history_that_a_restarted_replica_got_after_the_last_word_of_the_master_is_a_later_one() -> None:
+    kit = given()
+    for address in (R1, R2):
+        kit.info(address, replica_info(replid="old", keys=10))
+    kit.info(MASTER, master_info(replid="old", keys=10))
+    kit.lose(MASTER)
+    kit.wait(3000)
+    kit.info(R2, replica_info(replid="new", repl_offset=2000, keys=20, master_link_up=False, master_link_down_ms=-1000))
+    assert ranking(kit)[0] == R2
+
+
+def test_more_keys_of_a_fork_do_not_count_while_the_master_tells_what_it_has() -> None:
+    """R1 was the master for a while. Now the two follow each other."""
+    kit = given()
+    kit.info(MASTER, master_info(replid="mine", keys=10))
+    kit.info(MASTER, replica_info(R1, replid="mine", keys=10, **UNLINKED))
+    fork = {"replid": "fork", "replid2": "mine", "replid2_until": 901, "repl_offset": 5000}
+    kit.info(R1, replica_info(keys=20, master_link_up=False, master_link_down_ms=9000, **fork))
+    kit.info(R2, replica_info(replid="mine", keys=10))
+    assert ranking(kit)[0] == R2
+
+
+def test_a_replica_whose_name_has_led_to_another_one_is_not_chosen() -> None:
+    """The name has the addresses of all servers. The others would be told to follow whoever they find there."""
+    kit = given()
+    kit.engine.observations.addresses[R1.host] = (R1.host, R2.host)
+    assert ranking(kit)[0] == R1
+    kit.info(R1, replica_info(run_id=observed(kit, R2).process))
+    assert ranking(kit) == (R2, {R1: Code.UNCONNECTED})

@@ -149,6 +149,8 @@ def disqualified(
         return replace(reason, text=text, hint=hint_about(observed.complaint))
     if not observed.command.open:
         return because(Code.UNCONNECTED, "There is no connection to it")
+    if replica.address.host in s.observations.addresses and (twin := _twin(s, master, replica)) is not None:
+        return because(Code.UNCONNECTED, f"There is no connection to it: its name has led to {twin}")
     if ok_ago_ms > ok_limit_ms:
         text = f"Its last good answer to PING came {length(ok_ago_ms)} ago, the limit is {length(ok_limit_ms)}"
         return because(Code.REPLICA_SILENT, text)
@@ -179,6 +181,14 @@ def disqualified(
     if replica.role is not Role.REPLICA and not down:
         return because(Code.SAYS_MASTER, "It says that it is a master")
     return None
+
+
+def _twin(s: Situation, master: Master, replica: Replica) -> Address | None:
+    """The server that has answered for a replica whose name has several addresses. For the other servers and for
+    clients that name may lead elsewhere."""
+    process, shared_names = s.server(master, replica.address).process, s.observations.addresses
+    others = (one for one in (master.address, *master.replicas) if one.host not in shared_names)
+    return next((one for one in others if process is not None and s.server(master, one).process == process), None)
 
 
 def _written_without(s: Situation, master: Master, observed: ServerObservation) -> Millis:
@@ -324,9 +334,11 @@ def _is_better(s: Situation, master: Master, other: tuple[Rank, Address], first:
     kin = s.observations.masters[master.name].kin
     if there.keys == 0 and here.keys and shared(kin, (here.replid or "", 0), (there.replid or "", 0)) < 0:
         return True  # nothing shows that the data were deleted on purpose: the master may have lost its file
-    restarted = first_rank.fitness is Fitness.HAS_LOST_WRITES or (
-        is_older(kin, here.replid, there.replid)  # the master has not told its new history yet
+    at_master = s.server(master)
+    untold = is_older(kin, here.replid, there.replid) and not (  # the master has not told its new history yet
+        belonging.is_ours(at_master) and master.role is Role.REPLICA and at_master.replid == there.replid
     )
+    restarted = first_rank.fitness is Fitness.HAS_LOST_WRITES or untold
     follows = rank.fitness is Fitness.UP_TO_DATE and master.replicas[one].role is Role.REPLICA
     if follows and restarted and (here.keys or 0) > (there.keys or 0):
         return True  # the master has taken more since its restart than it had lost
@@ -339,7 +351,8 @@ def _has_gone_on_unseen(s: Situation, master: Master, one: Address, other: Addre
     one. A server tells two histories only, so after two restarts or promotions nothing connects it with the known ones.
 
     Offsets alone would not show that: they begin anew when a master loads an append-only file. And where the other one
-    has the history that the master told last, only a link to the master after that moment shows a later one."""
+    has the history that the master told last, the first one must have had a link to the master, or another history,
+    since then."""
     here, there, at_master = s.server(master, one), s.server(master, other), s.server(master)
     most, least = _offset(s, master, master.replicas[one]), _offset(s, master, master.replicas[other])
     if here.replid is None or there.replid is None or most <= least or (here.keys or 0) <= (there.keys or 0):
@@ -350,8 +363,8 @@ def _has_gone_on_unseen(s: Situation, master: Master, one: Address, other: Addre
     told_last = master.role is Role.MASTER and at_master.told_by == at_master.process
     if there.replid != at_master.replid or not told_last or at_master.wrote_at_ms is None:
         return True
-    linked = here.master_link_down_ms != NEVER_SYNCED_MS and not follows_another(s, master, here)
-    return linked and _link_lost_at_ms(here) - INFO_STEP_MS > at_master.wrote_at_ms
+    linked_at_ms = 0 if here.master_link_down_ms == NEVER_SYNCED_MS else _link_lost_at_ms(here) - INFO_STEP_MS
+    return not follows_another(s, master, here) and max(linked_at_ms, here.replid_since_ms) > at_master.wrote_at_ms
 
 
 def _ran_ms(s: Situation, master: Master, address: Address, eligible: Sequence[tuple[Rank, Address]]) -> Millis:

@@ -70,6 +70,8 @@ class Acknowledged:
         names = self.cluster.network.names
         if any(sentinel.place_of(one) != one or one.host in names.shared for one in (address, master.address)):
             return  # a name leads this sentinel to another server, whose data it has seen
+        if not chosen.up or chosen.run_id != master.replicas[address].run_id:
+            return  # the process that told what it has ended a moment ago
         writes = self._writes[master.name]
         lacking = [write for write in writes if not chosen.has(write)]
         if not lacking:

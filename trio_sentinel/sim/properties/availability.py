@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Final
 
 from attrs import frozen
 
+from trio_sentinel.model.events import MasterMonitored
 from trio_sentinel.model.values import Address
 from trio_sentinel.sim.properties.broken import require
 from trio_sentinel.sim.properties.failovers import CUT_OFF_MS
@@ -123,18 +124,21 @@ class Availability:
             and all(_knows(one, name, address) for one in deciding)
             and all(one.cut_off_ms(name, address) <= CUT_OFF_MS for one in deciding)
             and self._reach(deciding, server)
-            and not self._is_unknown(deciding, server)
+            and not self._is_unknown(name, deciding, server)
         ]
 
-    def _is_unknown(self, deciding: list[SimSentinel], server: FakeServer) -> bool:
-        """Whether a server became a master before all these sentinels were started. While the master is dead, nothing
+    def _is_unknown(self, name: str, deciding: list[SimSentinel], server: FakeServer) -> bool:
+        """Whether a server became a master before all these sentinels began to watch. While the master is dead, nothing
         shows them whose data it has, and they leave it alone. So they do with a master that has replicas of others."""
         if server.master is None and server.guests:
             return True
         if server.master is not None or not server.history:
             return False
-        began_ms = (self.cluster.checker.replays[one].began_ms for one in deciding)
-        return server.history[-1][0] < min(began_ms)
+        later = (one for one in self.cluster.event_log if one.at_ms > server.history[-1][0])
+        began = {
+            one.who for one in later if isinstance(one.event, MasterMonitored) and one.event.subject.master == name
+        }
+        return began.issuperset(one.name for one in deciding)
 
     def _reach(self, deciding: list[SimSentinel], server: FakeServer) -> bool:
         network = self.cluster.network

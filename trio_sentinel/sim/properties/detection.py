@@ -55,6 +55,8 @@ def _looks_foreign(history: History, sentinel: SimSentinel, master: Master) -> b
 def _is_gone(history: History, sentinel: SimSentinel, master: Master) -> None:
     """Property 43. Its clock may be two percent too fast."""
     cluster = history.cluster
+    if cluster.network.names.wrong:
+        return  # refusals are counted for each server, and another name may lead to the same one
     least_ms = (cluster.extras.detect.crash_after_ms or 0) * 49 // 50
     refusals = cluster.network.refusals.get((sentinel.address.host, sentinel.place_of(master.address)))
     for_ms = 0 if refusals is None else refusals.last_ms - refusals.since_ms
