@@ -646,3 +646,22 @@ def test_a_replica_whose_name_has_led_to_another_one_is_not_chosen() -> None:
     assert ranking(kit)[0] == R1
     kit.info(R1, replica_info(run_id=observed(kit, R2).process))
     assert ranking(kit) == (R2, {R1: Code.UNCONNECTED})
+
+
+def test_a_replica_with_a_link_comes_before_more_data_of_an_unknown_history() -> None:
+    kit = given()
+    kit.info(MASTER, master_info(replid="old"))
+    kit.lose(MASTER)
+    kit.info(R1, replica_info(R2, replid="unknown", repl_offset=9000, keys=20, **UNLINKED))
+    kit.info(R2, replica_info(replid="new", keys=10))
+    assert ranking(kit)[0] == R2
+
+
+def test_writes_that_the_master_lost_come_before_more_of_a_fork() -> None:
+    """It died right after its promotion, and was started again without what it had written since."""
+    kit = given()
+    long_unlinked = {"master_link_up": False, "master_link_down_ms": 9000}
+    kit.info(R1, replica_info(replid="fork", replid2="a", replid2_until=1001, repl_offset=9000, **long_unlinked))
+    kit.info(R2, replica_info(replid="b", replid2="a", replid2_until=1001, repl_offset=1500, **long_unlinked))
+    kit.info(MASTER, master_info(replid="c", replid2="b", replid2_until=1001))
+    assert ranking(kit)[0] == R2

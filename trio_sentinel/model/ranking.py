@@ -24,7 +24,16 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from trio_sentinel.model import belonging, in_force
-from trio_sentinel.model.histories import NO_END, Data, compare, goes_on_from, is_older, shared, was_known_first
+from trio_sentinel.model.histories import (
+    NO_END,
+    Data,
+    compare,
+    goes_on_from,
+    is_older,
+    lineage,
+    shared,
+    was_known_first,
+)
 from trio_sentinel.model.observations import ServerObservation
 from trio_sentinel.model.problems import refusal, refused_orders
 from trio_sentinel.model.reasons import Code, Reason, because, hint_about, length
@@ -335,6 +344,10 @@ def _is_better(s: Situation, master: Master, other: tuple[Rank, Address], first:
     if there.keys == 0 and here.keys and shared(kin, (here.replid or "", 0), (there.replid or "", 0)) < 0:
         return True  # nothing shows that the data were deleted on purpose: the master may have lost its file
     at_master = s.server(master)
+    if rank.fitness is first_rank.fitness is Fitness.OTHER_HISTORY and rank.lacks == first_rank.lacks:
+        own = goes_on_from(kin, at_master.replid or "", here.replid or "")
+        if own and here.replid not in lineage(kin, there.replid or ""):
+            return True  # it has writes that the master lost, and the first one those of a fork
     untold = is_older(kin, here.replid, there.replid) and not (  # the master has not told its new history yet
         belonging.is_ours(at_master) and master.role is Role.REPLICA and at_master.replid == there.replid
     )
@@ -351,7 +364,7 @@ def _has_gone_on_unseen(s: Situation, master: Master, one: Address, other: Addre
     one. A server tells two histories only, so after two restarts or promotions nothing connects it with the known ones.
 
     Offsets alone would not show that: they begin anew when a master loads an append-only file. And where the other one
-    has the history that the master told last, the first one must have had a link to the master, or another history,
+    has a link to the master, or the history that it told last, the first one must have had a link, or got its history,
     since then."""
     here, there, at_master = s.server(master, one), s.server(master, other), s.server(master)
     most, least = _offset(s, master, master.replicas[one]), _offset(s, master, master.replicas[other])
@@ -360,11 +373,17 @@ def _has_gone_on_unseen(s: Situation, master: Master, one: Address, other: Addre
     kin = s.observations.masters[master.name].kin
     if shared(kin, (here.replid, most), (there.replid, least)) >= 0 or was_known_first(kin, here.replid, there.replid):
         return False
-    told_last = master.role is Role.MASTER and at_master.told_by == at_master.process
-    if there.replid != at_master.replid or not told_last or at_master.wrote_at_ms is None:
+    told_last = there.replid == at_master.replid and at_master.told_by == at_master.process
+    if master.role is not Role.MASTER or not (told_last or _has_link(s, master, there)):
         return True
     linked_at_ms = 0 if here.master_link_down_ms == NEVER_SYNCED_MS else _link_lost_at_ms(here) - INFO_STEP_MS
-    return not follows_another(s, master, here) and max(linked_at_ms, here.replid_since_ms) > at_master.wrote_at_ms
+    later = max(linked_at_ms, here.replid_since_ms) > (at_master.wrote_at_ms or 0)
+    return later and not follows_another(s, master, here)
+
+
+def _has_link(s: Situation, master: Master, observed: ServerObservation) -> bool:
+    """Whether a replica has said last that it has a link to its master."""
+    return observed.master_link_up and observed.master_host is not None and not follows_another(s, master, observed)
 
 
 def _ran_ms(s: Situation, master: Master, address: Address, eligible: Sequence[tuple[Rank, Address]]) -> Millis:
@@ -446,9 +465,7 @@ def _last_told(s: Situation, master: Master) -> str | None:
     if _was_demoted(master, at_master) and kin.led is not None:
         return told if goes_on_from(kin, told or "", kin.led) else kin.led  # it may have copied other data since
     known = [s.server(master, one.address) for one in master.replicas.values() if one.role is Role.REPLICA]
-    linked = [
-        one.replid for one in known if one.master_link_up and one.master_host and not follows_another(s, master, one)
-    ]
+    linked = [one.replid for one in known if _has_link(s, master, one)]
     for history in linked:  # after a full copy it does not tell from which one that goes on
         if history not in (None, told) and not is_older(kin, told, history):
             return history
