@@ -10,6 +10,7 @@
 #   make cluster as root: the Helm chart in a real Kubernetes on this machine (ARGS='--times 5 update-servers')
 #   make hostile 500 hostile connections at work against a deployment: figures with and without them
 #   make scopes  delay or lose every message and save of a failover, in pairs (ARGS='--most 3 --steps 12 machine')
+#   make pairs   simulate each pair of faults once, with both happening all the time: some minutes (ARGS='--seed 2000')
 #   make quick   the quick tests only, without real servers
 #   make mutants make small mistakes in the product, and show which of them no check notices (ARGS='--sample 400 --seed 2')
 #   make check   lint, types and import contracts only
@@ -28,7 +29,7 @@ BIN := $(VENV)/bin
 PIP := $(BIN)/python -m pip --disable-pip-version-check --quiet
 SHELL := /bin/sh
 
-.PHONY: help demo test quick check lock fresh lowest soak bench fuzz hosts situations moves cluster hostile mutants scopes clean
+.PHONY: help demo test quick check lock fresh lowest soak bench fuzz hosts situations moves cluster hostile mutants scopes pairs clean
 .DEFAULT_GOAL := help
 
 help:
@@ -76,6 +77,9 @@ hostile: $(VENV)/.dev-ready
 
 scopes: $(VENV)/.dev-ready
 	@$(BIN)/python -m tests.scopes --jobs $(JOBS) $(ARGS)
+
+pairs: $(VENV)/.dev-ready
+	@$(BIN)/python -m tests.pairs --jobs $(JOBS) $(ARGS)
 
 mutants: $(VENV)/.dev-ready
 	@$(BIN)/python -m tests.mutants --jobs $(JOBS) $(ARGS)
