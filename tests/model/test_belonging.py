@@ -571,3 +571,18 @@ def test_order_to_a_replica_that_does_not_follow_is_not_repeated_to_somebody_els
     replaced(kit, R2, stranger(), gone_ms=1000)
     assert orders(kit, R2) == []
     assert not next(event for event in kit.log if isinstance(event, e.ReconfTimedOut)).repeated
+
+
+def test_stranger_whom_our_replica_follows_is_believed_when_the_members_have_fallen_silent() -> None:
+    """All have lost their files, and this sentinel was cut off with the old master meanwhile."""
+    kit = healthy()
+    kit.hello(P1)
+    mine = {"run_id": "10.0.0.2".ljust(40, "0"), "keys": 5}
+    kit.info(R1, replica_info(replid=OURS, **mine))
+    kit.wait(20_000)
+    assert not kit.hear(theirs(NAME, R3, on=R1)).events
+    kit.hello(P1)
+    kit.info(R1, replica_info(R3, replid=NEW, **mine))
+    assert not kit.hear(theirs(NAME, R3, on=R1)).events
+    kit.wait(9000)
+    assert kit.hear(theirs(NAME, R3, on=R1)).has(e.MasterSwitched)
