@@ -578,11 +578,12 @@ def test_stranger_whom_our_replica_follows_is_believed_when_the_members_have_fal
     kit = healthy()
     kit.hello(P1)
     mine = {"run_id": "10.0.0.2".ljust(40, "0"), "keys": 5}
-    kit.info(R1, replica_info(replid=OURS, **mine))
     kit.wait(20_000)
+    kit.info(R1, replica_info(replid=OURS, **mine))
     assert not kit.hear(theirs(NAME, R3, on=R1)).events
     kit.hello(P1)
     kit.info(R1, replica_info(R3, replid=NEW, **mine))
     assert not kit.hear(theirs(NAME, R3, on=R1)).events
     kit.wait(9000)
+    kit.info(R1, replica_info(R3, replid=NEW, **mine))
     assert kit.hear(theirs(NAME, R3, on=R1)).has(e.MasterSwitched)

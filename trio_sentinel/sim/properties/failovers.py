@@ -239,6 +239,12 @@ def _known_epoch(history: History, replayed: ReplayedSentinel, address: Address)
 def _is_named(history: History, master: Master, address: Address, known_epoch: int, *, unsaved: bool) -> bool:
     """Whether a sentinel goes by `address` under a newer configuration that can be known, or is promoting that
     server. `unsaved`: also if it has not seen or saved that yet, and so cannot tell anybody."""
+    seen_ms = history.cluster.world.now_ms - SEEN_MS
+    lately = (one.event for one in history.cluster.event_log if one.at_ms >= seen_ms)
+    if not unsaved and any(
+        isinstance(one, e.PromotionPublished) and one.subject.master == master.name for one in lately
+    ):
+        return False  # its hello may still be on its way
     for other in history.cluster.sentinels.values():
         known = other.engine.state.masters.get(master.name) if other.up else None
         running = None if known is None else known.failover
@@ -247,7 +253,7 @@ def _is_named(history: History, master: Master, address: Address, known_epoch: i
             told = isinstance(phase, UpdatingConfig) or (isinstance(phase, ReconfiguringReplicas) and phase.published)
             return unsaved or told
         if known is not None and known.current_address == address:
-            heard = unsaved or history.cluster.world.now_ms - other.started_at_ms > SEEN_MS  # else it was off till now
+            heard = unsaved or other.started_at_ms < seen_ms  # else it was off till now
             if heard and master.config_epoch < known.config_epoch <= known_epoch and _was_chosen(history, known):
                 return True
     return False
