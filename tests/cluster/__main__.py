@@ -1,6 +1,6 @@
 """Installs the Helm chart in a Kubernetes on this machine, and lets things happen to it: ``python -m tests.cluster``.
 
-It needs root, micromamba, apt, and cgroups of version 1; README.md has more.
+It needs root, micromamba, apt, nft, and cgroups of version 1; README.md has more.
 """
 
 from __future__ import annotations

@@ -19,7 +19,7 @@ from tests.cluster.images import make_images
 HERE = Path(__file__).parent
 ROOT = HERE.parents[1]
 CHART = ROOT / "docs" / "deploy" / "helm"
-PROGRAMS = ("micromamba", "apt-get", "dpkg-deb", "gcc", "nsenter", "unshare", "ip")
+PROGRAMS = ("micromamba", "apt-get", "dpkg-deb", "gcc", "nsenter", "unshare", "ip", "nft")
 
 
 class Unavailable(Exception):

@@ -269,6 +269,9 @@ def test_the_tasks_of_the_table(site: Deployment) -> None:
 def test_there_is_a_master_again_where_none_may_be_promoted(site: Deployment) -> None:
     site.start("replica-priority 0")
     site.wait("all are found", "trio-sentinel status", lambda told: told.count("no: its replica-priority is 0") == 2)
+    for number in (1, 2, 3):  # one that knows only the dead master would find nobody any more
+        ask = f"redis-cli -h 10.0.0.{number} -p 26379 info sentinel"
+        site.wait("each knows all", ask, lambda told: "slaves=2,sentinels=3" in told)
     site.type("redis-cli -h 10.0.0.1 set key value")
     site.servers[1].kill()
     plan = recipe("There is no master, and none may be promoted")[0]
