@@ -27,7 +27,6 @@ from tests.model.given import (
 from trio_sentinel.model import effects as fx
 from trio_sentinel.model import events as e
 from trio_sentinel.model import inputs as i
-from trio_sentinel.model import perception
 from trio_sentinel.model.decide import topology
 from trio_sentinel.model.settings import GlobalSettings
 from trio_sentinel.model.values import Address, Hello, InfoReading, PeerLink, Role, RunId, ServerLink
@@ -659,7 +658,7 @@ def test_replica_of_a_name_that_is_gone_is_repointed() -> None:
 
 
 def test_names_without_an_address_are_remembered_up_to_a_limit(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(perception, "MAX_UNRESOLVABLE", 3)
+    monkeypatch.setattr("trio_sentinel.model.heard.MAX_UNRESOLVABLE", 3)
     kit = given(globals_=NAMES)
     for n in range(9):
         kit.hear(i.NameResolved(f"ghost-{n}", None))

@@ -10,7 +10,7 @@ from trio_sentinel.model.observations import Unusable
 from trio_sentinel.model.ranking import has_the_only_data
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master
-from trio_sentinel.model.values import Address, RunId
+from trio_sentinel.model.values import RunId
 from trio_sentinel.model.views import QuorumView
 
 
@@ -56,7 +56,7 @@ def forget(master: Master, run_id: RunId, found: QuorumView) -> str:
 def replace_replica(s: Situation, master: Master) -> str:
     """What to do about a configured master that is a replica."""
     observed = s.server(master)
-    leader = Address(observed.master_host or "", observed.master_port)
+    leader = observed.leader
     if observed.master_link_up:
         return f"Do not make it a master beside {leader}, which it follows. The sentinels will agree on one of them"
     if has_the_only_data(s, master):

@@ -331,15 +331,14 @@ def _members_know_better(s: Situation, name: str, named: Address, *, direct: boo
     if master.role is not Role.MASTER or master.s_down or not is_ours(s.server(master)):
         return False
     # Those who have fallen silent may have lost their files, and be the strangers that our replica follows by now.
-    followed = any(_follows(s, s.server(master, address), named) for address in master.replicas)
+    followed = any(_is_linked_to(s, s.server(master, address), named) for address in master.replicas)
     said = [one.known_hello for one in timer.opinions.values() if not followed or s.is_recent(one.hello_at_ms)]
     return any(one is not None and s.state.same_address(one.named, master.address) for one in said)
 
 
-def _follows(s: Situation, observed: ServerObservation, leader: Address) -> bool:
+def _is_linked_to(s: Situation, observed: ServerObservation, leader: Address) -> bool:
     """Whether a server of ours has a link to `leader`."""
-    follows = Address(observed.master_host or "", observed.master_port)
-    return is_ours(observed) and observed.master_link_up and s.state.same_address(follows, leader)
+    return is_ours(observed) and observed.master_link_up and s.follows(observed, leader)
 
 
 def _compare_with_file(s: Situation, master: Master, observed: ServerObservation, reading: InfoReading) -> str | None:

@@ -486,7 +486,7 @@ def _of_replication(s: Situation, master: Master, replica: Replica) -> Iterator[
     if observed.loading or s.server(master).loading:
         return  # before that is done there is no link
     if follows_another(s, master, observed):
-        other = Address(observed.master_host or "", observed.master_port)
+        other = observed.leader
         yield because(Code.FOLLOWS_ANOTHER, f"It follows {other}, not the master")
     elif not observed.master_link_up:
         for_ms = observed.master_link_down_ms

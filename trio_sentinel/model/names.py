@@ -10,11 +10,11 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from trio_sentinel.model import belonging
-from trio_sentinel.model.connections import lose_channel
 from trio_sentinel.model.effects import CloseLink, Effect
-from trio_sentinel.model.observations import ServerObservation
+from trio_sentinel.model.hosts import fault_of
+from trio_sentinel.model.observations import MAX_UNUSABLE, ServerObservation, Unusable
 from trio_sentinel.model.situation import Situation
-from trio_sentinel.model.values import Channel, InfoReading, Role, is_ip
+from trio_sentinel.model.values import Channel, InfoReading, Role, RunId, is_ip
 
 MAX_NAMES = 10_000
 """At most this many names with several addresses are remembered, because others choose them."""
@@ -88,11 +88,19 @@ def find_master(s: Situation, observed: ServerObservation, reading: InfoReading)
         return
     observed.refusals += 1
     since_ms = observed.trial_since_ms
-    lose_channel(observed, Channel.COMMAND, s.now_ms)
-    lose_channel(observed, Channel.PUBSUB, s.now_ms)
+    observed.lose(Channel.COMMAND, s.now_ms)
+    observed.lose(Channel.PUBSUB, s.now_ms)
     if since_ms is not None:
         observed.ping_since_ms = since_ms
     if others and observed.refusals % others:  # each address is tried at once, and after all of them there is a pause
         observed.command.wanted_at_ms = None
         observed.polling.make_due()
     yield CloseLink(observed.link, None, "its name has led to a server that is no master")
+
+
+def note_unusable(s: Situation, name: str, host: str, shown: str, run_id: RunId | None = None) -> None:
+    """A replica or sentinel announces an address where nobody can be reached: it is missing, and this is why."""
+    fault = fault_of(host, names=s.state.settings.resolve_hostnames) or "it is no address"
+    noted, key = s.observations.masters[name].unusable, run_id or shown
+    if key in noted or len(noted) < MAX_UNUSABLE:
+        noted[key] = Unusable(shown, fault, s.now_ms, run_id)

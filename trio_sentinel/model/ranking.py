@@ -450,9 +450,7 @@ def _is_followed_by_master(s: Situation, master: Master, replica: Replica) -> bo
     """Whether the configured master is a replica of this server, as after an old file was written back. Any other
     choice would make a second master."""
     at_master = s.server(master)
-    if master.role is not Role.REPLICA or not at_master.master_link_up or at_master.master_host is None:
-        return False
-    return s.state.same_address(Address(at_master.master_host, at_master.master_port), replica.address)
+    return master.role is Role.REPLICA and at_master.master_link_up and s.follows(at_master, replica.address)
 
 
 def _last_told(s: Situation, master: Master) -> str | None:
@@ -499,8 +497,7 @@ def follows_another(s: Situation, master: Master, observed: ServerObservation) -
         return False
     if s.state.settings.resolve_hostnames and s.awaits_ip(observed.master_host):
         return False  # it may be the right one
-    right = observed.master_port == master.address.port and s.state.same_host(observed.master_host, master.address.host)
-    return not right
+    return not s.follows(observed, master.address)
 
 
 def _why_behind(key: Rank, best: Rank) -> Reason:

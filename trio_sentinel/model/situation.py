@@ -12,7 +12,7 @@ from trio_sentinel.model.observations import NEVER_MS, Observations, Opinion, Pe
 from trio_sentinel.model.state import Master, Replica, SendingPromotion, SentinelState, WaitingForPromotion
 from trio_sentinel.model.structs import often_set
 from trio_sentinel.model.turns import Turns
-from trio_sentinel.model.values import Address, Hello, Millis, Role, RunId
+from trio_sentinel.model.values import Address, Hello, Millis, Role, RunId, ServerLink
 
 STILL_REPLICA_MS = 2000
 """A candidate whose last INFO is older than this may have been promoted since."""
@@ -32,6 +32,8 @@ LEAST_ELECTION_MS: Final = 5000
 neither disks nor links faster: with less time, voters would stand while the losers ask them."""
 RECENT_MS: Final = 30_000
 """A master that is down for longer has not fallen just now."""
+NO_MASTERS: Final[tuple[str, ...]] = ()
+"""What was heard makes no rule run, but the handler of that input in ``engine.py`` may decide something."""
 
 
 class RandomSource(Protocol):
@@ -123,6 +125,20 @@ class Situation(Struct, eq=False):
     def server(self, master: Master, address: Address | None = None) -> ServerObservation:
         """What is observed of the server at `address`, by default of the master itself."""
         return self.observations.servers[master.name, master.address if address is None else address]
+
+    def server_of(self, link: ServerLink) -> tuple[Master, Replica | None] | None:
+        """The master and the replica (None for the master itself) at the other end of a link."""
+        master = self.state.masters.get(link.master)
+        if master is None:
+            return None
+        if link.address == master.address:
+            return master, None
+        replica = master.replicas.get(link.address)
+        return None if replica is None else (master, replica)
+
+    def follows(self, observed: ServerObservation, address: Address) -> bool:
+        """Whether a server said last that its master is at `address`."""
+        return observed.master_host is not None and self.state.same_address(observed.leader, address)
 
     def opinion(self, master: Master, run_id: RunId) -> Opinion:
         """What a peer last said about `master`."""

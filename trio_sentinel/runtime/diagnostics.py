@@ -16,6 +16,7 @@ from trio_sentinel.model.crash import GONE
 from trio_sentinel.model.decide.topology import MAX_REPLICAS
 from trio_sentinel.model.events import AgreedDown, Event, FailoverAborted, MasterRemoved, VoteCast, WentDown
 from trio_sentinel.model.explain import next_attempt_at_ms
+from trio_sentinel.model.heard import MAX_STRANGERS
 from trio_sentinel.model.hosts import fault_of
 from trio_sentinel.model.inputs import (
     AccessDenied,
@@ -29,7 +30,6 @@ from trio_sentinel.model.inputs import (
     OrdersTried,
 )
 from trio_sentinel.model.observations import OF_TLS, Observations, is_login_error
-from trio_sentinel.model.perception import MAX_STRANGERS
 from trio_sentinel.model.problems import refusal, refused_orders
 from trio_sentinel.model.reasons import hint_about
 from trio_sentinel.model.state import SentinelState

@@ -40,9 +40,9 @@ def settle(s: Situation, hello: Hello, switch: Switch) -> Iterator[Event]:
     """Take the next epoch for the better one of my master and the one that `hello` names: it works, else more sentinels
     name it, else its address decides."""
     master, epoch, other = s.state.masters.get(hello.master), s.state.current_epoch + 1, hello.named
-    if master is None or hello.run_id not in master.peers or epoch > MAX_EPOCH or not contradicts(s, master, hello):
+    if master is None or hello.run_id not in master.peers or not contradicts(s, master, hello):
         return
-    if master.failover is not None or s.state.disk_failing or s.state.tilt_since_ms is not None:
+    if not _may_take_an_epoch(s, master):
         return  # the next hello comes in two seconds
     works, other_works = _works(s, master, master.address), _works(s, master, other)
     said = s.named(master)
@@ -67,11 +67,11 @@ def give_way(s: Situation, master: Master, switch: Switch) -> Iterator[Event]:
     epoch. They have replaced my master and then lost their files, so they take me for a stranger, and would never agree
     that it is down."""
     observed, since_ms, epoch = s.server(master), master.s_down_since_ms, s.state.current_epoch + 1
-    if not (master.s_down and observed.master_link_up) or since_ms is None or observed.foreign or epoch > MAX_EPOCH:
+    if not (master.s_down and observed.master_link_up) or since_ms is None or observed.foreign:
         return
-    if master.failover is not None or s.state.disk_failing or s.state.tilt_since_ms is not None:
+    if not _may_take_an_epoch(s, master):
         return
-    other = Address(observed.master_host or "", observed.master_port)
+    other = observed.leader
     witnesses = [
         peer
         for run_id, peer in master.peers.items()
@@ -85,6 +85,11 @@ def give_way(s: Situation, master: Master, switch: Switch) -> Iterator[Event]:
         yield switch(
             s, master, other, epoch, s.state.subject_of_peer(master, witnesses[0].run_id, witnesses[0].address)
         )
+
+
+def _may_take_an_epoch(s: Situation, master: Master) -> bool:
+    busy = master.failover is not None or s.state.disk_failing or s.state.tilt_since_ms is not None
+    return not busy and s.state.current_epoch < MAX_EPOCH
 
 
 def _votes(s: Situation, said: list[Address], address: Address) -> int:

@@ -29,7 +29,7 @@ from trio_sentinel.model.events import (
     Unpause,
     WritersPaused,
 )
-from trio_sentinel.model.observations import ServerObservation, lag_bytes
+from trio_sentinel.model.observations import lag_bytes
 from trio_sentinel.model.ranking import SOON_BYTES, Ranking, has_the_only_data, is_ready_soon, rank
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import (
@@ -396,16 +396,9 @@ def _gave_up(s: Situation, master: Master, failover: Failover, phase: WaitingFor
     since_ms = failover.phase_since_ms + GAVE_UP_MS
     observed, candidate = s.server(master), s.server(master, phase.candidate)
     heard = all(one.info_at_ms is not None and one.info_at_ms >= since_ms for one in (observed, candidate))
-    handed_over = master.role is Role.REPLICA and _follows(s, observed, phase.candidate)
+    handed_over = master.role is Role.REPLICA and s.follows(observed, phase.candidate)
     as_before = not handed_over and master.replicas[phase.candidate].role is Role.REPLICA
     return heard and as_before and not observed.handing_over
-
-
-def _follows(s: Situation, replica: ServerObservation, address: Address) -> bool:
-    """Whether a replica says that its master is at `address`."""
-    if replica.master_host is None or replica.master_port != address.port:
-        return False
-    return s.state.same_host(replica.master_host, address.host)
 
 
 def _reconfigure(s: Situation, master: Master, failover: Failover, phase: ReconfiguringReplicas) -> Iterator[Event]:
@@ -586,7 +579,7 @@ def _follow_progress(s: Situation, master: Master, replica: Replica, promoted: A
     observed = s.server(master, replica.address)
     subject = s.state.subject_of_replica(master, replica.address)
     in_progress = replica.reconf is Reconf.IN_PROGRESS
-    if replica.reconf is Reconf.SENT and _follows(s, observed, promoted):
+    if replica.reconf is Reconf.SENT and s.follows(observed, promoted):
         yield ReconfInProgress(subject=subject, address=replica.address)
         in_progress = True
     if in_progress and observed.master_link_up:

@@ -222,7 +222,7 @@ def correct(s: Situation, master: Master, replica: Replica, reading: InfoReading
 def _follows_a_replica(s: Situation, master: Master, observed: ServerObservation) -> bool:
     """Whether a replica follows another one, which has said since then that it is one: so nobody has promoted that.
     Replicas that follow each other in a ring get no data at all."""
-    leader = Address(observed.master_host or "", observed.master_port)
+    leader = observed.leader
     return any(
         known.role is Role.REPLICA
         and s.state.same_address(known.address, leader)

@@ -6,10 +6,11 @@ from collections.abc import Iterator
 from typing import Any
 
 from tests.sim.properties.defects.planting import CUTS, Defect, Patch
-from trio_sentinel.model import candidacy, engine, observation_updates, perception
+from trio_sentinel.model import candidacy, engine, watched
 from trio_sentinel.model import inputs as i
 from trio_sentinel.model.decide import agreement, liveness
 from trio_sentinel.model.engine import Engine
+from trio_sentinel.model.heard import PERCEIVE
 from trio_sentinel.model.reasons import Code
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master
@@ -48,7 +49,7 @@ def _old_opinions_count(patch: Patch) -> None:
 
 def _opinions_kept_after_a_switch(patch: Patch) -> None:
     """Reports about the old master count for the new one (defect Q15)."""
-    restart = observation_updates.restart_clocks
+    restart = watched.restart_clocks
 
     def stale(s: Situation, name: str, but: Address | None) -> None:
         said = {key: opinion.master_down for key, opinion in s.observations.opinions.items()}
@@ -56,7 +57,7 @@ def _opinions_kept_after_a_switch(patch: Patch) -> None:
         for key, opinion in s.observations.opinions.items():
             opinion.master_down = said[key]
 
-    patch.setattr(observation_updates, "restart_clocks", stale)
+    patch.setattr(watched, "restart_clocks", stale)
 
 
 def _down_too_early(patch: Patch) -> None:
@@ -99,7 +100,7 @@ def _down_reports_in_tilt(patch: Patch) -> None:
 
 def _error_renews_an_opinion(patch: Patch) -> None:
     """An error in reply to a question makes the last answer count as a new one."""
-    hear = perception.PERCEIVE[i.OpinionHeard]
+    hear = PERCEIVE[i.OpinionHeard]
 
     def planted(s: Situation, heard: i.OpinionHeard) -> tuple[str, ...] | None:
         opinion = s.observations.opinions.get((heard.master, heard.peer.run_id))
@@ -107,7 +108,7 @@ def _error_renews_an_opinion(patch: Patch) -> None:
             opinion.answered_at_ms = s.now_ms
         return hear(s, heard)
 
-    patch.setitem(perception.PERCEIVE, i.OpinionHeard, planted)
+    patch.setitem(PERCEIVE, i.OpinionHeard, planted)
 
 
 def _attempt_soon_after_a_vote(patch: Patch) -> None:

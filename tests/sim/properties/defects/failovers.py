@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterator
 from typing import Any
 
 from tests.sim.properties.defects.planting import FAILOVERS, Defect, Patch, without_assertions
-from trio_sentinel.model import belonging, candidacy, engine, evolve, perception, ranking, react, replay
+from trio_sentinel.model import belonging, candidacy, engine, evolve, links, ranking, react, replay
 from trio_sentinel.model import effects as fx
 from trio_sentinel.model import events as e
 from trio_sentinel.model.decide import agreement, failover
@@ -263,7 +263,7 @@ def _no_time_limit(patch: Patch) -> None:
 
 def _questions_stay_open(patch: Patch) -> None:
     """A question over a lost connection still counts as unanswered, so the peer is never asked again."""
-    patch.setattr(perception, "forget_questions", lambda s, link: None)
+    patch.setattr(links, "forget_questions", lambda s, link: None)
 
 
 def _dead_replica_waited_for(patch: Patch) -> None:

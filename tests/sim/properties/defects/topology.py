@@ -6,10 +6,11 @@ from collections.abc import Iterator
 from typing import Any
 
 from tests.sim.properties.defects.planting import CUTS, FAILOVERS, TOPOLOGY, Defect, Patch
-from trio_sentinel.model import connections, perception, schedule
 from trio_sentinel.model import events as e
 from trio_sentinel.model import inputs as i
+from trio_sentinel.model import links
 from trio_sentinel.model.decide import topology
+from trio_sentinel.model.heard import PERCEIVE
 from trio_sentinel.model.observations import NEVER_MS
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master, SentinelState
@@ -30,7 +31,7 @@ def _older_configuration_adopted(patch: Patch) -> None:
             yield switch(s, master, new, hello.config_epoch, by)
 
     patch.setattr(topology, "hear_hello", planted)
-    patch.setitem(perception.PERCEIVE, i.HelloHeard, lambda s, heard: (heard.hello.master,))
+    patch.setitem(PERCEIVE, i.HelloHeard, lambda s, heard: (heard.hello.master,))
 
 
 def _unknown_master_raises_epoch(patch: Patch) -> None:
@@ -43,7 +44,7 @@ def _unknown_master_raises_epoch(patch: Patch) -> None:
         yield from hear(s, hello, proof, switch)
 
     patch.setattr(topology, "hear_hello", planted)
-    patch.setitem(perception.PERCEIVE, i.HelloHeard, lambda s, heard: (heard.hello.master,))
+    patch.setitem(PERCEIVE, i.HelloHeard, lambda s, heard: (heard.hello.master,))
 
 
 def _own_hello_makes_a_peer(patch: Patch) -> None:
@@ -58,7 +59,7 @@ def _own_hello_makes_a_peer(patch: Patch) -> None:
             yield from hear(s, hello, proof, switch)
 
     patch.setattr(topology, "hear_hello", planted)
-    patch.setitem(perception.PERCEIVE, i.HelloHeard, lambda s, heard: (heard.hello.master,))
+    patch.setitem(PERCEIVE, i.HelloHeard, lambda s, heard: (heard.hello.master,))
     patch.setattr(SimSentinel, "_is_echo", lambda sentinel, hello: False)  # as the connections of a daemon do
 
 
@@ -103,19 +104,19 @@ def _wrong_names_used(patch: Patch) -> None:
 
 def _moved_name_not_followed(patch: Patch) -> None:
     """A connection that was opened before its name was resolved keeps the old address."""
-    patch.setattr(connections, "follow_name", lambda s, host: ())
+    patch.setattr(links, "follow_name", lambda s, host: ())
 
 
 def _only_one_attempt(patch: Patch) -> None:
     """A lost connection is tried again only when something is decided about its master. So this shows only where little
     happens."""
-    dial = connections.dial
+    dial = links.dial
 
     def planted(s: Situation, observed: Any, end: Any, channel: Any, effects: Any) -> int:
         dial(s, observed, end, channel, effects)
         return NEVER_MS
 
-    patch.setattr(schedule, "dial", planted)
+    patch.setattr(links, "dial", planted)
 
 
 DEFECTS: dict[str, Defect] = {

@@ -9,9 +9,10 @@ from msgspec.structs import replace
 
 from tests.sim.properties.defects.planting import CRASHES, CUTS, FAILOVERS, Defect, Patch, without_assertions
 from trio_sentinel.model import effects as fx
-from trio_sentinel.model import engine, replay, schedule
+from trio_sentinel.model import engine, replay
 from trio_sentinel.model import events as e
 from trio_sentinel.model.decide import agreement, topology
+from trio_sentinel.model.probes import questions
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import FailoverMode, Master, WaitingForVotes
 
@@ -24,14 +25,14 @@ def _vote_not_saved(patch: Patch) -> None:
 
 def _own_vote_not_saved(patch: Patch) -> None:
     """Peers are asked for votes before the sentinel's own vote is on the disk (defect Q4)."""
-    asking = schedule._asking
+    asking = questions._asking
 
     def planted(s: Situation, master: Master) -> bool:
         running = master.failover
         voting = running is not None and isinstance(running.phase, WaitingForVotes)
         return (voting and master.s_down and s.state.tilt_since_ms is None) or asking(s, master)
 
-    patch.setattr(schedule, "_asking", planted)
+    patch.setattr(questions, "_asking", planted)
     patch.setattr(fx.AskPeer, "audible", False)
 
 

@@ -1,19 +1,41 @@
 """Hellos: what this sentinel says of itself and of each master, to whom, and when (protocol/monitoring.md 6).
 
-They go to all servers, on which other sentinels read them, and directly to each other sentinel.
+They go to all servers, on which other sentinels read them, and directly to each other sentinel. The hellos of others
+are noted in ``heard.py``.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterator
 
-from trio_sentinel.model import pace, trust
-from trio_sentinel.model.effects import Effect, Introduce, SayHello
+from trio_sentinel.model import inputs as i
+from trio_sentinel.model import links, pace, trust
+from trio_sentinel.model.effects import (
+    Effect,
+    Introduce,
+    SayHello,
+)
 from trio_sentinel.model.inputs import HelloHeard
-from trio_sentinel.model.observations import NEVER_MS, Opinion, PeerObservation, ServerObservation
+from trio_sentinel.model.observations import (
+    NEVER_MS,
+    Opinion,
+    PeerObservation,
+    ServerObservation,
+)
+from trio_sentinel.model.probes import ping
 from trio_sentinel.model.situation import Situation
-from trio_sentinel.model.state import FailoverMode, Master, ReconfiguringReplicas, UpdatingConfig
-from trio_sentinel.model.values import Address, Hello, Millis, Proof
+from trio_sentinel.model.state import (
+    FailoverMode,
+    Master,
+    ReconfiguringReplicas,
+    UpdatingConfig,
+)
+from trio_sentinel.model.values import (
+    Address,
+    Hello,
+    Millis,
+    Proof,
+)
 
 RETRY_MS = 1000
 """When a hello is tried again that was refused, or could not be made yet."""
@@ -243,3 +265,49 @@ def introductions(s: Situation, heard: HelloHeard) -> Iterator[Effect]:
         yield SayHello(peer.link, mine)
     else:
         yield Introduce(hello.run_id, address, mine)
+
+
+def make_hellos_due(s: Situation, name: str) -> None:
+    """Make the next hello about a master due at once everywhere (protocol/monitoring.md 6.3)."""
+    timer = s.observations.masters[name]
+    for observed in timer.servers.values():
+        observed.greeting.begin_anew()
+    for opinion in timer.opinions.values():
+        opinion.greeting.begin_anew()
+
+
+# ---------------------------------------------------------------- the answer
+
+
+def answered(s: Situation, heard: i.HelloAccepted) -> tuple[str, ...] | None:
+    """A hello of ours was accepted or refused."""
+    observed = s.observations.of(heard.link)
+    if observed is None:
+        return None
+    links.note_reply(s, observed)
+    told: ServerObservation | Opinion | None
+    if isinstance(observed, ServerObservation):
+        told, concerned = observed, _hello_taken_by_server(s, observed, ok=heard.ok) if observed.hello_is_ping else None
+        if heard.ok and observed.denied:
+            links.allow(observed, "publish")
+    else:
+        told, concerned = s.observations.opinions.get((heard.master, observed.run_id)), None
+    if told is None:
+        return None
+    told.greeting.answered(s.now_ms, ok=heard.ok)
+    due_ms = due_ms_of(s, told)
+    told.ping_only_until_ms = min(told.ping_only_until_ms, due_ms)
+    if due_ms < told.queued_ms:
+        s.due_sooner.append(told)
+    return concerned
+
+
+def _hello_taken_by_server(s: Situation, observed: ServerObservation, *, ok: bool) -> tuple[str, ...] | None:
+    """A hello was answered that took the place of a PING."""
+    observed.hello_is_ping = False
+    if ok:
+        return ping.note_answer(s, observed, well=True)
+    observed.last_ping_at_ms = None  # this says little about the server: a PING is due now
+    observed.last_pong_at_ms = min(observed.last_pong_at_ms, s.now_ms - s.state.timing.ping_period_ms)
+    s.due_sooner.append(observed)
+    return None

@@ -1,7 +1,6 @@
-"""Keep the observations in step with the state: what each event adds, moves, removes or makes due sooner.
+"""What is watched: the observations that each event adds, moves, removes or makes due sooner.
 
-Called right after the event was applied. Otherwise observations change by what is heard (``perception.py``) and by what
-is sent (``schedule.py``).
+Called right after the event was applied, so that the observations stay in step with the state.
 """
 
 from __future__ import annotations
@@ -9,9 +8,12 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from typing import Any
 
-from trio_sentinel.model import belonging, connections, pace, perception
+from trio_sentinel.model import belonging, links, pace
 from trio_sentinel.model import events as e
-from trio_sentinel.model.effects import CloseLink, Effect
+from trio_sentinel.model.effects import (
+    CloseLink,
+    Effect,
+)
 from trio_sentinel.model.observations import (
     Forgotten,
     Kin,
@@ -20,14 +22,22 @@ from trio_sentinel.model.observations import (
     PeerObservation,
     ServerObservation,
 )
+from trio_sentinel.model.probes.hellos import make_hellos_due
+from trio_sentinel.model.probes.info import expect_info
 from trio_sentinel.model.situation import Situation
-from trio_sentinel.model.state import Master
-from trio_sentinel.model.values import Address, Channel, PeerLink, RunId, ServerLink
+from trio_sentinel.model.state import (
+    Master,
+)
+from trio_sentinel.model.values import (
+    Address,
+    PeerLink,
+    RunId,
+    ServerLink,
+)
 
 CORRECTION_GAP_MS = (1000, 10_000)
 """A replica that does not obey gets the order again no sooner than this, and ever less often. The order is sent with an
 INFO, whose reply would cause the next order at once: one that cannot obey would get orders without end."""
-
 MAX_REMOVED = 1024
 """Of at most this many removed masters it is remembered who belonged to them ..."""
 MONITORED_AGAIN_MS = 60_000
@@ -41,7 +51,7 @@ def update_observations(s: Situation, event: e.Event) -> Iterator[Effect]:
         yield from rule(s, event)
 
 
-# ---------------------------------------------------------------- what is watched
+# ---------------------------------------------------------------- servers and peers come and go
 
 
 def _next_number(s: Situation) -> int:
@@ -100,7 +110,7 @@ def watch_peer(s: Situation, master: Master, run_id: RunId) -> Iterator[Effect]:
         observed.last_ok_at_ms = observed.last_pong_at_ms = observed.ping_since_ms = s.now_ms
         for name in observed.known_to:
             s.observations.opinions[name, run_id].forget()
-        yield from close_link(s, observed, "moved to another address")
+        yield from links.close_link(s, observed, "moved to another address")
 
 
 def _restructure(s: Situation, name: str) -> Iterator[Effect]:
@@ -153,31 +163,6 @@ def _note_down_after(s: Situation, observed: PeerObservation) -> None:
     observed.down_after_ms = min(s.state.masters[name].settings.down_after_ms for name in observed.known_to)
 
 
-def close_link(s: Situation, observed: ServerObservation | PeerObservation, reason: str) -> Iterator[Effect]:
-    """Close all connections of a link; they are opened again at once."""
-    connections.lose_channel(observed, Channel.COMMAND, s.now_ms)
-    observed.command.wanted_at_ms = None
-    if isinstance(observed, ServerObservation):
-        connections.lose_channel(observed, Channel.PUBSUB, s.now_ms)
-        observed.pubsub.wanted_at_ms = None
-    else:
-        perception.forget_questions(s, observed)
-    s.due_sooner.append(observed)
-    yield CloseLink(observed.link, None, reason)
-
-
-def close_server_links(s: Situation, name: str, reason: str) -> Iterator[Effect]:
-    """Close the links to a master and its replicas."""
-    for observed in s.observations.masters[name].servers.values():
-        yield from close_link(s, observed, reason)
-
-
-def close_peer_links(s: Situation, reason: str) -> Iterator[Effect]:
-    """Close the links to all other sentinels."""
-    for observed in s.observations.peers.values():
-        yield from close_link(s, observed, reason)
-
-
 def restart_clocks(s: Situation, name: str, but: Address | None) -> None:
     """After a switch or a reset, what was heard before no longer counts
     (protocol/failover.md 4, defect Q7, Q15). Connections stay: they lead to the same servers.
@@ -200,21 +185,6 @@ def restart_clocks(s: Situation, name: str, but: Address | None) -> None:
     for opinion in timer.opinions.values():
         opinion.master_down = opinion.ask_again = False
         opinion.asked_about = None
-
-
-def make_hellos_due(s: Situation, name: str) -> None:
-    """Make the next hello about a master due at once everywhere (protocol/monitoring.md 6.3)."""
-    timer = s.observations.masters[name]
-    for observed in timer.servers.values():
-        observed.greeting.begin_anew()
-    for opinion in timer.opinions.values():
-        opinion.greeting.begin_anew()
-
-
-def expect_info(s: Situation, name: str, address: Address) -> None:
-    """Note that an INFO was sent with an order."""
-    observed = s.observations.servers[name, address]
-    observed.send(observed.polling, s.now_ms)
 
 
 # ---------------------------------------------------------------- one rule for each event that matters here
@@ -274,7 +244,7 @@ def _master_moved(s: Situation, event: e.MasterSwitched | e.MasterReset) -> Iter
             observed.polling.put_off(s.now_ms)
         else:
             observed.polling.make_due()
-        yield from close_server_links(s, event.subject.master, "reset")
+        yield from links.close_server_links(s, event.subject.master, "reset")
 
 
 def _members(s: Situation, timer: MasterTimer) -> Forgotten:
@@ -354,7 +324,7 @@ def _setting_changed(s: Situation, event: e.SettingChanged) -> Iterator[Effect]:
     for run_id in s.state.masters[event.subject.master].peers:
         _note_down_after(s, s.observations.peers[run_id])
     if event.words[0].lower() in ("auth-pass", "auth-user", "rename-command"):
-        yield from close_server_links(s, event.subject.master, "credentials or names of commands changed")
+        yield from links.close_server_links(s, event.subject.master, "credentials or names of commands changed")
 
 
 def _failover_started(s: Situation, event: e.FailoverStarted) -> Iterator[Effect]:

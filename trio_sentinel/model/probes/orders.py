@@ -6,13 +6,26 @@ where the master is. So when all say it, no master comes there any more unnotice
 
 from __future__ import annotations
 
-from trio_sentinel.model.effects import Effect, TellOrders
-from trio_sentinel.model.hellos import knows_master
+from trio_sentinel.model import inputs as i
+from trio_sentinel.model import trust
+from trio_sentinel.model.decide import (
+    standing,
+)
+from trio_sentinel.model.effects import (
+    Effect,
+    TellOrders,
+)
 from trio_sentinel.model.in_force import is_moving_to, is_on
-from trio_sentinel.model.observations import NEVER_MS, PeerObservation
-from trio_sentinel.model.situation import Situation
+from trio_sentinel.model.observations import (
+    NEVER_MS,
+    PeerObservation,
+)
+from trio_sentinel.model.probes.hellos import knows_master
+from trio_sentinel.model.situation import NO_MASTERS, Situation
 from trio_sentinel.model.standing import Drain, What
-from trio_sentinel.model.values import Millis
+from trio_sentinel.model.values import (
+    Millis,
+)
 
 FIRST_REPEAT_MS = 500
 """A sentinel that does not tell the same orders is told again after this time: it may not know the one yet that told
@@ -54,3 +67,13 @@ def _is_broken(s: Situation, observed: PeerObservation, what: What) -> bool:
 def _repeat_at_ms(observed: PeerObservation) -> Millis:
     took_ms = observed.told_orders_at_ms - observed.told_orders_since_ms
     return observed.told_orders_at_ms + min(max(took_ms, FIRST_REPEAT_MS), REPEAT_MS)
+
+
+def answered(s: Situation, heard: i.StandingOrdersHeard) -> tuple[str, ...] | None:
+    """Another sentinel has told which standing orders it knows."""
+    peer = s.observations.peers.get(heard.sender)
+    if peer is None or not trust.may_join(s.state, heard.sender, peer.address, heard.proof):
+        return None
+    peer.knows = frozenset(heard.orders)
+    s.due_sooner.append(peer)
+    return NO_MASTERS if any(standing.news(s, heard)) else None
