@@ -121,6 +121,7 @@ class FakeServer:
     """The length of the backlog: a replica that has missed more writes needs a full copy."""
     backlog_from: int = 0
     """The first offset in the backlog."""
+    linked_at_ms: int = 0
     link_lost_at_ms: int = 0
     master_seen_at_ms: int = 0
     repl_timeout_ms: int = 10_000
@@ -424,6 +425,7 @@ class FakeServer:
 
     def _link_comes_up(self) -> None:
         self.link_up, self.never_linked, self.syncing = True, False, False
+        self.linked_at_ms = self.world.now_ms
 
     def _advance(self, offset: int) -> None:
         self.offset = offset

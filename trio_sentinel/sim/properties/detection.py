@@ -72,7 +72,7 @@ def _is_linked(history: History, sentinel: SimSentinel, master: Master, replica:
     server, network = history.cluster.servers.get(replica), history.cluster.network
     if server is None or not server.up or server.frozen or not server.obeys or server.info_lag_ms:
         return False
-    if server.link_lost_at_ms >= since_ms:
+    if server.linked_at_ms >= since_ms:
         return False  # the process did end, and something keeps this sentinel from the next one
     here = sentinel.engine.observations.servers[master.name, replica].command.open
     here = here and not master.replicas[replica].s_down  # its answers may still be on a line that was slow
