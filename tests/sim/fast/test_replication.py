@@ -253,3 +253,21 @@ def test_info_tells_whose_data_a_server_has() -> None:
     master.kill()
     master.restart(cluster.new_id(), empty=True)
     assert (master.info().replid2, master.info().keys) == (None, 0)
+
+
+def test_a_former_master_says_that_it_has_never_had_a_link() -> None:
+    """As Redis 7.0 and Valkey 9.1 do, until it has one again."""
+    cluster, master, replica = far_apart()
+    replica.follow(None)
+    replica.follow(master.address)
+    assert replica.info().master_link_down_ms == -1000
+    cluster.world.run_for(10_000)
+    assert replica.info().master_link_up
+
+
+def test_another_master_does_not_restart_the_time_without_a_link() -> None:
+    cluster, master, replica = far_apart()
+    master.kill()
+    cluster.world.run_for(3000 + 2 * FAR_MS)
+    replica.follow(Address("10.0.7.7", 6379))
+    assert replica.info().master_link_down_ms == 3000

@@ -327,13 +327,13 @@ class FakeServer:
         """SLAVEOF, or SLAVEOF NO ONE for None. Data that is under way from the old master is lost."""
         if master == self.master:
             return
-        self._close_feed()
+        self.lose_link()  # one that was lost before keeps its time
         if master is None:
+            self.never_linked = True
             self._begin_branch()
             self._dismiss_replicas()
         self.master = master
         self.history.append((self.world.now_ms, master))
-        self.link_lost_at_ms = self.world.now_ms
         self.plan_sync()
 
     def _begin_branch(self) -> None:
