@@ -51,6 +51,17 @@ def test_a_replica_that_has_what_the_paused_master_wrote_takes_over_at_once() ->
     assert (order.link.address, order.at_once) == (MASTER, True)
 
 
+def test_an_offset_in_another_history_does_not_count() -> None:
+    """The replica has not noticed yet that the master was started again with an older file."""
+    kit = coordinated(behind=True)
+    kit.servers[MASTER].info = master_info(replid="new")
+    kit.wait(100)
+    kit.servers[R1].info = replica_info(repl_offset=5000, replid="old")
+    assert not kit.wait(100).has(fx.HandOver)
+    kit.servers[R1].info = replica_info(repl_offset=1000, replid="new")
+    assert kit.wait(100).one(fx.HandOver).at_once
+
+
 def test_an_offset_from_before_the_pause_does_not_count() -> None:
     """An INFO may be on its way when the order to pause is sent, and a write behind it."""
     kit = coordinated(pauses=None)

@@ -142,6 +142,17 @@ def test_a_master_that_was_started_again_is_a_replica_when_the_others_still_name
     assert kit.wait(1200).has(e.ReplicaConverted)
 
 
+def test_a_restarted_server_that_goes_on_from_the_new_master_is_given_time_to_be_announced() -> None:
+    """It has followed the new master unseen, so somebody may have promoted it, and may still be saving that."""
+    kit = replaced()
+    kit.info(MASTER, replica_info(R1, run_id=OLD, replid="new"))
+    assert not comes_back(kit, run_id=NEW, replid="newest", replid2="new", replid2_until=1500)
+    for settled in (False, True):
+        for run_id in (P1, P2):
+            kit.hello(run_id, epoch=5, config_epoch=5, master=R1)
+        assert kit.wait(1200).has(e.ReplicaConverted) is settled
+
+
 def test_a_server_that_was_a_replica_since_its_start_was_promoted_by_somebody() -> None:
     kit = replaced()
     kit.servers[MASTER].reachable = True
