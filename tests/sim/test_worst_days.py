@@ -11,11 +11,13 @@ from typing import Any
 
 import pytest
 
+from tests.sim.properties.defects import waits
 from trio_sentinel.model import inputs as i
 from trio_sentinel.model.events import LeaderElected, PromotionSent, ReplicaConverted
 from trio_sentinel.model.values import Address
 from trio_sentinel.sim.deployment import Deployment
 from trio_sentinel.sim.fast.cluster import SimSentinel
+from trio_sentinel.sim.properties.broken import Broken
 
 DOWN_AFTER_S = 5
 LIMIT_S = DOWN_AFTER_S + 30
@@ -165,6 +167,67 @@ def two_operators_order_a_failover(seed: int) -> float:
 def test_there_is_a_master_again_soon_although(story: Callable[[int], float]) -> None:
     took_s = [story(seed) for seed in SEEDS]
     assert max(took_s) <= LIMIT_S, took_s
+
+
+def writes_lost_when_the_master_restarts_empty(seed: int) -> int:
+    """Its replicas wait five seconds for their copy, as by default."""
+    deployment = deployed(seed)
+    for server in deployment.cluster.servers.values():
+        server.sync_delay_ms = 5000
+    master = deployment.servers[0]
+    acknowledged = [deployment.write(master) for _ in range(100)]
+    deployment.advance(12)
+    deployment.kill(master)
+    deployment.advance(0.5)
+    deployment.restart(master, empty=True)
+    deployment.advance(30)
+    return sum(map(deployment.is_lost, acknowledged))
+
+
+def seconds_of_writes_on_a_master_that_wakes(seed: int) -> float:
+    """It was frozen, and has been replaced. All of these writes are lost."""
+    deployment = deployed(seed)
+    master = deployment.servers[0]
+    deployment.freeze(master)
+    until_replaced(deployment, master)
+    deployment.advance(10)
+    deployment.thaw(master)
+    return deployment.advance_until(lambda: not deployment.cluster.servers[master].writable)
+
+
+LOSSES = {writes_lost_when_the_master_restarts_empty: 0, seconds_of_writes_on_a_master_that_wakes: 2}
+"""The most that is right."""
+
+
+@pytest.mark.parametrize("story", LOSSES)
+def test_little_or_nothing_is_lost(story: Callable[[int], float]) -> None:
+    assert max(map(story, SEEDS)) <= LOSSES[story]
+
+
+@pytest.mark.parametrize(
+    ("story", "put_back"),
+    [
+        (the_new_master_dies_too, waits.leader_waits_for_a_dead_master),
+        (one_sentinel_sees_no_server, waits.blind_sentinel_stands_first),
+    ],
+)
+def test_with_a_rule_of_stock_the_master_is_missed(story, put_back, monkeypatch) -> None:
+    """These rules show only when something fails in a certain moment, which random faults seldom hit."""
+    put_back(monkeypatch)
+    with pytest.raises(Broken, match="property 35"):
+        list(map(story, range(20)))
+
+
+@pytest.mark.parametrize(
+    ("story", "put_back"),
+    [
+        (writes_lost_when_the_master_restarts_empty, waits.restart_goes_unnoticed),
+        (seconds_of_writes_on_a_master_that_wakes, waits.old_master_is_left_alone),
+    ],
+)
+def test_with_a_rule_of_stock_more_is_lost(story, put_back, monkeypatch) -> None:
+    put_back(monkeypatch)
+    assert story(0) > LOSSES[story]
 
 
 @pytest.mark.parametrize("seed", SEEDS)

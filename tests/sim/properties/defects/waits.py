@@ -6,15 +6,17 @@ from collections.abc import Callable, Iterator
 from typing import Any
 
 from tests.sim.properties.defects.planting import Defect, Patch
-from trio_sentinel.model import candidacy, ranking
+from trio_sentinel.model import candidacy, ranking, rollback
 from trio_sentinel.model import events as e
-from trio_sentinel.model.decide import failover
+from trio_sentinel.model.decide import conflicts, failover, topology
+from trio_sentinel.model.reasons import Code, Reason, because
 from trio_sentinel.model.situation import Situation
-from trio_sentinel.model.state import Master, ReconfiguringReplicas
+from trio_sentinel.model.state import Master, ReconfiguringReplicas, Replica
 
 DEATHS = (("kill server", 5), ("power off server", 5), ("crash sentinel", 3), ("crash sentinel at a point", 5))
 ZONES = (("zone cut off", 5), ("kill server", 1))
 LASTING = (("failover_timeout_ms", 180_000), ("quiet_ms", 60_000), ("lasting", 0.5), ("faults_ms", 8000))
+LONG_COPIES = (*LASTING, ("resync_ms", (30_000, 60_000)), ("backlog_writes", 0), ("pause_ms", 3000))
 FOR_LONG = (("replicas", 3), ("faults_ms", 240_000), ("pause_ms", 30_000), ("write_ms", 1000))
 
 
@@ -39,7 +41,7 @@ def _long_wait_after_a_lost_election(patch: Patch) -> None:
     patch.setattr(candidacy, "after_lost_election_ms", planted)
 
 
-def _leader_waits_for_a_dead_master(patch: Patch) -> None:
+def leader_waits_for_a_dead_master(patch: Patch) -> None:
     """The promoted replica dies, and its leader goes by the old address until `failover-timeout`."""
     reconfigure = failover.PHASE_RULES[ReconfiguringReplicas]
 
@@ -61,15 +63,59 @@ def _empty_replica(patch: Patch) -> None:
     patch.setattr(ranking, "lacks_data", lambda *_: False)
 
 
+def _last_replica_is_refused(patch: Patch) -> None:
+    """Stock's limit: a replica that has had no link for ten times `down-after-milliseconds` before the master went down
+    is never promoted."""
+    disqualified = ranking.disqualified
+
+    def planted(s: Situation, master: Master, replica: Replica, **how: Any) -> Reason | None:
+        limit_ms = 10 * master.settings.down_after_ms + s.now_ms - (master.s_down_since_ms or s.now_ms)
+        if s.server(master, replica.address).master_link_down_ms > limit_ms:
+            return because(Code.CUT_OFF, "It has had no link for too long")
+        return disqualified(s, master, replica, **how)
+
+    patch.setattr(ranking, "disqualified", planted)
+
+
+def _two_masters_under_one_epoch(patch: Patch) -> None:
+    """Sentinels follow only a higher epoch, so each side keeps its own master."""
+    patch.setattr(conflicts, "settle", lambda s, hello, switch: ())
+
+
+def restart_goes_unnoticed(patch: Patch) -> None:
+    """A master that is back in time is the master, whatever it has lost."""
+    patch.setattr(rollback, "replica_with_lost_writes", lambda s, master: None)
+
+
+def old_master_is_left_alone(patch: Patch) -> None:
+    """A master that was replaced gets its order only after it has been back for eight seconds."""
+    patch.setattr(topology, "_was_replaced", lambda *_: False)
+
+
+def blind_sentinel_stands_first(patch: Patch) -> None:
+    """Whether a candidate sees anybody to promote plays no part, and its attempt keeps the others waiting."""
+    patch.setattr(candidacy, "sees_a_successor", lambda s, master: True)
+    _long_wait_after_each_attempt(patch)
+
+
 WAITS: dict[str, tuple[Callable[[Patch], None], str]] = {
     "after each attempt": (_long_wait_after_each_attempt, "master"),
     "after a lost election": (_long_wait_after_a_lost_election, "machine"),
-    "for a dead master": (_leader_waits_for_a_dead_master, "master"),
+    "for a dead master": (leader_waits_for_a_dead_master, "master"),
 }
 """They show when one step of a failover goes wrong: `tests/scopes` finds them in these situations."""
 
 DEFECTS: dict[str, Defect] = {
     "a long wait after each attempt": Defect(_long_wait_after_each_attempt, ("29", "35"), DEATHS, LASTING),
+    "a long wait after a lost election": Defect(
+        _long_wait_after_a_lost_election, ("29", "35"), (*DEATHS, ("slow link", 8), ("slow disk", 5)), LASTING
+    ),
+    "the last replica is refused for ever": Defect(
+        _last_replica_is_refused, ("29", "35"), (("kill server", 5),), (*LONG_COPIES, ("down_after_ms", 300))
+    ),
+    "two masters stay under one epoch": Defect(
+        _two_masters_under_one_epoch, ("30", "31", "35"), (("second operator failover", 5), ("partition", 3))
+    ),
     "the longest offset wins": Defect(_longest_offset_wins, ("36",), ZONES, FOR_LONG),
     "an empty replica is promoted": Defect(
         _empty_replica, ("36",), (("server loses data", 8), ("kill server", 5)), (("resync_ms", (10_000, 60_000)),)
