@@ -38,17 +38,19 @@ SECTIONS: Final = {
 }
 
 OTHERS: Final = {
-    "What `Sentinel.set` and `Sentinel.configure` take": "trio_sentinel.library.sentinel: MasterChanges GlobalChanges",
     "What `Sentinel.status` returns": """
         trio_sentinel.reports.status: StatusReport OwnReport MasterReport FailoverReport ReplicaReport SentinelReport
         StrangerReport
         trio_sentinel.model.reasons: Reason
     """,
-    "What `Sentinel.standing_orders` has": "trio_sentinel.reports.standing: OrderReport Hearer",
     "What `Sentinel.history` returns": """
         trio_sentinel.reports.history: HistoryReport FailoverRecord PhaseTime JournalEntry
     """,
-    "What `Sentinel.switchover` returns": "trio_sentinel.reports.switchover: SwitchoverReport",
+    "What other methods of `Sentinel` take and return": """
+        trio_sentinel.library.sentinel: MasterChanges GlobalChanges
+        trio_sentinel.reports.switchover: SwitchoverReport
+        trio_sentinel.reports.standing: OrderReport Hearer
+    """,
     "`trio_sentinel.testing`": "trio_sentinel.testing.local: LocalDeployment MasterTimeout CLIENT",
     "`trio_sentinel.sim`: a deployment on virtual time": """
         trio_sentinel.sim.deployment: Deployment Writes SentinelEvent ServerUnreachable ConditionTimeout
@@ -73,6 +75,18 @@ IN_A_LINE: Final = "`trio_sentinel.sim`: the search for mistakes"
 """Of these classes the page says only what they are."""
 LIKE_ANOTHER: Final = "BlockingMaster"
 """Its methods are told of `FollowedMaster`."""
+WITH_HEADING: Final = {"SentinelConfig", "Tls", "Sentinel", "FollowedMaster", "LocalDeployment", "Deployment"}
+"""All other classes are items of a list."""
+EXPLAINED_IN: Final = {
+    "Http": "http.md",
+    "Peers": "run.md#sentinels-that-know-each-other",
+    "Journal": "run.md#the-journal",
+    "Notify": "run.md#messages-to-people",
+    "Kubernetes": "deploy/kubernetes.md#settings",
+    "Detect": "run.md#a-master-whose-process-has-died",
+    "Reason": "reasons.md#reasons",
+}
+"""A page for operators explains the fields of these classes."""
 
 
 @cache
@@ -132,7 +146,8 @@ def members_of(node: ast.ClassDef) -> Iterator[str]:
             shown = signature_of(member)
             if "property" in marks:
                 shown = shown.replace("() -> ", ": ")
-            said = text_of(ast.get_docstring(member) or "").replace("\n\n- ", "\n- ").replace("\n", "\n    ")
+            said = text_of(ast.get_docstring(member) or "").replace("\n\nRaises ", " Raises ")
+            said = said.replace("\n\n- ", "\n- ").replace("\n", "\n    ")
             yield re.sub(r" +\n", "\n", f"- `{shown}`" + (f": {said}" if said else ""))
 
 
@@ -161,15 +176,13 @@ def node_of(value: Any) -> ast.stmt:
 
 
 def event_of(kind: type[Any]) -> str:
-    """An event with its fields."""
+    """An event as a row of a table: its name, what happened, and its fields."""
     node = node_of(kind)
     assert isinstance(node, ast.ClassDef)
-    fields = [line for line in members_of(node) if not line.startswith("- `durable")]
-    return named(kind.__name__, text_of(kind.__doc__ or "").split(". ")[0].rstrip(".") + ".", fields)
-
-
-SMALL: Final = 20
-"""A class with more members has a heading."""
+    fields = [line.removeprefix("- ") for line in members_of(node) if not line.startswith("- `durable")]
+    shown = ", ".join(re.sub(r"`: (.*?)\.?$", r"` (\1)", field) for field in fields)
+    cells = (f"`{kind.__name__}`", text_of(kind.__doc__ or "").split(". ")[0].rstrip("."), shown)
+    return "| " + " | ".join(cell.replace("|", "\\|") for cell in cells) + " |"
 
 
 def entry(name: str, home: ModuleType = trio_sentinel) -> str:
@@ -179,7 +192,8 @@ def entry(name: str, home: ModuleType = trio_sentinel) -> str:
         classes = [one for one in vars(value).values() if inspect.isclass(one) and one.__module__ == value.__name__]
         told = [one for one in classes if hasattr(one, "durable")]
         about = "What can happen, as classes with their fields. `at_ms` is a time of a monotonic clock."
-        return f"### `{name}`\n\n{about}\n\n" + "\n".join(map(event_of, told))
+        rows = ["| event | what happened | fields |", "|---|---|---|", *map(event_of, told)]
+        return f"### `{name}`\n\n{about}\n\n" + "\n".join(rows)
     if not callable(value):
         return f"- **`{name}`**: {CONSTANTS[name]}"
     node = node_of(value)
@@ -190,8 +204,10 @@ def entry(name: str, home: ModuleType = trio_sentinel) -> str:
         bases = [one for one in value.__mro__[:0:-1] if one.__module__.startswith("trio_sentinel.")]
         hidden = [node_of(one) for one in bases if not hasattr(trio_sentinel, one.__name__)]
         members = [line for one in (*hidden, node) if isinstance(one, ast.ClassDef) for line in members_of(one)]
-        plain = "\n\n    " not in about and not any("(" in line.partition("`: ")[0] for line in members)
-        if plain and len(members) <= SMALL:
+        if link := EXPLAINED_IN.get(name):
+            about = re.sub(r" \(docs/[^)]*\)", "", about) + f" [{link.partition('#')[0]}]({link}) explains the fields."
+            members = [re.sub("`: .*", "`", line) for line in members]
+        if name not in WITH_HEADING:
             return named(name, about.replace("\n\n", " "), members)
         shown = "\n".join(joined(members)).strip("\n")
         return f"### `{name}`\n\n{about}\n\n{shown}".rstrip()
