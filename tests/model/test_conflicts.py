@@ -129,3 +129,60 @@ def test_a_promotion_that_nobody_has_heard_of_gives_way_to_one_that_was_told() -
     other = next(address for address in kit.master.replicas if address != R1)
     assert kit.hello(P1, epoch=1, config_epoch=1, master=other).has(e.MasterSwitched)
     assert (kit.master.address, kit.master.failover) == (other, None)
+
+
+# ---------------------------------------------------------------- a stock leader that never ends its failover
+
+
+def promoted_and_dead(*, peers: int = 2, dies: bool = True) -> Given:
+    """P1 has promoted R1 under epoch 3, which died soon. Elections for other masters have led to epoch 7."""
+    kit = given(peers=peers, epoch=7, failover_timeout_ms=20_000)
+    kit.lose(MASTER)
+    kit.hello(P1, epoch=7, config_epoch=3, master=R1)
+    kit.info(R1, master_info())
+    if dies:
+        kit.lose(R1)
+    return kit
+
+
+def goes_on(kit: Given, seconds: int, *, about: Address = MASTER) -> None:
+    """P1 names R1 as the master, and asks for votes to replace another one."""
+    for _ in range(seconds):
+        kit.hello(P1, epoch=7, config_epoch=3, master=R1)
+        kit.vote_asked(P1, 7, about=about)
+        kit.wait(1000)
+
+
+def test_q14_a_leader_that_outlasts_failover_timeout_is_freed_once_by_the_lowest_epoch() -> None:
+    kit = promoted_and_dead()
+    goes_on(kit, 20)
+    assert kit.master.config_epoch == 3, "it may still be at work"
+    goes_on(kit, 10)
+    assert (kit.master.address, kit.master.config_epoch) == (R1, 4)
+
+
+def test_a_leader_that_has_ended_its_failover_needs_no_further_epoch() -> None:
+    kit = promoted_and_dead()
+    goes_on(kit, 25)
+    for _ in range(5):
+        kit.hello(P1, epoch=7, config_epoch=4, master=R1)
+        kit.wait(1000)
+    assert kit.master.config_epoch == 4
+
+
+def test_no_epoch_is_taken_for_a_master_that_works() -> None:
+    kit = promoted_and_dead(dies=False)
+    goes_on(kit, 30)
+    assert kit.master.config_epoch == 3
+
+
+def test_no_epoch_is_taken_for_a_question_about_another_deployment() -> None:
+    kit = promoted_and_dead()
+    goes_on(kit, 30, about=Address("10.7.7.7", 6379))
+    assert kit.master.config_epoch == 3
+
+
+def test_no_leader_is_freed_where_no_majority_is_heard() -> None:
+    kit = promoted_and_dead(peers=4)
+    goes_on(kit, 30)
+    assert kit.master.config_epoch == 3

@@ -36,6 +36,8 @@ def until_replaced(deployment: Deployment, *gone: Address) -> float:
     """Seconds until all sentinels name the same server, which takes writes and is none of `gone`."""
 
     def replaced() -> bool:
+        if any(one.frozen for one in deployment._sentinels.values()):
+            return False  # a stock sentinel saves its file
         running = [name for name, one in deployment._sentinels.items() if one.up]
         named = {deployment.master_address(name) for name in running}
         return len(named) == 1 and not named & {*gone} and deployment.cluster.servers[named.pop()].writable
@@ -167,6 +169,24 @@ def two_operators_order_a_failover(seed: int) -> float:
 def test_there_is_a_master_again_soon_although(story: Callable[[int], float]) -> None:
     took_s = [story(seed) for seed in SEEDS]
     assert max(took_s) <= LIMIT_S, took_s
+
+
+@pytest.mark.parametrize("stock", ["redis 7", "valkey 9"])
+def test_the_new_master_of_a_stock_leader_dies_too(stock: str) -> None:
+    """Left alone, that leader would never end its failover (defect Q14), and one of three sentinels is dead."""
+    deployment = deployed(0, stock=(stock, None, None))
+    for server in deployment.cluster.servers.values():
+        server.resync_ms, server.backlog_writes = (60_000, 60_000), 0
+    deployment.start_writing(0.05)
+    deployment.advance(11)
+    deployment.kill("s3")
+    first = deployment.servers[0]
+    deployment.kill(first, power=True)
+    deployment.failover("s1")
+    until_replaced(deployment, first)
+    second = deployment.master_address()
+    deployment.kill(second, power=True)
+    assert 170 < until_replaced(deployment, first, second) < 180 + LIMIT_S
 
 
 def writes_lost_when_the_master_restarts_empty(seed: int) -> int:

@@ -347,8 +347,8 @@ class MasterSwitched(Struct, frozen=True, kw_only=True):
 
 
 class ConfigEpochAdopted(Struct, frozen=True, kw_only=True):
-    """The same address has a higher configuration epoch now (saved, unlike stock: defect Q16). A hello says so, or
-    another master was named under the same one."""
+    """The same address has a higher configuration epoch now (saved, unlike stock: defect Q16). A hello says so,
+    another master was named under the same one, or a stock leader does not end its failover."""
 
     durable: ClassVar[bool] = True
     subject: Subject

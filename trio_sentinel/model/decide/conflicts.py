@@ -18,13 +18,15 @@ from typing import Final
 from trio_sentinel.model.events import ConfigEpochAdopted, EpochRaised, Event, MasterSwitched
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master, Replica
-from trio_sentinel.model.values import MAX_EPOCH, Address, Hello, Role, Subject
+from trio_sentinel.model.values import MAX_EPOCH, Address, Hello, Role, RunId, Subject
 
 SPOKEN_PERIODS: Final = 2
 """After this many periods all have said whom they go by."""
 GIVEN_PERIODS: Final = 3
 """Those who go by the better master are given this many periods to say so under the next epoch. After four, each side
 orders the other master to follow its own."""
+LAST_QUESTION_MS: Final = 1000
+"""The last question of a leader whose time is over arrives within this time."""
 
 Switch = Callable[[Situation, Master, Address, int, Subject | None], MasterSwitched]
 
@@ -85,6 +87,32 @@ def give_way(s: Situation, master: Master, switch: Switch) -> Iterator[Event]:
         yield switch(
             s, master, other, epoch, s.state.subject_of_peer(master, witnesses[0].run_id, witnesses[0].address)
         )
+
+
+def free_leader(s: Situation, master: Master, leader: RunId) -> Iterator[Event]:
+    """Take the next configuration epoch for my master, so that the stock leader that promoted it ends its failover.
+
+    If that server goes down before the other replicas follow it, stock never ends that failover (defect Q14). It goes
+    on asking for votes to replace the old master, and has neither an opinion nor a vote for the new one, until a hello
+    has a higher epoch. Any other leader has ended after `failover-timeout`.
+
+    The epoch is the lowest that does this, so it outranks no election that others have held since."""
+    asked, timer = s.observations.asked_in_vain, s.observations.masters[master.name]
+    if not (asked and master.s_down) or leader not in master.peers or not _may_take_an_epoch(s, master):
+        return
+    asked_at_ms = max((asked.get((leader, s.state.address_key(old)), 0) for old in master.replicas), default=0)
+    ends_at_ms = max(timer.followed_at_ms, timer.since_ms) + master.settings.failover_timeout_ms
+    opinion = s.opinion(master, leader)
+    if asked_at_ms <= ends_at_ms + LAST_QUESTION_MS or asked_at_ms < opinion.hello_at_ms:
+        return  # it may be at work, or have ended since
+    said = opinion.known_hello
+    if said is None or said.config_epoch != master.config_epoch or contradicts(s, master, said):
+        return
+    if 1 + _votes(s, s.named(master), master.address) > master.voters // 2:
+        subject, epoch = s.state.subject_of_master(master), master.config_epoch + 1
+        if epoch > s.state.current_epoch:
+            yield EpochRaised(epoch=epoch, subject=subject)
+        yield ConfigEpochAdopted(subject=subject, epoch=epoch)
 
 
 def _may_take_an_epoch(s: Situation, master: Master) -> bool:

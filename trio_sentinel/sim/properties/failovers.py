@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from trio_sentinel.model import effects as fx
 from trio_sentinel.model import events as e
-from trio_sentinel.model.inputs import HelloHeard, InfoHeard
+from trio_sentinel.model.inputs import HelloHeard, InfoHeard, OpinionHeard
 from trio_sentinel.model.state import (
     FailoverMode,
     Master,
@@ -202,7 +202,8 @@ def _note_settled(history: History, sentinel: SimSentinel, master: Master, epoch
     """A sentinel may take an epoch to settle a conflict. Nobody is asked for votes, so there may be a leader, too."""
     heard = sentinel.current_input
     first = heard is None and (master.name, epoch) not in history.configurations  # where the input is not known
-    if first or isinstance(heard, InfoHeard) or (isinstance(heard, HelloHeard) and heard.hello.config_epoch < epoch):
+    own = isinstance(heard, HelloHeard) and heard.hello.config_epoch < epoch
+    if first or own or isinstance(heard, InfoHeard | OpinionHeard):
         history.contested.add((master.name, epoch))
 
 
