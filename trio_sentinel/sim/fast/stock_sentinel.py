@@ -1,8 +1,8 @@
 """One simulated stock process. It has the clocks, connections and crashes of `SimSentinel`, but its own engine and
 saves.
 
-Stock writes its file in the middle of a turn and waits for it. Here the write itself takes no time, and the engine gets
-the result at once. Then the process is frozen for as long as the disk would have needed.
+Stock writes its file in the middle of a turn and waits for it. Here the write itself takes no time. Then the process is
+frozen for as long as the disk would have needed.
 """
 
 from __future__ import annotations
@@ -38,14 +38,7 @@ class StockSentinel(SimSentinel):
 
     renews_attempts = False
 
-    def __init__(
-        self,
-        cluster: Cluster,
-        name: str,
-        address: Address,
-        snapshot: Snapshot,
-        flavour: Flavour = Flavour.REDIS_7,
-    ) -> None:
+    def __init__(self, cluster: Cluster, name: str, address: Address, snapshot: Snapshot, flavour: Flavour) -> None:
         super().__init__(cluster, name, address, snapshot)
         self.kind = flavour.value
         self.checker = cluster.stock_checker  # type: ignore[assignment]  # other properties, with the same methods
@@ -85,28 +78,24 @@ class StockSentinel(SimSentinel):
         view = server_view_of(self.stock_engine, ServerLink(master, address))
         return 0 if view is None else view.link_down_ms
 
-    def _write(self, snapshot: Snapshot) -> bool:
-        """Write the whole file. A crash leaves the old one or the new one. Returns whether it was written."""
+    def _write(self, snapshot: Snapshot) -> None:
+        """Write the whole file. A crash leaves the old one or the new one."""
         if self.dies_at(SAVE_BEGINS):
             raise _Died
         self._stall_ms += self.world.random.randint(*self.save_ms)
         if self.disk_fails:
             self.lost_writes += 1
-            return False
+            return
         if self.dies_at(SAVE_HALF):
             raise _Died
         self.disk = snapshot
         if self.dies_at(SAVE_DONE):
             raise _Died
-        return True
-
-    def _order(self, effect: fx.Promote | fx.Repoint) -> None:
-        """A transaction without an INFO behind it."""
-        self._send_item(effect.link, effect)
 
 
 STOCK_EFFECT_HANDLERS: dict[type[fx.Effect], Callable[[Any, Any], None]] = {
     **EFFECT_HANDLERS,
-    fx.Promote: StockSentinel._order,
-    fx.Repoint: StockSentinel._order,
+    fx.Promote: SimSentinel._send,
+    fx.Repoint: SimSentinel._send,
 }
+"""Stock sends these transactions without an INFO behind them."""

@@ -73,7 +73,7 @@ def _called(
 
 def check_objectively_down(engine: StockEngine, master: StockMaster) -> None:
     """Find out whether a master is objectively down. Only reports of the last five seconds count, and no votes."""
-    agreed = 1 + sum(1 for peer in _peers(master) if peer.master_down)
+    agreed = 1 + sum(1 for peer in master.peers.values() if peer.master_down)
     down = master.s_down and agreed >= master.settings.quorum
     if down == master.o_down:
         return
@@ -87,10 +87,6 @@ def check_objectively_down(engine: StockEngine, master: StockMaster) -> None:
         engine.emit(e.NoLongerAgreed(subject=subject))
 
 
-def _peers(master: StockMaster) -> list[StockPeer]:
-    return [peer for peer in master.peers.values() if isinstance(peer, StockPeer)]
-
-
 # ---------------------------------------------------------------- asking, protocol/monitoring.md 7.3
 
 
@@ -98,32 +94,16 @@ def ask_peers(engine: StockEngine, master: StockMaster, *, forced: bool) -> None
     """Ask every other sentinel whether the master is down, and for its vote while a failover runs. Q9: again in every
     tick until there is an answer. Q1: under the *current* epoch instead of the attempt's."""
     timing, now_ms = engine.state.timing, engine.now_ms
-    for peer in _peers(master):
+    for peer in master.peers.values():
         age_ms = now_ms - peer.replied_at_ms
         if age_ms > 5 * timing.ask_period_ms:
             peer.master_down, peer.voted_for = False, None
         if not master.s_down or peer.link_state.disconnected or not (forced or age_ms >= timing.ask_period_ms):
             continue
         candidate = None if master.failover is None else engine.state.my_id
-        question = fx.AskPeer(
-            PeerLink(peer.run_id),
-            master.name,
-            master.address,
-            master.address.host,
-            engine.state.current_epoch,
-            candidate,
-        )
+        link, about = PeerLink(peer.run_id), master.address
+        question = fx.AskPeer(link, master.name, about, about.host, engine.state.current_epoch, candidate)
         links.say(engine, peer.link_state, question)
-
-
-def hear_opinion(
-    engine: StockEngine, master: StockMaster, peer: StockPeer, down: bool, leader: RunId | None, epoch: Epoch
-) -> None:
-    """A reply. Stock does not compare it with the request, its epoch or its address (Q15)."""
-    peer.replied_at_ms = engine.now_ms
-    peer.master_down = down
-    if leader is not None:
-        peer.voted_for, peer.vote_epoch = leader, epoch
 
 
 # ---------------------------------------------------------------- votes, protocol/failover.md 2
@@ -153,7 +133,7 @@ def count_votes(engine: StockEngine, master: StockMaster, epoch: Epoch) -> tuple
     """The present winner of the election, or None, and its votes (protocol/failover.md 2.3). Q1: votes count when their
     epoch is the *current* one, not the attempt's."""
     votes: Counter[RunId] = Counter()
-    for peer in _peers(master):
+    for peer in master.peers.values():
         if peer.voted_for is not None and peer.vote_epoch == engine.state.current_epoch:
             votes[peer.voted_for] += 1
     favourite = max(votes, key=lambda run_id: votes[run_id], default=None)

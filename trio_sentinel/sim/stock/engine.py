@@ -5,15 +5,15 @@ It replaces our engine (``feed(input, now_ms) -> Outcome``). It uses the same in
 our rules. Three things differ:
 
 1. All ages are measured with the wall clock (Q21), so ``now_ms`` is moved by the step that the last tick noticed.
-2. A write of the file happens in the middle of a turn, as in stock: ``write`` returns whether it succeeded. The process
-   is frozen afterwards for the time of the write.
+2. A write of the file happens in the middle of a turn, as in stock. The process is frozen afterwards for the time of
+   the write.
 3. There are no DNS, scripts and authentication.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import Any, Final
+from typing import Any, Final, cast
 
 from msgspec.structs import replace
 
@@ -45,8 +45,6 @@ HZ_SPREAD: Final = 10
 SINCE_1970_MS: Final = 1_750_000_000_000
 """The wall clock starts long after 0, because 0 means "never". So no step back leads to 0."""
 
-Write = Callable[[Snapshot], bool]
-
 
 class _Exit(Exception):
     """SIMULATE-FAILURE ends the process in the middle of a turn."""
@@ -59,7 +57,7 @@ class StockEngine:
         self,
         rng: RandomSource,
         now_ms: Millis,
-        write: Write,
+        write: Callable[[Snapshot], None],
         flavour: Flavour = Flavour.REDIS_7,
         *,
         wall_offset_ms: int = 0,
@@ -139,9 +137,9 @@ class StockEngine:
         """Add an effect, which is carried out at the end of the turn."""
         self._effects.append(effect)
 
-    def flush(self) -> bool:
-        """Write the file. Returns whether that succeeded, which stock only logs (Q3) (protocol/failover.md 7)."""
-        return self._write(self.snapshot())
+    def flush(self) -> None:
+        """Write the file. When that fails, stock only logs it (Q3) (protocol/failover.md 7)."""
+        self._write(self.snapshot())
 
     def crash_now(self) -> None:
         """Exit with status 99. The remaining messages of this turn are not sent (protocol/failover.md 5.2)."""
@@ -152,11 +150,10 @@ class StockEngine:
         return self.flavour is Flavour.VALKEY_9
 
     def masters(self) -> list[StockMaster]:
-        return [_own(master) for master in self.state.masters.values()]
+        return cast("list[StockMaster]", list(self.state.masters.values()))
 
     def master(self, name: str) -> StockMaster | None:
-        found = self.state.masters.get(name)
-        return None if found is None else _own(found)
+        return cast("StockMaster | None", self.state.masters.get(name))
 
     def subject(self, master: Master) -> Subject:
         """The subject of events about a master."""
@@ -168,7 +165,7 @@ class StockEngine:
 
     # ------------------------------------------------------------ records
 
-    def monitor(self, line: MasterSnapshot) -> StockMaster:
+    def monitor(self, line: MasterSnapshot) -> None:
         """Begin to watch a master."""
         master = StockMaster(
             name=line.name,
@@ -185,7 +182,6 @@ class StockEngine:
         for run_id, address in line.peers:
             self.add_peer(master, run_id, address)
         self.emit(e.MasterMonitored(subject=self.subject(master), snapshot=line, at_ms=self.now_ms))
-        return master
 
     def add_replica(self, master: StockMaster, address: Address) -> None:
         view = new_server_view(ServerLink(master.name, address), address, self.now_ms)
@@ -208,8 +204,7 @@ class StockEngine:
 
     def drop_peer(self, master: StockMaster, run_id: RunId) -> None:
         """Remove a sentinel from one master. Its link is closed with its last record."""
-        peer = peers_of(master)[run_id]
-        del master.peers[run_id]
+        peer = master.peers.pop(run_id)
         peer.link_state.refcount -= 1
         if peer.link_state.refcount == 0:
             links.hang_up(self, peer.link_state, "forgotten")
@@ -222,12 +217,12 @@ class StockEngine:
         ended: StockMaster | None = None
         for master in self.masters():
             self._handle_master(master)
-            for replica in replicas_of(master):
+            for replica in master.replicas.values():
                 links.keep_up(self, replica.view.link_state)
                 links.periodic(self, master, replica.view, replica)
                 if self._acts():
                     agreement.check_down(self, master, replica)
-            for peer in list(peers_of(master).values()):
+            for peer in master.peers.values():
                 links.keep_up(self, peer.link_state)
                 links.periodic_peer(self, master, peer)
                 if self._acts():
@@ -285,7 +280,7 @@ class StockEngine:
         leader, epoch = None, 0
         if heard.candidate is not None:
             leader, epoch = agreement.vote(self, master, heard.epoch, heard.candidate)
-        self.do(fx.AnswerOpinion(heard.request, down, leader, epoch if heard.candidate is not None else 0))
+        self.do(fx.AnswerOpinion(heard.request, down, leader, epoch))
 
     def _answer(self, request: int, refusal: Refusal | None = None) -> None:
         self.do(fx.Answer(request, None if refusal is None else refusal.value))
@@ -306,17 +301,17 @@ class StockEngine:
             self._answer(heard.request, Refusal.NO_SUCH_MASTER)
             return
         self.emit(e.MasterRemoved(subject=self.subject(master)))
-        self._forget_servers(master)
-        for run_id in list(master.peers):
-            self.drop_peer(master, run_id)
+        self._forget_instances(master)
         del self.state.masters[heard.name]
         self.flush()
         self._answer(heard.request)
 
-    def _forget_servers(self, master: StockMaster) -> None:
-        for view in (master.view, *(replica.view for replica in replicas_of(master))):
+    def _forget_instances(self, master: StockMaster) -> None:
+        for view in (master.view, *(replica.view for replica in master.replicas.values())):
             links.hang_up(self, view.link_state, "forgotten")
         master.replicas.clear()
+        for run_id in list(master.peers):
+            self.drop_peer(master, run_id)
 
     def _reset_asked(self, heard: i.ResetAsked) -> None:
         """A switch to the same address that also removes the peers. It is not written to the file (Q16,
@@ -325,9 +320,7 @@ class StockEngine:
             master = self.master(name)
             if master is None:
                 continue
-            self._forget_servers(master)
-            for run_id in list(master.peers):
-                self.drop_peer(master, run_id)
+            self._forget_instances(master)
             failover.reset(self, master, master.address)
             self.emit(e.MasterReset(subject=self.subject(master), at_ms=self.now_ms))
         self.do(fx.Answer(heard.request, None, number=len(heard.names)))
@@ -385,12 +378,6 @@ class StockEngine:
         """Inputs that never come: the file is written inside a turn, there are no names, and only ours know standing
         orders, FORGET and SWITCHOVER."""
 
-    def _link_opened(self, heard: i.LinkOpened) -> None:
-        links.opened(self, heard.link, heard.channel)
-
-    def _link_lost(self, heard: i.LinkLost) -> None:
-        links.lost(self, heard.link, heard.channel)
-
 
 HANDLERS: Final[dict[type[i.Input], Callable[[StockEngine, Any], None]]] = {
     i.TimePassed: StockEngine._tick,
@@ -398,8 +385,8 @@ HANDLERS: Final[dict[type[i.Input], Callable[[StockEngine, Any], None]]] = {
     i.ConfigSaveFailed: StockEngine._unheard,
     i.HostChecked: StockEngine._unheard,
     i.NameResolved: StockEngine._unheard,
-    i.LinkOpened: StockEngine._link_opened,
-    i.LinkLost: StockEngine._link_lost,
+    i.LinkOpened: links.opened,
+    i.LinkLost: links.lost,
     i.AccessDenied: StockEngine._unheard,
     i.LoginTried: StockEngine._unheard,
     i.OrdersTried: StockEngine._unheard,
@@ -431,18 +418,3 @@ HANDLERS: Final[dict[type[i.Input], Callable[[StockEngine, Any], None]]] = {
 }
 
 SETTINGS: Final = frozenset({"quorum", "down_after_ms", "failover_timeout_ms", "parallel_syncs"})
-
-
-def _own(master: Master) -> StockMaster:
-    assert isinstance(master, StockMaster)
-    return master
-
-
-def replicas_of(master: StockMaster) -> list[StockReplica]:
-    """The records of a master's replicas."""
-    return [replica for replica in master.replicas.values() if isinstance(replica, StockReplica)]
-
-
-def peers_of(master: StockMaster) -> dict[RunId, StockPeer]:
-    """The records of the other sentinels."""
-    return {run_id: peer for run_id, peer in master.peers.items() if isinstance(peer, StockPeer)}

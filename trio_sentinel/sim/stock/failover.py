@@ -21,14 +21,12 @@ from trio_sentinel.model.state import (
     WaitingForVotes,
 )
 from trio_sentinel.model.values import Address, Epoch, Millis, Role, ServerLink
-from trio_sentinel.sim.stock import agreement as watch
-from trio_sentinel.sim.stock import links
+from trio_sentinel.sim.stock import agreement, links
 from trio_sentinel.sim.stock.state import StockMaster, StockPeer, StockReplica, new_server_view
 
 if TYPE_CHECKING:
     from trio_sentinel.sim.stock.engine import StockEngine
 
-DESYNC_MS = 1000
 LEAST_HANDOVER_MS = 1000
 
 
@@ -49,7 +47,7 @@ def start(engine: StockEngine, master: StockMaster, mode: FailoverMode) -> None:
     state, now_ms = engine.state, engine.now_ms
     state.current_epoch += 1
     epoch = master.failover_epoch = state.current_epoch
-    master.attempt_at_ms = now_ms + engine.rng.below(DESYNC_MS)
+    master.attempt_at_ms = now_ms + engine.rng.below(agreement.DESYNC_MS)
     master.failover = Failover(epoch=epoch, mode=mode, phase=WaitingForVotes(True), phase_since_ms=now_ms)
     subject = engine.subject(master)
     engine.emit(e.EpochRaised(epoch=epoch, subject=subject))
@@ -97,7 +95,7 @@ def _abort(engine: StockEngine, master: StockMaster, reason: e.Abort) -> None:
 
 
 def _wait_start(engine: StockEngine, master: StockMaster, running: Failover) -> None:
-    winner, votes = watch.count_votes(engine, master, running.epoch)
+    winner, votes = agreement.count_votes(engine, master, running.epoch)
     elected = winner == engine.state.my_id
     if not elected and running.mode is not FailoverMode.FORCED:
         limit_ms = min(engine.state.timing.election_timeout_ms, master.settings.failover_timeout_ms)
@@ -117,7 +115,7 @@ def _wait_start(engine: StockEngine, master: StockMaster, running: Failover) -> 
 
 def best_replica(engine: StockEngine, master: StockMaster) -> StockReplica | None:
     """The replica to promote: what passes the filters, by priority, offset and run id."""
-    fit = [replica for replica in _replicas(master) if _is_fit(engine, master, replica)]
+    fit = [replica for replica in master.replicas.values() if _is_fit(engine, master, replica)]
     return min(fit, key=_rank, default=None)
 
 
@@ -131,24 +129,15 @@ def _is_fit(engine: StockEngine, master: StockMaster, replica: StockReplica) -> 
     fresh_ms = 5 * timing.ping_period_ms if master.s_down else 3 * timing.info_period_ms
     if now_ms - view.info_at_ms > fresh_ms:
         return False
-    return view.link_down_ms <= cut_off_limit_ms(engine, master)
-
-
-def cut_off_limit_ms(engine: StockEngine, master: StockMaster) -> Millis:
-    """For how long a replica may have been disconnected from its master."""
-    limit_ms = 10 * master.settings.down_after_ms
+    cut_off_ms = 10 * master.settings.down_after_ms
     if master.s_down and master.s_down_since_ms is not None:
-        limit_ms += engine.now_ms - master.s_down_since_ms
-    return limit_ms
+        cut_off_ms += now_ms - master.s_down_since_ms
+    return view.link_down_ms <= cut_off_ms
 
 
 def _rank(replica: StockReplica) -> tuple[int, int, bool, str]:
     run_id = (replica.run_id or "").lower()
     return replica.view.priority, -replica.view.offset, run_id == "", run_id
-
-
-def _replicas(master: StockMaster) -> list[StockReplica]:
-    return [replica for replica in master.replicas.values() if isinstance(replica, StockReplica)]
 
 
 def _select(engine: StockEngine, master: StockMaster) -> None:
@@ -169,7 +158,7 @@ def _send_promotion(engine: StockEngine, master: StockMaster, running: Failover,
         _send_handover(engine, master, running, candidate)
         return
     replica = master.replicas.get(candidate)
-    if isinstance(replica, StockReplica) and not replica.view.link_state.disconnected:
+    if replica is not None and not replica.view.link_state.disconnected:
         links.say(engine, replica.view.link_state, fx.Promote(ServerLink(master.name, candidate)), answered=False)
         _promotion_sent(engine, master, candidate, None)
     elif engine.now_ms - running.phase_since_ms > master.settings.failover_timeout_ms:
@@ -204,11 +193,8 @@ def promotion_seen(engine: StockEngine, master: StockMaster, running: Failover, 
     if engine.state.crash_after_promotion:
         engine.crash_now()
     if running.mode is FailoverMode.COORDINATED:
-        for address, link_state in (
-            (master.address, master.view.link_state),
-            (promoted.address, promoted.view.link_state),
-        ):
-            links.say(engine, link_state, fx.KillClients(ServerLink(master.name, address)), answered=False)
+        for server in (master, promoted):
+            links.say(engine, server.view.link_state, fx.KillClients(master.link(server.address)), answered=False)
     engine.emit(e.ReconfigurationBegun(subject=subject))
     links.publish_soon(engine, master)
 
@@ -217,14 +203,11 @@ def promotion_seen(engine: StockEngine, master: StockMaster, running: Failover, 
 
 
 def _reconfigure(engine: StockEngine, master: StockMaster, running: Failover, promoted: Address) -> None:
-    others = [replica for replica in _replicas(master) if replica.address != promoted]
+    others = [replica for replica in master.replicas.values() if replica.address != promoted]
     for replica in others:
-        if (
-            sum(1 for other in others if other.reconf in (Reconf.SENT, Reconf.IN_PROGRESS))
-            >= master.settings.parallel_syncs
-        ):
+        if sum(other.reconf in (Reconf.SENT, Reconf.IN_PROGRESS) for other in others) >= master.settings.parallel_syncs:
             break
-        _time_out_if_stuck(engine, master, replica)
+        _time_out_if_stuck(engine, master, replica, promoted)
         if replica.reconf is Reconf.NONE and not replica.view.link_state.disconnected:
             repoint(engine, master, replica, promoted)
             replica.reconf, replica.reconf_sent_at_ms = Reconf.SENT, engine.now_ms
@@ -232,7 +215,7 @@ def _reconfigure(engine: StockEngine, master: StockMaster, running: Failover, pr
     _end_when_done(engine, master, running, promoted, others)
 
 
-def _time_out_if_stuck(engine: StockEngine, master: StockMaster, replica: StockReplica) -> None:
+def _time_out_if_stuck(engine: StockEngine, master: StockMaster, replica: StockReplica, promoted: Address) -> None:
     """A replica without progress counts as done after a while, and gets its command again. Q13: only when another
     one could be reconfigured."""
     sent_ms, limit_ms = replica.reconf_sent_at_ms, engine.state.timing.slave_reconf_timeout_ms
@@ -240,9 +223,7 @@ def _time_out_if_stuck(engine: StockEngine, master: StockMaster, replica: StockR
         subject = engine.replica_subject(master, replica.address)
         engine.emit(e.ReconfTimedOut(subject=subject, address=replica.address))
         replica.reconf = Reconf.SENT_AGAIN
-        assert master.failover is not None
-        assert master.failover.promoted is not None
-        repoint(engine, master, replica, master.failover.promoted)
+        repoint(engine, master, replica, promoted)
 
 
 def _reconf_sent(engine: StockEngine, master: StockMaster, replica: StockReplica, *, best_effort: bool) -> None:
@@ -296,7 +277,7 @@ def switch(engine: StockEngine, master: StockMaster, new: Address, epoch: Epoch,
     replicas = [address for address in master.replicas if address != new] + ([old] if old != new else [])
     speaker = None if by is None else engine.state.subject_of_peer(master, by.run_id, by.address)
     subject = engine.subject(master)
-    for replica in _replicas(master):
+    for replica in master.replicas.values():
         links.hang_up(engine, replica.view.link_state, "switch")
     master.replicas.clear()
     reset(engine, master, new)

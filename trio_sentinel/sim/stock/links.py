@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any
 
 from trio_sentinel.model import effects as fx
+from trio_sentinel.model import inputs as i
 from trio_sentinel.model.state import FailoverMode, SendingPromotion, WaitingForPromotion, WaitingForVotes
 from trio_sentinel.model.values import Channel, Hello, LinkId, Millis, PeerLink
 from trio_sentinel.sim.stock.state import LinkState, ServerView, Socket, StockMaster, StockPeer, StockReplica
@@ -31,7 +32,7 @@ def server_view_of(engine: StockEngine, link: Any) -> ServerView | None:
     if link.address == master.address:
         return master.view
     replica = master.replicas.get(link.address)
-    return replica.view if isinstance(replica, StockReplica) else None
+    return None if replica is None else replica.view
 
 
 # ---------------------------------------------------------------- connections, protocol/monitoring.md 2.2
@@ -56,34 +57,34 @@ def keep_up(engine: StockEngine, link_state: LinkState) -> None:
 
 def hang_up(engine: StockEngine, link_state: LinkState, reason: str, channel: Channel | None = None) -> None:
     """Close one connection of a link, or both. The times of the link stay."""
-    if channel in (None, Channel.COMMAND) and link_state.command is not None:
+    if channel in (None, Channel.COMMAND):
         link_state.command, link_state.pending = None, 0
     if channel in (None, Channel.PUBSUB):
         link_state.pubsub = None
     engine.do(fx.CloseLink(link_state.link, channel, reason))
 
 
-def opened(engine: StockEngine, link: LinkId, channel: Channel) -> None:
+def opened(engine: StockEngine, heard: i.LinkOpened) -> None:
     """A connection is open. Commands that were queued for it are sent now."""
-    link_state = link_state_of(engine, link)
+    link_state = link_state_of(engine, heard.link)
     if link_state is None:
         return
-    socket = link_state.command if channel is Channel.COMMAND else link_state.pubsub
+    socket = link_state.command if heard.channel is Channel.COMMAND else link_state.pubsub
     if socket is not None:
         socket.ready = True
         for effect in socket.unsent:
             engine.do(effect)
         socket.unsent.clear()
-    if channel is Channel.PUBSUB:
+    if heard.channel is Channel.PUBSUB:
         link_state.pubsub_heard_at_ms = engine.now_ms
 
 
-def lost(engine: StockEngine, link: LinkId, channel: Channel) -> None:
+def lost(engine: StockEngine, heard: i.LinkLost) -> None:
     """A connection failed. Its missing replies will not arrive."""
-    link_state = link_state_of(engine, link)
+    link_state = link_state_of(engine, heard.link)
     if link_state is None:
         return
-    if channel is Channel.COMMAND:
+    if heard.channel is Channel.COMMAND:
         link_state.command, link_state.pending = None, 0
     else:
         link_state.pubsub = None
@@ -93,12 +94,9 @@ def kill_if_silent(engine: StockEngine, link_state: LinkState, down_after_ms: Mi
     """Close open connections without answers (protocol/monitoring.md 2.4)."""
     now_ms, timing, half_ms = engine.now_ms, engine.state.timing, down_after_ms // 2
     old_ms = timing.min_link_reconnect_period_ms
-    if (
-        link_state.command is not None
-        and now_ms - link_state.command.opened_at_ms > old_ms
-        and link_state.ping_since_ms is not None
-    ):
-        if now_ms - link_state.ping_since_ms > half_ms and now_ms - link_state.last_pong_at_ms > half_ms:
+    command, since_ms = link_state.command, link_state.ping_since_ms
+    if command is not None and now_ms - command.opened_at_ms > old_ms and since_ms is not None:
+        if now_ms - since_ms > half_ms and now_ms - link_state.last_pong_at_ms > half_ms:
             hang_up(engine, link_state, "silent", Channel.COMMAND)
     if link_state.pubsub is not None and now_ms - link_state.pubsub.opened_at_ms > old_ms:
         if now_ms - link_state.pubsub_heard_at_ms > 3 * timing.publish_period_ms:
@@ -135,11 +133,8 @@ def _ping(engine: StockEngine, link_state: LinkState) -> None:
 
 
 def _ping_if_due(engine: StockEngine, link_state: LinkState, down_after_ms: Millis) -> None:
-    period_ms = min(down_after_ms, engine.state.timing.ping_period_ms)
-    if (
-        engine.now_ms - link_state.last_pong_at_ms > period_ms
-        and engine.now_ms - link_state.last_ping_at_ms > period_ms // 2
-    ):
+    now_ms, period_ms = engine.now_ms, min(down_after_ms, engine.state.timing.ping_period_ms)
+    if now_ms - link_state.last_pong_at_ms > period_ms and now_ms - link_state.last_ping_at_ms > period_ms // 2:
         _ping(engine, link_state)
 
 
@@ -205,8 +200,6 @@ def publish_soon(engine: StockEngine, master: StockMaster) -> None:
     back_ms = engine.state.timing.publish_period_ms + 1
     master.view.published_at_ms -= back_ms
     for replica in master.replicas.values():
-        if isinstance(replica, StockReplica):
-            replica.view.published_at_ms -= back_ms
+        replica.view.published_at_ms -= back_ms
     for peer in master.peers.values():
-        if isinstance(peer, StockPeer):
-            peer.published_at_ms -= back_ms
+        peer.published_at_ms -= back_ms

@@ -9,7 +9,6 @@ from trio_sentinel.model import events as e
 from trio_sentinel.model import inputs as i
 from trio_sentinel.model.state import Reconf, WaitingForPromotion
 from trio_sentinel.model.values import MAX_EPOCH, Address, Hello, InfoReading, Millis, PeerLink, Role, is_ip
-from trio_sentinel.sim.stock import agreement as watch
 from trio_sentinel.sim.stock import failover, links
 from trio_sentinel.sim.stock.state import ServerView, StockMaster, StockPeer, StockReplica
 
@@ -51,19 +50,22 @@ def hello_accepted(engine: StockEngine, heard: i.HelloAccepted) -> None:
     if isinstance(heard.link, PeerLink):
         master = engine.master(heard.master)
         peer = None if master is None else master.peers.get(heard.link.run_id)
-        if isinstance(peer, StockPeer):
+        if peer is not None:
             peer.published_at_ms = engine.now_ms
     elif (view := links.server_view_of(engine, heard.link)) is not None:
         view.published_at_ms = engine.now_ms
 
 
 def opinion_heard(engine: StockEngine, heard: i.OpinionHeard) -> None:
-    """A malformed reply changes nothing (protocol/monitoring.md 7.3)."""
+    """A malformed reply changes nothing (protocol/monitoring.md 7.3). Stock does not compare a reply with the request,
+    its epoch or its address (Q15)."""
     links.answered(engine, heard.peer)
     master = engine.master(heard.master)
     peer = None if master is None else master.peers.get(heard.peer.run_id)
-    if master is not None and isinstance(peer, StockPeer) and heard.down is not None:
-        watch.hear_opinion(engine, master, peer, heard.down, heard.leader, heard.leader_epoch)
+    if peer is not None and heard.down is not None:
+        peer.replied_at_ms, peer.master_down = engine.now_ms, heard.down
+        if heard.leader is not None:
+            peer.voted_for, peer.vote_epoch = heard.leader, heard.leader_epoch
 
 
 def pubsub_heard(engine: StockEngine, heard: i.PubSubHeard) -> None:
@@ -82,8 +84,7 @@ def info_heard(engine: StockEngine, heard: i.InfoHeard) -> None:
     master, view, reading = engine.master(heard.link.master), links.server_view_of(engine, heard.link), heard.reading
     if master is None or view is None or reading is None or reading.role is None:
         return
-    found = None if view is master.view else master.replicas[view.link_state.address]
-    replica = found if isinstance(found, StockReplica) else None
+    replica = None if view is master.view else master.replicas[view.link_state.address]
     record = master if replica is None else replica
     if reading.run_id is not None and record.run_id != reading.run_id:
         _note_run_id(engine, master, record, view.link_state.address, reading.run_id)
@@ -230,7 +231,7 @@ def _recognise(engine: StockEngine, master: StockMaster, hello: Hello) -> StockP
     to an unusable address is forgotten."""
     address = Address(hello.host, hello.port)
     known = master.peers.get(hello.run_id)
-    if isinstance(known, StockPeer) and known.address == address:
+    if known is not None and known.address == address:
         return known
     usable = is_ip(address.host) and 0 < address.port < 65536
     if known is not None:
@@ -252,8 +253,7 @@ def _recognise(engine: StockEngine, master: StockMaster, hello: Hello) -> StockP
     else:
         _spread(engine, master, hello, address)
     engine.flush()
-    fresh = master.peers[hello.run_id]
-    return fresh if isinstance(fresh, StockPeer) else None
+    return master.peers[hello.run_id]
 
 
 def _evict_namesakes(engine: StockEngine, master: StockMaster, address: Address) -> None:

@@ -6,6 +6,7 @@ from __future__ import annotations
 import enum
 
 from attrs import Factory, define
+from msgspec import field
 
 from trio_sentinel.model import effects as fx
 from trio_sentinel.model.state import Master, Peer, Replica
@@ -66,12 +67,7 @@ def new_link_state(link: LinkId, address: Address, now_ms: Millis, *, server: bo
     """A new link."""
     needs = (Channel.COMMAND, Channel.PUBSUB) if server else (Channel.COMMAND,)
     return LinkState(
-        link=link,
-        address=address,
-        last_ok_at_ms=now_ms,
-        ping_since_ms=now_ms,
-        last_pong_at_ms=now_ms,
-        needs=needs,
+        link=link, address=address, last_ok_at_ms=now_ms, ping_since_ms=now_ms, last_pong_at_ms=now_ms, needs=needs
     )
 
 
@@ -132,3 +128,5 @@ class StockMaster(Master, kw_only=True):
     """A master, with its link and its INFO. ``attempt_at_ms`` is `failover_start_time`."""
 
     view: ServerView
+    replicas: dict[Address, StockReplica] = field(default_factory=dict)  # type: ignore[assignment]
+    peers: dict[RunId, StockPeer] = field(default_factory=dict)  # type: ignore[assignment]
