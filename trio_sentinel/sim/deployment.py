@@ -27,7 +27,7 @@ from trio_sentinel.model.values import Address
 from trio_sentinel.sim.fast.cluster import Cluster, FakeServer, SimSentinel, Writer
 from trio_sentinel.sim.fast.server import Condition, Write
 from trio_sentinel.sim.fast.world import World
-from trio_sentinel.sim.plan import require
+from trio_sentinel.sim.plan import MOST, require
 from trio_sentinel.sim.stock.state import Flavour
 
 __all__ = ["CLIENT", "ConditionTimeout", "Deployment", "Place", "SentinelEvent", "ServerUnreachable", "Writes"]
@@ -39,8 +39,6 @@ Place: TypeAlias = Address | str
 
 WARM_UP_S = 15.0
 STEP_MS = 10
-MOST = 250
-"""The most sentinels, and the most servers, for which the simulation has addresses."""
 LONGEST_S = 1e9
 """The longest time that a method accepts."""
 # Addresses that are reserved for documents (RFC 5737): a test that connects to one by mistake reaches nobody.
@@ -187,10 +185,9 @@ class Deployment:
         """
         asked = self._sentinels.values() if sentinel is None else [self._sentinel(sentinel)]
         for process in asked:
-            if process.up and not process.frozen and self._reaches(process.address.host):
-                master = process.engine.state.masters.get(self.name)
-                if master is not None:
-                    return master.current_address
+            master = process.master(self.name)
+            if master is not None and self._answers(process):
+                return master.current_address
         raise ServerUnreachable("no sentinel answers" if sentinel is None else f"no answer from {sentinel}")
 
     def replica_addresses(self) -> tuple[Address, ...]:
@@ -246,12 +243,11 @@ class Deployment:
     def writes(self) -> Writes:
         """The results of the writes since ``start_writing``."""
         holder = self.cluster.servers[self.master_address()]
-        silent_ms = self.cluster.world.now_ms - self._writer.last_ok_at_ms if self._writing else 0
         return Writes(
             acknowledged=len(self._writer.writes),
             failed=self._writer.refused,
             lost=sum(1 for write in self._writer.writes if not holder.has(write)),
-            longest_gap_s=max(self._writer.longest_gap_ms, silent_ms) / 1000,
+            longest_gap_s=self._writer.gap_ms / 1000 if self._writing else 0.0,
         )
 
     # ------------------------------------------------------------ faults
@@ -285,12 +281,7 @@ class Deployment:
 
     def thaw(self, place: Place) -> None:
         """Continue a frozen process, as SIGCONT does."""
-        process = self._process(place)
-        if isinstance(process, FakeServer):
-            process.frozen = False
-            self.cluster.network.deliver_waiting(process)
-        else:
-            process.thaw()
+        self._process(place).thaw()
 
     def partition(self, *groups: Iterable[Place]) -> None:
         """Cut the connections between the groups. Places that are in none of them form one more group. Earlier cuts
@@ -318,7 +309,7 @@ class Deployment:
         ServerUnreachable when that sentinel does not run."""
         answers: list[fx.Answer] = []
         process = self._sentinel(sentinel)
-        if not process.up or process.frozen:
+        if not process.runs:
             raise ServerUnreachable(f"no answer from {sentinel}")
         process.ask(lambda n: i.FailoverAsked(n, self.name, coordinated), answers.append)
         self.advance_until(lambda: answers, 30)
@@ -337,22 +328,18 @@ class Deployment:
         raise ValueError(f"{place!r} is not in this deployment: it has {sentinels}, {servers}")
 
     def _sentinel(self, name: str) -> SimSentinel:
-        require(
-            name in self._sentinels,
-            f"{name!r} is not one of the sentinels {', '.join(self.sentinels)}",
-        )
+        require(name in self._sentinels, f"{name!r} is not one of the sentinels {', '.join(self.sentinels)}")
         return self._sentinels[name]
 
     def _host(self, place: Place) -> str:
         return CLIENT_HOST if place == CLIENT else self._process(place).address.host
 
-    def _reaches(self, host: str) -> bool:
-        reaches = self.cluster.network.reaches
-        return reaches(CLIENT_HOST, host) and reaches(host, CLIENT_HOST)
+    def _answers(self, process: FakeServer | SimSentinel) -> bool:
+        return process.runs and self.cluster.network.connects(CLIENT_HOST, process.address.host)
 
     def _connected(self, address: Address) -> FakeServer:
         server = self.cluster.servers.get(address)
-        if server is None or not server.up or server.frozen or not self._reaches(address.host):
+        if server is None or not self._answers(server):
             raise ServerUnreachable(f"no answer from {address}")
         return server
 

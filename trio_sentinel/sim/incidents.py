@@ -67,7 +67,6 @@ class Trial:
     """One run of a plan."""
 
     plan: Plan
-    seed: int
     cluster: Cluster
     zones: dict[str, int] = Factory(dict)
     """The zone of each host."""
@@ -85,6 +84,11 @@ class Trial:
     @property
     def sentinels(self) -> list[SimSentinel]:
         return list(self.cluster.sentinels.values())
+
+    @property
+    def outside(self) -> list[Writer]:
+        """The clients that the incident has not cut off."""
+        return [writer for zone, writer in self.writers.items() if zone not in self.out]
 
     def hosts(self, zone: int) -> list[str]:
         """The machines of a zone, with that of its client."""
@@ -113,27 +117,23 @@ class Trial:
         """Connect all machines again and start everything that does not run."""
         self.cluster.network.cut.clear()
         for server in self.cluster.servers.values():
-            server.frozen = False
-            self.cluster.network.deliver_waiting(server)
+            server.thaw()
             if not server.up:
                 server.restart(self.cluster.new_id())
         for sentinel in self.sentinels:
             sentinel.thaw()
-            if not sentinel.up:
-                sentinel.start()
+            sentinel.start()
 
 
 def build(plan: Plan, seed: int) -> Trial:
     """Start the deployment of a plan, with a client in each zone."""
     cluster = Cluster(World(seed), plan.latency_ms)
     cluster.pings_a_second, cluster.extras = PINGS_A_SECOND, plan.extras
-    trial = Trial(plan, seed, cluster)
-    first: FakeServer | None = None
+    trial = Trial(plan, cluster)
     for n, zone in enumerate(plan.servers):
         host = f"10.{zone + 1}.0.{n + 1}"
-        server = cluster.add_server(host, None if first is None else first.address, master_name=plan.name)
+        server = cluster.add_server(host, trial.master.address if n else None, master_name=plan.name)
         server.min_replicas = plan.min_replicas
-        first = server if first is None else first
         trial.zones[host] = zone
     for n, zone in enumerate(plan.sentinels):
         host = f"10.{zone + 1}.1.{n + 1}"
@@ -204,12 +204,7 @@ def _zone_cut_off(trial: Trial) -> None:
 def _short_pause(trial: Trial) -> None:
     length_ms = int(trial.plan.settings.down_after_ms * trial.cluster.world.random.uniform(0.3, 0.9))
     trial.master.frozen = True
-    trial.cluster.world.after(length_ms, _goes_on, trial.cluster, trial.master)
-
-
-def _goes_on(cluster: Cluster, server: FakeServer) -> None:
-    server.frozen = False
-    cluster.network.deliver_waiting(server)
+    trial.cluster.world.after(length_ms, trial.master.thaw)
 
 
 def _sentinel_cut_off(trial: Trial) -> None:
@@ -281,8 +276,7 @@ def sample(task: Task) -> Sample:
     began_ms = world.now_ms
     recovered_ms = _await_writes(trial, incident, began_ms)
     world.run_for(AFTER_FAILOVER_MS)
-    outside = [writer for zone, writer in trial.writers.items() if zone not in trial.out]
-    unavailable_ms = max((_gap_ms(trial, writer) for writer in outside), default=0)
+    unavailable_ms = max((writer.gap_ms for writer in trial.outside), default=0)
     replaced = any(_address(trial, sentinel) != before for sentinel in trial.sentinels)
     trial.repair()
     repaired_ms = world.now_ms
@@ -313,18 +307,13 @@ def _address(trial: Trial, sentinel: SimSentinel) -> Address:
     return sentinel.engine.state.masters[trial.plan.name].current_address
 
 
-def _gap_ms(trial: Trial, writer: Writer) -> int:
-    return max(writer.longest_gap_ms, trial.cluster.world.now_ms - writer.last_ok_at_ms)
-
-
 def _await_writes(trial: Trial, incident: Incident, began_ms: int) -> int | None:
     """Wait until another server accepts a write of a client outside the incident. Returns its time, or None."""
     world, before = trial.cluster.world, trial.master.address
     limit_ms = failover_limit_ms(trial.plan, incident)
-    outside = [writer for zone, writer in trial.writers.items() if zone not in trial.out]
     while world.now_ms - began_ms < limit_ms:
         world.run_for(LOOK_MS)
-        for writer in outside:
+        for writer in trial.outside:
             last = writer.writes[-1] if writer.writes else None
             new = last is not None and last.at_ms > began_ms and last.branch != trial.branch
             if new and any(_address(trial, sentinel) != before for sentinel in trial.cluster.each_up()):

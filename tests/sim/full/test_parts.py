@@ -17,7 +17,7 @@ from trio_sentinel.model.values import Address
 from trio_sentinel.runtime.sockets.poller import READ, TROUBLE, WRITE
 from trio_sentinel.sim.fast.network import SYN_RETRIES_MS
 from trio_sentinel.sim.fast.world import World
-from trio_sentinel.sim.full.clients import WORDS, ClientProcess, RespClient
+from trio_sentinel.sim.full.clients import ClientProcess, RespClient, commands_of
 from trio_sentinel.sim.full.cluster import SCRIPT, DaemonCluster, ExtraOptions
 from trio_sentinel.sim.full.disk import CONF, TEMPORARY, InPlace, VirtualDisk
 from trio_sentinel.sim.full.host import Stopwatch
@@ -277,7 +277,7 @@ def test_a_power_failure_during_a_save_in_place_leaves_the_old_content_or_the_ne
 def test_an_operator_has_commands_for_every_request_of_a_fault() -> None:
     asked = set(re.findall(r"\bi\.(\w+Asked)\b", inspect.getsource(operators)))
     assert asked
-    assert asked <= {kind.__name__ for kind in WORDS}
+    assert asked <= set(re.findall(r"case i\.(\w+)", inspect.getsource(commands_of)))
 
 
 # ---------------------------------------------------------------- whole daemons

@@ -318,7 +318,7 @@ def _addresses(cluster: Cluster) -> set[str]:
 @pytest.mark.parametrize("flavour", FLAVOURS)
 def test_q5_stock_with_an_epoch_without_its_address_ignores_the_new_master(flavour: Flavour) -> None:
     cluster = _after_an_epoch_without_its_address(flavour)
-    assert cluster.elections() == 1
+    assert sum(type(one.event) is e.LeaderElected for one in cluster.event_log) == 1
     assert len(_addresses(cluster)) == 2
     assert "10.0.0.1" in _addresses(cluster)
 

@@ -8,7 +8,7 @@ from collections.abc import Callable
 
 from attrs import Factory, define, frozen
 
-from trio_sentinel.model.events import Event, LeaderElected, MasterSwitched, TiltEntered
+from trio_sentinel.model.events import Event, MasterSwitched, TiltEntered
 from trio_sentinel.model.settings import ExtraSettings, GlobalSettings, MasterSettings
 from trio_sentinel.model.situation import MANY_MASTERS
 from trio_sentinel.model.snapshot import MasterSnapshot, Snapshot
@@ -16,7 +16,7 @@ from trio_sentinel.model.state import FailoverMode, Master
 from trio_sentinel.model.values import Address, RunId
 from trio_sentinel.sim.fast.network import Network
 from trio_sentinel.sim.fast.sentinel import SimSentinel
-from trio_sentinel.sim.fast.server import CRON_MS, FakeServer, Write
+from trio_sentinel.sim.fast.server import FakeServer, Write
 from trio_sentinel.sim.fast.stock_sentinel import StockSentinel
 from trio_sentinel.sim.fast.world import World
 from trio_sentinel.sim.properties.checker import Checker
@@ -28,6 +28,7 @@ __all__ = ["Cluster", "FakeServer", "RecordedEvent", "SimSentinel", "Write", "Wr
 
 SERVER_PORT = 6379
 SENTINEL_PORT = 26379
+RESTART_MS = (10, 3000)
 WELL_FOR_MS = 5000
 """A failover is false when no fault has concerned the master for the detection time and this long."""
 STOCK_STALL_MS = 500
@@ -75,9 +76,7 @@ class Writer:
 
     def _arrive(self, server: FakeServer) -> None:
         network, there = self.cluster.network, server.address.host
-        write = None
-        if network.reaches(self.host, there) and network.reaches(there, self.host):
-            write = server.write()
+        write = server.write() if network.connects(self.host, there) else None
         if write is None:
             self.refused += 1
         else:
@@ -88,22 +87,26 @@ class Writer:
         if not self.cluster.network.reaches(server.host, self.host):
             self.refused += 1
             return
-        now_ms = self.cluster.world.now_ms
+        self.accepted_by[write.branch] = server
+        self._note(write, server)
+
+    def _note(self, write: Write, server: Address) -> None:
         self.writes.append(write)
         self.cluster.checker.acknowledged.note(self.name, write, server)
-        self.accepted_by[write.branch] = server
-        self.longest_gap_ms = max(self.longest_gap_ms, now_ms - self.last_ok_at_ms)
-        self.last_ok_at_ms = now_ms
+        self.longest_gap_ms, self.last_ok_at_ms = self.gap_ms, self.cluster.world.now_ms
+
+    @property
+    def gap_ms(self) -> int:
+        """The longest time without an acknowledged write, even when it lasts until now."""
+        return max(self.longest_gap_ms, self.cluster.world.now_ms - self.last_ok_at_ms)
 
     def _address(self) -> Address | None:
         sentinels = list(self.cluster.sentinels.values())
         start = self.cluster.world.random.randrange(len(sentinels))
         for sentinel in sentinels[start:] + sentinels[:start]:
             reachable = self.cluster.network.reaches(self.host, sentinel.address.host)
-            if sentinel.up and not sentinel.frozen and reachable:
-                master = sentinel.engine.state.masters.get(self.name)
-                if master is not None:
-                    return master.current_address
+            if sentinel.runs and reachable and (master := sentinel.master(self.name)) is not None:
+                return master.current_address
         return None
 
 
@@ -143,7 +146,6 @@ class Cluster:
         """See `Options`."""
         self.extras = ExtraSettings()
         self.false_failovers = 0
-        self.restart_delay_ms: tuple[int, int] = (10, 3000)
         self._branches = [0]
         self.tenants: dict[Address, FakeServer] = {}
         """Servers of others that were given the address of one of ours."""
@@ -155,9 +157,7 @@ class Cluster:
 
     # ------------------------------------------------------------ building
 
-    def add_server(
-        self, host: str, master: Address | None = None, *, master_name: str = "mymaster", priority: int = 100
-    ) -> FakeServer:
+    def add_server(self, host: str, master: Address | None = None, *, master_name: str = "mymaster") -> FakeServer:
         """A new data server at `host`:6379, running."""
         address = Address(host, SERVER_PORT)
         server = self.server_class(
@@ -166,7 +166,6 @@ class Cluster:
             address=address,
             run_id=self.new_id(),
             master=master,
-            priority=priority,
             master_seen_at_ms=self.world.now_ms,
             branches=self._branches,
         )
@@ -176,9 +175,8 @@ class Cluster:
         if master is not None:
             server.join()
         else:
-            self._branches[0] += 1
-            server.branch = self._branches[0]
-        self.world.after(1 + self.world.random.randrange(CRON_MS), server.cron, server.life)
+            server.branch = self.new_branch()
+        server.start_cron()
         return server
 
     def new_branch(self) -> int:
@@ -191,12 +189,7 @@ class Cluster:
         return f"{self.world.random.getrandbits(160):040x}"
 
     def add_sentinel(
-        self,
-        host: str,
-        masters: dict[str, Address],
-        settings: MasterSettings,
-        *,
-        stock: Flavour | None = None,
+        self, host: str, masters: dict[str, Address], settings: MasterSettings, *, stock: Flavour | None = None
     ) -> SimSentinel:
         """Start a new sentinel at `host`:26379, or a stock one of the kind `stock`."""
         named = bool(self.network.names.addresses)
@@ -251,7 +244,7 @@ class Cluster:
         quiet_ms = 2 * master.settings.down_after_ms + WELL_FOR_MS
         for address, name in self.master_names.items():
             server = self.servers[address]
-            well = server.up and not server.frozen and self.world.now_ms - server.touched_at_ms > quiet_ms
+            well = server.runs and self.world.now_ms - server.touched_at_ms > quiet_ms
             if name == master.name and server.master is None and well:
                 self.false_failovers += address == master.address
                 if sentinel.kind == "ours":  # a stock sentinel may cause its next failover itself
@@ -261,11 +254,11 @@ class Cluster:
 
     def restart_later(self, sentinel: SimSentinel) -> None:
         """Start a dead process again after a while, as systemd would."""
-        delay_ms = self.world.random.randint(*self.restart_delay_ms)
+        delay_ms = self.world.random.randint(*RESTART_MS)
         self.world.after(delay_ms, self._restart, sentinel, sentinel.life)
 
     def _restart(self, sentinel: SimSentinel, life: int) -> None:
-        if not sentinel.up and sentinel.life == life:
+        if sentinel.life == life:
             sentinel.start()
 
     def follow(self, server: FakeServer, master: Address | None) -> None:
@@ -317,9 +310,9 @@ class Cluster:
         """How many failovers were completed."""
         return sum(1 for one in self.event_log if type(one.event) is MasterSwitched and one.event.by is None)
 
-    def elections(self) -> int:
-        """How many leaders there were."""
-        return sum(1 for one in self.event_log if type(one.event) is LeaderElected)
+    def watching(self, name: str) -> dict[SimSentinel, Master]:
+        """The sentinels that watch `name`, each with that master as it knows it."""
+        return {one: master for one in self.sentinels.values() if (master := one.master(name)) is not None}
 
     def each_up(self) -> list[SimSentinel]:
         """The running sentinels, in the order in which they were added."""

@@ -1,7 +1,7 @@
 """A client that follows a master by the rules of `follow_master`, under the faults of a run.
 
-It has dice of its own, so that the runs of old seeds stay as they are: messages about a switch get lost, connections to
-sentinels freeze, and it was given one sentinel and an address where none is.
+It has random numbers of its own, so that the runs of old seeds stay as they are: messages about a switch get lost,
+connections to sentinels freeze, and it was given one sentinel and an address where there is none.
 """
 
 from __future__ import annotations
@@ -44,7 +44,6 @@ class FollowingClient:
     dice: random.Random
     server: Address | None = None
     """Where its open connection leads."""
-    writes: int = 0
     known: set[Address] = Factory(set)
     """The sentinels that it ever asked."""
     frozen: set[Address] = Factory(set)
@@ -55,10 +54,6 @@ class FollowingClient:
     all_since_ms: int | None = None
     """Since when this is so for all sentinels that can be reached."""
 
-    def begin(self) -> None:
-        self.cluster.subscribers.append(self.hear_event)
-        self.tick()
-
     def tick(self) -> None:
         """Do what is due, write, and plan the next time."""
         self.cluster.world.after(TICK_MS, self.tick)
@@ -67,7 +62,6 @@ class FollowingClient:
             self.server = self.follower.address
             self.misled_since_ms, self.all_since_ms = {}, None
         if self.server is not None:
-            self.writes += 1
             self._check(self.server)
 
     def _obey(self) -> None:
@@ -120,16 +114,13 @@ class FollowingClient:
     def _named(self, address: Address) -> Address | None:
         """Which master a sentinel names now; None if it cannot be reached."""
         sentinel = self._sentinel(address)
-        master = None if sentinel is None else sentinel.engine.state.masters.get(self.name)
+        master = None if sentinel is None else sentinel.master(self.name)
         return None if master is None else master.current_address
 
     def _sentinel(self, address: Address) -> SimSentinel | None:
         sentinel = self.cluster.sentinels.get(address.host)
-        network = self.cluster.network
-        if sentinel is None or not sentinel.up or sentinel.frozen:
-            return None
-        clear = network.reaches(self.host, address.host) and network.reaches(address.host, self.host)
-        return sentinel if clear else None
+        reached = sentinel is not None and sentinel.runs and self.cluster.network.connects(self.host, address.host)
+        return sentinel if reached else None
 
     def hear_event(self, sentinel: SimSentinel, event: Event) -> None:
         """A sentinel publishes that the master moved, and the message may get lost."""
@@ -146,9 +137,8 @@ class FollowingClient:
 
     def _role(self, address: Address) -> None:
         server, network = self.cluster.servers.get(address), self.cluster.network
-        answers = server is not None and server.up and not server.frozen
         problem: str | None = "no answer"
-        if server is not None and answers and network.reaches(self.host, address.host):
+        if server is not None and server.runs and network.reaches(self.host, address.host):
             problem = None if server.master is None else "it is a replica"
         self.follower.role_told(address, problem, self._now())
 
@@ -175,5 +165,6 @@ def add_following_client(cluster: Cluster, name: str, seed: int, host: str) -> F
     first = next(iter(cluster.sentinels.values())).address
     follower = Follower([GONE, first], ask_every=ASK_EVERY_S, timeout=TIMEOUT_S)
     client = FollowingClient(cluster, name, host, follower, random.Random(seed))
-    client.begin()
+    cluster.subscribers.append(client.hear_event)
+    client.tick()
     return client

@@ -158,6 +158,10 @@ class Network:
         """Whether packets from one host get to another."""
         return not self.cut or source == target or (source, target) not in self.cut
 
+    def connects(self, one: str, other: str) -> bool:
+        """Whether two hosts reach each other in both directions."""
+        return self.reaches(one, other) and self.reaches(other, one)
+
     @property
     def has_faults(self) -> bool:
         """Whether anything is cut, slow or lost."""
@@ -202,7 +206,7 @@ class Network:
         here, there = connection.here, connection.there
         process, hangs = self.processes.get(connection.target), (here, there) in self.hanging
         silent = hangs or process is None or not process.host_up or there in self.full
-        if silent or not self.reaches(here, there) or not self.reaches(there, here):
+        if silent or not self.connects(here, there):
             self._repeat(connection, tries, hangs=hangs)
             return
         assert process is not None
@@ -265,9 +269,8 @@ class Network:
     def die(self, process: Process, *, quietly: bool) -> None:
         """Reset all connections to a process that ended. `quietly`: its host has no power and sends no resets."""
         for connection in process.connections.values():
-            here, there = connection.target.host, connection.owner.address.host
-            if not quietly and self.reaches(here, there):
-                self.world.after(self.delay_ms(here, there), self.reset, connection)
+            if not quietly:
+                self._send_reset(connection)
         process.connections.clear()
 
     def reset(self, connection: Connection) -> None:
@@ -278,11 +281,16 @@ class Network:
 
     def hang_up(self, connection: Connection) -> None:
         """Close a connection at the other end (CLIENT KILL). What is still sent to it is dropped."""
-        here, there = connection.target.host, connection.owner.address.host
         connection.far.connections.pop(connection.number, None)
         connection.far_life = NO_PROCESS
-        if self.reaches(here, there):
-            self.world.after(self.delay_ms(here, there), self.reset, connection)
+        self._send_reset(connection)
+
+    def _send_reset(self, connection: Connection) -> bool:
+        """The other end resets a connection. Returns whether that reaches the owner."""
+        reaches = self.reaches(connection.there, connection.here)
+        if reaches:
+            self.world.after(self.delay_ms(connection.there, connection.here), self.reset, connection)
+        return reaches
 
     def disconnect(self, here: str, there: str) -> None:
         """Reset the connections from one host to another."""
@@ -302,11 +310,8 @@ class Network:
             return
         line.packet = packet = [item]
         line.sent_at_ms = now_ms
-        arrives_ms = now_ms + (
-            self.delay_ms(connection.there, connection.here)
-            if back
-            else self.delay_ms(connection.here, connection.there)
-        )
+        here, there = connection.here, connection.there
+        arrives_ms = now_ms + (self.delay_ms(there, here) if back else self.delay_ms(here, there))
         if arrives_ms > line.free_at_ms:
             line.free_at_ms = arrives_ms
         self.world.at(line.free_at_ms, self._arrive, connection, line, packet)
@@ -341,10 +346,7 @@ class Network:
         if (self.cut and not self.reaches(here, there)) or not far.host_up:
             return Delivery.BLOCKED
         if not far.up or far.life != connection.far_life:
-            if not self.reaches(there, here):
-                return Delivery.BLOCKED
-            self.world.after(self.delay_ms(there, here), self.reset, connection)
-            return Delivery.RESET
+            return Delivery.RESET if self._send_reset(connection) else Delivery.BLOCKED
         if far.frozen:
             return Delivery.BLOCKED
         fate: Delivery = far.take(connection, item)

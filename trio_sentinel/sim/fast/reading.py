@@ -45,7 +45,7 @@ def look(server: FakeServer) -> Shown:
     """What `server` has now. Each write adds a key; the first offset is that of a server without any."""
     now_ms = server.world.now_ms
     linked = tuple(other.address for other in server.replicas() if other.link_up or other.syncing)
-    replicas = linked + server.guests if server.guests else linked
+    replicas = linked + server.guests
     keys = max(0, server.offset - 1)
     if server.starting:
         nothing = hashlib.sha1(server.run_id.encode(), usedforsecurity=False).hexdigest()

@@ -15,7 +15,7 @@ from trio_sentinel.model.engine import NOTHING, Engine, Outcome
 from trio_sentinel.model.events import MasterSwitched
 from trio_sentinel.model.settings import PeerRules
 from trio_sentinel.model.snapshot import Snapshot
-from trio_sentinel.model.state import SendingPromotion
+from trio_sentinel.model.state import Master, SendingPromotion
 from trio_sentinel.model.values import Address, Channel, Epoch, Hello, LinkId, PeerLink, Proof, RunId, ServerLink
 from trio_sentinel.sim.fast.crash_points import PlannedCrash
 from trio_sentinel.sim.fast.name_service import DEADLINE_MS
@@ -105,6 +105,15 @@ class SimSentinel:
         self.started_at_ms = 0
         self._saver = Saver(self)
 
+    @property
+    def runs(self) -> bool:
+        """Whether its process is there and not frozen."""
+        return self.up and not self.frozen
+
+    def master(self, name: str) -> Master | None:
+        """The master `name` in its state, or in its last state while it is down."""
+        return self.engine.state.masters.get(name)
+
     # ------------------------------------------------------------ clocks
 
     def clock_ms(self) -> int:
@@ -127,17 +136,23 @@ class SimSentinel:
     # ------------------------------------------------------------ life
 
     def start(self) -> None:
-        """Start with the content of the file, if the disk accepts it."""
+        """Start with the content of the file, unless the process is there already or the disk refuses."""
+        if self.up:
+            return
         if not self.settle():
             self.cluster.restart_later(self)
             return
         self.up, self.host_up, self.frozen = True, True, False
         self.life += 1
-        self.links, self.commands, self.answers, self.stalled, self.pongs, self.down_reports = {}, {}, {}, [], {}, {}
+        self.started_at_ms = self.world.now_ms
+        self.pongs, self.down_reports = {}, {}
+        self._start_process()
+
+    def _start_process(self) -> None:
+        self.links, self.commands, self.answers, self.stalled = {}, {}, {}, []
         self.following, self.origins = {}, {}
         self._computing, self._backlog = False, deque()
         self._saver = Saver(self)
-        self.started_at_ms = self.world.now_ms
         self._asked, self.current_input = set(), None
         self.engine = self._new_engine()
         self.checker.started(self)
@@ -178,11 +193,8 @@ class SimSentinel:
     def drop_misdirected(self, host: str, place: str) -> None:
         """Reset the connections for `host` that lead to `place`, because the name has another address now."""
         for connection in list(self.links.values()):
-            if (
-                isinstance(connection.link, ServerLink)
-                and connection.link.address.host == host
-                and connection.there == place
-            ):
+            link = connection.link
+            if isinstance(link, ServerLink) and link.address.host == host and connection.there == place:
                 self.network.reset(connection)
 
     def _new_engine(self) -> Engine | StockEngine:
@@ -202,6 +214,9 @@ class SimSentinel:
         self.host_up = not with_host
         self.life += 1
         self.network.die(self, quietly=with_host)
+        self._end_process(with_host=with_host)
+
+    def _end_process(self, *, with_host: bool) -> None:
         for connection in self.links.values():
             self.network.close(connection, with_host=with_host)
         self.links, self.commands, self.answers, self.stalled = {}, {}, {}, []
@@ -209,7 +224,7 @@ class SimSentinel:
 
     def freeze(self, length_ms: int | None) -> None:
         """SIGSTOP, and SIGCONT after `length_ms` if given."""
-        if not self.up or self.frozen:
+        if not self.runs:
             return
         self.frozen = True
         if length_ms is not None:
@@ -220,6 +235,9 @@ class SimSentinel:
         if not self.up or not self.frozen or life not in (None, self.life):
             return
         self.frozen = False
+        self._resume()
+
+    def _resume(self) -> None:
         waiting, self.stalled = self.stalled, []
         if self.world.random.random() < 0.5:
             self._run_timer(self.life, self.timer_at_ms)
@@ -331,7 +349,7 @@ class SimSentinel:
         self.computes_us = each_us
 
     def _run_timer(self, life: int, due_ms: int) -> None:
-        if life != self.life or due_ms != self.timer_at_ms or not self.up or self.frozen:
+        if life != self.life or due_ms != self.timer_at_ms or not self.runs:
             return
         if self._computing:
             self._later(self._run_timer, life, due_ms)
@@ -356,7 +374,8 @@ class SimSentinel:
                 self.feed(i.LinkOpened(connection.link, connection.channel, self.address.host))
                 self.feed(i.LinkLost(connection.link, connection.channel, UNPROVEN))
             return
-        self._unless_gone(connection, i.LinkOpened(connection.link, connection.channel, self.address.host, proven))
+        if self.links.get((connection.link, connection.channel)) is connection:
+            self.feed(i.LinkOpened(connection.link, connection.channel, self.address.host, proven))
 
     def _is_proven(self, connection: Connection) -> bool:
         """Whether the other end proves that it is the sentinel of this link, and at the address that was called."""
@@ -369,12 +388,7 @@ class SimSentinel:
         """A connection of ours failed or was reset."""
         if self.links.get((connection.link, connection.channel)) is connection:
             self._drop(connection.link, connection.channel)
-            refused = reason == REFUSED
-            self.feed(i.LinkLost(connection.link, connection.channel, reason, refused=refused))
-
-    def _unless_gone(self, connection: Connection, heard: i.Input) -> None:
-        if self.links.get((connection.link, connection.channel)) is connection:
-            self.feed(heard)
+            self.feed(i.LinkLost(connection.link, connection.channel, reason, refused=reason == REFUSED))
 
     def hear(self, connection: Connection, item: Any) -> None:
         """A reply or a message arrived over a connection that this process opened."""
@@ -419,32 +433,22 @@ class SimSentinel:
         return Delivery.DONE
 
     def _take_question(self, connection: Connection, slot: list[Any], item: fx.AskPeer) -> None:
+        link, about = connection.link, item.address
+        assert isinstance(link, PeerLink)
         if self.refuses_questions:
-            assert isinstance(connection.link, PeerLink)
-            slot.append(i.OpinionHeard(connection.link, item.master, item.address, None, None, 0))
+            slot.append(i.OpinionHeard(link, item.master, about, None, None, 0))
             return
         life = self.life
         in_tilt = self.engine.state.tilt_since_ms is not None
 
         def answered(answer: fx.AnswerOpinion) -> None:
-            assert isinstance(connection.link, PeerLink)
             self.checker.opinion_sent(self, item, answer, in_tilt=in_tilt)
-            slot.append(
-                i.OpinionHeard(
-                    connection.link,
-                    item.master,
-                    item.address,
-                    answer.down,
-                    answer.leader,
-                    answer.leader_epoch,
-                )
-            )
+            slot.append(i.OpinionHeard(link, item.master, about, answer.down, answer.leader, answer.leader_epoch))
             if life == self.life and self.up:
                 self._flush(connection)
 
-        host, port = item.address.host, item.address.port
         sender = connection.owner.engine.state.my_id if self.network.proven else None
-        self.ask(lambda n: i.OpinionAsked(n, host, port, item.epoch, item.candidate, sender), answered)
+        self.ask(lambda n: i.OpinionAsked(n, about.host, about.port, item.epoch, item.candidate, sender), answered)
 
     def hear_stranger(self, about: Address, epoch: Epoch, candidate: RunId) -> None:
         """A process without a proof asks for a vote."""
@@ -555,7 +559,7 @@ class SimSentinel:
         self._send_item(effect.link, effect)
 
     def _with_host(self, hello: Hello) -> Hello:
-        """The same object for the same hello: who hears it again knows it, as in the daemon."""
+        """The same object for the same hello: a sentinel that hears it again recognises it, as in the daemon."""
         said = self._said.get(hello.master)
         if said is None or said[0] is not hello:
             said = self._said[hello.master] = hello, replace(hello, host=self.address.host)
@@ -566,7 +570,7 @@ class SimSentinel:
         here, there = self.address.host, effect.address.host
         heard = i.HelloHeard(replace(effect.hello, host=effect.hello.host or here), Proof.LIVE, direct=True)
         other = self.network.processes.get(effect.address)
-        if isinstance(other, SimSentinel) and self.network.reaches(here, there) and self.network.reaches(there, here):
+        if isinstance(other, SimSentinel) and self.network.connects(here, there):
             length_ms = self.network.delay_ms(here, there) + self.network.delay_ms(there, here)
             self.world.after(length_ms, other.hear_introduction, effect.run_id, heard)
 
@@ -579,12 +583,12 @@ class SimSentinel:
         if (isinstance(effect, fx.PauseWriters) and effect.everybody) or (
             isinstance(effect, fx.Repoint) and effect.exchange
         ):
-            self._over_the_way(effect)
+            self._send_apart(effect)
             return
         self._send_item(effect.link, effect)
         self._send_item(effect.link, fx.PollInfo(effect.link))
 
-    def _over_the_way(self, effect: fx.PauseWriters | fx.Repoint) -> None:
+    def _send_apart(self, effect: fx.PauseWriters | fx.Repoint) -> None:
         """An order to a master without FAILOVER, over connections of its own. What a cut takes is not repeated."""
         here, there = self.address.host, effect.link.address.host
         server, life = self.network.processes.get(effect.link.address), self.life
@@ -594,15 +598,13 @@ class SimSentinel:
                 self.feed(heard)
 
         def repeat() -> None:
-            master = self.engine.state.masters.get(effect.link.master)
+            master = self.master(effect.link.master)
             phase = None if master is None or master.failover is None else master.failover.phase
             if self.up and self.life == life and isinstance(phase, SendingPromotion) and phase.demoted_at_ms is None:
                 arrive()
 
         def arrive() -> None:
-            if not isinstance(server, FakeServer) or not server.up or server.frozen:
-                return
-            if not self.network.reaches(here, there):
+            if not isinstance(server, FakeServer) or not server.runs or not self.network.reaches(here, there):
                 return
             back_ms = self.network.delay_ms(there, here)
             if isinstance(effect, fx.PauseWriters):
@@ -627,7 +629,8 @@ class SimSentinel:
     def _ignore(self, effect: fx.Effect) -> None:
         """There are no subscribers, scripts and passwords in the fast simulation."""
 
-    def _exit(self, effect: fx.Crash) -> None:
+    def exit_by_order(self, effect: fx.Crash) -> None:
+        """The crash of SENTINEL SIMULATE-FAILURE."""
         self.cluster.coverage["SIMULATE-FAILURE"] += 1
         self.crash()
         self.cluster.restart_later(self)
@@ -649,11 +652,17 @@ class SimSentinel:
 
     def settle(self) -> bool:
         """Sync the file at a start, before anything in it is used. Returns False when the disk refuses."""
-        if not self.file.is_durable and self.disk_fails and self.world.random.random() < LATE_SHARE:
+        if self.disk_fails and not self._is_synced() and self.world.random.random() < LATE_SHARE:
             self.cluster.coverage["a start is refused by the disk"] += 1
             return False
-        self.file.sync()
+        self._sync()
         return True
+
+    def _is_synced(self) -> bool:
+        return self.file.is_durable
+
+    def _sync(self) -> None:
+        self.file.sync()
 
     def _save(self, effect: fx.SaveConfig) -> None:
         self._saver.save(effect)
@@ -695,5 +704,5 @@ EFFECT_HANDLERS: dict[type[fx.Effect], Callable[[SimSentinel, Any], None]] = {  
     fx.RunReconfigScript: SimSentinel._ignore,
     fx.Answer: SimSentinel._answer,
     fx.AnswerOpinion: SimSentinel._answer,
-    fx.Crash: SimSentinel._exit,
+    fx.Crash: SimSentinel.exit_by_order,
 }

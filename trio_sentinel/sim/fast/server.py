@@ -14,7 +14,7 @@ from attrs import Factory, define, field, frozen
 
 from trio_sentinel.model import effects as fx
 from trio_sentinel.model import inputs as i
-from trio_sentinel.model.values import Address, Channel, Hello, InfoReading, Proof, Role, ServerLink
+from trio_sentinel.model.values import Address, Channel, Hello, InfoReading, Proof, ServerLink
 from trio_sentinel.sim.fast.network import Connection, Delivery, Network
 from trio_sentinel.sim.fast.reading import Shown, look, reading, replid
 from trio_sentinel.sim.fast.replication import End, Feed, ReplicationData, Start
@@ -151,8 +151,9 @@ class FakeServer:
     _branches: list[int] = field(factory=lambda: [0], alias="branches")
 
     @property
-    def role(self) -> Role:
-        return Role.MASTER if self.master is None else Role.REPLICA
+    def runs(self) -> bool:
+        """Whether its process is there and not frozen."""
+        return self.up and not self.frozen
 
     @property
     def replid(self) -> str:
@@ -180,7 +181,7 @@ class FakeServer:
         return self.condition is Condition.WELL and not self.refuses_orders
 
     def move_in(self) -> None:
-        """Be the one who is found at the address."""
+        """Become the process that answers at the address."""
         self.network.processes[self.address] = self
 
     @property
@@ -197,9 +198,7 @@ class FakeServer:
     @property
     def writable(self) -> bool:
         """Whether a client that reaches it can write now."""
-        return (
-            self.up and not self.frozen and self.master is None and self.condition is Condition.WELL and not self.paused
-        )
+        return self.runs and self.master is None and self.condition is Condition.WELL and not self.paused
 
     # ------------------------------------------------------------ commands of sentinels
 
@@ -257,9 +256,8 @@ class FakeServer:
         """A transaction (protocol/failover.md 6). While a FAILOVER runs, SLAVEOF is refused unless it was aborted
         first."""
         if isinstance(item, fx.HandOver):
-            if self.old:
-                return
-            self.hand_over(Address(item.host, item.port), item.timeout_ms, forced=item.at_once)
+            if not self.old:
+                self.hand_over(Address(item.host, item.port), item.timeout_ms, forced=item.at_once)
             return
         if isinstance(item, fx.UnpauseWriters):
             if item.abort_handover:
@@ -297,7 +295,7 @@ class FakeServer:
             self.world.after(wait_ms, self.exchange, to, then, life)
             return
         other = self.network.processes.get(to)
-        if life != self.life or not self.up or self.frozen or not self.obeys or not isinstance(other, FakeServer):
+        if life != self.life or not self.runs or not self.obeys or not isinstance(other, FakeServer):
             return
         offset = self.offset
         self.left = Left(self.branch, offset, to, other.life)
@@ -318,10 +316,9 @@ class FakeServer:
 
     def _reaches_master(self) -> bool:
         master = self._master_server()
-        if master is None or not (master.up and master.host_up) or master.frozen:
+        if master is None or not master.runs or not master.host_up:
             return False
-        reach, here, there = self.network.reaches, self.address.host, master.address.host
-        return reach(here, there) and reach(there, here)
+        return self.network.connects(self.address.host, master.address.host)
 
     def follow(self, master: Address | None) -> None:
         """SLAVEOF, or SLAVEOF NO ONE for None. Data that is under way from the old master is lost."""
@@ -351,15 +348,10 @@ class FakeServer:
             self.world.after(asks_ms, self._sync, self.master, self.life)
 
     def _sync(self, wanted: Address, life: int) -> None:
-        if self.master != wanted or not self.up or life != self.life or self.feed is not None or self.frozen:
+        if self.master != wanted or not self.runs or life != self.life or self.feed is not None:
             return
         master = self._master_server()
-        if (
-            master is None
-            or not self._reaches_master()
-            or master is self
-            or Condition.LOADING in (master.condition, self.condition)
-        ):
+        if master is None or master is self or not self._reaches_master() or master.loading or self.loading:
             return  # the cron tries again
         if master.master is not None and not master.link_up:
             return  # -NOMASTERLINK
@@ -441,7 +433,10 @@ class FakeServer:
     @property
     def reads_nothing(self) -> bool:
         """Whether data from the master has to wait."""
-        return self.frozen or self.condition is Condition.LOADING
+        return self.frozen or self.loading
+
+    def start_cron(self) -> None:
+        self.world.after(1 + self.world.random.randrange(CRON_MS), self.cron, self.life)
 
     def cron(self, life: int) -> None:
         """Once a second: check the replication link and open it again."""
@@ -490,7 +485,7 @@ class FakeServer:
 
     @property
     def last_write(self) -> Write:
-        """The newest write that it has. Whoever has that one has all its data."""
+        """The newest write that it has. A server that has this one has all its data."""
         branch = next((one for one, offset in self.lineage.items() if offset >= self.offset), self.branch)
         return Write(0, branch, self.offset)
 
@@ -524,7 +519,7 @@ class FakeServer:
     def _hand_over_step(self, replica: FakeServer, life: int, forced: bool) -> None:
         if not self.handing_over or life != self.life or not self.up:
             return
-        ready = replica.up and replica.link_up and not replica.frozen and replica._reaches_master()
+        ready = replica.runs and replica.link_up and replica._reaches_master()
         late = self.world.now_ms >= self.handover_began_ms + FORCED_AFTER_MS
         level = (forced and late) or (replica.branch, replica.offset) == (self.branch, self.offset)
         if self.frozen or not (ready and level):
@@ -578,8 +573,13 @@ class FakeServer:
         self.handing_over, self.paused_until_ms, self._starting = False, 0, bool(loading_ms)
         if loading_ms:
             self.world.after(loading_ms, self._loaded, self.life)
-        self.world.after(1 + self.world.random.randrange(CRON_MS), self.cron, self.life)
+        self.start_cron()
         self.plan_sync()
+
+    def thaw(self) -> None:
+        """SIGCONT. What waited is handled at once."""
+        self.frozen = False
+        self.network.deliver_waiting(self)
 
     def copy(self) -> Copy:
         """A backup of this moment."""
@@ -593,7 +593,7 @@ class FakeServer:
         self.lineage, self.former = dict(copy.lineage), None
 
     def _loaded(self, life: int) -> None:
-        if life == self.life and self.condition is Condition.LOADING:
+        if life == self.life and self.loading:
             self.condition, self._starting = Condition.WELL, False
 
     # ------------------------------------------------------------ INFO

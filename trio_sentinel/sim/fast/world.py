@@ -14,27 +14,30 @@ class World:
     """A clock in whole milliseconds, a queue of planned actions, and the random numbers of the run."""
 
     def __init__(self, seed: int) -> None:
-        self.seed = seed
         self.random = random.Random(seed)
         self.now_ms = 1_000_000
         self._queue: list[tuple[int, int, Action, tuple[Any, ...]]] = []
-        self._count = 0
-
-    @property
-    def steps(self) -> int:
+        self.steps = 0
         """How many actions have been planned so far."""
-        return self._count
 
     def at(self, at_ms: int, action: Action, *args: Any) -> None:
         """Do ``action(*args)`` at `at_ms`, after all earlier plans for the same moment."""
-        self._count += 1
+        self.steps += 1
         if at_ms < self.now_ms:
             at_ms = self.now_ms
-        heappush(self._queue, (at_ms, self._count, action, args))
+        heappush(self._queue, (at_ms, self.steps, action, args))
 
     def after(self, delay_ms: int, action: Action, *args: Any) -> None:
         """Do ``action(*args)`` in `delay_ms`."""
         self.at(self.now_ms + delay_ms, action, *args)
+
+    def every(self, period_ms: int, action: Action) -> None:
+        """Do ``action()`` once in each period, for the first time in `period_ms`."""
+        self.after(period_ms, self._again, period_ms, action)
+
+    def _again(self, period_ms: int, action: Action) -> None:
+        self.every(period_ms, action)
+        action()
 
     def bring_forward(self, actions: tuple[Action, ...], at_ms: int) -> list[tuple[Any, ...]]:
         """Do all planned calls of one of the `actions` at `at_ms` at the latest, in the order in which they were

@@ -124,11 +124,10 @@ class Operator:
         self._words: deque[tuple[str, ...]] = deque()
         self._unanswered = 0
         self._tries = 0
-        self.refusals: deque[str] = deque(maxlen=20)
 
     def send(self, request: i.Request) -> None:
         """Send the commands of a request after the earlier ones."""
-        self._words.extend(WORDS[type(request)](request))
+        self._words.extend(commands_of(request))
         password = self._sentinel.cluster.extra.server_password
         if isinstance(request, i.MonitorAsked) and password is not None:
             self._words.append(("SENTINEL", "SET", request.name, "auth-pass", password))
@@ -151,8 +150,6 @@ class Operator:
             client.say(*words)
 
     def _heard(self, reply: Reply) -> None:
-        if isinstance(reply, ErrorReply):
-            self.refusals.append(reply.text.decode())
         self._tries = 0
         if self._words:
             self._words.popleft()
@@ -181,65 +178,41 @@ class Operator:
             self._call()
 
 
-def _monitor(asked: i.MonitorAsked) -> list[tuple[str, ...]]:
-    return [("SENTINEL", "MONITOR", asked.name, asked.address.host, str(asked.address.port), str(asked.quorum))]
-
-
-def _set(asked: i.SetAsked) -> list[tuple[str, ...]]:
-    return [("SENTINEL", "SET", asked.name, *(word for option in asked.options for word in option.words))]
-
-
-def _failover(asked: i.FailoverAsked) -> list[tuple[str, ...]]:
-    return [("SENTINEL", "FAILOVER", asked.name, *(("COORDINATED",) if asked.coordinated else ()))]
-
-
-def _crash_points(asked: i.CrashPointsSetAsked) -> list[tuple[str, ...]]:
-    points = (("crash-after-election", asked.after_election), ("crash-after-promotion", asked.after_promotion))
-    words = [word for word, wanted in points if wanted]
-    return [("SENTINEL", "SIMULATE-FAILURE", *(words or ("help",)))]  # each call replaces the earlier setting
-
-
-def _globals(asked: i.GlobalsSetAsked) -> list[tuple[str, ...]]:
-    """The one global setting that a fault changes."""
-    return [("SENTINEL", "CONFIG", "SET", "announce-ip", asked.settings.announce_ip or "")]
-
-
-def _move(asked: i.SwitchoverAsked) -> list[tuple[str, ...]]:
-    if asked.rescue:
-        return [("SENTINEL", "RESCUE", asked.name)]
-    to = () if asked.to is None else ("TO", asked.to.host, str(asked.to.port))
-    return [("SENTINEL", "SWITCHOVER", asked.name, "TIMEOUT", str(asked.timeout_ms), *to)]
-
-
-def _standing(asked: i.StandingOrderAsked) -> list[tuple[str, ...]]:
-    match asked.what:
-        case Pause(master=master):
+def commands_of(asked: i.Request) -> list[tuple[str, ...]]:
+    """The commands that an operator types for a request."""
+    match asked:
+        case i.MonitorAsked(address=address):
+            return [("SENTINEL", "MONITOR", asked.name, address.host, str(address.port), str(asked.quorum))]
+        case i.RemoveAsked():
+            return [("SENTINEL", "REMOVE", asked.name)]
+        case i.ResetAsked():
+            return [("SENTINEL", "RESET", name) for name in asked.names]
+        case i.SetAsked():
+            return [("SENTINEL", "SET", asked.name, *(word for option in asked.options for word in option.words))]
+        case i.FailoverAsked():
+            return [("SENTINEL", "FAILOVER", asked.name, *(("COORDINATED",) if asked.coordinated else ()))]
+        case i.CrashPointsSetAsked():
+            points = (("crash-after-election", asked.after_election), ("crash-after-promotion", asked.after_promotion))
+            words = [word for word, wanted in points if wanted]
+            return [("SENTINEL", "SIMULATE-FAILURE", *(words or ("help",)))]  # each call replaces the earlier setting
+        case i.GlobalsSetAsked():  # a fault changes only this setting
+            return [("SENTINEL", "CONFIG", "SET", "announce-ip", asked.settings.announce_ip or "")]
+        case i.SwitchoverAsked(rescue=True):
+            return [("SENTINEL", "RESCUE", asked.name)]
+        case i.SwitchoverAsked():
+            to = () if asked.to is None else ("TO", asked.to.host, str(asked.to.port))
+            return [("SENTINEL", "SWITCHOVER", asked.name, "TIMEOUT", str(asked.timeout_ms), *to)]
+        case i.StandingOrderAsked(what=Pause(master=master)):
             return [("SENTINEL", "PAUSE", master or "*", str(asked.length_ms // 1000))]
-        case Forget(master=master, replica=replica, sentinel=sentinel):
+        case i.StandingOrderAsked(what=Forget(master=master, replica=replica, sentinel=sentinel)):
             return [("SENTINEL", "FORGET", master, str(replica or sentinel), "EVERYWHERE")]
-        case Drain(host=host):
+        case i.StandingOrderAsked(what=Drain(host=host)):
             return [("SENTINEL", "DRAIN", host)]
-
-
-def _taken_back(asked: i.StandingOrderEndAsked) -> list[tuple[str, ...]]:
-    if isinstance(asked.what, Drain):
-        return [("SENTINEL", "RETURN", asked.what.host)]
-    return [("SENTINEL", "RESUME", asked.what.master or "*")]
-
-
-WORDS: Final[dict[type[Any], Callable[[Any], list[tuple[str, ...]]]]] = {
-    i.MonitorAsked: _monitor,
-    i.RemoveAsked: lambda asked: [("SENTINEL", "REMOVE", asked.name)],
-    i.ResetAsked: lambda asked: [("SENTINEL", "RESET", name) for name in asked.names],
-    i.SetAsked: _set,
-    i.FailoverAsked: _failover,
-    i.CrashPointsSetAsked: _crash_points,
-    i.GlobalsSetAsked: _globals,
-    i.SwitchoverAsked: _move,
-    i.StandingOrderAsked: _standing,
-    i.StandingOrderEndAsked: _taken_back,
-}
-"""The commands that an operator types for each request."""
+        case i.StandingOrderEndAsked(what=Drain(host=host)):
+            return [("SENTINEL", "RETURN", host)]
+        case i.StandingOrderEndAsked(what=Pause(master=master) | Forget(master=master)):
+            return [("SENTINEL", "RESUME", master or "*")]
+    raise ValueError(f"no command for {asked}")
 
 
 # ---------------------------------------------------------------- a client that writes
@@ -262,6 +235,11 @@ class RespWriter(Writer):
         self.source: DaemonSentinel | None = None
         self.count = 0
 
+    def _connect(
+        self, target: Address, on_reply: Callable[[Reply], None], on_gone: Callable[[], None], password: str | None
+    ) -> RespClient:
+        return RespClient(self.cluster.streams, self.client_process, target, on_reply, on_gone, password)
+
     # ------------------------------------------------------------ asking
 
     def run(self) -> None:
@@ -280,16 +258,8 @@ class RespWriter(Writer):
         self.asking.say("SENTINEL", "GET-MASTER-ADDR-BY-NAME", self.name)
 
     def _choose_sentinel(self) -> None:
-        self.source = self.cluster.world.random.choice(self.cluster.daemons())
-        source = self.source
-        self.asking = RespClient(
-            self.cluster.streams,
-            self.client_process,
-            source.address,
-            self._told_address,
-            self._lost_sentinel,
-            source.password,
-        )
+        source = self.source = self.cluster.world.random.choice(self.cluster.daemons())
+        self.asking = self._connect(source.address, self._told_address, self._lost_sentinel, source.password)
 
     def _lost_sentinel(self) -> None:
         if self.asking is not None:
@@ -333,9 +303,7 @@ class RespWriter(Writer):
             require(bool(places), "notifications", f"{sentinel.name} publishes {payload!r} out of order")
             self.cluster.coverage["a switch heard by a subscriber"] += 1
 
-        client = self.listening = RespClient(
-            self.cluster.streams, self.client_process, sentinel.address, heard, self._deaf, sentinel.password
-        )
+        client = self.listening = self._connect(sentinel.address, heard, self._deaf, sentinel.password)
         client.say("SUBSCRIBE", "+switch-master")
 
     def _deaf(self) -> None:
@@ -350,14 +318,7 @@ class RespWriter(Writer):
             self._leave_server()
         if self.writing is None:
             self.written_to = address
-            self.writing = RespClient(
-                self.cluster.streams,
-                self.client_process,
-                address,
-                self._written,
-                self._leave_server,
-                self.cluster.extra.server_password,
-            )
+            self.writing = self._connect(address, self._written, self._leave_server, self.cluster.extra.server_password)
         self.count += 1
         value = f"{self.name} {self.count}"
         self.sent.append((now_ms, address, value.encode()))
@@ -375,8 +336,4 @@ class RespWriter(Writer):
         if isinstance(reply, ErrorReply):
             self.refused += 1
             return
-        now_ms = self.cluster.world.now_ms
-        self.writes.append(self.cluster.resp_server(address).writes.pop(value))
-        self.cluster.checker.acknowledged.note(self.name, self.writes[-1], address)
-        self.longest_gap_ms = max(self.longest_gap_ms, now_ms - self.last_ok_at_ms)
-        self.last_ok_at_ms = now_ms
+        self._note(self.cluster.resp_server(address).writes.pop(value), address)

@@ -3,11 +3,9 @@
 from __future__ import annotations
 
 import random
-from collections import deque
 from typing import Any
 
 import trio
-import trio.testing
 from attrs import frozen
 from msgspec.structs import replace
 
@@ -22,7 +20,6 @@ from trio_sentinel.sim.full.sentinel import DaemonSentinel
 from trio_sentinel.sim.full.server import RespServer
 from trio_sentinel.sim.full.world import TrioWorld
 
-LOG_LINES = 400
 SCRIPT = "/usr/bin/tell"
 
 
@@ -72,8 +69,6 @@ class DaemonCluster(Cluster):
         self.extra = ExtraOptions() if extra is None else extra
         self.streams.fragmented = self.extra.fragmented
         self.error: BaseException | None = None
-        self.log: deque[str] = deque(maxlen=LOG_LINES)
-        """The last lines of all daemons' logs."""
         self.asked_as: dict[tuple[RunId | None, Address, Epoch], str] = {}
         """The candidate's name for the master at an address, because a question contains only the address."""
         self.scripts_run = 0
@@ -98,10 +93,8 @@ class DaemonCluster(Cluster):
         assert isinstance(server, RespServer)
         return server
 
-    def add_server(
-        self, host: str, master: Address | None = None, *, master_name: str = "mymaster", priority: int = 100
-    ) -> FakeServer:
-        server = super().add_server(host, master, master_name=master_name, priority=priority)
+    def add_server(self, host: str, master: Address | None = None, *, master_name: str = "mymaster") -> FakeServer:
+        server = super().add_server(host, master, master_name=master_name)
         assert isinstance(server, RespServer)
         server.password = self.extra.server_password
         server.listen()

@@ -33,7 +33,7 @@ class VirtualClock:
         return self._sentinel.clock_ms()
 
     def wall_ms(self) -> Millis:
-        return WALL_EPOCH_MS + self._sentinel.clock_ms() + self._sentinel.wall_offset_ms
+        return WALL_EPOCH_MS + self._sentinel.wall_ms()
 
     def trio_time(self, at_ms: Millis) -> float:
         """See `interfaces.Clock`. Does not return while the process is frozen."""

@@ -11,7 +11,7 @@ REDIS_VERSION: Final = "7.0.15"
 NO_REPLID: Final = "0" * 40
 
 
-def info_text(reading: InfoReading, address: Address, *, loading: bool = False, syncing: bool = False) -> bytes:
+def info_text(reading: InfoReading, address: Address, *, syncing: bool) -> bytes:
     """The text of INFO without arguments that contains `reading`."""
     lines = [
         "# Server",
@@ -26,7 +26,7 @@ def info_text(reading: InfoReading, address: Address, *, loading: bool = False, 
         "blocked_clients:0",
         "",
         "# Persistence",
-        f"loading:{int(loading)}",
+        f"loading:{int(reading.loading)}",
         "",
         "# Replication",
         *_replication(reading, syncing=syncing),

@@ -164,7 +164,6 @@ class StreamNetwork(Network):
         self.listeners: dict[Address, Listener] = {}
         self.ends: dict[Address, dict[int, Endpoint]] = {}
         """The ends that each process holds, by its address."""
-        self.made = 0
         self._next_port: dict[str, int] = {}
 
     def must_split(self) -> bool:
@@ -195,8 +194,8 @@ class StreamNetwork(Network):
                 self.leave(process, there)
 
     def _make(self, process: Process, local: Address, remote: Address) -> Endpoint:
-        self.made += 1
-        end = Endpoint(self, self.made, process, process.life, local, remote)
+        self.connections_made += 1
+        end = Endpoint(self, self.connections_made, process, process.life, local, remote)
         self.ends.setdefault(process.address, {})[end.number] = end
         return end
 
@@ -208,7 +207,7 @@ class StreamNetwork(Network):
             return
         process = self.processes.get(end.remote)
         silent = process is None or not process.host_up or there in self.full
-        if silent or not self.reaches(here, there) or not self.reaches(there, here):
+        if silent or not self.connects(here, there):
             if tries == len(SYN_RETRIES_MS):
                 self._break(end, errno.ETIMEDOUT)
             else:
@@ -286,11 +285,9 @@ class StreamNetwork(Network):
         if not flow.packets or flow.packets[0] is not packet:
             return  # it has arrived at the repair
         flow.packets.popleft()
-        if flow.waiting:
-            flow.waiting.extend(packet)
-            return
+        blocked = bool(flow.waiting)
         flow.waiting.extend(packet)
-        if not self._deliver(end):
+        if not blocked and not self._deliver(end):
             flow.retry_ms = RETRY_MS[0]
             self.world.after(flow.retry_ms, self._come_again, end)
 

@@ -16,19 +16,17 @@ from typing import TYPE_CHECKING, Any, Final
 
 import trio
 
-from trio_sentinel.errors import InvariantViolation
 from trio_sentinel.interfaces import Clock
 from trio_sentinel.model import effects as fx
 from trio_sentinel.model import inputs as i
 from trio_sentinel.model.engine import Engine, Outcome
 from trio_sentinel.model.events import Event, MasterSwitched
 from trio_sentinel.model.snapshot import Snapshot
-from trio_sentinel.model.values import Address, Channel, Epoch, Level, LinkId, PeerLink, RunId, ServerLink
+from trio_sentinel.model.values import Address, Channel, Epoch, LinkId, PeerLink, RunId, ServerLink
 from trio_sentinel.runtime.assembly import Assembly, Host, assemble
 from trio_sentinel.runtime.bridge import Answered, Bridge
 from trio_sentinel.runtime.clients.accounts import AclUsers
 from trio_sentinel.runtime.clients.registry import Identity
-from trio_sentinel.sim.fast.saver import LATE_SHARE
 from trio_sentinel.sim.fast.sentinel import SimSentinel
 from trio_sentinel.sim.fast.world import WorldRandom
 from trio_sentinel.sim.full.clients import ANSWER_WITHIN_MS, ClientProcess, Operator
@@ -37,7 +35,7 @@ from trio_sentinel.sim.full.host import Stopwatch, VirtualClock, VirtualResolver
 from trio_sentinel.sim.full.hostile_clients import HOST, AttackConnection
 from trio_sentinel.sim.full.network import StreamNetwork
 from trio_sentinel.sim.full.sockets import Kernel
-from trio_sentinel.sim.properties.broken import Broken, require
+from trio_sentinel.sim.properties.broken import require
 from trio_sentinel.wire.acl.file import users_of
 from trio_sentinel.wire.acl.selector import Selector
 from trio_sentinel.wire.conf import Configuration, load_configuration, rewrite_configuration
@@ -54,7 +52,6 @@ UNREAD_MS: Final = 500
 """What came within this time may still be unread."""
 MUCH_UNREAD: Final = 4096
 """If this much was unread, strangers send more than the share of one connection, and it waits its turn."""
-DAEMON_FAILURES: Final = (Broken, InvariantViolation, Exception)
 
 
 async def _none(scripts: Collection[str]) -> Collection[str]:
@@ -99,41 +96,29 @@ class DaemonSentinel(SimSentinel):
     def disk(self, snapshot: Snapshot) -> None:
         lines = self.first_lines.encode()
         self.files.files[CONF] = rewrite_configuration(lines, _loaded(lines), snapshot)
-        self._sync_all()
+        self._sync()
 
     @property
     def kept(self) -> Snapshot:
         """The content of the file after the worst power failure."""
         return _loaded(self.files.kept(CONF)).snapshot
 
-    def settle(self) -> bool:
-        """See `SimSentinel`. Replaces `adapters.disk.sync_file`."""
-        unsure = self.files.unsynced or self.files.overwritten
-        if unsure and self.disk_fails and self.world.random.random() < LATE_SHARE:
-            self.cluster.coverage["a start is refused by the disk"] += 1
-            return False
-        self._sync_all()
-        return True
+    def _is_synced(self) -> bool:
+        return not (self.files.unsynced or self.files.overwritten)
 
-    def _sync_all(self) -> None:
+    def _sync(self) -> None:
+        """Replaces `adapters.disk.sync_file`."""
         self.files.sync(CONF)
         self.files.sync_directory()
 
     # ------------------------------------------------------------ start and end of the process
 
-    def start(self) -> None:
-        """Start with the content of the file, if the disk accepts it."""
-        if not self.settle():
-            self.cluster.restart_later(self)
-            return
-        self.up, self.host_up, self.frozen = True, True, False
-        self.life += 1
-        self.pongs, self.down_reports, self.shown = {}, {}, {}
-        self.started_at_ms = self.world.now_ms
+    def _start_process(self) -> None:
+        self.shown = {}
         self.kernel = Kernel(self.network, self)
         self.scope = trio.CancelScope()
         self._thawed = trio.Event()
-        self.cluster.checker.started(self)
+        self.checker.started(self)
         self.engine = Engine(WorldRandom(self.world.random), self.clock_ms())  # until the daemon has made its own
         configuration = _loaded(self.files.read(CONF))
         self.cluster.nursery.start_soon(self._live, self.life, self.scope, configuration, name=self.name)
@@ -145,8 +130,8 @@ class DaemonSentinel(SimSentinel):
                     await self._serve(life, configuration, resolving)
             except* Died:
                 pass
-            except* DAEMON_FAILURES as group:
-                self.cluster.broke(_first(group))
+            except* Exception as group:
+                self.cluster.broke(group)
 
     async def _serve(self, life: int, configuration: Configuration, resolving: trio.Nursery) -> None:
         if life != self.life:
@@ -156,7 +141,7 @@ class DaemonSentinel(SimSentinel):
             configuration,
             self._host(configuration, resolving),
             acl=AclUsers(users_of((), Selector(), password=configuration.directives.requirepass)),
-            log=self._log,
+            log=lambda level, line: None,
             on_events=self._note,
             shutdown=lambda reason: closed.set(),
             names=self.first_names(),
@@ -202,9 +187,6 @@ class DaemonSentinel(SimSentinel):
             many_masters=self.cluster.many_masters,
         )
 
-    def _log(self, level: Level, line: str) -> None:
-        self.cluster.log.append(f"{self.world.now_ms - 1_000_000:>8} {self.name} {line}")
-
     def _note(self, events: tuple[Event, ...]) -> None:
         """Remember the addresses that clients get from now on."""
         for name, master in self.engine.state.masters.items():
@@ -212,16 +194,8 @@ class DaemonSentinel(SimSentinel):
             if not told or told[-1][1] != master.current_address:
                 told.append((self.world.now_ms, master.current_address))
 
-    def crash(self, *, with_host: bool = False) -> None:
-        """The process ends. Everything that is not on the disk is lost."""
-        if not self.up:
-            return
-        self.cluster.checker.ended(self)
-        self.up, self.frozen, self.planned_crash = False, False, None
-        self.host_up = not with_host
-        self.life += 1
+    def _end_process(self, *, with_host: bool) -> None:
         self.network.listeners.pop(self.address, None)
-        self.network.die(self, quietly=with_host)
         if with_host:
             self.files.lose_power(self.world.random)
         self.operator.forget()
@@ -237,16 +211,18 @@ class DaemonSentinel(SimSentinel):
             self.kernel.freeze()
             self._reset_alarm()
 
-    def thaw(self, life: int | None = None) -> None:
-        if not self.up or not self.frozen or life not in (None, self.life):
-            return
-        self.frozen = False
+    def _resume(self) -> None:
         self._thawed.set()
         self.kernel.thaw()
         self._reset_alarm()
 
+    @property
+    def _is_assembled(self) -> bool:
+        """Whether `parts` are those of the present process."""
+        return hasattr(self, "parts") and self.parts.engine is self.engine
+
     def _reset_alarm(self) -> None:
-        if self.engine is getattr(getattr(self, "parts", None), "engine", None):
+        if self._is_assembled:
             self.parts.bridge.reset_alarm()
 
     async def running(self, life: int) -> None:
@@ -279,18 +255,13 @@ class DaemonSentinel(SimSentinel):
             for end in self.network.ends.get(self.address, {}).values():
                 if end.remote == link.address and end.inbox and end.most_unread < MUCH_UNREAD:
                     waited_ms = self.world.now_ms - end.unread_since_ms
-                    require(
-                        waited_ms < UNREAD_MS, "unread", f"{self.name} calls {link} silent, unread for {waited_ms} ms"
-                    )
+                    text = f"{self.name} calls {link} silent, unread for {waited_ms} ms"
+                    require(waited_ms < UNREAD_MS, "unread", text)
 
     def note_switch(self, effect: fx.Announce) -> None:
         """Remember what subscribers must get for a switch."""
         told = [one.payload for one in notifications_of(effect.event) if one.channel == "+switch-master"]
         self.switches[self.life] += [payload.encode() for payload in told]
-
-    def exit_by_order(self) -> None:
-        """The crash of SENTINEL SIMULATE-FAILURE."""
-        self._exit(fx.Crash())
 
     def ask(self, make: Callable[[int], i.Request], on_answer: Callable[[Any], None] = lambda answer: None) -> None:
         """Let an operator on this host send a command to the port."""
@@ -305,7 +276,7 @@ class DaemonSentinel(SimSentinel):
 
     def handle(self, heard: i.Input) -> None:
         """Give the process an input without a connection. It may crash then."""
-        if self.engine is getattr(getattr(self, "parts", None), "engine", None):
+        if self._is_assembled:
             with contextlib.suppress(Died):
                 self.parts.bridge.hear(heard)
 
@@ -346,7 +317,7 @@ class WatchedBridge(Bridge):
 
         def answered(answer: Answered) -> None:
             if self._life == sentinel.life and isinstance(answer, fx.AnswerOpinion):
-                sentinel.cluster.checker.opinion_sent(sentinel, asked, answer, in_tilt=in_tilt)
+                sentinel.checker.opinion_sent(sentinel, asked, answer, in_tilt=in_tilt)
             on_answer(answer)
 
         super().ask(make, answered)
@@ -363,13 +334,13 @@ class WatchedBridge(Bridge):
         for effect in outcome.effects:
             word = type(effect).__name__
             sentinel.reach(f"before {word}", life)
-            sentinel.cluster.checker.effect(sentinel, effect)
+            sentinel.checker.effect(sentinel, effect)
             if type(effect) is fx.CloseLink and effect.reason == "nothing heard on pub/sub":
                 sentinel.check_silence(effect.link)
             if type(effect) is fx.Announce and type(effect.event) is MasterSwitched:
                 sentinel.note_switch(effect)
             if type(effect) is fx.Crash:
-                sentinel.exit_by_order()
+                sentinel.exit_by_order(effect)
                 raise Died
             if type(effect) is fx.AskPeer and effect.candidate is not None:
                 sentinel.cluster.asked_as[effect.candidate, effect.address, effect.epoch] = effect.master
@@ -382,14 +353,6 @@ class WatchedBridge(Bridge):
             self.publisher.flush()
         if outcome.events:
             self.on_events(outcome.events)
-
-
-def _first(group: BaseExceptionGroup[Any]) -> BaseException:
-    """The first of the errors in a group."""
-    error: BaseException = group
-    while isinstance(error, BaseExceptionGroup):
-        error = error.exceptions[0]
-    return error
 
 
 @lru_cache(maxsize=256)

@@ -24,10 +24,7 @@ from trio_sentinel.wire.resp import OK, PONG, Argv, array, bulk, decode, error, 
 Reply: TypeAlias = bytes
 
 QUEUED: Final = b"+QUEUED\r\n"
-NO_AUTH: Final = "NOAUTH Authentication required."
 BUSY: Final = "BUSY Redis is busy running a script. You can only call SCRIPT KILL or SHUTDOWN NOSAVE."
-LOADING: Final = "LOADING Redis is loading the dataset in memory"
-MASTERDOWN: Final = "MASTERDOWN Link with MASTER is down and replica-serve-stale-data is set to 'no'."
 ABORTED: Final = "EXECABORT Transaction discarded because of previous errors."
 READONLY: Final = "READONLY You can't write against a read only replica."
 NO_REPLICAS: Final = "NOREPLICAS Not enough good replicas to write."
@@ -114,11 +111,10 @@ class ClientConnection:
     def __init__(self, server: RespServer, end: Endpoint) -> None:
         self.server = server
         self.end = end
-        self.name = b""
         self.channels: dict[bytes, None] = {}
         self.trusted = server.password is None
         self.queue: list[Argv] | None = None
-        self.contested_by_stock = False
+        self.queue_failed = False
         self.asks_retry = False
         self._in = bytearray()
         self._out = bytearray()
@@ -221,15 +217,15 @@ def refusal(client: ClientConnection, argv: Argv) -> str | None:
     """The error when a command cannot run now."""
     word, condition = argv[0].lower(), client.server.condition
     if word != b"auth" and (condition is Condition.LOCKED or not client.trusted):
-        return NO_AUTH
+        return Condition.LOCKED.value
     if word not in COMMANDS:
         return f"ERR unknown command '{decode(argv[0])}', with args beginning with: "
     if condition is Condition.BUSY and word not in _ALLOWED_BUSY:
         return BUSY
     if condition is Condition.LOADING and word in _REFUSED_LOADING:
-        return LOADING
+        return condition.value
     if condition is Condition.STALE and word in _REFUSED_STALE:
-        return MASTERDOWN
+        return condition.value
     if (word in _ORDERS and client.server.refuses_orders) or word == client.server.forbidden:
         return f"NOPERM User default has no permissions to run the '{decode(word)}' command"
     if word == b"set" and client.server.master is not None:
@@ -245,7 +241,7 @@ def answer(client: ClientConnection, argv: Argv) -> Reply:
         client.queue = None
         return error(f"EXECABORT Transaction discarded because of: {wrong}")
     if wrong is not None:
-        client.contested_by_stock = client.contested_by_stock or client.queue is not None
+        client.queue_failed = client.queue_failed or client.queue is not None
         return error(wrong)
     if client.queue is not None and word not in (b"exec", b"discard", b"multi"):
         client.queue.append(argv)
@@ -262,14 +258,7 @@ def _ping(client: ClientConnection, argv: Argv) -> Reply:
 
 def _info(client: ClientConnection, argv: Argv) -> Reply:
     server = client.server
-    return bulk(
-        info_text(
-            server.info(),
-            server.address,
-            loading=server.condition is Condition.LOADING,
-            syncing=server.syncing,
-        )
-    )
+    return bulk(info_text(server.info(), server.address, syncing=server.syncing))
 
 
 def _auth(client: ClientConnection, argv: Argv) -> Reply:
@@ -287,12 +276,10 @@ def _auth(client: ClientConnection, argv: Argv) -> Reply:
 
 def _client(client: ClientConnection, argv: Argv) -> Reply:
     server, word = client.server, argv[1].lower()
-    if word == b"setname":
-        client.name = argv[2]
-    elif word == b"kill":
+    if word == b"kill":
         kind = Channel.PUBSUB if argv[3].lower() == b"pubsub" else Channel.COMMAND
         return integer(server.close_clients(kind, caller=client))
-    elif word == b"pause":
+    if word == b"pause":
         server.pause(min(int(argv[2]), MAX_TIMEOUT_MS))
     elif word == b"unpause":
         server.pause(0)
@@ -314,7 +301,7 @@ def _publish(client: ClientConnection, argv: Argv) -> Reply:
 def _multi(client: ClientConnection, argv: Argv) -> Reply:
     if client.queue is not None:
         return error("ERR MULTI calls can not be nested")
-    client.queue, client.contested_by_stock = [], False
+    client.queue, client.queue_failed = [], False
     return OK
 
 
@@ -329,7 +316,7 @@ def _exec(client: ClientConnection, argv: Argv) -> Reply:
     queue, client.queue = client.queue, None
     if queue is None:
         return error("ERR EXEC without MULTI")
-    if client.contested_by_stock:
+    if client.queue_failed:
         return error(ABORTED)
     return array([COMMANDS[queued[0].lower()](client, queued) for queued in queue])
 
@@ -383,13 +370,8 @@ def _role(client: ClientConnection, argv: Argv) -> Reply:
     server = client.server
     offset = integer(server.offset)
     if server.master is None:
-        replicas = [
-            array(
-                [bulk(replica.address.host.encode()), bulk(b"%d" % replica.address.port), bulk(b"%d" % replica.offset)]
-            )
-            for replica in server.replicas()
-            if replica.link_up
-        ]
+        linked = [(one.address.host, one.address.port, one.offset) for one in server.replicas() if one.link_up]
+        replicas = [array([bulk(str(value).encode()) for value in replica]) for replica in linked]
         return array([bulk(b"master"), offset, array(replicas)])
     state = b"connected" if server.link_up else b"sync" if server.syncing else b"connect"
     host, port = bulk(server.master.host.encode()), integer(server.master.port)

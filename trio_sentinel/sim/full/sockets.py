@@ -9,7 +9,7 @@ import errno
 import heapq
 import socket
 from collections import deque
-from typing import Any, Final, Protocol
+from typing import Any, Final
 
 import trio
 
@@ -24,13 +24,6 @@ SPENT: Final = -1
 FIRST_NUMBER: Final = 3
 
 
-class Numbered(Protocol):
-    """Something with a file descriptor."""
-
-    def events(self) -> int:
-        """The present READ, WRITE and TROUBLE bits."""
-
-
 class Kernel:
     """`interfaces.Sockets` for one process. The lowest free file descriptor is used first, as in POSIX."""
 
@@ -38,7 +31,7 @@ class Kernel:
         self.network = network
         self.process = process
         self.life = process.life
-        self.open: dict[int, Numbered] = {}
+        self.open: dict[int, SomeSocket] = {}
         self.pollers: list[VirtualPoller] = []
         self._free: list[int] = []
         self._next = FIRST_NUMBER
@@ -47,7 +40,7 @@ class Kernel:
     def dead(self) -> bool:
         return self.process.life != self.life
 
-    def number(self, behind: Numbered) -> int:
+    def number(self, behind: SomeSocket) -> int:
         """Give an object the lowest free file descriptor."""
         if self._free:
             fd = heapq.heappop(self._free)
@@ -89,7 +82,7 @@ class Kernel:
         return one, other
 
     def spare(self) -> Spare:
-        return SpareNumber(self)
+        return SomeSocket(self)
 
     def listen(self, address: Address) -> VirtualSocket:
         sock = VirtualSocket(self)
@@ -105,23 +98,8 @@ class Kernel:
         return poller
 
 
-class SpareNumber:
-    """`interfaces.Spare`."""
-
-    def __init__(self, kernel: Kernel) -> None:
-        self._kernel = kernel
-        self._fd = kernel.number(self)
-
-    def events(self) -> int:
-        """Never used."""
-        return 0
-
-    def close(self) -> None:
-        self._kernel.give_back(self._fd)
-
-
 class SomeSocket:
-    """The calls of `interfaces.Socket` that have no effect in the simulation."""
+    """A file descriptor, and the calls of `interfaces.Socket` that have no effect in the simulation."""
 
     family: Any = socket.AF_INET
 
@@ -131,6 +109,7 @@ class SomeSocket:
         self.fd = kernel.number(self)
 
     def events(self) -> int:
+        """The present READ, WRITE and TROUBLE bits."""
         return 0
 
     def fileno(self) -> int:
@@ -289,8 +268,8 @@ class VirtualSocket(SomeSocket):
         if self.end is not None:
             self.end.close()
         if self.backlog is not None:
-            if self.kernel.network.listeners.get(self.local or Address("", 0)) is self:
-                del self.kernel.network.listeners[self.local or Address("", 0)]
+            if self.local is not None and self.kernel.network.listeners.get(self.local) is self:
+                del self.kernel.network.listeners[self.local]
             for end in self.backlog:
                 end.close()
 
@@ -326,7 +305,7 @@ class VirtualPoller:
         self._hot.pop(fd, None)
 
     def poke(self, fd: int) -> None:
-        """Tell all pollers that the state of a file descriptor has changed."""
+        """The state of a file descriptor has changed."""
         if fd in self._watched and fd not in self._hot:
             self._hot[fd] = None
             if not self._kernel.process.frozen:

@@ -9,7 +9,6 @@ from attrs import frozen
 
 from trio_sentinel.model.values import Address, Hello, RunId
 from trio_sentinel.sim.fast.cluster import Cluster, FakeServer, SimSentinel
-from trio_sentinel.sim.fast.server import CRON_MS
 from trio_sentinel.sim.properties.strangers import gets_no_order
 from trio_sentinel.sim.search.faults.context import Faults
 from trio_sentinel.sim.search.repair import end_sharing, give_back
@@ -161,7 +160,7 @@ def _move_in(
     )
     cluster.tenants[server.address] = tenant
     tenant.move_in()
-    cluster.world.after(1 + cluster.world.random.randrange(CRON_MS), tenant.cron, tenant.life)
+    tenant.start_cron()
 
 
 def _move_out(cluster: Cluster, server: FakeServer, life: int) -> None:
