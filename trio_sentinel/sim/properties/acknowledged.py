@@ -46,7 +46,7 @@ class Acknowledged:
 
     def _named(self, name: str) -> Address | None:
         """The master in the newest configuration, also where the leader died before it could tell the others."""
-        known = [one.engine.state.masters.get(name) for one in self.cluster.each_up()]
+        known = [one.master(name) for one in self.cluster.each_up()]
         named = [(master.config_epoch, master.current_address) for master in known if master is not None]
         kept = [kept_line(one, name) for one in self.cluster.sentinels.values() if not one.up]
         named += [(line.config_epoch, line.address) for line in kept if line is not None]
@@ -113,8 +113,7 @@ class Acknowledged:
             return None
         fresh_ms = max(sentinel.clock_ms() - FRESH_MS, master.s_down_since_ms or 0)
         usable = (
-            server.up
-            and not server.frozen
+            server.runs
             and server.obeys
             and server.priority != 0
             and not is_drained(sentinel.engine.state, server.address, sentinel.clock_ms())

@@ -44,10 +44,9 @@ class Availability:
         """By the name of a master that is missing, and could be there."""
 
     def begin(self) -> None:
-        self.cluster.world.after(LOOK_EVERY_MS, self._look)
+        self.cluster.world.every(LOOK_EVERY_MS, self._look)
 
     def _look(self) -> None:
-        self.cluster.world.after(LOOK_EVERY_MS, self._look)
         for name in self.cluster.settings:
             working = [one for one in self.cluster.each_up() if _works(one, name)]
             if any(is_paused(one, name) for one in working):
@@ -89,7 +88,7 @@ class Availability:
         return found if enough else []
 
     def _friends(self, name: str, found: list[SimSentinel]) -> list[SimSentinel]:
-        """Those of `found` of whom all know and reach each other."""
+        """Those of `found` that all know and reach each other."""
         while found:
             known = {one: sum(self._know(one, other, name) for other in found if other is not one) for one in found}
             loner = min(found, key=lambda one: known[one])
@@ -114,8 +113,7 @@ class Availability:
             address
             for address, server in self.cluster.servers.items()
             if (not addresses or address in addresses)
-            and server.up
-            and not server.frozen
+            and server.runs
             and server.obeys
             and not (server.old and server.paused)  # it answers nobody then
             and server.priority != 0
@@ -129,7 +127,8 @@ class Availability:
 
     def _is_unknown(self, name: str, deciding: list[SimSentinel], server: FakeServer) -> bool:
         """Whether a server became a master before all these sentinels began to watch. While the master is dead, nothing
-        shows them whose data it has, and they leave it alone. So they do with a master that has replicas of others."""
+        shows them whose data it has, and they leave it alone. They also leave a master alone that has foreign
+        replicas."""
         if server.master is None and server.guests:
             return True
         if server.master is not None or not server.history:
@@ -148,16 +147,13 @@ class Availability:
 
     def _has_master(self, name: str, deciding: list[SimSentinel]) -> bool:
         """Whether all of them send clients to the same server, and it takes writes. One that is loading will: sentinels
-        take it for alive. So they do where those who cannot reach it are too few to elect a leader. Clients that an
-        operator has paused are no concern of sentinels."""
+        count it as alive. It also counts as alive when the sentinels that cannot reach it are too few to elect a
+        leader. Clients that an operator has paused are no concern of sentinels."""
         named: set[Address] = {one.engine.state.masters[name].current_address for one in deciding}
         server = self.cluster.servers.get(named.pop())
-        if named or server is None or server.master is not None or not server.up or server.frozen:
+        if named or server is None or server.master is not None or not server.runs:
             return False
-        reaches, there = self.cluster.network.reaches, server.address.host
-        cut_off = [
-            one for one in deciding if not (reaches(one.address.host, there) and reaches(there, one.address.host))
-        ]
+        cut_off = [one for one in deciding if not self.cluster.network.connects(one.address.host, server.address.host)]
         needed = min(one.engine.state.masters[name].votes_needed for one in deciding)
         return server.condition.is_alive and len(cut_off) < needed
 

@@ -23,7 +23,7 @@ from trio_sentinel.sim.properties.availability import Availability
 from trio_sentinel.sim.properties.broken import require
 from trio_sentinel.sim.properties.deadlines import ENDS, Deadlines
 from trio_sentinel.sim.properties.operator_requests import OPERATOR_REQUESTS
-from trio_sentinel.sim.properties.records import EffectRule, EventRule, History, ReplayedSentinel
+from trio_sentinel.sim.properties.records import History, ReplayedSentinel
 from trio_sentinel.sim.properties.server_commands import DECISIONS
 from trio_sentinel.sim.properties.standing import Orders
 
@@ -35,16 +35,7 @@ COMPARE_EVERY = 100
 """After this many events, and when a process ends, the state that results from them is compared with that of the
 engine."""
 
-EVENT_RULES: Final[dict[type[e.Event], EventRule]] = {
-    **votes.RULES,
-    **detection.RULES,
-    **failovers.RULES,
-    **messages.RULES,
-}
-EFFECT_RULES: Final[dict[type[fx.Effect], EffectRule]] = {
-    **messages.MESSAGE_RULES,
-    **failovers.COMMAND_RULES,
-}
+RULES: Final = votes.RULES | detection.RULES | failovers.RULES | messages.RULES
 ADDRESS_CHANGES: Final = frozenset({e.MasterMonitored, e.MasterSwitched})
 """Events that may change the configured address of a master."""
 VOTERS_LEAVE: Final = frozenset({e.MasterReset, e.MasterRemoved, e.PeerEvicted, e.PeerForgotten})
@@ -69,7 +60,7 @@ class Checker:
     def started(self, sentinel: SimSentinel) -> None:
         """A process starts with its file."""
         my_id = sentinel.disk.my_id or NOT_YET
-        self.replays[sentinel] = ReplayedSentinel(my_id, began_ms=self.cluster.world.now_ms)
+        self.replays[sentinel] = ReplayedSentinel(my_id)
         if my_id not in self.history.duplicate_ids:
             messages.restarted(self.history, sentinel, my_id)
 
@@ -80,11 +71,8 @@ class Checker:
 
     def _compare(self, sentinel: SimSentinel, replayed: ReplayedSentinel) -> None:
         replayed.compared = replayed.events
-        require(
-            replayed.state == sentinel.engine.state,
-            "replay",
-            f"{sentinel.name}: its events lead to another state than the engine has",
-        )
+        same = replayed.state == sentinel.engine.state
+        require(same, "replay", f"{sentinel.name}: its events lead to another state than the engine has")
 
     # ------------------------------------------------------------ events
 
@@ -94,7 +82,7 @@ class Checker:
     def events(self, sentinel: SimSentinel, events: tuple[e.Event, ...]) -> None:
         replayed, heard = self.replays[sentinel], sentinel.current_input
         if type(heard) in OPERATOR_REQUESTS:
-            replayed.requests.decided(self.history.identity(replayed.my_id).acknowledged, heard)
+            replayed.requests.decided(self.history.identities[replayed.my_id].acknowledged, heard)
         single_events.unknown_changes_nothing(sentinel.name, replayed.state, heard, events)
         if self.cluster.network.proven:
             strangers.changes_nothing(sentinel.name, heard, events)
@@ -104,9 +92,8 @@ class Checker:
             self.add_to_hash(sentinel, event)
             self._check(sentinel, replayed, event)
             self.orders.check(sentinel, replayed.state, heard, event)
-            coverage.count_event(
-                self.cluster.coverage, replayed.state, event, self.cluster.world.now_ms - replayed.began_ms
-            )
+            age_ms = self.cluster.world.now_ms - sentinel.started_at_ms
+            self.cluster.coverage.update(coverage.interesting(replayed.state, event, age_ms))
             before, known = len(replayed.state.masters), _peers_of(replayed, event)
             evolve(replayed.state, event)
             self._check_after(sentinel, replayed, event)
@@ -124,10 +111,9 @@ class Checker:
     def _check(self, sentinel: SimSentinel, replayed: ReplayedSentinel, event: e.Event) -> None:
         """Check one event with the state before it."""
         kind = type(event)
-        if (rule := EVENT_RULES.get(kind)) is not None:
+        if (rule := RULES.get(kind)) is not None:
             rule(self.history, sentinel, replayed, event)
-        if (plain := single_events.BEFORE.get(kind)) is not None:
-            plain(sentinel.name, replayed.state, event)
+        single_events.check_before(sentinel.name, replayed.state, event)
         if kind in DECISIONS:
             replayed.explained.decided(replayed.state, event)
         if kind in ENDS:
@@ -135,8 +121,7 @@ class Checker:
 
     def _check_after(self, sentinel: SimSentinel, replayed: ReplayedSentinel, event: e.Event) -> None:
         """Check one event with the state after it."""
-        if (plain := single_events.AFTER.get(type(event))) is not None:
-            plain(sentinel.name, replayed.state, event)
+        single_events.check_after(sentinel.name, replayed.state, event)
         if type(event) in ADDRESS_CHANGES:
             master = replayed.master(event)
             replayed.addresses.setdefault(master.name, set()).add(master.address)
@@ -148,8 +133,7 @@ class Checker:
         """Check one effect before it is carried out."""
         if isinstance(effect, fx.TellOrders):
             self.orders.told.setdefault(effect.sender, set()).update(effect.orders)
-        rule = EFFECT_RULES.get(type(effect))
-        if rule is not None:
+        if (rule := RULES.get(type(effect))) is not None:
             rule(self.history, sentinel, self.replays[sentinel], effect)
 
     def opinion_sent(

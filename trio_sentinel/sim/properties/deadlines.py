@@ -52,10 +52,9 @@ class Deadlines:
         self._since_ms: dict[Hashable, int] = {}
 
     def begin(self) -> None:
-        self.cluster.world.after(LOOK_EVERY_MS, self._look)
+        self.cluster.world.every(LOOK_EVERY_MS, self._look)
 
     def _look(self) -> None:
-        self.cluster.world.after(LOOK_EVERY_MS, self._look)
         now_ms, since_ms = self.cluster.world.now_ms, dict[Hashable, int]()
         for sentinel in self.cluster.each_up():
             if sentinel.kind != "ours" or sentinel.frozen or sentinel.engine.state.tilt_since_ms is not None:

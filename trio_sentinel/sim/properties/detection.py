@@ -9,7 +9,7 @@ from trio_sentinel.model.crash import GONE
 from trio_sentinel.model.state import Master, SentinelState
 from trio_sentinel.model.values import Address, PeerLink, Role, is_ip
 from trio_sentinel.sim.properties.broken import require
-from trio_sentinel.sim.properties.records import EventRule, History, ReplayedSentinel
+from trio_sentinel.sim.properties.records import History, ReplayedSentinel, Rules
 
 if TYPE_CHECKING:
     from trio_sentinel.sim.fast.sentinel import SimSentinel
@@ -70,7 +70,7 @@ def _is_gone(history: History, sentinel: SimSentinel, master: Master) -> None:
 def _is_linked(history: History, sentinel: SimSentinel, master: Master, replica: Address, since_ms: int) -> bool:
     """Whether a replica that this sentinel reaches well has had its link to the master all the time since then."""
     server, network = history.cluster.servers.get(replica), history.cluster.network
-    if server is None or not server.up or server.frozen or not server.obeys or server.info_lag_ms:
+    if server is None or not server.runs or not server.obeys or server.info_lag_ms:
         return False
     if server.linked_at_ms >= since_ms:
         return False  # the process did end, and something keeps this sentinel from the next one
@@ -92,8 +92,8 @@ def _has_lost_writes(history: History, sentinel: SimSentinel, master: Master) ->
 
 
 def _is_elsewhere(sentinel: SimSentinel, master: Master) -> bool:
-    """Whether the name of the master has led to another server since its last good answer: whose PONGs count for
-    nothing."""
+    """Whether the name of the master has led to another server since its last good answer. The PONGs of that server
+    do not count."""
     if is_ip(master.address.host):
         return False
     observed, now_ms = sentinel.engine.observations.servers[master.name, master.address], sentinel.clock_ms()
@@ -105,9 +105,8 @@ def _is_elsewhere(sentinel: SimSentinel, master: Master) -> bool:
 
 def _came_back(history: History, sentinel: SimSentinel, replayed: ReplayedSentinel, event: e.CameBack) -> None:
     require(replayed.state.tilt_since_ms is None, 25, f"{sentinel.name} calls {event.subject} reachable in TILT")
-    require(
-        _instance(replayed.master(event), event).s_down, 26, f"{sentinel.name} calls {event.subject} reachable twice"
-    )
+    was_down = _instance(replayed.master(event), event).s_down
+    require(was_down, 26, f"{sentinel.name} calls {event.subject} reachable twice")
 
 
 def _agreed_down(history: History, sentinel: SimSentinel, replayed: ReplayedSentinel, event: e.AgreedDown) -> None:
@@ -133,7 +132,7 @@ def _instance(master: Master, event: e.WentDown | e.CameBack) -> Any:
     return master if event.address is None or event.address == master.address else master.replicas[event.address]
 
 
-RULES: Final[dict[type[e.Event], EventRule]] = {
+RULES: Final[Rules] = {
     e.WentDown: _went_down,
     e.CameBack: _came_back,
     e.AgreedDown: _agreed_down,

@@ -17,8 +17,8 @@ from trio_sentinel.model.state import (
     UpdatingConfig,
 )
 from trio_sentinel.model.values import MAX_EPOCH, Address, Role
-from trio_sentinel.sim.properties.broken import require
-from trio_sentinel.sim.properties.records import EffectRule, EventRule, History, ReplayedSentinel, kept_line
+from trio_sentinel.sim.properties.broken import require, required
+from trio_sentinel.sim.properties.records import History, ReplayedSentinel, Rules, kept_line
 from trio_sentinel.sim.properties.standing import is_drained
 
 if TYPE_CHECKING:
@@ -41,15 +41,10 @@ def _replica_selected(
 ) -> None:
     """Property 16, as far as it can be checked after the turn."""
     master = replayed.master(event)
-    replica = master.replicas.get(event.address)
-    require(replica is not None, 16, f"{sentinel.name} selected {event.address}, which is not one of its replicas")
-    assert replica is not None
-    running = master.failover
-    require(
-        running is not None and isinstance(running.phase, SelectingReplica),
-        13,
-        f"{sentinel.name} selects a replica without being the leader",
-    )
+    text = f"{sentinel.name} selected {event.address}, which is not one of its replicas"
+    replica, running = required(master.replicas.get(event.address), 16, text), master.failover
+    leads = running is not None and isinstance(running.phase, SelectingReplica)
+    require(leads, 13, f"{sentinel.name} selects a replica without being the leader")
     require(not replica.s_down, 16, f"{sentinel.name} selected a replica that is down")
     if running is not None and running.order is not None and running.order.to is not None:
         return  # an operator has named it, and it gets the rest of the data before it is promoted
@@ -112,7 +107,7 @@ def _promotion_sent(
     led = any(leader.run_id == replayed.my_id for leader in history.leaders.get((master.name, running.epoch), []))
     require(led, 13, f"{sentinel.name} promotes without having been elected in epoch {running.epoch}")
     if replayed.my_id not in history.duplicate_ids:
-        promoted = history.identity(replayed.my_id).promoted.setdefault((master.name, running.epoch), event.address)
+        promoted = history.identities[replayed.my_id].promoted.setdefault((master.name, running.epoch), event.address)
         require(promoted == event.address, 13, f"{sentinel.name} promotes a second replica in one attempt")
 
 
@@ -156,16 +151,13 @@ def _reconf_sent(history: History, sentinel: SimSentinel, replayed: ReplayedSent
     seen = master.failover is not None and isinstance(master.failover.phase, ReconfiguringReplicas | UpdatingConfig)
     require(seen, 14, f"{sentinel.name} reconfigures replicas before INFO shows the promotion")
     assert master.failover is not None
-    require(
-        event.address != master.failover.promoted, 18, f"{sentinel.name} orders the promoted replica to follow itself"
-    )
+    other = event.address != master.failover.promoted
+    require(other, 18, f"{sentinel.name} orders the promoted replica to follow itself")
 
 
 def _aborted(history: History, sentinel: SimSentinel, replayed: ReplayedSentinel, event: e.FailoverAborted) -> None:
     """Property 17."""
-    running = replayed.master(event).failover
-    require(running is not None, 17, f"{sentinel.name} aborts a failover that does not exist")
-    assert running is not None
+    running = required(replayed.master(event).failover, 17, f"{sentinel.name} aborts a failover that does not exist")
     late = isinstance(running.phase, ReconfiguringReplicas | UpdatingConfig)
     require(not late, 17, f"{sentinel.name} aborts after the promotion")
     history.cluster.coverage[f"abort in {type(running.phase).__name__}"] += 1
@@ -176,7 +168,7 @@ def _switched(history: History, sentinel: SimSentinel, replayed: ReplayedSentine
     master = replayed.master(event)
     if event.follows:
         require(master.role is Role.REPLICA, 21, f"{sentinel.name} leaves a master for another one")
-        history.identity(replayed.my_id).sent_configurations.pop(master.name, None)
+        history.identities[replayed.my_id].sent_configurations.pop(master.name, None)
     elif event.by is None:
         running = master.failover
         done = running is not None and isinstance(running.phase, ReconfiguringReplicas | UpdatingConfig)
@@ -247,7 +239,7 @@ def _is_named(history: History, master: Master, address: Address, known_epoch: i
     ):
         return False  # its hello may still be on its way
     for other in history.cluster.sentinels.values():
-        known = other.engine.state.masters.get(master.name) if other.up else None
+        known = other.master(master.name) if other.up else None
         running = None if known is None else known.failover
         if running is not None and running.promoted == address and master.config_epoch < running.epoch <= known_epoch:
             phase = running.phase
@@ -272,14 +264,9 @@ def _was_chosen(history: History, master: Master) -> bool:
 def _followed_another_for_long(history: History, sentinel: SimSentinel, master: Master, address: Address) -> None:
     """Property 18: for `failover-timeout` the replica was up, and INFO showed the same wrong master or a handover. If
     it follows another replica, eight seconds are enough, unless the leader of a failover may still come to it."""
-    replica, now_ms, patience_ms = (
-        master.replicas[address],
-        sentinel.clock_ms(),
-        master.settings.failover_timeout_ms,
-    )
-    shown = sentinel.following.get(master.link(address))
-    require(shown is not None, 18, f"{sentinel.name} corrects {address} without an INFO from it")
-    assert shown is not None
+    replica, now_ms, patience_ms = master.replicas[address], sentinel.clock_ms(), master.settings.failover_timeout_ms
+    text = f"{sentinel.name} corrects {address} without an INFO from it"
+    shown = required(sentinel.following.get(master.link(address)), 18, text)
     leader = Address(shown.whom[1] or "", shown.whom[2] or 0)
     follows_replica = _was_replica(history, leader) or sentinel.place_of(leader) != leader  # or its name says so
     changed_at_ms = master.changing_since_ms
@@ -325,13 +312,12 @@ def _unpause(history: History, sentinel: SimSentinel, replayed: ReplayedSentinel
 def _repoint(history: History, sentinel: SimSentinel, replayed: ReplayedSentinel, effect: fx.Repoint) -> None:
     to = Address(effect.host, effect.port)
     require(to != effect.link.address, 14, f"{sentinel.name} orders {to} to follow itself")
-    require(
-        effect.port > 0 and effect.host != "", 14, f"{sentinel.name} orders a replica to follow an unusable address"
-    )
+    usable = effect.port > 0 and effect.host != ""
+    require(usable, 14, f"{sentinel.name} orders a replica to follow an unusable address")
     _order(history, sentinel, replayed, effect)
 
 
-RULES: Final[dict[type[e.Event], EventRule]] = {
+RULES: Final[Rules] = {
     e.ReplicaSelected: _replica_selected,
     e.PromotionSent: _promotion_sent,
     e.PromotionSeen: _promotion_seen,
@@ -342,8 +328,6 @@ RULES: Final[dict[type[e.Event], EventRule]] = {
     e.ConfigEpochAdopted: _epoch_adopted,
     e.ReplicaConverted: _corrected,
     e.ReplicaRepointed: _corrected,
-}
-COMMAND_RULES: Final[dict[type[fx.Effect], EffectRule]] = {
     fx.Promote: _order,
     fx.HandOver: _order,
     fx.KillClients: _order,

@@ -11,15 +11,8 @@ from trio_sentinel.model.inputs import ConfigSaved, ConfigSaveFailed
 from trio_sentinel.model.snapshot import MasterSnapshot, Snapshot
 from trio_sentinel.model.values import Address, Epoch, RunId
 from trio_sentinel.sim.properties import operator_requests, single_events
-from trio_sentinel.sim.properties.broken import require
-from trio_sentinel.sim.properties.records import (
-    EffectRule,
-    EventRule,
-    History,
-    IdentityHistory,
-    ReplayedSentinel,
-    kept_line,
-)
+from trio_sentinel.sim.properties.broken import require, required
+from trio_sentinel.sim.properties.records import History, IdentityHistory, ReplayedSentinel, Rules, kept_line
 
 if TYPE_CHECKING:
     from trio_sentinel.sim.fast.sentinel import SimSentinel
@@ -27,7 +20,7 @@ if TYPE_CHECKING:
 
 def restarted(history: History, sentinel: SimSentinel, my_id: RunId) -> None:
     """A process starts. Its file must have everything that its identity has sent or promised."""
-    identity, disk = history.identity(my_id), sentinel.disk
+    identity, disk = history.identities[my_id], sentinel.disk
     kept = newest_epoch(disk) >= identity.current_epoch
     require(kept, 1, f"{sentinel.name} restarted with a lower epoch than {identity.current_epoch}, which it had sent")
     operator_requests.restarted(sentinel.name, identity.acknowledged, disk)
@@ -49,9 +42,7 @@ def _require_configurations(sentinel: SimSentinel, identity: IdentityHistory) ->
     for name, (epoch, address) in identity.sent_configurations.items():
         if name in identity.removed:
             continue
-        line = kept_line(sentinel, name)
-        require(line is not None, 15, f"{sentinel.name} restarted without {name}")
-        assert line is not None
+        line = required(kept_line(sentinel, name), 15, f"{sentinel.name} restarted without {name}")
         followed = epoch == 0  # the server of the file may be a replica: then its master is told
         kept = line.config_epoch > epoch or (line.config_epoch == epoch and (line.address == address or followed))
         found = f"{line.address} in epoch {line.config_epoch}"
@@ -59,7 +50,7 @@ def _require_configurations(sentinel: SimSentinel, identity: IdentityHistory) ->
 
 
 def _removed(history: History, sentinel: SimSentinel, replayed: ReplayedSentinel, event: e.MasterRemoved) -> None:
-    history.identity(replayed.my_id).removed.add(event.subject.master)
+    history.identities[replayed.my_id].removed.add(event.subject.master)
 
 
 def _hello(history: History, sentinel: SimSentinel, replayed: ReplayedSentinel, effect: fx.SayHello) -> None:
@@ -70,17 +61,13 @@ def _hello(history: History, sentinel: SimSentinel, replayed: ReplayedSentinel, 
     replayed.hellos[hello.master] = hello
     single_events.told_in_hello(sentinel.name, replayed.state, hello, late=_may_be_late(sentinel))
     raw = hello.current_epoch, hello.config_epoch, hello.master_host, hello.master_port
-    identity = history.identity(replayed.my_id)
+    identity = history.identities[replayed.my_id]
     if identity.told_raw.get(hello.master) == raw or replayed.my_id in history.duplicate_ids:
         return
     for epoch in (hello.current_epoch, hello.config_epoch):
         single_events.epoch_in_range(sentinel.name, epoch)
-    allowed = hello.config_epoch <= hello.current_epoch
-    require(
-        allowed,
-        5,
-        f"{sentinel.name} sends configuration epoch {hello.config_epoch} above the current one, {hello.current_epoch}",
-    )
+    text = f"sends configuration epoch {hello.config_epoch} above the current one, {hello.current_epoch}"
+    require(hello.config_epoch <= hello.current_epoch, 5, f"{sentinel.name} {text}")
     identity.told_raw[hello.master] = raw
     risen = hello.current_epoch >= identity.current_epoch
     require(risen, 1, f"{sentinel.name}: its epoch decreases from {identity.current_epoch} to {hello.current_epoch}")
@@ -127,7 +114,7 @@ def _ask(history: History, sentinel: SimSentinel, replayed: ReplayedSentinel, ef
     if known is not None:
         require(known.leader_epoch >= effect.epoch, 4, f"{sentinel.name} asks for votes before its own is saved")
     if replayed.my_id not in history.duplicate_ids:
-        identity = history.identity(replayed.my_id)
+        identity = history.identities[replayed.my_id]
         identity.current_epoch = max(identity.current_epoch, effect.epoch)
 
 
@@ -167,7 +154,9 @@ def opinion_sent(
 
 def _answer(history: History, sentinel: SimSentinel, replayed: ReplayedSentinel, effect: fx.Answer) -> None:
     if replayed.requests.open and replayed.my_id not in history.duplicate_ids:
-        replayed.requests.answered(sentinel.name, history.identity(replayed.my_id).acknowledged, sentinel.kept, effect)
+        replayed.requests.answered(
+            sentinel.name, history.identities[replayed.my_id].acknowledged, sentinel.kept, effect
+        )
 
 
 def _may_be_late(sentinel: SimSentinel) -> bool:
@@ -194,10 +183,8 @@ def newest_epoch(file: Snapshot) -> Epoch:
     return max([file.current_epoch, *(max(line.config_epoch, line.leader_epoch) for line in file.masters)])
 
 
-RULES: Final[dict[type[e.Event], EventRule]] = {
+RULES: Final[Rules] = {
     e.MasterRemoved: _removed,
-}
-MESSAGE_RULES: Final[dict[type[fx.Effect], EffectRule]] = {
     fx.SayHello: _hello,
     fx.AskPeer: _ask,
     fx.AnswerOpinion: _answer_opinion,

@@ -56,22 +56,18 @@ class OperatorRequests:
 
     def note(self, event: e.Event) -> None:
         """Remember what was found again after a RESET, because that may be in the file."""
-        if not self.since_reset:
+        subject = getattr(event, "subject", None)
+        if subject is None or (found := self.since_reset.get(subject.master)) is None:
             return
         match event:
             case e.ReplicaFound():
-                if (found := self.since_reset.get(event.subject.master)) is not None:
-                    found.replicas.add(event.address)
+                found.replicas.add(event.address)
             case e.MasterReset(keeps_peers=True):
-                if (found := self.since_reset.get(event.subject.master)) is not None:
-                    found.keeps_peers = True
+                found.keeps_peers = True
             case e.PeerFound():
-                if (found := self.since_reset.get(event.subject.master)) is not None:
-                    found.peers.add(event.run_id)
+                found.peers.add(event.run_id)
             case e.PromotionSeen() | e.MasterSwitched() | e.MasterRemoved():
-                self.since_reset.pop(event.subject.master, None)
-            case _:
-                pass
+                del self.since_reset[subject.master]
 
     def answered(self, who: str, acknowledged: dict[Key, Any], kept: Snapshot, answer: fx.Answer) -> None:
         """A request is answered. Later requests that are not answered yet may have changed the same settings."""
@@ -81,18 +77,15 @@ class OperatorRequests:
         later = {key for other in self.open.values() for key in _overridden(dict(_promised(request)), other)}
         for key, value in _promised(request):
             if key not in later:
-                require(
-                    _is_in(kept, key, value),
-                    "durable",
-                    f"{who} replies OK to {request!r} before it is on the disk: {key}",
-                )
+                text = f"{who} replies OK to {request!r} before it is on the disk: {key}"
+                require(_is_in(kept, key, value), "durable", text)
                 acknowledged[key] = value
         if type(request) is i.ResetAsked:
             self._is_reset(who, kept, request)
 
     def _is_reset(self, who: str, kept: Snapshot, request: i.ResetAsked) -> None:
         for name in request.names:
-            line, found = _line(kept, name), self.since_reset.pop(name, None)
+            line, found = line_of(kept, name), self.since_reset.pop(name, None)
             if line is None or found is None or any(_concerns(other, name) for other in self.open.values()):
                 continue
             peers = {run_id for run_id, _ in line.peers}
@@ -124,19 +117,17 @@ def _promised(request: Any) -> Iterator[tuple[Key, Any]]:
 
 def _overridden(keys: dict[Key, Any], request: Any) -> list[Key]:
     """Those of `keys` that the `request` changes."""
-    match request:
-        case i.MonitorAsked() | i.RemoveAsked():
-            return [key for key in keys if key[0] == request.name]
-        case _:
-            changed = {key for key, _ in _promised(request)}
-            return [key for key in keys if key in changed]
+    if isinstance(request, i.MonitorAsked | i.RemoveAsked):
+        return [key for key in keys if key[0] == request.name]
+    return [key for key, _ in _promised(request) if key in keys]
 
 
 def _concerns(request: Any, name: str) -> bool:
     return name in request.names if type(request) is i.ResetAsked else getattr(request, "name", None) == name
 
 
-def _line(disk: Snapshot, name: str) -> MasterSnapshot | None:
+def line_of(disk: Snapshot, name: str) -> MasterSnapshot | None:
+    """The master `name` in a file."""
     return next((known for known in disk.masters if known.name == name), None)
 
 
@@ -144,7 +135,7 @@ def _is_in(disk: Snapshot, key: Key, value: Any) -> bool:
     name, field = key
     if key == GLOBALS:
         return bool(disk.settings == value)
-    line = _line(disk, name)
+    line = line_of(disk, name)
     if field == "":
         return bool((line is not None) == value)
     return line is not None and bool(getattr(line.settings, field) == value)

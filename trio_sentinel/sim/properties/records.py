@@ -4,7 +4,7 @@
 
 from __future__ import annotations
 
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any, TypeAlias
 
@@ -15,7 +15,7 @@ from trio_sentinel.model.snapshot import MasterSnapshot
 from trio_sentinel.model.state import FailoverMode, Master, SentinelState
 from trio_sentinel.model.values import Address, Epoch, Hello, RunId
 from trio_sentinel.sim.properties.broken import require
-from trio_sentinel.sim.properties.operator_requests import Key, OperatorRequests
+from trio_sentinel.sim.properties.operator_requests import Key, OperatorRequests, line_of
 from trio_sentinel.sim.properties.server_commands import Explained
 
 if TYPE_CHECKING:
@@ -32,7 +32,6 @@ class Leader:
     run_id: RunId
     mode: FailoverMode
     votes: int
-    at_ms: int
     votes_are_real: bool = True
     """False for a stock leader that counted votes of another epoch (defect Q1)."""
 
@@ -42,7 +41,6 @@ class ReplayedSentinel:
     """One process: the state that results from its events, and what it sent."""
 
     my_id: RunId
-    began_ms: int = 0
     state: SentinelState = Factory(lambda: SentinelState(my_id=NOT_YET))
     events: int = 0
     compared: int = 0
@@ -84,7 +82,7 @@ class History:
 
     def __init__(self, cluster: Cluster) -> None:
         self.cluster = cluster
-        self.identities: dict[RunId, IdentityHistory] = {}
+        self.identities: dict[RunId, IdentityHistory] = defaultdict(IdentityHistory)
         self.ballots: dict[MasterEpoch, dict[RunId, RunId]] = {}
         """Every vote that was sent: (master, epoch) -> voter -> candidate."""
         self.leaders: dict[MasterEpoch, list[Leader]] = {}
@@ -106,12 +104,6 @@ class History:
         """Identities that two processes had at once, because an operator copied a file. Their votes are not checked."""
         self.duplicate_votes: dict[MasterEpoch, set[tuple[str, RunId]]] = {}
         """Their votes, by process. Each process may vote, and peers may know it by its former identity."""
-
-    def identity(self, my_id: RunId) -> IdentityHistory:
-        identity = self.identities.get(my_id)
-        if identity is None:
-            identity = self.identities[my_id] = IdentityHistory()
-        return identity
 
     # ------------------------------------------------------------ votes
 
@@ -170,25 +162,18 @@ class History:
         """Property 22: all hellos with one configuration epoch have the same address."""
         if epoch > 0 and (name, epoch) not in self.contested and not self._led_by_duplicate(name, epoch):
             first, who = self.configurations.setdefault((name, epoch), (address, sentinel.name))
-            require(
-                first == address,
-                22,
-                f"{who} reports {first} for {name}, {sentinel.name} reports {address}, both in epoch {epoch}",
-            )
+            text = f"{who} reports {first} for {name}, {sentinel.name} reports {address}, both in epoch {epoch}"
+            require(first == address, 22, text)
 
     def _led_by_duplicate(self, name: str, epoch: Epoch) -> bool:
         """Whether one of the leaders shared its identity with another process."""
-        return bool(self.duplicate_ids) and any(
-            one.run_id in self.duplicate_ids for one in self.leaders.get((name, epoch), ())
-        )
+        return any(one.run_id in self.duplicate_ids for one in self.leaders.get((name, epoch), ()))
 
 
-EventRule: TypeAlias = Callable[[History, Any, ReplayedSentinel, Any], None]
-"""Checks one event of a sentinel, with the replayed state before it."""
-EffectRule: TypeAlias = Callable[[History, Any, ReplayedSentinel, Any], None]
-"""Checks one effect before it is carried out."""
+Rules: TypeAlias = dict[type, Callable[[History, Any, ReplayedSentinel, Any], None]]
+"""The check for each kind of event, with the replayed state before it, and of effect, before it is carried out."""
 
 
 def kept_line(sentinel: SimSentinel, name: str) -> MasterSnapshot | None:
     """The master `name` in the sentinel's file, as it is after the worst power failure."""
-    return next((known for known in sentinel.kept.masters if known.name == name), None)
+    return line_of(sentinel.kept, name)

@@ -3,7 +3,6 @@ and peers get (23). The state is built from the events. Its methods that apply r
 
 from __future__ import annotations
 
-from collections.abc import Callable
 from typing import Any, Final
 
 from trio_sentinel.model import events as e
@@ -19,7 +18,7 @@ from trio_sentinel.model.state import (
     WaitingForPromotion,
 )
 from trio_sentinel.model.values import Address, Epoch, Hello
-from trio_sentinel.sim.properties.broken import require
+from trio_sentinel.sim.properties.broken import require, required
 
 LIMIT: Final = 2**63
 """Property 6."""
@@ -80,27 +79,23 @@ def epoch_in_range(who: str, epoch: Epoch) -> None:
     require(0 <= epoch < LIMIT, 6, f"{who}: epoch {epoch} is out of range")
 
 
-def _current_epoch(who: str, state: SentinelState, event: e.EpochRaised | e.SentinelRestored) -> None:
-    epoch_in_range(who, event.epoch if isinstance(event, e.EpochRaised) else event.current_epoch)
-
-
-def _epoch_used(who: str, state: SentinelState, event: e.VoteCast | e.FailoverStarted | e.ConfigEpochAdopted) -> None:
-    _reached(who, state, event, event.epoch)
-
-
-def _switched(who: str, state: SentinelState, event: e.MasterSwitched) -> None:
-    _reached(who, state, event, event.config_epoch)
-
-
-def _monitored(who: str, state: SentinelState, event: e.MasterMonitored) -> None:
-    _reached(who, state, event, max(event.snapshot.config_epoch, event.snapshot.leader_epoch))
-
-
-def _promotion_published(who: str, state: SentinelState, event: e.PromotionPublished) -> None:
-    running = state.masters[event.subject.master].failover
-    require(running is not None, 24, f"{who} publishes a promotion without a failover")
-    assert running is not None
-    _reached(who, state, event, running.epoch)
+def check_before(who: str, state: SentinelState, event: e.Event) -> None:
+    """Check one event with the state before it."""
+    match event:
+        case e.SentinelRestored(current_epoch=epoch) | e.EpochRaised(epoch=epoch):
+            epoch_in_range(who, epoch)
+        case e.VoteCast() | e.FailoverStarted() | e.ConfigEpochAdopted():
+            _reached(who, state, event, event.epoch)
+        case e.MasterSwitched():
+            _reached(who, state, event, event.config_epoch)
+        case e.MasterMonitored():
+            _reached(who, state, event, max(event.snapshot.config_epoch, event.snapshot.leader_epoch))
+        case e.PromotionPublished():
+            master = state.masters[event.subject.master]
+            running = required(master.failover, 24, f"{who} publishes a promotion without a failover")
+            _reached(who, state, event, running.epoch)
+        case e.ReconfSent(best_effort=False):
+            _has_room(who, state.masters[event.subject.master], event.address)
 
 
 def _reached(who: str, state: SentinelState, event: e.Event, epoch: Epoch) -> None:
@@ -110,71 +105,47 @@ def _reached(who: str, state: SentinelState, event: e.Event, epoch: Epoch) -> No
     require(reached, 5, f"{who}: {type(event).__name__} in epoch {epoch}, the current one is {state.current_epoch}")
 
 
-def _reconf_sent(who: str, state: SentinelState, event: e.ReconfSent) -> None:
+def _has_room(who: str, master: Master, address: Address) -> None:
     """Property 19."""
-    if event.best_effort:
-        return
-    master = state.masters[event.subject.master]
     unfinished = (Reconf.SENT, Reconf.IN_PROGRESS)
-    busy = sum(one.reconf in unfinished for one in master.replicas.values() if one.address != event.address)
+    busy = sum(one.reconf in unfinished for one in master.replicas.values() if one.address != address)
     free = busy < master.settings.parallel_syncs
-    require(
-        free, 19, f"{who} reconfigures {event.address} while {busy} other replicas of {master.name} are reconfigured"
-    )
+    require(free, 19, f"{who} reconfigures {address} while {busy} other replicas of {master.name} are reconfigured")
 
 
 # ---------------------------------------------------------------- after an event
 
 
-def _idle(who: str, state: SentinelState, event: Any) -> None:
+def check_after(who: str, state: SentinelState, event: e.Event) -> None:
+    """Check one event with the state after it."""
+    match event:
+        case e.FailoverAborted() | e.MasterSwitched() | e.MasterReset():
+            _idle(who, state.masters[event.subject.master], type(event).__name__)
+        case e.LeaderElected():
+            _not_chosen(who, state.masters[event.subject.master])
+        case e.ReplicaSelected() | e.PromotionSent() | e.PromotionSeen() | e.FailoverEnded():
+            _chosen(who, state.masters[event.subject.master], type(event).__name__)
+
+
+def _idle(who: str, master: Master, what: str) -> None:
     """Property 24: after an abort, a switch or a reset the state has no trace of the failover."""
-    master = state.masters[event.subject.master]
-    what = type(event).__name__
     require(master.failover is None, 24, f"{who}: the failover of {master.name} still exists after {what}")
     marked = [one.address for one in master.replicas.values() if one.reconf is not Reconf.NONE]
     require(not marked, 24, f"{who}: {marked} are still being reconfigured after {what} of {master.name}")
 
 
-def _chosen(who: str, state: SentinelState, event: Any) -> None:
+def _chosen(who: str, master: Master, what: str) -> None:
     """Property 24: from the selection on, the failover has a chosen replica that the master knows."""
-    master = state.masters[event.subject.master]
     phase = None if master.failover is None else master.failover.phase
     match phase:
-        case SendingPromotion(chosen) | WaitingForPromotion(chosen):
-            known = chosen in master.replicas
-        case ReconfiguringReplicas(chosen) | UpdatingConfig(chosen):
-            known = chosen in master.replicas
+        case SendingPromotion(one) | WaitingForPromotion(one) | ReconfiguringReplicas(one) | UpdatingConfig(one):
+            known = one in master.replicas
         case _:
             known = False
-    require(known, 24, f"{who}: no replica of {master.name} is chosen after {type(event).__name__}")
+    require(known, 24, f"{who}: no replica of {master.name} is chosen after {what}")
 
 
-def _not_chosen(who: str, state: SentinelState, event: Any) -> None:
+def _not_chosen(who: str, master: Master) -> None:
     """Property 24: a new leader has not chosen a replica yet."""
-    running = state.masters[event.subject.master].failover
-    early = running is not None and isinstance(running.phase, SelectingReplica)
+    early = master.failover is not None and isinstance(master.failover.phase, SelectingReplica)
     require(early, 24, f"{who} is elected, but not in the phase that selects a replica")
-
-
-Rule = Callable[[str, SentinelState, Any], None]
-BEFORE: Final[dict[type[e.Event], Rule]] = {
-    e.SentinelRestored: _current_epoch,
-    e.EpochRaised: _current_epoch,
-    e.VoteCast: _epoch_used,
-    e.FailoverStarted: _epoch_used,
-    e.ConfigEpochAdopted: _epoch_used,
-    e.MasterSwitched: _switched,
-    e.MasterMonitored: _monitored,
-    e.PromotionPublished: _promotion_published,
-    e.ReconfSent: _reconf_sent,
-}
-AFTER: Final[dict[type[e.Event], Rule]] = {
-    e.FailoverAborted: _idle,
-    e.MasterSwitched: _idle,
-    e.MasterReset: _idle,
-    e.LeaderElected: _not_chosen,
-    e.ReplicaSelected: _chosen,
-    e.PromotionSent: _chosen,
-    e.PromotionSeen: _chosen,
-    e.FailoverEnded: _chosen,
-}

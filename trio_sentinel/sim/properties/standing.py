@@ -1,4 +1,4 @@
-"""What operators want of all sentinels is so: properties 39 to 41.
+"""All sentinels obey the standing orders of operators: properties 39 to 41.
 
 It is read from the orders that a sentinel has taken, and not from the rules that obey them.
 """
@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any
 
 from trio_sentinel.model import events as e
 from trio_sentinel.model import inputs as i
-from trio_sentinel.model.standing import Drain, Forget, Known, Pause, StandingOrder, What
+from trio_sentinel.model.standing import Drain, Forget, Pause, StandingOrder, What
 from trio_sentinel.model.state import FailoverMode, SentinelState
 from trio_sentinel.model.values import Address, RunId
 from trio_sentinel.sim.properties.broken import require
@@ -27,7 +27,7 @@ class Orders:
         self.told: dict[RunId, set[StandingOrder]] = {}
         """What each sentinel has said that it knows."""
         self.dead: dict[What, int] = {}
-        """Who was dead when it was to be forgotten, and the number of the life that had ended."""
+        """The processes that were dead when they were to be forgotten, with the number of the life that had ended."""
 
     def check(self, sentinel: SimSentinel, state: SentinelState, heard: Any, event: e.Event) -> None:
         """Check one event with the state before it."""
@@ -74,7 +74,7 @@ class Orders:
             self.dead.setdefault(what, life)
 
     def _life(self, what: Forget) -> int | None:
-        """The number of the life that has ended; None for somebody who lives, or who cannot be found."""
+        """The number of the life that has ended; None for a process that lives or cannot be found."""
         process: Any = None
         if what.replica is not None:
             process = self.cluster.network.processes.get(what.replica)
@@ -92,8 +92,8 @@ def _is_told(heard: Any, ended: StandingOrder) -> bool:
     return isinstance(heard, i.StandingOrderEndAsked)
 
 
-def _in_force(known: Known, now_ms: int) -> bool:
-    return not known.order.over and known.ends_at_ms > now_ms
+def _in_force(state: SentinelState, now_ms: int) -> dict[What, StandingOrder]:
+    return {what: one.order for what, one in state.standing.items() if not one.order.over and one.ends_at_ms > now_ms}
 
 
 def _pause_of(state: SentinelState, master: str, now_ms: int) -> StandingOrder | None:
@@ -102,28 +102,18 @@ def _pause_of(state: SentinelState, master: str, now_ms: int) -> StandingOrder |
 
 def _pauses_of(state: SentinelState, master: str, now_ms: int) -> list[StandingOrder]:
     """Those for this master, and those for all."""
-    return [
-        known.order
-        for what, known in state.standing.items()
-        if isinstance(what, Pause) and what.master in (None, master) and _in_force(known, now_ms)
-    ]
+    orders = _in_force(state, now_ms)
+    return [order for what, order in orders.items() if isinstance(what, Pause) and what.master in (None, master)]
 
 
 def is_drained(state: SentinelState, address: Address, now_ms: int) -> bool:
     """Whether a sentinel knows that a server is about to stop."""
-    return any(
-        isinstance(what, Drain) and what.port in (0, address.port) and what.host == address.host
-        for what, known in state.standing.items()
-        if _in_force(known, now_ms)
-    )
+    drains = (what for what in _in_force(state, now_ms) if isinstance(what, Drain))
+    return any(what.port in (0, address.port) and what.host == address.host for what in drains)
 
 
 def _forgotten(state: SentinelState, master: str, now_ms: int) -> list[Forget]:
-    return [
-        what
-        for what, known in state.standing.items()
-        if isinstance(what, Forget) and what.master == master and _in_force(known, now_ms)
-    ]
+    return [what for what in _in_force(state, now_ms) if isinstance(what, Forget) and what.master == master]
 
 
 def is_paused(sentinel: SimSentinel, master: str) -> bool:

@@ -35,8 +35,10 @@ from trio_sentinel.model import effects as fx
 from trio_sentinel.model import events as e
 from trio_sentinel.model.state import FailoverMode
 from trio_sentinel.model.values import Address, Epoch, LinkId, Millis, RunId
-from trio_sentinel.sim.properties.broken import require
+from trio_sentinel.sim.properties.broken import require, required
 from trio_sentinel.sim.properties.checker import Checker
+from trio_sentinel.sim.properties.messages import newest_epoch
+from trio_sentinel.sim.properties.operator_requests import line_of
 from trio_sentinel.sim.properties.records import Leader
 
 if TYPE_CHECKING:
@@ -107,13 +109,11 @@ class StockChecker:
         self.processes[sentinel] = ProcessRecord()
         if record.may_forget or disk.my_id in self.history.duplicate_ids:
             return
-        epochs = [disk.current_epoch, *(epoch for m in disk.masters for epoch in (m.config_epoch, m.leader_epoch))]
-        kept = max(epochs) >= record.current_epoch or record.current_epoch in record.manual
+        kept = newest_epoch(disk) >= record.current_epoch or record.current_epoch in record.manual
         require(kept, 1, f"{sentinel.name} restarted with a lower epoch than {record.current_epoch}, which it had sent")
-        record.current_epoch = max(epochs)
-        record.removed |= record.voted.keys() - {
-            line.name for line in disk.masters
-        }  # it crashed after the save and before the event
+        record.current_epoch = newest_epoch(disk)
+        # It may have crashed after the save of a REMOVE and before the event.
+        record.removed |= record.voted.keys() - {line.name for line in disk.masters}
         for line in disk.masters:
             voted = line.leader_epoch >= record.voted.get(line.name, 0) or line.name in record.removed
             require(voted, 4, f"{sentinel.name} restarted without its vote for {line.name}")
@@ -197,15 +197,14 @@ class StockChecker:
         real = event.votes <= history.votes_for(my_id, key)
         if not real:
             history.note_contested_by_stock(*key, "a stock sentinel leads with votes of another epoch (Q1)")
-        history.note_leader(key, Leader(my_id, attempt.mode, event.votes, history.cluster.world.now_ms, real))
+        history.note_leader(key, Leader(my_id, attempt.mode, event.votes, real))
         history.cluster.leader_elected(sentinel, master, attempt.mode)
 
     def _promoted(self, sentinel: StockSentinel, record: Record, event: e.PromotionSent) -> None:
         """Property 13."""
         self._decided(sentinel, record, event)
-        attempt = self.processes[sentinel].attempts.get(event.subject.master)
-        require(attempt is not None, 13, f"{sentinel.name} promotes without an attempt")
-        assert attempt is not None
+        attempts = self.processes[sentinel].attempts
+        attempt = required(attempts.get(event.subject.master), 13, f"{sentinel.name} promotes without an attempt")
         again = attempt.promoted not in (None, event.address)
         require(not again, 13, f"{sentinel.name} promotes a second replica in one attempt")
         attempt.promoted = event.address
@@ -241,7 +240,7 @@ class StockChecker:
     def _reset(self, sentinel: StockSentinel, record: Record, event: e.MasterReset) -> None:
         """A RESET between promotion and switch brings the old address back, and the new epoch stays."""
         name = event.subject.master
-        attempt, master = self.processes[sentinel].attempts.get(name), sentinel.engine.state.masters.get(name)
+        attempt, master = self.processes[sentinel].attempts.get(name), sentinel.master(name)
         if attempt is not None and master is not None and master.config_epoch == attempt.epoch:
             if attempt.promoted not in (None, master.address):
                 self.history.note_contested_by_stock(
@@ -306,7 +305,7 @@ class StockChecker:
         if next((master.name for master in masters if master.address == asked.address), None) != asked.master:
             record.removed.add(asked.master)
         if self._trusted(sentinel, record, asked.master):
-            line = next((known for known in sentinel.disk.masters if known.name == asked.master), None)
+            line = line_of(sentinel.disk, asked.master)
             kept = line is None or line.leader_epoch >= answer.leader_epoch
             require(kept, 4, f"{sentinel.name} sends a vote in epoch {answer.leader_epoch} before saving it")
         self._ballot(sentinel, record, asked.master, answer.leader_epoch, answer.leader)

@@ -8,7 +8,7 @@ from trio_sentinel.model import events as e
 from trio_sentinel.model.state import FailoverMode, WaitingForVotes
 from trio_sentinel.sim.properties.broken import require
 from trio_sentinel.sim.properties.detection import down_reports
-from trio_sentinel.sim.properties.records import EventRule, History, Leader, ReplayedSentinel, kept_line
+from trio_sentinel.sim.properties.records import History, Leader, ReplayedSentinel, Rules, kept_line
 
 if TYPE_CHECKING:
     from trio_sentinel.model.values import RunId
@@ -56,9 +56,8 @@ def _failover_started(
         enough = waited_ms >= (GONE_MS if _is_silent(sentinel, master.voted_for) else election_ms)
         require(enough, 11, f"{sentinel.name} starts an attempt {waited_ms} ms after its vote for another sentinel")
     agreed = down_reports(sentinel, replayed.state, master)
-    require(
-        agreed >= master.settings.quorum, 12, f"{sentinel.name} starts an attempt, but {agreed} report the master down"
-    )
+    enough = agreed >= master.settings.quorum
+    require(enough, 12, f"{sentinel.name} starts an attempt, but {agreed} report the master down")
 
 
 def _vote_saved(history: History, sentinel: SimSentinel, replayed: ReplayedSentinel, event: e.VoteSaved) -> None:
@@ -67,12 +66,9 @@ def _vote_saved(history: History, sentinel: SimSentinel, replayed: ReplayedSenti
     assert master.failover is not None
     epoch = master.failover.epoch
     known = kept_line(sentinel, name)
-    require(
-        known is not None and known.leader_epoch >= epoch,
-        4,
-        f"{sentinel.name} counts its vote before it is on the disk",
-    )
-    used = history.identity(replayed.my_id).attempts
+    kept = known is not None and known.leader_epoch >= epoch
+    require(kept, 4, f"{sentinel.name} counts its vote before it is on the disk")
+    used = history.identities[replayed.my_id].attempts
     fresh = (name, epoch) not in used or replayed.my_id in history.duplicate_ids
     require(fresh, 10, f"{sentinel.name} starts two attempts in epoch {epoch} of {name}")
     used.add((name, epoch))
@@ -86,25 +82,18 @@ def _leader_elected(
     name, master = event.subject.master, replayed.master(event)
     assert master.failover is not None
     epoch, mode = master.failover.epoch, master.failover.mode
-    require(
-        isinstance(master.failover.phase, WaitingForVotes),
-        8,
-        f"{sentinel.name} is elected, but was not waiting for votes",
-    )
+    waiting = isinstance(master.failover.phase, WaitingForVotes)
+    require(waiting, 8, f"{sentinel.name} is elected, but was not waiting for votes")
     if mode is not FailoverMode.FORCED:
         needed = max(master.voters // 2 + 1, master.settings.quorum)
         require(event.votes >= needed, 9, f"{sentinel.name} leads with {event.votes} votes and needs {needed}")
         real = history.votes_for(replayed.my_id, (name, epoch))
-        require(
-            event.votes <= real,
-            7,
-            f"{sentinel.name} counts {event.votes} votes in epoch {epoch}, but got {real}",
-        )
-    history.note_leader((name, epoch), Leader(replayed.my_id, mode, event.votes, history.cluster.world.now_ms))
+        require(event.votes <= real, 7, f"{sentinel.name} counts {event.votes} votes in epoch {epoch}, but got {real}")
+    history.note_leader((name, epoch), Leader(replayed.my_id, mode, event.votes))
     history.cluster.leader_elected(sentinel, master, mode)
 
 
-RULES: Final[dict[type[e.Event], EventRule]] = {
+RULES: Final[Rules] = {
     e.EpochRaised: _epoch_raised,
     e.VoteCast: _vote_cast,
     e.FailoverStarted: _failover_started,
