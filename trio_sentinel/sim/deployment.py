@@ -264,12 +264,10 @@ class Deployment:
     def restart(self, place: Place, *, empty: bool = False) -> None:
         """Start a killed process again, with its old role and data. A server may start with an `empty` disk."""
         process = self._process(place)
-        if process.up:
-            return
-        if isinstance(process, FakeServer):
-            process.restart(self.cluster.new_id(), empty=empty)
-        else:
+        if isinstance(process, SimSentinel):
             process.start()
+        elif not process.up:
+            process.restart(self.cluster.new_id(), empty=empty)
 
     def freeze(self, place: Place) -> None:
         """Stop a process as SIGSTOP does: its connections stay open, and it answers nothing."""

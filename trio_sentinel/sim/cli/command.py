@@ -59,7 +59,7 @@ def _run(args: argparse.Namespace) -> int:
 # ---------------------------------------------------------------- arguments
 
 MODES = ("config", "seed", "replay")
-"""Arguments that choose something else than a search. One of them may be given."""
+"""Arguments that choose something other than a search. One of them may be given."""
 ONLY_WITH: dict[str, tuple[str, ...]] = {
     **dict.fromkeys(
         ("master", "replicas", "sentinels", "zones", "latency", "zone_latency", "min_replicas"), ("config",)

@@ -10,7 +10,7 @@ from typing import Any
 from attrs import evolve, frozen
 
 from trio_sentinel.model import events as e
-from trio_sentinel.model.values import Address, Epoch, Kind, RunId
+from trio_sentinel.model.values import Address, Kind, RunId
 from trio_sentinel.sim.fast.cluster import SERVER_PORT
 from trio_sentinel.sim.search.options import OURS
 from trio_sentinel.sim.search.report import Report
@@ -125,9 +125,8 @@ def _rows(report: Report, names: Names, *, details: bool) -> Iterator[Row]:
     rows = notes
     for at_ms, server, master in report.moves:
         short = names.server(server)
-        rows.append(
-            Row(at_ms, short, f"{short} {'is a master' if master is None else f'follows {names.server(master)}'}")
-        )
+        role = "is a master" if master is None else f"follows {names.server(master)}"
+        rows.append(Row(at_ms, short, f"{short} {role}"))
     for recorded in report.event_log:
         event, process = recorded.event, names.sentinels[recorded.who]
         if details:
@@ -190,12 +189,8 @@ def _about(names: Names, event: e.WentDown | e.CameBack) -> str:
     return names.server(event.address)
 
 
-def _epoch(epoch: Epoch) -> str:
-    return f"epoch {epoch}"
-
-
 EVENT_TEXTS: dict[type[e.Event], Callable[[Names, Any], str]] = {
-    e.SentinelRestored: lambda names, event: f"starts, {_epoch(event.current_epoch)}",
+    e.SentinelRestored: lambda names, event: f"starts, epoch {event.current_epoch}",
     e.MasterMonitored: lambda names, event: f"monitors {event.subject.master}",
     e.MasterRemoved: lambda names, event: f"removes {event.subject.master}",
     e.MasterReset: lambda names, event: f"resets {event.subject.master}",
@@ -216,9 +211,9 @@ EVENT_TEXTS: dict[type[e.Event], Callable[[Names, Any], str]] = {
     e.ReplicaConverted: lambda names, event: f"makes {names.server(event.address)} a replica",
     e.ReplicaRepointed: lambda names, event: f"corrects the master of {names.server(event.address)}",
     e.MasterSwitched: lambda names, event: (
-        f"SWITCHES from {names.server(event.old)} to {names.server(event.new)}, {_epoch(event.config_epoch)}"
+        f"SWITCHES from {names.server(event.old)} to {names.server(event.new)}, epoch {event.config_epoch}"
     ),
-    e.ConfigEpochAdopted: lambda names, event: f"configuration {_epoch(event.epoch)}",
+    e.ConfigEpochAdopted: lambda names, event: f"configuration epoch {event.epoch}",
     e.WentDown: lambda names, event: f"{_about(names, event)} down",
     e.CameBack: lambda names, event: f"{_about(names, event)} back",
     e.AgreedDown: lambda names, event: f"AGREED DOWN {event.subject.master} {event.agreed}/{event.quorum}",
@@ -227,9 +222,9 @@ EVENT_TEXTS: dict[type[e.Event], Callable[[Names, Any], str]] = {
     e.FailoverReleased: lambda names, event: f"releases the failover of {event.subject.master}",
     e.TiltEntered: lambda names, event: "TILT begins",
     e.TiltExited: lambda names, event: "TILT ends",
-    e.VoteCast: lambda names, event: f"votes for {names.sentinel(event.candidate)}, {_epoch(event.epoch)}",
+    e.VoteCast: lambda names, event: f"votes for {names.sentinel(event.candidate)}, epoch {event.epoch}",
     e.FailoverStarted: lambda names, event: (
-        f"STARTS FAILOVER of {event.subject.master} ({event.mode.value}), {_epoch(event.epoch)}"
+        f"STARTS FAILOVER of {event.subject.master} ({event.mode.value}), epoch {event.epoch}"
     ),
     e.LeaderElected: lambda names, event: f"LEADER for {event.subject.master}, {event.votes} of {event.voters} votes",
     e.FailoverAborted: lambda names, event: f"aborts: {event.reason.value}",

@@ -125,6 +125,7 @@ class Cluster:
         self.master_names: dict[Address, str] = {}
         """The master name to which each server belongs."""
         self.sentinels: dict[str, SimSentinel] = {}
+        """By host."""
         self.settings: dict[str, MasterSettings] = {}
         """The settings of each master at the beginning of the run."""
         self.event_log: list[RecordedEvent] = []

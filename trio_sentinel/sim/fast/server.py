@@ -371,7 +371,7 @@ class FakeServer:
 
     def answer_psync(self, replica: FakeServer) -> Start:
         """The answer to PSYNC. A replica gets only what it has missed when it has a beginning of this branch or of the
-        former one, and the backlog reaches so far. Otherwise it gets a full copy."""
+        former one, and the backlog reaches back that far. Otherwise it gets a full copy."""
         known = {self.branch: self.offset}
         if self.former is not None:
             known |= [self.former]

@@ -26,7 +26,7 @@ def info_text(reading: InfoReading, address: Address, *, syncing: bool) -> bytes
         "blocked_clients:0",
         "",
         "# Persistence",
-        f"loading:{int(reading.loading)}",
+        f"loading:{int(bool(reading.loading))}",
         "",
         "# Replication",
         *_replication(reading, syncing=syncing),

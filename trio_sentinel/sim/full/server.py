@@ -223,9 +223,9 @@ def refusal(client: ClientConnection, argv: Argv) -> str | None:
     if condition is Condition.BUSY and word not in _ALLOWED_BUSY:
         return BUSY
     if condition is Condition.LOADING and word in _REFUSED_LOADING:
-        return condition.value
+        return Condition.LOADING.value
     if condition is Condition.STALE and word in _REFUSED_STALE:
-        return condition.value
+        return Condition.STALE.value
     if (word in _ORDERS and client.server.refuses_orders) or word == client.server.forbidden:
         return f"NOPERM User default has no permissions to run the '{decode(word)}' command"
     if word == b"set" and client.server.master is not None:

@@ -94,7 +94,7 @@ def check_before(who: str, state: SentinelState, event: e.Event) -> None:
             master = state.masters[event.subject.master]
             running = required(master.failover, 24, f"{who} publishes a promotion without a failover")
             _reached(who, state, event, running.epoch)
-        case e.ReconfSent(best_effort=False):
+        case e.ReconfSent() if not event.best_effort:
             _has_room(who, state.masters[event.subject.master], event.address)
 
 

@@ -16,7 +16,7 @@ from trio_sentinel.sim.properties.single_events import MEANWHILE
 HOST: Final = "10.66.6.6"
 """Where strangers say that they and their servers are."""
 MADE_UP_EPOCH: Final = 2**40
-"""No run gets so far by itself."""
+"""No run gets this far by itself."""
 CHOSEN: Final = frozenset({e.ReplicaSelected, e.PromotionSent, e.PromotionSeen})
 MEMBERS: Final = frozenset({e.PeerFound, e.PeerMoved, e.PeerAddressSpread, e.PeerEvicted})
 

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import json
 import random
+from collections.abc import Iterator
 from typing import Any
 
 from attrs import evolve, fields, frozen
@@ -39,10 +40,8 @@ QUIET_MS = 60_000
 """How long a deployment has to help itself in many of the runs."""
 LONG_TIMEOUT_SHARE = 0.2
 """In how many of the runs `failover-timeout` is three minutes, as by default."""
-LOSS_SHARE = 0.2
-"""How many of the runs lose packets."""
 LATER_FAULTS = {
-    "lossy link": LOSS_SHARE,
+    "lossy link": 0.2,
     "hanging attempts": 0.08,
     "questions refused": 0.08,
     "death in synchronisation": 0.08,
@@ -274,10 +273,8 @@ def _weights(rng: random.Random) -> tuple[tuple[str, int], ...]:
     return tuple((name, rng.choice((1, 1, 2, 5, 20))) for name in chosen)
 
 
-def _later_weights(seed: int) -> tuple[tuple[str, int], ...]:
-    return tuple(weight for name, share in LATER_FAULTS.items() for weight in _later_weight(seed, name, share))
-
-
-def _later_weight(seed: int, name: str, share: float) -> tuple[tuple[str, int], ...]:
-    rng = random.Random(f"{'loss' if name == 'lossy link' else name} {seed}")
-    return ((name, rng.choice((1, 2, 5, 20))),) if rng.random() < share else ()
+def _later_weights(seed: int) -> Iterator[tuple[str, int]]:
+    for name, share in LATER_FAULTS.items():
+        rng = random.Random(f"{'loss' if name == 'lossy link' else name} {seed}")
+        if rng.random() < share:
+            yield name, rng.choice((1, 2, 5, 20))

@@ -37,8 +37,7 @@ def repair_everything(cluster: Cluster, options: Options) -> None:
         server.info_lag_ms = 0
         if server.held_at_ms is None:  # else a sentinel has paused it, and relies on that
             server.paused_until_ms = min(server.paused_until_ms, cluster.world.now_ms)
-        server.frozen = False
-        cluster.network.deliver_waiting(server)
+        server.thaw()
         if server.feed is not None:
             server.feed.bring_forward(cluster.world.now_ms + cluster.network.latency_ms[1])
         server.refuses_orders = False
@@ -52,8 +51,7 @@ def repair_everything(cluster: Cluster, options: Options) -> None:
         sentinel.planned_crash = None
         sentinel.thaw()
         own_identity(sentinel)
-        if not sentinel.up:
-            sentinel.start()
+        sentinel.start()
         sentinel.ask(lambda n: i.CrashPointsSetAsked(n, False, False))
         own_address(sentinel)
         forget_second_names(sentinel)
@@ -68,12 +66,12 @@ def _agree_on_address(cluster: Cluster, name: str) -> None:
     """Make every sentinel watch `name` again. MONITOR sets an address without an epoch. When two sentinels have
     different ones, ours settle that, but the hellos of stock ones cannot decide it, so the operator must (defect
     Q25)."""
-    monitored = [s.engine.state.masters[name] for s in cluster.each_up() if name in s.engine.state.masters]
+    monitored = [master for sentinel, master in cluster.watching(name).items() if sentinel.up]
     home = next(address for address, owner in cluster.master_names.items() if owner == name)
     newest = max(monitored, key=lambda m: (m.config_epoch, _is_master(cluster, m.current_address)), default=None)
     address = home if newest is None else newest.current_address
     for sentinel in cluster.sentinels.values():
-        master = sentinel.engine.state.masters.get(name)
+        master = sentinel.master(name)
         differs = master is not None and master.address != address
         if cluster.has_stock and differs and newest is not None and newest.config_epoch == 0:
             cluster.coverage["an operator settles two addresses without an epoch"] += 1

@@ -159,20 +159,15 @@ def fill(report: Report, cluster: Cluster) -> None:
     report.event_hash = digest.hexdigest()
     report.virtual_ms = cluster.world.now_ms - 1_000_000
     report.events, report.steps = len(cluster.event_log), cluster.world.steps
-    report.coverage, report.event_log, report.notes, report.faults = (
-        cluster.coverage,
-        cluster.event_log,
-        cluster.notes,
-        cluster.faults,
-    )
+    report.coverage, report.event_log = cluster.coverage, cluster.event_log
+    report.notes, report.faults = cluster.notes, cluster.faults
     for address, server in cluster.servers.items():
         report.moves += ((at_ms, address, master) for at_ms, master in server.history)
     report.failovers, report.false_failovers = cluster.switches(), cluster.false_failovers
     for name, writer in cluster.writers.items():
         report.acknowledged += len(writer.writes)
-        open_ms = cluster.world.now_ms - writer.last_ok_at_ms
-        report.longest_gap_ms = max(report.longest_gap_ms, writer.longest_gap_ms, open_ms)
-        agreed = next(iter(cluster.sentinels.values())).engine.state.masters.get(name)
+        report.longest_gap_ms = max(report.longest_gap_ms, writer.gap_ms)
+        agreed = next(iter(cluster.sentinels.values())).master(name)
         holder = None if agreed is None else cluster.servers.get(agreed.address)
         if holder is not None:
             report.losses += _losses(writer, holder)

@@ -26,7 +26,6 @@ class Shrinking:
     run: Run
     runs_left: int
     until_s: float
-    tried: int = 0
 
     @property
     def over(self) -> bool:
@@ -37,7 +36,6 @@ class Shrinking:
         if self.over or options == self.report.options:
             return False
         self.runs_left -= 1
-        self.tried += 1
         report = run_catching(self.run, options)
         if report.number != self.report.number:
             return False
@@ -95,7 +93,7 @@ def _leave_out_faults(shrinking: Shrinking) -> None:
                 shrinking.fails(attrs.evolve(options, skipped_faults=tuple(sorted({*options.skipped_faults, *chunk}))))
         if size == 1:
             break
-        size = max(1, size // 2)
+        size //= 2
 
 
 def _chunks(numbers: tuple[int, ...], size: int) -> Iterator[tuple[int, ...]]:
@@ -127,15 +125,11 @@ def _fewer_sentinels(options: Options) -> Options | None:
 
 def _with(name: str, simplest: Any) -> Callable[[Options], Options | None]:
     """Give one option its simplest value."""
-    return lambda options: None if getattr(options, name) == simplest else attrs.evolve(options, **{name: simplest})
+    return lambda options: attrs.evolve(options, **{name: simplest})
 
 
 def _one_less(name: str) -> Callable[[Options], Options | None]:
-    def step(options: Options) -> Options | None:
-        number = getattr(options, name)
-        return attrs.evolve(options, **{name: number - 1}) if number > 1 else None
-
-    return step
+    return lambda options: attrs.evolve(options, **{name: n - 1}) if (n := getattr(options, name)) > 1 else None
 
 
 STEPS: tuple[Callable[[Options], Options | None], ...] = (

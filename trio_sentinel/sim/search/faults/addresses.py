@@ -7,10 +7,10 @@ from typing import Any
 
 from attrs import frozen
 
-from trio_sentinel.model.values import Address, Hello, RunId
+from trio_sentinel.model.values import Address, RunId
 from trio_sentinel.sim.fast.cluster import Cluster, FakeServer, SimSentinel
 from trio_sentinel.sim.properties.strangers import gets_no_order
-from trio_sentinel.sim.search.faults.context import Faults
+from trio_sentinel.sim.search.faults.context import Faults, hello_from
 from trio_sentinel.sim.search.repair import end_sharing, give_back
 
 KEYS = (1, 100, 10_000)
@@ -25,7 +25,7 @@ THEIR_ID = RunId("77" * 20)
 THEIR_EPOCH = 1000
 HELLO_MS = 2000
 LOOK_MS, LOOKS = 500, 60
-"""How often it is looked whether an address is free, and how many times."""
+"""How often a fault checks whether an address is free, and how many times."""
 
 
 def lend_address(faults: Faults) -> str:
@@ -51,18 +51,18 @@ def _is_followed(cluster: Cluster, server: FakeServer) -> bool:
 
 @frozen
 class Tenancy:
-    """Somebody else at an address of ours."""
+    """Another deployment at an address of ours."""
 
     keys: int
     length_ms: int
     name: str
-    """What his sentinels call his master."""
+    """What its sentinels call their master."""
     master: Address | None = None
-    """His master if the server is a replica."""
+    """Its master if the server is a replica."""
 
 
 def lend_address_unseen(faults: Faults) -> str:
-    """A sentinel is off while somebody else gets the address of a server, and has sentinels of his own. If it was a
+    """A sentinel is off while another deployment, with its own sentinels, gets the address of a server. If it was a
     master, the others replace it before that."""
     cluster, rng = faults.cluster, faults.rng
     if cluster.network.names.addresses or faults.options.mixed:
@@ -92,8 +92,7 @@ def _move_in_unseen(
         _move_in(cluster, server, life, tenancy.keys, has_led=True, master=tenancy.master)
         _speak(cluster, cluster.tenants.get(server.address), tenancy)
     cluster.world.after(tenancy.length_ms, _move_out, cluster, server, life)
-    if not sentinel.up:
-        sentinel.start()
+    sentinel.start()
 
 
 def _is_named(cluster: Cluster, server: FakeServer) -> bool:
@@ -118,17 +117,7 @@ def _speak(cluster: Cluster, tenant: FakeServer | None, tenancy: Tenancy) -> Non
     if tenant is None or cluster.tenants.get(tenant.address) is not tenant:
         return
     master = tenancy.master or tenant.address
-    hello = Hello(
-        host=THEIR_SENTINEL.host,
-        port=THEIR_SENTINEL.port,
-        run_id=THEIR_ID,
-        current_epoch=THEIR_EPOCH,
-        master=tenancy.name,
-        master_host=master.host,
-        master_port=master.port,
-        config_epoch=THEIR_EPOCH,
-    )
-    tenant.publish_for_client(hello)
+    tenant.publish_for_client(hello_from(THEIR_SENTINEL, THEIR_ID, THEIR_EPOCH, tenancy.name, master, THEIR_EPOCH))
     cluster.world.after(HELLO_MS, _speak, cluster, tenant, tenancy)
 
 

@@ -6,13 +6,13 @@ import random
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any, TypeVar
 
-from trio_sentinel.model.state import Reconf
+from trio_sentinel.model.values import Address, Epoch, Hello, RunId
 from trio_sentinel.sim.fast.cluster import Cluster, FakeServer, SimSentinel
 
 if TYPE_CHECKING:
     from trio_sentinel.sim.search.options import Options
 
-Process = TypeVar("Process")
+T = TypeVar("T")
 
 
 class NobodyUp(Exception):
@@ -38,6 +38,10 @@ class Faults:
             servers = masters
         return self._one_of(servers)
 
+    def any_server(self) -> FakeServer:
+        """A server, running or not."""
+        return self.rng.choice(list(self.cluster.servers.values()))
+
     def sentinel(self) -> SimSentinel:
         """A running sentinel. Raises NobodyUp."""
         return self._one_of(self.cluster.each_up())
@@ -47,7 +51,7 @@ class Faults:
         ours = [sentinel for sentinel in self.cluster.each_up() if sentinel.kind == "ours"]
         return self.rng.choice(ours) if ours else None
 
-    def _one_of(self, running: list[Process]) -> Process:
+    def _one_of(self, running: list[T]) -> T:
         if not running:
             raise NobodyUp
         return self.rng.choice(running)
@@ -62,16 +66,8 @@ class Faults:
 
     def length_ms(self) -> int:
         """How long a fault lasts: near one of the timeouts, or short."""
-        scale_ms = self.rng.choice(
-            (
-                100,
-                1000,
-                self.options.down_after_ms,
-                2 * self.options.down_after_ms,
-                self.options.failover_timeout_ms,
-                20_000,
-            )
-        )
+        down_after_ms, timeout_ms = self.options.down_after_ms, self.options.failover_timeout_ms
+        scale_ms = self.rng.choice((100, 1000, down_after_ms, 2 * down_after_ms, timeout_ms, 20_000))
         return 1 + int(self.rng.uniform(0.3, 2.0) * scale_ms)
 
     def undo_later(self, action: Callable[..., object], *args: Any) -> str:
@@ -82,17 +78,34 @@ class Faults:
         self.world.after(length_ms, action, *args)
         return f"for {length_ms} ms"
 
-    def restart_server(self, server: FakeServer, life: int, empty: bool, loading_ms: int, unsaved: int = 0) -> None:
-        """Start a server again, unless that has happened since its process number `life` died."""
-        if not server.up and server.life == life:
-            server.restart(self.cluster.new_id(), empty=empty, loading_ms=loading_ms, unsaved=unsaved)
+    def restart_later(self, server: FakeServer, length_ms: int, **how: Any) -> None:
+        """Start a dead server again in `length_ms`, unless that has happened by then. `how`: see its `restart`."""
+        life = server.life
+
+        def restart() -> None:
+            if not server.up and server.life == life:
+                server.restart(self.cluster.new_id(), **how)
+
+        self.world.after(length_ms, restart)
+
+
+def hello_from(sender: Address, run_id: RunId, epoch: Epoch, name: str, master: Address, config_epoch: Epoch) -> Hello:
+    """A hello that no simulated sentinel has sent."""
+    return Hello(
+        host=sender.host,
+        port=sender.port,
+        run_id=run_id,
+        current_epoch=epoch,
+        master=name,
+        master_host=master.host,
+        master_port=master.port,
+        config_epoch=config_epoch,
+    )
 
 
 LIMIT_MS, STEP_MS = 10_000, 2
 """How long a fault waits for a short moment of a failover, and how often it looks. At a random time it would hardly
 ever come then."""
-
-T = TypeVar("T")
 
 
 def when(cluster: Cluster, find: Callable[[], T | None], action: Callable[[T], None], left_ms: int = LIMIT_MS) -> None:
@@ -104,15 +117,3 @@ def when(cluster: Cluster, find: Callable[[], T | None], action: Callable[[T], N
         cluster.world.after(STEP_MS, when, cluster, find, action, left_ms - STEP_MS)
     else:
         action(found)
-
-
-def in_synchronisation(cluster: Cluster) -> FakeServer | None:
-    """A running replica that gets its data from the promoted master, as a leader sees it."""
-    for sentinel in cluster.each_up():
-        for master in sentinel.engine.state.masters.values():
-            for address, replica in master.replicas.items():
-                if replica.reconf is Reconf.IN_PROGRESS:
-                    server = cluster.servers.get(address)
-                    if server is not None and server.up:
-                        return server
-    return None

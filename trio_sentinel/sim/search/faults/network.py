@@ -25,11 +25,7 @@ def cut_pairs(faults: Faults, pairs: set[tuple[str, str]]) -> str:
         for host in pair:
             _touch(faults, host)
     faults.cluster.network.cut |= pairs
-    return faults.undo_later(_join, faults, pairs)
-
-
-def _join(faults: Faults, pairs: set[tuple[str, str]]) -> None:
-    faults.cluster.network.cut -= pairs
+    return faults.undo_later(faults.cluster.network.cut.difference_update, pairs)
 
 
 def _touch(faults: Faults, host: str) -> None:
@@ -72,7 +68,7 @@ def cut_off_zone(faults: Faults) -> str:
     if master is None or faults.is_zone_out:
         return ""
     replicas = [server for server in servers if server is not master]
-    sentinels = [sentinel.address.host for sentinel in cluster.sentinels.values()]
+    sentinels = list(cluster.sentinels)
     inside = {master.address.host, *(one.address.host for one in replicas[: max(1, len(replicas) // 2)])}
     inside |= set(faults.rng.sample(sentinels, faults.rng.randint(0, (len(sentinels) - 1) // 2)))
     outside = {*faults.hosts(), *(writer.host for writer in cluster.writers.values())} - inside
@@ -130,7 +126,7 @@ def lossy_link(faults: Faults) -> str:
 def hang_attempts(faults: Faults) -> str:
     """A firewall forgets its connections to a host and drops the packets of new ones, for one sentinel or for all.
     An attempt of a stock sentinel that began during the fault hangs also after its end."""
-    sentinels = [sentinel.address.host for sentinel in faults.cluster.sentinels.values()]
+    sentinels = list(faults.cluster.sentinels)
     there = faults.rng.choice(faults.hosts())
     sources = sentinels if faults.rng.random() < 0.5 else [faults.rng.choice(sentinels)]
     pairs = {(here, there) for here in sources if here != there}
@@ -146,7 +142,7 @@ def hang_attempts(faults: Faults) -> str:
 def refuse_connections(faults: Faults) -> str:
     """A firewall refuses new connections to a server, for one sentinel or for all. Often it ends the old ones, too."""
     server = faults.server()
-    there, sentinels = server.address.host, [one.address.host for one in faults.cluster.sentinels.values()]
+    there, sentinels = server.address.host, list(faults.cluster.sentinels)
     sources = sentinels if faults.rng.random() < 0.3 else [faults.rng.choice(sentinels)]
     pairs, network = {(here, there) for here in sources}, faults.cluster.network
     _touch(faults, there)
@@ -200,6 +196,6 @@ def wrong_name(faults: Faults) -> str:
     names.wrong[host] = ip
     server = faults.cluster.servers[Address(host, SERVER_PORT)]
     if server.up and faults.rng.random() < 0.7:
-        server.kill(with_host=False)
-        faults.world.after(faults.rng.randrange(1, 400), faults.restart_server, server, server.life, False, 0)
+        server.kill()
+        faults.restart_later(server, faults.rng.randrange(1, 400))
     return f"{host} resolves to {ip} {faults.undo_later(correct_name, faults.cluster, host)}"

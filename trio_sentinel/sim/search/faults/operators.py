@@ -6,10 +6,10 @@ from msgspec.structs import replace
 
 from trio_sentinel.model import inputs as i
 from trio_sentinel.model.decide.administration import CHANGE_MS
-from trio_sentinel.model.values import Address, Hello
+from trio_sentinel.model.values import Address
 from trio_sentinel.sim.fast.cluster import SimSentinel
 from trio_sentinel.sim.fast.stock_sentinel import StockSentinel
-from trio_sentinel.sim.search.faults.context import Faults, when
+from trio_sentinel.sim.search.faults.context import Faults, hello_from, when
 from trio_sentinel.sim.search.repair import SECOND, forget_second_names, monitor_again, own_address
 from trio_sentinel.wire.requests import setting_of
 
@@ -68,7 +68,7 @@ def forget_handover(faults: Faults) -> str:
     resets, pause_ms = faults.rng.random() < 0.5, faults.rng.choice((1, 500, 5000))
 
     def pauses_writers() -> bool | None:
-        master = sentinel.engine.state.masters.get(name)
+        master = sentinel.master(name)
         running = None if master is None else master.failover
         return True if running is not None and running.pauses_writers else None
 
@@ -104,7 +104,7 @@ def change_setting(faults: Faults) -> str:
 
 
 def reset(faults: Faults) -> str:
-    """SENTINEL RESET, often at all sentinels: whoever is in doubt types it everywhere."""
+    """SENTINEL RESET, often at all sentinels: an operator who is in doubt types it everywhere."""
     sentinel, name = faults.sentinel(), faults.master_name()
     everywhere = faults.world.now_ms % 2 == 0  # no random number: it would change the rest of the run
     asked = faults.cluster.each_up() if everywhere else [sentinel]
@@ -150,16 +150,9 @@ def send_bad_hello(faults: Faults) -> str:
     if len(faults.cluster.sentinels) < 2 or name not in sentinel.engine.state.masters:
         return ""
     sender = faults.rng.choice([other for other in faults.cluster.sentinels.values() if other is not sentinel])
-    hello = Hello(
-        host=sender.address.host,
-        port=sender.address.port,
-        run_id=sender.engine.state.my_id,
-        current_epoch=sentinel.engine.state.current_epoch,
-        master=name,
-        master_host=faults.rng.choice(("db-1.example", "10.0.0.999")),
-        master_port=6379,
-        config_epoch=sentinel.engine.state.masters[name].config_epoch + faults.rng.choice((1, 1, 2)),
-    )
+    state, unusable = sentinel.engine.state, Address(faults.rng.choice(("db-1.example", "10.0.0.999")), 6379)
+    config_epoch = state.masters[name].config_epoch + faults.rng.choice((1, 1, 2))
+    hello = hello_from(sender.address, sender.engine.state.my_id, state.current_epoch, name, unusable, config_epoch)
     sentinel.feed(i.HelloHeard(hello))
     return f"{sender.name} tells {sentinel.name} that {name} is {hello.master_host} in epoch {hello.config_epoch}"
 
@@ -173,5 +166,5 @@ def set_crash_points(faults: Faults) -> str:
 
 
 def _address(sentinel: SimSentinel, name: str) -> Address:
-    master = sentinel.engine.state.masters.get(name)
+    master = sentinel.master(name)
     return Address("0.0.0.0", 0) if master is None else master.current_address

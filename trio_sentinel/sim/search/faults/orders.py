@@ -40,7 +40,7 @@ def pause(faults: Faults) -> str:
 def forget(faults: Faults) -> str:
     """SENTINEL FORGET ... EVERYWHERE, of somebody who seems to be down."""
     sentinel, name = faults.one_of_ours(), faults.master_name()
-    master = None if sentinel is None else sentinel.engine.state.masters.get(name)
+    master = None if sentinel is None else sentinel.master(name)
     if sentinel is None or master is None:
         return ""
     down: list[What] = [Forget(master=name, replica=one.address) for one in master.replicas.values() if one.s_down]
@@ -88,7 +88,6 @@ def ask_to_stop(sentinel: SimSentinel, server: FakeServer, then: Callable[[], No
     """SENTINEL DRAIN with a time. After the answer the machine stops, whatever it is."""
     if not sentinel.up:
         return
-    what, wall_ms = Drain(host=server.address.host), sentinel.wall_ms()
 
     def answered(answer: fx.Answer | fx.AnswerOpinion) -> None:
         assert isinstance(answer, fx.Answer)
@@ -96,18 +95,13 @@ def ask_to_stop(sentinel: SimSentinel, server: FakeServer, then: Callable[[], No
         sentinel.cluster.coverage[f"a {role} {'may' if answer.error is None else 'may not'} stop"] += 1
         sentinel.world.after(0, then)
 
-    sentinel.ask(
-        lambda n: i.StandingOrderAsked(
-            request=n, what=what, length_ms=FORGOTTEN_MS, origin=OPERATOR, wall_ms=wall_ms, wait_ms=WAIT_MS
-        ),
-        answered,
-    )
+    sentinel.ask(_request(sentinel, Drain(host=server.address.host), FORGOTTEN_MS, WAIT_MS), answered)
 
 
 def _reboot(faults: Faults, server: FakeServer, life: int, off_ms: int) -> None:
     if server.up and server.life == life and not faults.cluster.is_repaired:
         server.kill()
-        faults.world.after(off_ms, faults.restart_server, server, server.life, False, 0)
+        faults.restart_later(server, off_ms)
 
 
 def interfere(faults: Faults) -> str:
@@ -163,9 +157,12 @@ def _rescue(faults: Faults, sentinel: SimSentinel, name: str) -> None:
 
 def order(sentinel: SimSentinel, what: What, length_ms: Millis) -> None:
     """Give one order."""
-    wall_ms = sentinel.wall_ms()
-    sentinel.ask(
-        lambda n: i.StandingOrderAsked(request=n, what=what, length_ms=length_ms, origin=OPERATOR, wall_ms=wall_ms)
+    sentinel.ask(_request(sentinel, what, length_ms))
+
+
+def _request(sentinel: SimSentinel, what: What, length_ms: Millis, wait_ms: Millis = 0) -> Callable[[int], i.Request]:
+    return lambda n: i.StandingOrderAsked(
+        request=n, what=what, length_ms=length_ms, origin=OPERATOR, wall_ms=sentinel.wall_ms(), wait_ms=wait_ms
     )
 
 

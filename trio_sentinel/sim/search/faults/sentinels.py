@@ -18,13 +18,8 @@ def crash_sentinel(faults: Faults, *, with_host: bool = False) -> str:
     if faults.rng.random() < faults.options.lasting:
         return f"{sentinel.name} until the repair"
     length_ms = faults.rng.choice((10, faults.length_ms()))
-    faults.world.after(length_ms, _restart, sentinel)
+    faults.world.after(length_ms, sentinel.start)
     return f"{sentinel.name} for {length_ms} ms"
-
-
-def _restart(sentinel: SimSentinel) -> None:
-    if not sentinel.up:
-        sentinel.start()
 
 
 def plan_crash(faults: Faults) -> str:
@@ -130,7 +125,7 @@ def write_first_file(faults: Faults) -> str:
 
 
 def _write_first_file(faults: Faults, sentinel: SimSentinel, first: dict[str, Address]) -> None:
-    if sentinel.up and not sentinel.frozen and not faults.cluster.is_repaired:
+    if sentinel.runs and not faults.cluster.is_repaired:
         _start_with_new_file(faults, sentinel, first)
 
 

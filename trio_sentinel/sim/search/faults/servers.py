@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
-from trio_sentinel.sim.fast.cluster import FakeServer
+from trio_sentinel.model.state import Reconf
+from trio_sentinel.sim.fast.cluster import Cluster, FakeServer
 from trio_sentinel.sim.fast.server import Condition, Copy
-from trio_sentinel.sim.search.faults.context import Faults, in_synchronisation, when
+from trio_sentinel.sim.search.faults.context import Faults, when
 
 
 def kill_server(faults: Faults, *, with_host: bool = False, empty: bool = False) -> str:
@@ -15,7 +16,7 @@ def kill_server(faults: Faults, *, with_host: bool = False, empty: bool = False)
     length_ms = faults.rng.choice((0, 0, 1)) * faults.length_ms() + faults.rng.randrange(1, 400)
     if faults.rng.random() < faults.options.lasting:
         return f"{server.address} until the repair"
-    faults.world.after(length_ms, faults.restart_server, server, server.life, empty, loading_ms)
+    faults.restart_later(server, length_ms, empty=empty, loading_ms=loading_ms)
     return f"{server.address} for {length_ms} ms" + (f", then loading for {loading_ms} ms" if loading_ms else "")
 
 
@@ -24,12 +25,12 @@ def lose_last_writes(faults: Faults) -> str:
     server = faults.server()
     server.kill()
     unsaved, length_ms = faults.rng.choice((1, 5, 50)), faults.rng.randrange(10, 2000)
-    faults.world.after(length_ms, faults.restart_server, server, server.life, False, 0, unsaved)
+    faults.restart_later(server, length_ms, unsaved=unsaved)
     return f"{server.address} for {length_ms} ms, then without its last writes, at most {unsaved}"
 
 
 def restart_soon(faults: Faults) -> str:
-    """The process of a server ends, some times in a row, and its supervisor starts it again at once."""
+    """The process of a server ends, several times in a row, and its supervisor starts it again at once."""
     server, times = faults.server(), faults.rng.choice((1, 1, 3, 10))
     limit_ms, pause_ms = faults.options.crash_after_ms or 250, faults.rng.choice((100, 1000))
     faults.world.after(0, _die_again, faults, server, server.life, times, limit_ms, pause_ms)
@@ -41,7 +42,7 @@ def _die_again(faults: Faults, server: FakeServer, life: int, times: int, limit_
         return
     length_ms = faults.rng.randrange(1, limit_ms)
     server.kill()
-    faults.world.after(length_ms, faults.restart_server, server, life, False, 0)
+    faults.restart_later(server, length_ms)
     faults.world.after(length_ms + pause_ms, _die_again, faults, server, life + 1, times - 1, limit_ms, pause_ms)
 
 
@@ -59,7 +60,7 @@ def _restore(faults: Faults, server: FakeServer, copy: Copy, length_ms: int) -> 
     if server.up:
         server.kill(with_host=True)
     server.put_back(copy)
-    faults.world.after(length_ms, faults.restart_server, server, server.life, False, 0)
+    faults.restart_later(server, length_ms)
 
 
 def die_in_synchronisation(faults: Faults) -> str:
@@ -68,10 +69,21 @@ def die_in_synchronisation(faults: Faults) -> str:
 
     def kill(server: FakeServer) -> None:
         server.kill(with_host=with_host)
-        faults.world.after(length_ms, faults.restart_server, server, server.life, False, 0)
+        faults.restart_later(server, length_ms)
 
-    when(faults.cluster, lambda: in_synchronisation(faults.cluster), kill)
+    when(faults.cluster, lambda: _in_synchronisation(faults.cluster), kill)
     return f"the next replica that synchronises, for {length_ms} ms"
+
+
+def _in_synchronisation(cluster: Cluster) -> FakeServer | None:
+    """A running replica that gets its data from the promoted master, as a leader sees it."""
+    for sentinel in cluster.each_up():
+        for master in sentinel.engine.state.masters.values():
+            for address, replica in master.replicas.items():
+                server = cluster.servers.get(address)
+                if replica.reconf is Reconf.IN_PROGRESS and server is not None and server.up:
+                    return server
+    return None
 
 
 def freeze_server(faults: Faults) -> str:
@@ -84,8 +96,8 @@ def freeze_server(faults: Faults) -> str:
 def thaw(faults: Faults, server: FakeServer) -> None:
     """SIGCONT."""
     if server.frozen:
-        server.frozen, server.touched_at_ms = False, faults.world.now_ms
-        faults.cluster.network.deliver_waiting(server)
+        server.touched_at_ms = faults.world.now_ms
+        server.thaw()
 
 
 def reply_errors(faults: Faults) -> str:
@@ -114,7 +126,7 @@ def pause_writes(faults: Faults) -> str:
 
 def change_priority(faults: Faults) -> str:
     """An operator changes a priority, often to 0."""
-    server = faults.rng.choice(list(faults.cluster.servers.values()))
+    server = faults.any_server()
     server.priority = faults.rng.choice((0, 0, 1, 100, 100))
     return f"{server.address} has priority {server.priority}"
 
@@ -135,13 +147,13 @@ def follow_another(faults: Faults) -> str:
 
 def delay_info(faults: Faults) -> str:
     """INFO shows old offsets and replicas."""
-    server = faults.rng.choice(list(faults.cluster.servers.values()))
+    server = faults.any_server()
     server.info_lag_ms = faults.length_ms()
     return f"{server.address} shows values that are up to {server.info_lag_ms} ms old"
 
 
 def refuse_orders(faults: Faults) -> str:
     """An ACL refuses the commands that sentinels need for a failover."""
-    server = faults.rng.choice(list(faults.cluster.servers.values()))
+    server = faults.any_server()
     server.refuses_orders = True
     return f"{server.address} {faults.undo_later(setattr, server, 'refuses_orders', False)}"

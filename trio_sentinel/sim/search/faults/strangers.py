@@ -13,7 +13,7 @@ from typing import Final
 from trio_sentinel.model.values import Address, Hello, RunId
 from trio_sentinel.sim.fast.cluster import Cluster
 from trio_sentinel.sim.properties.strangers import HOST, MADE_UP_EPOCH
-from trio_sentinel.sim.search.faults.context import Faults
+from trio_sentinel.sim.search.faults.context import Faults, hello_from
 
 GAPS_MS: Final = (100, 3000)
 MANY: Final = 40
@@ -39,26 +39,27 @@ class Stranger:
         return self._rng.choice([one.engine.state.my_id for one in self._cluster.sentinels.values()])
 
     def _publish(self, hello: Hello) -> None:
-        servers = [server for server in self._cluster.servers.values() if server.up and not server.frozen]
+        servers = [server for server in self._cluster.servers.values() if server.runs]
         if servers:
             self._rng.choice(servers).publish_for_client(hello)
 
     def announce_master(self, name: str) -> None:
         """A hello in the name of a real sentinel: it has moved, and there is another master."""
         epoch = self._rng.choice(EPOCHS)
-        self._publish(_hello(self._known_id(), name, Address(HOST, 6379), epoch))
+        self._publish(hello_from(Address(HOST, 26379), self._known_id(), epoch, name, Address(HOST, 6379), epoch))
 
     def announce_sentinels(self, name: str) -> None:
         """Many sentinels that never vote."""
-        master = self._cluster.sentinels[min(self._cluster.sentinels)].engine.state.masters.get(name)
-        for number in range(MANY if master is not None else 0):
-            assert master is not None
-            self._publish(_hello(RunId(f"{number:040x}"), name, master.address, 0, port=number + 1))
+        master = self._cluster.sentinels[min(self._cluster.sentinels)].master(name)
+        if master is None:
+            return
+        for number in range(MANY):
+            self._publish(hello_from(Address(HOST, number + 1), RunId(f"{number:040x}"), 0, name, master.address, 0))
 
     def ask_for_vote(self, name: str) -> None:
         """A question to one sentinel, under the next epoch or one of the highest. The candidate may be a real one."""
         sentinel = self._rng.choice(list(self._cluster.sentinels.values()))
-        master = sentinel.engine.state.masters.get(name)
+        master = sentinel.master(name)
         epoch = self._rng.choice((sentinel.engine.state.current_epoch + 1, *EPOCHS))
         candidate = self._rng.choice((RunId("e" * 40), self._known_id()))
         if master is not None and sentinel.up:
@@ -67,7 +68,7 @@ class Stranger:
     def repeat(self, name: str) -> None:
         """A hello that was signed once, long ago."""
         recorded = self._cluster.network.recorded
-        servers = [server for server in self._cluster.servers.values() if server.up and not server.frozen]
+        servers = [server for server in self._cluster.servers.values() if server.runs]
         if recorded and servers:
             self._rng.choice(servers).repeat_for_client(self._rng.choice(recorded))
 
@@ -77,19 +78,6 @@ class Stranger:
         if masters:
             guests = [Address(HOST, 7000 + self._rng.randrange(ANNOUNCED)) for _ in range(2)]
             self._rng.choice(masters).guests = tuple(dict.fromkeys(guests))
-
-
-def _hello(run_id: RunId, name: str, master: Address, epoch: int, port: int = 26379) -> Hello:
-    return Hello(
-        host=HOST,
-        port=port,
-        run_id=run_id,
-        current_epoch=epoch,
-        master=name,
-        master_host=master.host,
-        master_port=master.port,
-        config_epoch=epoch,
-    )
 
 
 DEEDS: Final[tuple[Callable[[Stranger, str], None], ...]] = (

@@ -16,7 +16,7 @@ def switchover(faults: Faults) -> str:
     """SENTINEL SWITCHOVER to any server of the master, and often a disaster at the worst moment of it."""
     name = faults.master_name()
     sentinel = faults.one_of_ours()
-    master = None if sentinel is None else sentinel.engine.state.masters.get(name)
+    master = None if sentinel is None else sentinel.master(name)
     if sentinel is None or master is None:
         return ""
     to = faults.rng.choice([None, master.address, *master.replicas, *master.replicas])
@@ -29,7 +29,7 @@ def switchover(faults: Faults) -> str:
         faults.cluster.coverage[f"switchover: {came}"] += 1
 
     def paused() -> Master | None:
-        known = sentinel.engine.state.masters.get(name) if sentinel.up else None
+        known = sentinel.master(name) if sentinel.up else None
         running = None if known is None else known.failover
         return known if running is not None and running.order is not None and running.pauses_writers else None
 
@@ -59,7 +59,7 @@ def _strike(faults: Faults, leader: SimSentinel, master: Master, worst: str) -> 
         cut_pairs(faults, {(here, there), (there, here)})
     elif worst in ("master", "replica") and (one := server if worst == "master" else candidate) is not None and one.up:
         one.kill()
-        faults.world.after(faults.length_ms(), faults.restart_server, one, one.life, False, 0)
-    elif worst == "freeze" and server is not None and server.up and not server.frozen:
+        faults.restart_later(one, faults.length_ms())
+    elif worst == "freeze" and server is not None and server.runs:
         server.frozen, server.touched_at_ms = True, faults.world.now_ms
         faults.world.after(faults.length_ms(), thaw, faults, server)
