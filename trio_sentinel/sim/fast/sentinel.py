@@ -145,12 +145,11 @@ class SimSentinel:
         self.up, self.host_up, self.frozen = True, True, False
         self.life += 1
         self.started_at_ms = self.world.now_ms
-        self.pongs, self.down_reports = {}, {}
+        self.pongs, self.down_reports, self.following, self.origins = {}, {}, {}, {}
         self._start_process()
 
     def _start_process(self) -> None:
         self.links, self.commands, self.answers, self.stalled = {}, {}, {}, []
-        self.following, self.origins = {}, {}
         self._computing, self._backlog = False, deque()
         self._saver = Saver(self)
         self._asked, self.current_input = set(), None

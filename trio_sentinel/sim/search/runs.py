@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
+from string import ascii_lowercase
 from typing import TypeAlias
 
 from trio_sentinel.model.settings import Detect, ExtraSettings, MasterSettings
@@ -85,7 +86,7 @@ def server_ip(group: int, number: int) -> str:
 
 def server_host(options: Options, group: int, number: int) -> str:
     """The host that sentinels and clients use for that server: a name in a run with host names."""
-    return f"db{number}.{'abc'[group]}.example" if options.named else server_ip(group, number)
+    return f"db{number}.{ascii_lowercase[group]}.example" if options.named else server_ip(group, number)
 
 
 def run(seed: int) -> Report:
