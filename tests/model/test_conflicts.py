@@ -134,11 +134,11 @@ def test_a_promotion_that_nobody_has_heard_of_gives_way_to_one_that_was_told() -
 # ---------------------------------------------------------------- a stock leader that never ends its failover
 
 
-def promoted_and_dead(*, peers: int = 2, dies: bool = True) -> Given:
-    """P1 has promoted R1 under epoch 3, which died soon. Elections for other masters have led to epoch 7."""
-    kit = given(peers=peers, epoch=7, failover_timeout_ms=20_000)
+def promoted_and_dead(*, peers: int = 2, epoch: int = 7, dies: bool = True) -> Given:
+    """P1 has promoted R1 under epoch 3, which died soon. Elections for other masters have led to `epoch`."""
+    kit = given(peers=peers, epoch=epoch, failover_timeout_ms=20_000)
     kit.lose(MASTER)
-    kit.hello(P1, epoch=7, config_epoch=3, master=R1)
+    kit.hello(P1, epoch=epoch, config_epoch=3, master=R1)
     kit.info(R1, master_info())
     if dies:
         kit.lose(R1)
@@ -148,8 +148,8 @@ def promoted_and_dead(*, peers: int = 2, dies: bool = True) -> Given:
 def goes_on(kit: Given, seconds: int, *, about: Address = MASTER) -> None:
     """P1 names R1 as the master, and asks for votes to replace another one."""
     for _ in range(seconds):
-        kit.hello(P1, epoch=7, config_epoch=3, master=R1)
-        kit.vote_asked(P1, 7, about=about)
+        kit.hello(P1, epoch=kit.engine.state.current_epoch, config_epoch=3, master=R1)
+        kit.vote_asked(P1, kit.engine.state.current_epoch, about=about)
         kit.wait(1000)
 
 
@@ -168,6 +168,23 @@ def test_a_leader_that_has_ended_its_failover_needs_no_further_epoch() -> None:
         kit.hello(P1, epoch=7, config_epoch=4, master=R1)
         kit.wait(1000)
     assert kit.master.config_epoch == 4
+
+
+def test_a_candidate_under_that_epoch_is_left_to_finish() -> None:
+    kit = promoted_and_dead(epoch=3)
+    goes_on(kit, 19)
+    kit.vote_asked(P2, 4, about=R1)
+    goes_on(kit, 15)
+    assert kit.master.config_epoch == 3
+    goes_on(kit, 10)
+    assert kit.master.config_epoch == 4
+
+
+def test_a_question_about_no_address_is_not_remembered() -> None:
+    """Whoever asks chooses its length."""
+    kit = promoted_and_dead()
+    goes_on(kit, 1, about=Address("x" * 100_000, 6379))
+    assert not kit.engine.observations.asked_in_vain
 
 
 def test_no_epoch_is_taken_for_a_master_that_works() -> None:

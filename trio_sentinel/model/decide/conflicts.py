@@ -8,6 +8,8 @@ they are stock sentinels or do not know this one, those who go by the worse one 
 
 Only where a majority is heard: elsewhere that epoch could be higher than one in which the others elect a leader. After
 a cut not all are heard at once, and few must not decide for many. So all are given the time to speak.
+
+Two more conflicts end by an epoch that nobody was elected for: see `give_way` and `free_leader`.
 """
 
 from __future__ import annotations
@@ -92,11 +94,12 @@ def give_way(s: Situation, master: Master, switch: Switch) -> Iterator[Event]:
 def free_leader(s: Situation, master: Master, leader: RunId) -> Iterator[Event]:
     """Take the next configuration epoch for my master, so that the stock leader that promoted it ends its failover.
 
-    If that server goes down before the other replicas follow it, stock never ends that failover (defect Q14). It goes
-    on asking for votes to replace the old master, and has neither an opinion nor a vote for the new one, until a hello
-    has a higher epoch. Any other leader has ended after `failover-timeout`.
+    If that server goes down before the other replicas follow it, stock never ends that failover (defect Q14). It has
+    neither an opinion nor a vote for the new master until a hello has a higher epoch. This shows while the old master
+    is down: it still asks for votes to replace that one after `failover-timeout`, when any other leader has ended.
 
-    The epoch is the lowest that does this, so it outranks no election that others have held since."""
+    The epoch is the lowest that does this, so it outranks no later election. A candidate that got my vote under that
+    very epoch is left to finish, because my hello would end its attempt."""
     asked, timer = s.observations.asked_in_vain, s.observations.masters[master.name]
     if not (asked and master.s_down) or leader not in master.peers or not _may_take_an_epoch(s, master):
         return
@@ -105,11 +108,13 @@ def free_leader(s: Situation, master: Master, leader: RunId) -> Iterator[Event]:
     opinion = s.opinion(master, leader)
     if asked_at_ms <= ends_at_ms + LAST_QUESTION_MS or asked_at_ms < opinion.hello_at_ms:
         return  # it may be at work, or have ended since
-    said = opinion.known_hello
+    said, epoch = opinion.known_hello, master.config_epoch + 1
     if said is None or said.config_epoch != master.config_epoch or contradicts(s, master, said):
         return
+    if master.leader_epoch == epoch and s.now_ms - (master.attempt_at_ms or 0) <= 2 * s.election_ms(master):
+        return
     if 1 + _votes(s, s.named(master), master.address) > master.voters // 2:
-        subject, epoch = s.state.subject_of_master(master), master.config_epoch + 1
+        subject = s.state.subject_of_master(master)
         if epoch > s.state.current_epoch:
             yield EpochRaised(epoch=epoch, subject=subject)
         yield ConfigEpochAdopted(subject=subject, epoch=epoch)
