@@ -1,8 +1,8 @@
 """What was heard: each input overwrites an observation. `PERCEIVE` names the function for each kind.
 
 Each function returns the masters whose rules must run; None if there is nothing more to do for that input. What was
-heard may also make a probe due sooner: then the timer is added to ``Situation.due_sooner``. News of a connection are
-noted in ``links.py`` and answers in ``probes/``; this file has what comes unasked, above all the hellos of others.
+heard may also make a probe due sooner: then the timer is added to ``Situation.due_sooner``. Changes of a connection are
+noted in ``links.py`` and the answers to probes in ``probes/``; this file has the rest, above all the hellos of others.
 """
 
 from __future__ import annotations
@@ -43,7 +43,7 @@ MAX_COPIES = 8
 """At most this many sentinels with my id are remembered."""
 HELLOS_OF_A_LIVING_ONE = 3
 MOST_SILENT_PERIODS = 5
-"""A sentinel that is forgotten lives if it says hello this many times, and never pauses for longer."""
+"""A forgotten sentinel counts as alive after this many hellos, with no gap longer than this many periods."""
 
 
 # ---------------------------------------------------------------- hellos of others
@@ -126,7 +126,7 @@ def _note_stranger(s: Situation, stranger: Stranger) -> None:
 
 
 def _note_dispute(s: Situation, master: Master) -> None:
-    """Another sentinel goes by another master under the same epoch."""
+    """Another sentinel names a different master under the same epoch."""
     timer = s.observations.masters[master.name]
     if timer.disputed_at_ms is None or not s.is_recent(timer.disputed_at_ms):
         timer.disputed_since_ms = s.now_ms

@@ -23,7 +23,7 @@ LOOK_MS: Final = 50
 QUIET_MS: Final = 1000
 """When several machines are about to stop, a leader that does not know of all orders yet may just be moving a master to
 one of them. So the machine may stop when all other sentinels know the order. One that is down, or a stock one, never
-says so: then no master must have been there for so long."""
+says so: then no master must have been there for this long."""
 
 
 OVER: Final = "GIVENUP Somebody has taken the order back, or the machine was started again"

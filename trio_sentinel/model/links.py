@@ -1,5 +1,5 @@
 """Links to servers and peers: when a connection is opened and given up, and what its beginning, its loss and a refused
-login mean. What is sent over it is in ``probes/``."""
+login mean. What is sent over it again and again is in ``probes/``, and orders are in ``react.py``."""
 
 from __future__ import annotations
 
@@ -52,7 +52,7 @@ MAX_DENIED = 16
 
 
 def _redial_due_ms(s: Situation, observed: LinkObservation, connection: ChannelObservation) -> Millis:
-    """When a connection that is not open is tried again: at once for the first time, then after ever longer times,
+    """When a connection that is not open is tried again: immediately the first time, then at growing intervals,
     rounded up so that many lost connections are tried at the same moment. Where time is short, a server that has been
     gone for a long time is tried half as often; one that was lost just now may be the only one to promote."""
     if connection.wanted_at_ms is None:
@@ -165,7 +165,8 @@ def follow_name(s: Situation, host: str) -> Iterator[Effect]:
 
 
 def lost(s: Situation, heard: i.LinkLost) -> tuple[str, ...] | None:
-    """A failed attempt changes nothing that a rule looks at; only the next one is planned."""
+    """A connection has ended, or an attempt has failed. After a failed attempt the rules run only where it may show
+    that the process of a master is gone."""
     observed = s.observations.of(heard.link)
     if observed is None:
         return None
@@ -173,7 +174,7 @@ def lost(s: Situation, heard: i.LinkLost) -> tuple[str, ...] | None:
     if heard.reason.startswith(OF_TLS):
         observed.complaint = heard.reason
     elif not was_open and heard.channel is Channel.COMMAND:
-        observed.complaint = ""  # nobody is there who could say it again
+        observed.complaint = ""  # it is unreachable, so its last error is out of date
     observed.lose(heard.channel, s.now_ms)
     s.due_sooner.append(observed)
     s.turns.end(observed)
@@ -315,14 +316,14 @@ def access_denied(s: Situation, heard: i.AccessDenied) -> None:
 
 
 def login_tried(s: Situation, heard: i.LoginTried) -> None:
-    """It is known now whether the next connection to a server could log in."""
+    """Note whether a new connection to the server could log in."""
     observed = s.observations.of(heard.link)
     if isinstance(observed, ServerObservation):
         observed.next_login = heard.error
 
 
 def orders_tried(s: Situation, heard: i.OrdersTried) -> tuple[str, ...] | None:
-    """It is known now whether a server would take the orders of a promotion."""
+    """Note whether the server would accept the commands of a promotion."""
     observed = s.observations.of(heard.link)
     if not isinstance(observed, ServerObservation):
         return None

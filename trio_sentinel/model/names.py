@@ -3,6 +3,7 @@
 A name may have several addresses, those of all servers in turn, or another one in each answer. So it is asked when a
 connection is needed, all its addresses are candidates, and no answer overrules a server that works. Where the name of a
 master leads to another address than before, the server there counts only once it says that it is a master.
+Addresses that lead nowhere are noted here, too.
 """
 
 from __future__ import annotations

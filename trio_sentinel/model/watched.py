@@ -39,7 +39,7 @@ CORRECTION_GAP_MS = (1000, 10_000)
 """A replica that does not obey gets the order again no sooner than this, and ever less often. The order is sent with an
 INFO, whose reply would cause the next order at once: one that cannot obey would get orders without end."""
 MAX_REMOVED = 1024
-"""Of at most this many removed masters it is remembered who belonged to them ..."""
+"""The members of at most this many removed masters are remembered ..."""
 MONITORED_AGAIN_MS = 60_000
 """... and no longer than this: later, other servers may have these addresses."""
 
@@ -167,7 +167,7 @@ def restart_clocks(s: Situation, name: str, but: Address | None) -> None:
     """After a switch or a reset, what was heard before no longer counts
     (protocol/failover.md 4, defect Q7, Q15). Connections stay: they lead to the same servers.
 
-    The silence of the server `but` goes on: I promoted it myself and have watched it since, and it may have died."""
+    The server `but` keeps its time without a reply: I promoted it and have watched it since, and it may have died."""
     timer = s.observations.masters[name]
     for observed in timer.servers.values():
         if observed.address != but:
@@ -267,7 +267,7 @@ def _promotion_seen(s: Situation, event: e.PromotionSeen) -> Iterator[Effect]:
 
 
 def _note_history(s: Situation, name: str, new: Address) -> None:
-    """The new master may die before its next INFO, and the one after it goes on from its history."""
+    """The new master may die before its next INFO, and its successor continues its history."""
     observed = s.observations.servers.get((name, new))
     if observed is not None and observed.told_as_master:
         s.observations.masters[name].kin.led = observed.replid
@@ -295,7 +295,7 @@ def _peer_changed(s: Situation, event: e.PeerEvicted | e.PeerAddressSpread) -> I
 
 
 def _forgotten(s: Situation, event: e.PeerForgotten | e.ReplicaForgotten) -> Iterator[Effect]:
-    """A member that has replaced one that is gone replaces no other."""
+    """A new member can replace only one that is gone."""
     timer = s.observations.masters[event.subject.master]
     if isinstance(event, e.ReplicaForgotten):
         if event.successor is not None:

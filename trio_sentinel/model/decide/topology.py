@@ -198,7 +198,7 @@ def correct(s: Situation, master: Master, replica: Replica, reading: InfoReading
         refused_at_ms = s.observations.masters[master.name].vote_refused_at_ms
         since_ms = max(replica.role_since_ms, master.attempt_at_ms or 0, refused_at_ms)
         settled = s.up_for(replica, wait_ms) and s.now_ms - since_ms > wait_ms
-        was_master = replica.was_master or observed.was_master  # else somebody may be filling a server of his own
+        was_master = replica.was_master or observed.was_master  # else somebody may be filling a server of their own
         replaced = settled or (was_master and _was_replaced(s, master, replica, observed))
         if replaced and not (_may_be_replaced(s, master) or _is_claimed(s, master, replica)):
             yield ReplicaConverted(subject=subject_of(s, master, replica), address=replica.address)

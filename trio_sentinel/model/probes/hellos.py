@@ -38,7 +38,7 @@ from trio_sentinel.model.values import (
 )
 
 RETRY_MS = 1000
-"""When a hello is tried again that was refused, or could not be made yet."""
+"""A hello that was refused, or could not be made yet, is tried again after this long."""
 GATHERED_MS = 4000
 """Hellos on a server may wait this long to be read together (``runtime/links/gathering.py``)."""
 REMINDER_PERIODS = 5
@@ -136,7 +136,7 @@ def _next_ms(s: Situation, told: ServerObservation | Opinion, sent_at_ms: Millis
 
 def _knows(s: Situation, opinion: Opinion) -> bool:
     """Whether a peer knows all that matters about a healthy master: then a reminder from time to time is enough.
-    News are told three times, or twice while time is short, because the peer may have to resolve a name first."""
+    A change is sent three times, or twice while time is short, because the peer may have to resolve a name first."""
     master = s.state.masters[opinion.master]
     if pace.is_urgent(master) or s.now_ms - opinion.news_at_ms < 2 * s.state.timing.publish_period_ms:
         return False
@@ -181,7 +181,7 @@ def server_due_ms(s: Situation, master: Master, observed: ServerObservation) -> 
 
 
 def is_left_paused(s: Situation, master: Master, observed: ServerObservation) -> bool:
-    """Whether the master has held its writers back since I voted for a leader that was to move it. That one has died.
+    """Whether the master has held its writers back since I voted for a leader that was to move it and has died.
     A master on Redis 6.2 that has handed over before would never end the pause by itself. While a master is down, there
     may be a newer leader at work."""
     greeting, voted_at_ms = observed.greeting, master.attempt_at_ms

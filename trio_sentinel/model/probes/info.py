@@ -44,13 +44,13 @@ LOGIN_PERIOD_MS = 30_000
 """Old connections live on when a password is changed, and the next failover closes them. So it is tried this often
 whether a new one could log in."""
 ORDERS_PERIOD_MS = 600_000
-"""It is tried this often whether a server would let us promote it; and with each INFO while it would not."""
+"""How often we check that a server would let us promote it. While it refuses, we check with each INFO."""
 INFO_BYTES_PER_MS = 4096
 FREE_INFO_BYTES = 65536
 """The share of one master: this many bytes of INFO in a millisecond, for all its servers together, beyond the free
 ones. An INFO has some 8000, so this matters only with dozens of replicas, or with much longer INFOs."""
 CROWD_GAP_MS = 500
-"""How long it is good enough for the period of INFO to know whether many masters are down."""
+"""How old the count of masters that are down may be when the period of INFO is chosen."""
 
 
 # ---------------------------------------------------------------- sending
@@ -83,7 +83,8 @@ def expect_info(s: Situation, name: str, address: Address) -> None:
 
 
 def _may_have_other_rights(s: Situation, observed: ServerObservation) -> bool:
-    """Rights are lost when nobody looks, and given back while everybody waits. The first INFO tells who is there."""
+    """Whether to check our right to promote it again: seldom while we have it, with each INFO while we do not, and only
+    after an INFO has identified the server."""
     if not observed.identified or observed.foreign or observed.refuses_login or s.lacks_time:
         return False
     tried_at_ms = observed.orders_tried_at_ms

@@ -2,7 +2,7 @@
 orders when they are connected again. Each tells back what it has, so it is known who knows what.
 
 A sentinel that is moving a master to a machine says that it knows the order to drain that one only after it has said
-where the master is. So when all say it, no master comes there any more unnoticed (``leaving.py``)."""
+where the master is. So once all have confirmed the order, no master moves there unnoticed (``leaving.py``)."""
 
 from __future__ import annotations
 
@@ -28,8 +28,8 @@ from trio_sentinel.model.values import (
 )
 
 FIRST_REPEAT_MS = 500
-"""A sentinel that does not tell the same orders is told again after this time: it may not know the one yet that told
-them. Each further time comes after twice as long ..."""
+"""A sentinel that does not tell the same orders is told again after this time: it may not know the sender
+yet. Each further time comes after twice as long ..."""
 REPEAT_MS = 10_000
 """... up to this, because it may be a stock one."""
 
@@ -55,6 +55,7 @@ def tell(s: Situation, observed: PeerObservation, effects: list[Effect]) -> Mill
 
 
 def _is_broken(s: Situation, observed: PeerObservation, what: What) -> bool:
+    """Whether a master is moving to a drained machine, or is there and this peer has not been told yet."""
     if not isinstance(what, Drain):
         return False
     masters = s.state.masters

@@ -38,7 +38,7 @@ def send(
     *,
     with_info: bool = False,
 ) -> Millis:
-    """Answered: one each period, or more often where the pace allows it; unanswered: one each half period
+    """Send a PING if one is due: once a period while they are answered, or more often at a quick pace; else twice
     (protocol/monitoring.md 4). `covered_ms`: see ``hellos.covers_ms``. `with_info`: one is due because an INFO is sent.
 
     Returns when to look again if no answer comes; ``next_ping_ms`` is when to look if one does."""

@@ -76,7 +76,7 @@ def ask(s: Situation, master: Master, observed: PeerObservation, opinion: Opinio
 
 
 def answered(s: Situation, heard: i.OpinionHeard) -> tuple[str, ...] | None:
-    """A reply counts only if it is about the current address of the master (defect Q15)."""
+    """A peer has answered. That counts only if it is about the current address of the master (defect Q15)."""
     peer = s.observations.peers.get(heard.peer.run_id)
     if peer is not None:
         links.note_reply(s, peer)
