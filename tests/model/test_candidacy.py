@@ -23,7 +23,14 @@ from tests.model.given import (
 )
 from trio_sentinel.model import effects as fx
 from trio_sentinel.model import events as e
-from trio_sentinel.model.candidacy import GONE_MS, MOST_RETRY_STEP_MS, RETRY_MS, STAND_JITTER_MS, STAND_STEP_MS
+from trio_sentinel.model.candidacy import (
+    GONE_MS,
+    MOST_RETRY_STEP_MS,
+    RETRY_MS,
+    SHORT_STEP_MS,
+    STAND_JITTER_MS,
+    STAND_STEP_MS,
+)
 from trio_sentinel.model.explain import outlook
 from trio_sentinel.model.situation import LEAST_ELECTION_MS
 from trio_sentinel.model.values import RunId
@@ -61,6 +68,18 @@ def test_nobody_waits_for_a_sentinel_that_died_with_the_master() -> None:
     kit.agree(P1)
     agreed = kit.master_down().one(e.AgreedDown)
     assert agreed.stand_at_ms - agreed.at_ms < STAND_JITTER_MS
+
+
+@pytest.mark.parametrize(("agreeing", "waits_ms"), [((P1,), SHORT_STEP_MS), ((P1, P2), STAND_STEP_MS)])
+def test_the_wait_for_the_first_candidate_is_short_while_it_says_that_the_master_is_up(agreeing, waits_ms) -> None:
+    """Its last PING may have been answered a quarter of a second after mine."""
+    kit = given(epoch=1, leader_epoch=1)  # P2 is the first one, and I am the second
+    kit.agree(*agreeing)
+    at_ms = kit.master_down().one(e.AgreedDown).at_ms
+    kit.wait_until(at_ms + waits_ms - 1)
+    assert not stood(kit)
+    kit.wait(STAND_JITTER_MS)
+    assert stood(kit)
 
 
 @pytest.mark.parametrize("lacking", ["priority", "link", "all", "data", "loaded"])

@@ -15,6 +15,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Final
 
+from trio_sentinel.model.observations import NEVER_MS
 from trio_sentinel.model.ranking import disqualified, has_the_only_data
 from trio_sentinel.model.reasons import Code
 from trio_sentinel.model.situation import Situation
@@ -24,6 +25,9 @@ from trio_sentinel.model.values import Millis, RunId
 STAND_STEP_MS: Final = 100
 """Candidates stand one after the other, each at least this much later than the one before, and as much as a vote takes.
 So the later ones vote instead of splitting the votes."""
+SHORT_STEP_MS: Final = 30
+"""The least step where all before me have just said that the master is up. A master that hangs is found down by one
+sentinel after the other, so they may not stand for a whole period of PINGs."""
 STAND_JITTER_MS: Final = 10
 MOST_STAND_STEP_MS: Final = 1000
 """The step does not grow beyond this, because the first candidate may have died just now."""
@@ -85,6 +89,18 @@ def stand_delay_ms(s: Situation, master: Master) -> Millis:
     return batch_ms + turn(s, master) * step_ms + s.rng.below(STAND_JITTER_MS)
 
 
+def passes_over_at_ms(s: Situation, master: Master) -> Millis:
+    """When I stand before my turn, because all before me have just said that the master is up; NEVER_MS if I do not.
+    Only for the first attempt, and not where several masters fall: one sentinel takes all of those."""
+    since_ms = master.o_down_since_ms
+    if since_ms is None or (master.attempt_at_ms or 0) >= (master.s_down_since_ms or 0) or len(s.fallen()) > 1:
+        return NEVER_MS
+    before = _before_me(s, master)
+    if not all(_says_up(s, master, run_id) for run_id in before):
+        return NEVER_MS
+    return since_ms + len(before) * max(SHORT_STEP_MS, _vote_ms(s, master))
+
+
 def turn(s: Situation, master: Master) -> int:
     """How many candidates stand before me. A candidate that sees nobody to promote comes last."""
     last = 0 if sees_a_successor(s, master) else 1 + len(master.peers)
@@ -92,13 +108,24 @@ def turn(s: Situation, master: Master) -> int:
 
 
 def place(s: Situation, master: Master) -> int:
-    """How many sentinels that answer come before me, by id. The order moves with each election of this master that led
+    """How many sentinels that answer come before me."""
+    return len(_before_me(s, master))
+
+
+def _before_me(s: Situation, master: Master) -> list[RunId]:
+    """The sentinels that answer and come before me, by id. The order moves with each election of this master that led
     to nothing, so that a slow first one does not stay first."""
     ids = sorted([s.state.my_id, *master.peers])
     moved = master.leader_epoch if master.leader_epoch > master.config_epoch else 0
     first = -moved % len(ids)
     order = ids[first:] + ids[:first]
-    return sum(1 for run_id in order[: order.index(s.state.my_id)] if answers(s, run_id))
+    return [run_id for run_id in order[: order.index(s.state.my_id)] if answers(s, run_id)]
+
+
+def _says_up(s: Situation, master: Master, run_id: RunId) -> bool:
+    """Whether a peer has answered that the master is up, since I have found it down."""
+    opinion = s.opinion(master, run_id)
+    return not opinion.master_down and opinion.answered_at_ms >= (master.s_down_since_ms or s.now_ms)
 
 
 def answers(s: Situation, run_id: RunId) -> bool:
