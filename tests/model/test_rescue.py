@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import pytest
 from msgspec.structs import replace
 
 from tests.model.given import DOWN_AFTER_MS, MASTER, NAME, R1, R2, Given, Heard, given, master_info, replica_info
@@ -124,3 +125,17 @@ def test_a_master_that_has_the_only_data_is_made_the_master_again() -> None:
     assert heard.all(fx.UnpauseWriters)[0] == fx.UnpauseWriters(kit.master.link(), False, restore=True)
     assert kit.master.config_epoch == kit.master.failover_epoch, "no older configuration can replace it"
     assert kit.info(MASTER, master_info(keys=11)).has(e.CameBack)
+
+
+@pytest.mark.parametrize(("leader", "restored"), [(R1, True), (R2, False)])
+def test_an_empty_server_that_says_it_is_a_master_matters_only_if_the_master_follows_it(leader, restored) -> None:
+    """Then somebody may have promoted it on purpose. Else it is an old master that has lost its disk."""
+    kit = given(replicas=2)
+    kit.info(MASTER, master_info(keys=11))
+    kit.info(R1, replica_info(keys=0, master_link_up=False, master_link_down_ms=-1000))
+    kit.info(R2, master_info(keys=0))
+    kit.info(MASTER, replica_info(leader, keys=11, master_link_up=False, master_link_down_ms=-1000))
+    kit.agree()
+    heard = kit.wait(DOWN_AFTER_MS + 10_000)
+    assert not heard.has(e.PromotionSent)
+    assert any(order.restore for order in heard.all(fx.UnpauseWriters)) is restored

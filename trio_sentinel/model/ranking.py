@@ -232,13 +232,13 @@ def lacks_data(s: Situation, master: Master, replica: Replica, observed: ServerO
 
 
 def has_the_only_data(s: Situation, master: Master) -> bool:
-    """Whether the master was made a replica, and waits for data from servers that are replicas and have none. To make
-    one of these the master would delete what is left, so it must be the master again."""
+    """Whether the master was made a replica, follows no master, and no other server has any data. To make one of these
+    the master would delete what is left, so it must be the master again."""
     observed, replicas = s.server(master), [one for one in master.replicas.values() if not one.s_down]
     if master.role is not Role.REPLICA or observed.master_link_up or not observed.keys or not observed.command.open:
         return False
-    empty = (one.role is Role.REPLICA and s.server(master, one.address).keys == 0 for one in replicas)
-    return bool(replicas) and all(empty)
+    leads = any(one.role is Role.MASTER and s.follows(observed, one.address) for one in replicas)
+    return bool(replicas) and not leads and all(s.server(master, one.address).keys == 0 for one in replicas)
 
 
 def _was_linked(s: Situation, master: Master, observed: ServerObservation, mine: str | None) -> bool:
