@@ -44,12 +44,18 @@ def _went_down(history: History, sentinel: SimSentinel, replayed: ReplayedSentin
 
 
 def _looks_foreign(history: History, sentinel: SimSentinel, master: Master) -> bool:
-    """Whether the master tells no history that is in the file of a sentinel, and an unknown sentinel watches it. It
-    looks just the same when another deployment has got its address."""
+    """Whether the master tells no history that is in the file of a sentinel, and an unknown sentinel watches it,
+    or a known one under another name. It looks just the same when another deployment has got its address."""
     server = history.cluster.servers[master.address]
     told = {server.replid, server.replid2}
     others = {one.own_id for one in history.cluster.sentinels.values() if one is not sentinel}
-    return told.isdisjoint(master.histories) and not others.issubset(master.peers)
+    renamed = any(
+        isinstance(one.event, e.MasterMonitored)
+        and one.event.subject.master != master.name
+        and one.event.snapshot.address == master.address
+        for one in history.cluster.event_log
+    )
+    return told.isdisjoint(master.histories) and (renamed or not others.issubset(master.peers))
 
 
 def _is_gone(history: History, sentinel: SimSentinel, master: Master) -> None:
