@@ -164,6 +164,22 @@ def test_a_server_that_was_a_replica_since_its_start_was_promoted_by_somebody() 
     assert not kit.wait(3000).has(e.ReplicaConverted)
 
 
+def test_a_server_that_was_promoted_again_is_no_old_master_because_the_new_one_was_heard_late() -> None:
+    """Its history was known here before that of the master, and is the newer one all the same."""
+    kit = given(peers=2)
+    kit.info(MASTER, master_info(run_id=OLD, replid="old"))
+    kit.lose(R1)
+    kit.hello(P1, epoch=5, config_epoch=5, master=R1)
+    kit.info(MASTER, replica_info(R1, run_id=OLD, replid="old", master_link_up=False))
+    kit.wait(100)
+    for run_id in (P1, P2):
+        kit.hello(run_id, epoch=5, config_epoch=5, master=R1)
+    kit.info(MASTER, master_info(run_id=OLD, replid="newest", replid2="old", replid2_until=1001))
+    kit.servers[R1].info = master_info(replid="new", replid2="old", replid2_until=1001)
+    kit.find(R1)
+    assert not kit.wait(1800).has(e.ReplicaConverted)
+
+
 def test_a_sentinel_that_alone_knows_the_new_master_waits() -> None:
     """The others may just have promoted the old one again."""
     kit = replaced(named_by=())

@@ -236,9 +236,9 @@ def _was_replaced(s: Situation, master: Master, replica: Replica, observed: Serv
     or was cut off, or was started again. Then the current master has a newer history, or its process is a new one;
     and a majority of sentinels still names the current master, so nobody has just promoted this one.
 
-    It may have been promoted again if there is an epoch above that of the configuration, or if its data go on from
-    those of the current master. Then the majority must have said so two seconds after it was seen as a master, since
-    its leader may need this long to save the promotion."""
+    It may have been promoted again if there is an epoch above that of the configuration, if its data go on from those
+    of the current master, or if the same process has begun a history since the switch. Then the majority must have said
+    so two seconds after it was seen as a master, since its leader may need this long to save the promotion."""
     if max(master.leader_epoch, s.observations.masters[master.name].vote_refused_epoch) > master.config_epoch:
         return False
     since_ms, period_ms = observed.restarted_at_ms, s.state.timing.publish_period_ms
@@ -246,8 +246,10 @@ def _was_replaced(s: Situation, master: Master, replica: Replica, observed: Serv
         since_ms = s.now_ms - 3 * period_ms
     if since_ms is None:
         return False
-    kin, mine = s.observations.masters[master.name].kin, s.server(master).replid
-    if s.state.current_epoch > master.config_epoch or goes_on_from(kin, observed.replid or "", mine or ""):
+    timer, mine = s.observations.masters[master.name], s.server(master).replid
+    began = observed.restarted_at_ms is None and observed.replid_since_ms > timer.followed_at_ms
+    goes_on = goes_on_from(timer.kin, observed.replid or "", mine or "")
+    if began or goes_on or s.state.current_epoch > master.config_epoch:
         since_ms = max(since_ms, replica.role_since_ms + period_ms)
     return _name_it(s, master, since_ms) > master.voters // 2
 
