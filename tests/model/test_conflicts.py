@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
-from tests.model.given import MASTER, P1, P2, P3, P4, R1, Given, given, master_info
+from tests.model.given import MASTER, NAME, P1, P2, P3, P4, R1, Given, given, master_info
 from trio_sentinel.model import events as e
-from trio_sentinel.model.values import Address, RunId
+from trio_sentinel.model import inputs as i
+from trio_sentinel.model.values import Address, PeerLink, RunId
 
 
 def split(**more: int) -> Given:
@@ -188,8 +189,10 @@ def test_a_question_about_no_address_is_not_remembered() -> None:
 
 
 def test_no_epoch_is_taken_for_a_master_that_works() -> None:
+    """Nobody is asked about it, but an answer may come after it is back."""
     kit = promoted_and_dead(dies=False)
     goes_on(kit, 30)
+    kit.hear(i.OpinionHeard(peer=PeerLink(P1), master=NAME, address=R1, down=False, leader=None, leader_epoch=0))
     assert kit.master.config_epoch == 3
 
 

@@ -125,12 +125,18 @@ def the_machine_of_the_master_is_lost(seed: int) -> float:
     return until_replaced(deployment, master)
 
 
-def the_new_master_dies_too(seed: int) -> float:
-    """While the last replica copies its data, and one of three sentinels is dead."""
-    deployment = deployed(seed)
+def with_long_copies(seed: int, **more: Any) -> Deployment:
+    """A client writes, and a replica needs a minute to follow another master."""
+    deployment = deployed(seed, **more)
     for server in deployment.cluster.servers.values():
         server.resync_ms, server.backlog_writes = (60_000, 60_000), 0
     deployment.start_writing(0.05)
+    return deployment
+
+
+def the_new_master_dies_too(seed: int) -> float:
+    """While the last replica copies its data, and one of three sentinels is dead."""
+    deployment = with_long_copies(seed)
     deployment.advance(10)
     first = deployment.servers[0]
     deployment.kill("s3")
@@ -174,10 +180,7 @@ def test_there_is_a_master_again_soon_although(story: Callable[[int], float]) ->
 @pytest.mark.parametrize("stock", ["redis 7", "valkey 9"])
 def test_the_new_master_of_a_stock_leader_dies_too(stock: str) -> None:
     """Left alone, that leader would never end its failover (defect Q14), and one of three sentinels is dead."""
-    deployment = deployed(0, stock=(stock, None, None))
-    for server in deployment.cluster.servers.values():
-        server.resync_ms, server.backlog_writes = (60_000, 60_000), 0
-    deployment.start_writing(0.05)
+    deployment = with_long_copies(0, stock=(stock, None, None))
     deployment.advance(11)
     deployment.kill("s3")
     first = deployment.servers[0]
