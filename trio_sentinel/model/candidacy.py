@@ -2,7 +2,8 @@
 
 How long to wait follows from what is known, and not from `failover-timeout` as in stock:
 
-1. Candidates stand one after the other, in an order that all of them know. Those who do not answer are passed over.
+1. Candidates stand one after the other, in an order that all of them know. Those who do not answer are passed over,
+   and those who still find the master up get less time.
 2. After an election that nobody can have won, the losers stand again in that order. If somebody may have won it, they
    first give that one the time to tell of the new master.
 3. A sentinel that got votes is left to work for as long as an election may take, or until it no longer answers.
