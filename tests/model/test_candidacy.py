@@ -67,7 +67,7 @@ def test_nobody_waits_for_a_sentinel_that_died_with_the_master() -> None:
     kit.peers[P2].silent()
     kit.agree(P1)
     agreed = kit.master_down().one(e.AgreedDown)
-    assert agreed.stand_at_ms - agreed.at_ms < STAND_JITTER_MS
+    assert agreed.stand_at_ms == agreed.at_ms
 
 
 @pytest.mark.parametrize(("agreeing", "waits_ms"), [((P1,), SHORT_STEP_MS), ((P1, P2), STAND_STEP_MS)])

@@ -30,6 +30,8 @@ SHORT_STEP_MS: Final = 30
 """The least step where all before me have just said that the master is up. A master that hangs is found down by one
 sentinel after the other, so they may not stand for a whole period of PINGs."""
 STAND_JITTER_MS: Final = 10
+"""Added by chance, because two candidates that reach different sentinels may take the same turn. The first one does not
+wait: a tie costs it RETRY_MS now and then, and this would be added to every failover."""
 MOST_STAND_STEP_MS: Final = 1000
 """The step does not grow beyond this, because the first candidate may have died just now."""
 VOTE_ROUND_TRIPS: Final = 3
@@ -87,7 +89,8 @@ def stand_delay_ms(s: Situation, master: Master) -> Millis:
     others = max(0, len(s.fallen()) - 1)
     step_ms += min(CROWD_STEP_MS * others, MOST_CROWD_STEP_MS)
     batch_ms = min(BATCH_WAIT_MS * others, MOST_BATCH_WAIT_MS)
-    return batch_ms + turn(s, master) * step_ms + s.rng.below(STAND_JITTER_MS)
+    before = turn(s, master)
+    return batch_ms + (before * step_ms + s.rng.below(STAND_JITTER_MS) if before else 0)
 
 
 def passes_over_at_ms(s: Situation, master: Master) -> Millis:
