@@ -39,6 +39,10 @@ class Acknowledged:
         if server == self._named(name):
             self._writes.setdefault(name, []).append(write)
 
+    def lacking(self, name: str, server: FakeServer) -> list[Write]:
+        """The writes that count, and that `server` does not have."""
+        return [write for write in self._writes.get(name, ()) if not server.has(write)]
+
     def is_master(self, server: Address) -> bool:
         """Whether the newest configuration of any master names this server."""
         names = {name for one in self.cluster.each_up() for name in one.engine.state.masters}
@@ -72,8 +76,7 @@ class Acknowledged:
             return  # a name leads this sentinel to another server, whose data it has seen
         if not chosen.up or chosen.run_id != master.replicas[address].run_id:
             return  # the process that told what it has ended a moment ago
-        writes = self._writes[master.name]
-        lacking = [write for write in writes if not chosen.has(write)]
+        writes, lacking = self._writes[master.name], self.lacking(master.name, chosen)
         if not lacking:
             return
         ordered = master.failover is not None and master.failover.mode is FailoverMode.FORCED

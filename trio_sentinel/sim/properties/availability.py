@@ -46,7 +46,14 @@ class Availability:
     def begin(self) -> None:
         self.cluster.world.every(LOOK_EVERY_MS, self._look)
 
+    def can_all_decide(self, name: str) -> bool:
+        """Whether all sentinels work and know each other, are enough to elect a leader, and are not paused."""
+        everybody = list(self.cluster.sentinels.values())
+        well = all(one.up and _works(one, name) and not is_paused(one, name) for one in everybody)
+        return well and len(self._deciding(name, everybody)) == len(everybody)
+
     def _look(self) -> None:
+        self.cluster.checker.returns.look()
         for name in self.cluster.settings:
             working = [one for one in self.cluster.each_up() if _works(one, name)]
             if any(is_paused(one, name) for one in working):
@@ -61,7 +68,7 @@ class Availability:
 
     def _is_missing(self, name: str, deciding: list[SimSentinel]) -> None:
         """Require that it has not been so for too long."""
-        now_ms, usable = self.cluster.world.now_ms, self._usable(name, deciding)
+        now_ms, usable = self.cluster.world.now_ms, self.usable(name, deciding)
         sentinels = tuple((one.name, one.life) for one in deciding)
         lives = tuple(server.life for server in self.cluster.servers.values())
         situation = len(self.cluster.notes), tuple(usable), sentinels, lives
@@ -79,7 +86,7 @@ class Availability:
         if cluster.has_stock or cluster.checker.history.duplicate_ids or not cluster.network.names.is_well:
             return []
         reaching = (
-            self._friends(name, [one for one in working if self._usable(name, [one], address)])
+            self._friends(name, [one for one in working if self.usable(name, [one], address)])
             for address, home in cluster.master_names.items()
             if home == name
         )
@@ -106,7 +113,7 @@ class Availability:
         clear = self.cluster.network.is_clear(one.address.host, other.address.host)
         return clear and addresses == [other.address, one.address]
 
-    def _usable(self, name: str, deciding: list[SimSentinel], *addresses: Address) -> list[Address]:
+    def usable(self, name: str, deciding: list[SimSentinel], *addresses: Address) -> list[Address]:
         """The servers, or those at `addresses`, that may be promoted: these sentinels know and reach them, and they
         answer, obey, have data and a priority above 0, and have not been without their master for too long."""
         return [

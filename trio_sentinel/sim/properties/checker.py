@@ -24,6 +24,7 @@ from trio_sentinel.sim.properties.broken import require
 from trio_sentinel.sim.properties.deadlines import ENDS, Deadlines
 from trio_sentinel.sim.properties.operator_requests import OPERATOR_REQUESTS
 from trio_sentinel.sim.properties.records import History, ReplayedSentinel
+from trio_sentinel.sim.properties.returns import Returns
 from trio_sentinel.sim.properties.server_commands import DECISIONS
 from trio_sentinel.sim.properties.standing import Orders
 
@@ -53,6 +54,7 @@ class Checker:
         self.deadlines = Deadlines(cluster)
         self.availability = Availability(cluster)
         self.acknowledged = Acknowledged(cluster)
+        self.returns = Returns(cluster)
         self.orders = Orders(cluster)
 
     # ------------------------------------------------------------ start and end of a process

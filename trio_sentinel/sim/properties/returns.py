@@ -1,0 +1,100 @@
+"""A master that comes back does no harm (properties 44 and 45).
+
+One that was replaced takes writes that will be lost. One that was started again with older data has them copied by its
+replicas. Both are a race of seconds, which any other fault may decide: so both are judged while nothing else is broken.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Hashable, Iterator
+from typing import TYPE_CHECKING, Final
+
+from trio_sentinel.model.events import MasterMonitored, MasterReset, MasterSwitched, ServerRebooted
+from trio_sentinel.sim.properties.broken import require
+
+if TYPE_CHECKING:
+    from trio_sentinel.sim.fast.cluster import Cluster, FakeServer, RecordedEvent, SimSentinel
+
+DEMOTED_MS: Final = 5000
+"""How long a master that was replaced may take writes: it is connected again, and each sentinel says hello."""
+RESCUED_MS: Final = 3000
+"""How long a master may be named that lacks writes of a replica. The replica copies its data after five seconds."""
+QUICK_SAVE_MS: Final = 100
+
+
+class Returns:
+    """Looks for masters that are back and must not stay masters."""
+
+    def __init__(self, cluster: Cluster) -> None:
+        self.cluster = cluster
+        self._since_ms: dict[Hashable, int] = {}
+        """What is wrong now, and since when nothing has changed about it."""
+
+    def look(self) -> None:
+        """To be called once a second."""
+        now_ms, before = self.cluster.world.now_ms, self._since_ms
+        self._since_ms = {}
+        for name in self.cluster.settings:
+            for number, limit_ms, server, text in self._wrong(name):
+                lives = tuple(one.life for one in (*self.cluster.servers.values(), *self.cluster.each_up()))
+                situation = number, server.address, len(self.cluster.notes), lives
+                since_ms = self._since_ms[situation] = before.get(situation, now_ms)
+                require(now_ms - since_ms <= limit_ms, number, f"for {now_ms - since_ms} ms {server.address} {text}")
+
+    def _wrong(self, name: str) -> Iterator[tuple[int, int, FakeServer, str]]:
+        """The property, its time, the server and what it does."""
+        cluster = self.cluster
+        servers = [cluster.servers[address] for address, home in cluster.master_names.items() if home == name]
+        unlinked = [server for server in servers if server.runs and (server.master is None or not server.link_up)]
+        master = self._agreed(name) if len(unlinked) > 1 else None
+        if master is None or not master.writable:
+            return
+        for server in unlinked:
+            if server.master is None and self._was_replaced(name, server, master):
+                yield 44, DEMOTED_MS, server, f"takes writes, though {master.address} has replaced it"
+            elif server.master == master.address and self._has_lost_writes(name, server, master):
+                yield 45, RESCUED_MS, master, f"stays the master without writes that {server.address} has"
+
+    def _agreed(self, name: str) -> FakeServer | None:
+        """The server that all sentinels name under one epoch, if nothing is wrong with them or the network."""
+        cluster = self.cluster
+        if cluster.network.has_faults or any(one.save_ms[1] > QUICK_SAVE_MS for one in cluster.sentinels.values()):
+            return None
+        if not cluster.checker.availability.can_all_decide(name):
+            return None
+        named = {(master.current_address, master.config_epoch) for master in cluster.watching(name).values()}
+        return cluster.servers.get(named.pop()[0]) if len(named) == 1 else None
+
+    def _was_replaced(self, name: str, server: FakeServer, master: FakeServer) -> bool:
+        """Whether a sentinel has seen `master` take the place of `server`, and no attempt has been made since."""
+        watching = self.cluster.watching(name)
+        if server is master or not (server.writable and server.obeys) or server.guests:
+            return False
+        if any(view.leader_epoch > view.config_epoch or view.failover is not None for view in watching.values()):
+            return False
+        promoted_at_ms = server.history[-1][0] if server.history else 0
+        changes = (self._last_change(name, one) for one, view in watching.items() if server.address in view.replicas)
+        return any(
+            isinstance(one.event, MasterSwitched) and one.event.old == server.address and one.at_ms > promoted_at_ms
+            for one in changes
+        )
+
+    def _has_lost_writes(self, name: str, server: FakeServer, master: FakeServer) -> bool:
+        """Whether a usable replica has acknowledged writes that its master lost by a restart, which all have seen."""
+        checker, watching = self.cluster.checker, self.cluster.watching(name)
+        if master.has(server.last_write) or not any(map(server.has, checker.acknowledged.lacking(name, master))):
+            return False
+        changes = (self._last_change(name, one, master.run_id) for one in watching)
+        seen = all(isinstance(one.event, ServerRebooted) for one in changes)
+        return seen and bool(checker.availability.usable(name, list(watching), server.address))
+
+    def _last_change(self, name: str, sentinel: SimSentinel, run_id: str | None = None) -> RecordedEvent:
+        """The event since which a sentinel watches the present master, or its later restart as `run_id`."""
+        return next(
+            one
+            for one in reversed(self.cluster.event_log)
+            if one.who == sentinel.name
+            and isinstance(event := one.event, MasterSwitched | MasterMonitored | MasterReset | ServerRebooted)
+            and event.subject.master == name
+            and (not isinstance(event, ServerRebooted) or event.run_id == run_id)
+        )
