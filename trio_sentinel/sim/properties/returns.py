@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Hashable, Iterator
 from typing import TYPE_CHECKING, Final
 
-from trio_sentinel.model.events import MasterMonitored, MasterReset, MasterSwitched, ServerRebooted
+from trio_sentinel.model.events import MasterMonitored, MasterReset, MasterSwitched, ServerIdentified, ServerRebooted
 from trio_sentinel.sim.properties.broken import require
 
 if TYPE_CHECKING:
@@ -66,18 +66,30 @@ class Returns:
         return cluster.servers.get(named.pop()[0]) if len(named) == 1 else None
 
     def _was_replaced(self, name: str, server: FakeServer, master: FakeServer) -> bool:
-        """Whether a sentinel has seen `master` take the place of `server`, and no attempt has been made since."""
+        """Whether a sentinel that knew `server` has seen `master` take its place, and nobody has stood since.
+        With a replica that is not known, it could be the master of others."""
         watching = self.cluster.watching(name)
         if server is master or not (server.writable and server.obeys) or server.guests:
             return False
         if any(view.leader_epoch > view.config_epoch or view.failover is not None for view in watching.values()):
             return False
-        promoted_at_ms = server.history[-1][0] if server.history else 0
-        changes = (self._last_change(name, one) for one, view in watching.items() if server.address in view.replicas)
-        return any(
-            isinstance(one.event, MasterSwitched) and one.event.old == server.address and one.at_ms > promoted_at_ms
-            for one in changes
-        )
+        promoted_at_ms = _promoted_at_ms(server)
+        if promoted_at_ms >= _promoted_at_ms(master):
+            return False  # both were masters when one was chosen: their histories do not show which
+        its_own = {server.address, *(one.address for one in server.replicas())}
+        for sentinel, view in watching.items():
+            last = self._last_change(name, sentinel)
+            switched = isinstance(last.event, MasterSwitched) and last.event.old == server.address
+            if switched and last.at_ms > promoted_at_ms and its_own <= view.replicas.keys():
+                if self._knew(sentinel, server, last.at_ms):
+                    return True
+        return False
+
+    def _knew(self, sentinel: SimSentinel, server: FakeServer, before_ms: int) -> bool:
+        """Whether the present process of a sentinel had heard from `server` by then."""
+        heard = (one for one in self.cluster.event_log if sentinel.started_at_ms <= one.at_ms < before_ms)
+        identified = (one.event for one in heard if one.who == sentinel.name)
+        return any(isinstance(event, ServerIdentified) and event.address == server.address for event in identified)
 
     def _has_lost_writes(self, name: str, server: FakeServer, master: FakeServer) -> bool:
         """Whether a usable replica has acknowledged writes that its master lost by a restart, which all have seen."""
@@ -98,3 +110,7 @@ class Returns:
             and event.subject.master == name
             and (not isinstance(event, ServerRebooted) or event.run_id == run_id)
         )
+
+
+def _promoted_at_ms(master: FakeServer) -> int:
+    return master.history[-1][0] if master.history else 0
