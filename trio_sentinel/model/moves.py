@@ -84,6 +84,8 @@ class Moves:
 
     def due_ms(self) -> Millis:
         """When to look again."""
+        if not self._moves:
+            return NEVER_MS  # nearly always, and this is asked after each input
         waiting = ((name, move) for name, move in self._moves.items() if move.again_at_ms is not None)
         return min((self._again_at_ms(name, move) for name, move in waiting), default=NEVER_MS)
 

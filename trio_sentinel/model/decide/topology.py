@@ -183,14 +183,16 @@ def correct(s: Situation, master: Master, replica: Replica, reading: InfoReading
     have just been promoted. So the wait begins anew with each attempt that I make or am asked to vote for: the leader's
     hello comes within it.
     """
-    failover = master.failover
+    observed, failover = s.server(master, replica.address), master.failover
+    is_elsewhere = follows_another(s, master, observed)
+    if reading.role is not Role.MASTER and not (is_elsewhere or observed.handing_over):
+        return  # nearly always
     if (failover is not None and failover.promoted == replica.address) or not s.sane(master):
         return
     if not belonging.may_follow(s, master, replica.address, master.address):
         return
     if s.same_server(replica, master):
         return  # the master under another name: it must not be ordered to follow itself
-    observed = s.server(master, replica.address)
     if observed.corrected_at_ms is not None and s.now_ms - observed.corrected_at_ms < observed.correction_gap_ms:
         return
     if reading.role is Role.MASTER:
@@ -202,9 +204,6 @@ def correct(s: Situation, master: Master, replica: Replica, reading: InfoReading
         replaced = settled or (was_master and _was_replaced(s, master, replica, observed))
         if replaced and not (_may_be_replaced(s, master) or _is_claimed(s, master, replica)):
             yield ReplicaConverted(subject=subject_of(s, master, replica), address=replica.address)
-        return
-    is_elsewhere = follows_another(s, master, observed)
-    if reading.role is not Role.REPLICA or not (is_elsewhere or observed.handing_over):
         return
     wait_ms = master.settings.failover_timeout_ms
     changed_at_ms = master.changing_since_ms
