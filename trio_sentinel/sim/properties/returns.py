@@ -10,16 +10,19 @@ from collections.abc import Hashable, Iterator
 from typing import TYPE_CHECKING, Final
 
 from trio_sentinel.model.events import MasterMonitored, MasterReset, MasterSwitched, ServerIdentified, ServerRebooted
+from trio_sentinel.model.values import ServerLink
 from trio_sentinel.sim.properties.broken import require
 
 if TYPE_CHECKING:
     from trio_sentinel.sim.fast.cluster import Cluster, FakeServer, RecordedEvent, SimSentinel
 
 DEMOTED_MS: Final = 5000
-"""How long a master that was replaced may take writes: it is connected again, and each sentinel says hello."""
+"""How long a master that was replaced may take writes while a sentinel is connected: the others say hello twice."""
 RESCUED_MS: Final = 3000
 """How long a master may be named that lacks writes of a replica. The replica copies its data after five seconds."""
 QUICK_SAVE_MS: Final = 100
+KNOWN_MS: Final = 1000
+"""A sentinel that is started with an old file hears of the new master sooner, and has not seen what led to it."""
 
 
 class Returns:
@@ -81,7 +84,7 @@ class Returns:
             last = self._last_change(name, sentinel)
             switched = isinstance(last.event, MasterSwitched) and last.event.old == server.address
             if switched and last.at_ms > promoted_at_ms and its_own <= view.replicas.keys():
-                if self._knew(sentinel, server, last.at_ms):
+                if self._knew(sentinel, server, last.at_ms - KNOWN_MS) and _reaches(sentinel, name, server):
                     return True
         return False
 
@@ -110,6 +113,12 @@ class Returns:
             and event.subject.master == name
             and (not isinstance(event, ServerRebooted) or event.run_id == run_id)
         )
+
+
+def _reaches(sentinel: SimSentinel, name: str, server: FakeServer) -> bool:
+    """A name may still lead elsewhere for a while."""
+    leads_there = sentinel.place_of(server.address) == server.address
+    return leads_there and sentinel.is_connected(ServerLink(name, server.address))
 
 
 def _promoted_at_ms(master: FakeServer) -> int:
