@@ -158,7 +158,7 @@ def _note_copy(s: Situation, hello: Hello) -> None:
 
 def _pause_answered(s: Situation, heard: i.PauseAnswered) -> tuple[str, ...] | None:
     """Replies come in order: every INFO after this one was written while writers were paused."""
-    observed = s.observations.servers.get((heard.link.master, heard.link.address))
+    observed = s.observations.servers.get(heard.link)
     if observed is None:
         return None
     s.due_sooner.append(observed)
@@ -167,7 +167,7 @@ def _pause_answered(s: Situation, heard: i.PauseAnswered) -> tuple[str, ...] | N
 
 
 def _master_stopped(s: Situation, heard: i.MasterStopped) -> tuple[str, ...] | None:
-    observed = s.observations.servers.get((heard.link.master, heard.link.address))
+    observed = s.observations.servers.get(heard.link)
     if observed is None:
         return None
     s.due_sooner.append(observed)

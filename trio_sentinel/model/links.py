@@ -299,7 +299,7 @@ def note_reply(s: Situation, observed: ServerObservation | PeerObservation) -> N
 
 def pubsub_heard(s: Situation, heard: i.PubSubHeard) -> None:
     """Anything that comes over a pub/sub connection shows that it works."""
-    observed = s.observations.servers.get((heard.link.master, heard.link.address))
+    observed = s.observations.servers.get(heard.link)
     if observed is not None:
         observed.pubsub.heard_at_ms = s.now_ms
 

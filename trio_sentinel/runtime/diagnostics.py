@@ -105,15 +105,14 @@ class Diagnostics:
     def _hello(self, heard: HelloHeard) -> None:
         """Without ``resolve-hostnames`` the hello of a sentinel that announces a host name is ignored; this line says
         why."""
-        hello = heard.hello
-        if self._state.peer_rules.required and self._is_new_stranger(heard):
+        hello, state = heard.hello, self._state
+        if state.peer_rules.required and self._is_new_stranger(heard):
             where = Address(hello.host, hello.port)
             text = f"{where} says that it is a sentinel of {hello.master}, and does not prove it: ignored"
             self._log(Level.WARNING, text)
             return
-        if not self._state.settings.resolve_hostnames and hello.master in self._state.masters:
-            if not is_ip(hello.host):
-                self._fail(hello.host)
+        if not (state.settings.resolve_hostnames or is_ip(hello.host)) and hello.master in state.masters:
+            self._fail(hello.host)
 
     def _bad_hello(self, heard: BadHelloHeard) -> None:
         if heard.master in self._state.masters:

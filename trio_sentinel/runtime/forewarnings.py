@@ -8,6 +8,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Final
 
+import trio
+
 from trio_sentinel.interfaces import Log, Model
 from trio_sentinel.model.explain import outlook, shown
 from trio_sentinel.model.reasons import Code, Reason, told_of
@@ -15,7 +17,7 @@ from trio_sentinel.model.state import Master
 from trio_sentinel.model.values import Level
 
 AT_ONCE: Final = 50
-"""How many masters one call looks at: a few milliseconds."""
+"""How many masters one call looks at."""
 SAID: Final = 100
 TOLD: Final = frozenset(
     code.value
@@ -50,7 +52,8 @@ class Forewarnings:
         """Master -> place, code, and whether the master was down -> how often it was there, or `SAID`. An obstacle
         is logged again when a failover is needed."""
 
-    def look(self) -> None:
+    async def look(self) -> None:
+        """Look at the next masters. Clients are served in between."""
         masters = self._model.state.masters
         if not self._waiting:
             self._waiting = list(masters)
@@ -59,6 +62,7 @@ class Forewarnings:
         for name in names:
             if (master := masters.get(name)) is not None:
                 self._look_at(master)
+                await trio.lowlevel.checkpoint()
 
     def _look_at(self, master: Master) -> None:
         model = self._model

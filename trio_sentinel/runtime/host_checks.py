@@ -31,7 +31,7 @@ class HostChecks:
     _saves: ConfigWriter
     _sockets: Sockets
     _find_unusable: FindUnusable
-    _look_ahead: Callable[[], None] = lambda: None
+    _look_ahead: Callable[[], Awaitable[None]] = trio.lowlevel.checkpoint
     """Called after each check (``forewarnings.py``)."""
     _found: tuple[HostProblem, ...] = ()
     _reported: dict[HostProblemKind, str] = Factory(dict)
@@ -48,7 +48,7 @@ class HostChecks:
                 problems.insert(0, HostProblem(of_saves, ""))
             self._found = tuple(problems)
             self._tell()
-            self._look_ahead()
+            await self._look_ahead()
             await trio.sleep(CHECK_S)
 
     def report(self, what: HostProblemKind, detail: str | None) -> None:

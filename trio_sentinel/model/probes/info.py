@@ -169,7 +169,7 @@ def _eager_since_ms(s: Situation, master: Master, observed: ServerObservation) -
 
 def answered(s: Situation, heard: i.InfoHeard) -> tuple[str, ...] | None:
     """An INFO has come, or an error in its place."""
-    observed = s.observations.servers.get((heard.link.master, heard.link.address))
+    observed = s.observations.servers.get(heard.link)
     if observed is None:
         return None
     links.note_reply(s, observed)

@@ -154,7 +154,7 @@ def script_to_kill(s: Situation, heard: i.PingAnswered) -> Iterator[Effect]:
     """SCRIPT KILL, once in each S_DOWN period, to a server that says BUSY (protocol/monitoring.md 4.1)."""
     if not isinstance(heard.link, ServerLink):
         return
-    server, observed = s.server_of(heard.link), s.observations.servers.get((heard.link.master, heard.link.address))
+    server, observed = s.server_of(heard.link), s.observations.servers.get(heard.link)
     if server is None or observed is None:
         return
     down = server[0].s_down if server[1] is None else server[1].s_down
