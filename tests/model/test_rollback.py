@@ -7,6 +7,7 @@ import pytest
 from tests.model.given import MASTER, NAME, P1, P2, R1, R2, Given, given, master_info, replica_info
 from trio_sentinel.model import effects as fx
 from trio_sentinel.model import events as e
+from trio_sentinel.model import inputs as i
 from trio_sentinel.model.histories import ROLLBACK_MS
 
 OLD, NEW = "1" * 40, "2" * 40
@@ -178,6 +179,20 @@ def test_a_server_that_was_promoted_again_is_no_old_master_because_the_new_one_w
     kit.servers[R1].info = master_info(replid="new", replid2="old", replid2_until=1001)
     kit.find(R1)
     assert not kit.wait(1800).has(e.ReplicaConverted)
+
+
+def test_a_server_is_no_old_master_only_because_it_answers_first_after_a_start_of_the_sentinel() -> None:
+    """Both go on from the same history, and a sentinel that is not heard yet may have promoted it."""
+    kit = replaced()
+    kit.servers[MASTER].reachable, kit.servers[R1].reachable = True, False
+    kit.servers[MASTER].info = master_info(run_id=NEW, replid="its", replid2="new", replid2_until=1500)
+    kit.restart()
+    kit.hear(i.FormerMasters(((NAME, MASTER),)))
+    kit.servers[R1].info = master_info(run_id="3" * 40, replid="mine", replid2="new", replid2_until=1500)
+    kit.find(R1)
+    kit.hello(P1, epoch=5, config_epoch=5, master=R1)
+    assert not kit.wait(3000).has(e.ReplicaConverted)
+    assert kit.wait(7000).has(e.ReplicaConverted)
 
 
 def test_a_sentinel_that_alone_knows_the_new_master_waits() -> None:

@@ -258,7 +258,10 @@ def _has_older_history(s: Situation, master: Master, observed: ServerObservation
     mine = s.server(master)
     if mine.former is not None and s.now_ms - mine.former.at_ms <= ROLLBACK_MS and observed.replid != mine.replid2:
         return False  # its restart began the new history, perhaps after somebody promoted the other server
-    return is_older(s.observations.masters[master.name].kin, mine.replid, observed.replid)
+    kin = s.observations.masters[master.name].kin
+    if observed.replid not in kin.histories and not goes_on_from(kin, mine.replid or "", observed.replid or ""):
+        return False  # it may only have answered first, when this sentinel was started
+    return is_older(kin, mine.replid, observed.replid)
 
 
 def _is_claimed(s: Situation, master: Master, replica: Replica) -> bool:
