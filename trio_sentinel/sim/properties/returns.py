@@ -7,6 +7,7 @@ replicas. Both are a race of seconds, which any other fault may decide: so both 
 from __future__ import annotations
 
 from collections.abc import Hashable, Iterator
+from itertools import takewhile
 from typing import TYPE_CHECKING, Final
 
 from trio_sentinel.model.events import MasterMonitored, MasterReset, MasterSwitched, ServerIdentified, ServerRebooted
@@ -23,6 +24,8 @@ RESCUED_MS: Final = 3000
 QUICK_SAVE_MS: Final = 100
 KNOWN_MS: Final = 1000
 """A sentinel that is started with an old file hears of the new master sooner, and has not seen what led to it."""
+BEGINNINGS: Final = MasterMonitored | MasterReset | MasterSwitched
+"""After these a sentinel watches a master anew."""
 
 
 class Returns:
@@ -69,50 +72,55 @@ class Returns:
         return cluster.servers.get(named.pop()[0]) if len(named) == 1 else None
 
     def _was_replaced(self, name: str, server: FakeServer, master: FakeServer) -> bool:
-        """Whether a sentinel that knew `server` has seen `master` take its place, and nobody has stood since.
-        With a replica that is not known, it could be the master of others."""
+        """Whether a sentinel has seen `master` take the place of `server`, and nobody has stood since."""
         watching = self.cluster.watching(name)
         if server is master or not (server.writable and server.obeys) or server.guests:
             return False
         if any(view.leader_epoch > view.config_epoch or view.failover is not None for view in watching.values()):
             return False
-        promoted_at_ms = _promoted_at_ms(server)
-        if promoted_at_ms >= _promoted_at_ms(master):
+        if _promoted_at_ms(server) >= _promoted_at_ms(master):
             return False  # both were masters when one was chosen: their histories do not show which
-        its_own = {server.address, *(one.address for one in server.replicas())}
-        for sentinel, view in watching.items():
-            last = self._last_change(name, sentinel)
-            switched = isinstance(last.event, MasterSwitched) and last.event.old == server.address
-            if switched and last.at_ms > promoted_at_ms and its_own <= view.replicas.keys():
-                if self._knew(sentinel, server, last.at_ms - KNOWN_MS) and _reaches(sentinel, name, server):
-                    return True
-        return False
+        its_own = {server.address, *(one.address for one in server.replicas())}  # with others it may be a stranger
+        return any(
+            its_own <= view.replicas.keys() and _reaches(one, name, server) and self._saw_it_go(name, one, server)
+            for one, view in watching.items()
+        )
 
-    def _knew(self, sentinel: SimSentinel, server: FakeServer, before_ms: int) -> bool:
-        """Whether the present process of a sentinel had heard from `server` by then."""
-        heard = (one for one in self.cluster.event_log if sentinel.started_at_ms <= one.at_ms < before_ms)
-        identified = (one.event for one in heard if one.who == sentinel.name)
-        return any(isinstance(event, ServerIdentified) and event.address == server.address for event in identified)
+    def _saw_it_go(self, name: str, sentinel: SimSentinel, server: FakeServer) -> bool:
+        """Whether the present process of a sentinel has heard `server` as its master, which nobody made anything else,
+        and has switched from it to the present one."""
+        events = self._events(name, sentinel)
+        *_, began, switched = None, *(one for one in events if isinstance(one.event, BEGINNINGS))
+        if began is None or not isinstance(switched.event, MasterSwitched) or began.at_ms < _promoted_at_ms(server):
+            return False
+        heard = (one.event for one in events if began.at_ms <= one.at_ms < switched.at_ms - KNOWN_MS)
+        identified = any(isinstance(event, ServerIdentified) and event.address == server.address for event in heard)
+        return identified and switched.event.old == server.address
 
     def _has_lost_writes(self, name: str, server: FakeServer, master: FakeServer) -> bool:
         """Whether a usable replica has acknowledged writes that its master lost by a restart, which all have seen."""
         checker, watching = self.cluster.checker, self.cluster.watching(name)
         if master.has(server.last_write) or not any(map(server.has, checker.acknowledged.lacking(name, master))):
             return False
-        changes = (self._last_change(name, one, master.run_id) for one in watching)
-        seen = all(isinstance(one.event, ServerRebooted) for one in changes)
+        seen = all(self._saw_restart(name, sentinel, master) for sentinel in watching)
         return seen and bool(checker.availability.usable(name, list(watching), server.address))
 
-    def _last_change(self, name: str, sentinel: SimSentinel, run_id: str | None = None) -> RecordedEvent:
-        """The event since which a sentinel watches the present master, or its later restart as `run_id`."""
-        return next(
+    def _saw_restart(self, name: str, sentinel: SimSentinel, master: FakeServer) -> bool:
+        """Whether a sentinel has found the present process in the place of another one, while that was its master."""
+        latest = (one.event for one in reversed(self._events(name, sentinel)))
+        since = takewhile(lambda event: not isinstance(event, BEGINNINGS), latest)
+        return any(isinstance(event, ServerRebooted) and event.run_id == master.run_id for event in since)
+
+    def _events(self, name: str, sentinel: SimSentinel) -> list[RecordedEvent]:
+        """What the present process of a sentinel has noted about the servers of a master."""
+        return [
             one
-            for one in reversed(self.cluster.event_log)
+            for one in self.cluster.event_log
             if one.who == sentinel.name
-            and isinstance(event := one.event, MasterSwitched | MasterMonitored | MasterReset | ServerRebooted)
-            and event.subject.master == name
-            and (not isinstance(event, ServerRebooted) or event.run_id == run_id)
-        )
+            and one.at_ms >= sentinel.started_at_ms
+            and isinstance(one.event, BEGINNINGS | ServerIdentified | ServerRebooted)
+            and one.event.subject.master == name
+        ]
 
 
 def _reaches(sentinel: SimSentinel, name: str, server: FakeServer) -> bool:
