@@ -130,6 +130,11 @@ def test_the_sentinel_that_is_informed_best_tells_it(better: MasterReport) -> No
     assert best_informed({A: worse, B: better}) is best_informed({B: worse, A: better}) is better
 
 
+def test_a_leader_that_is_known_to_be_stuck_does_not_tell_that_it_is_at_work() -> None:
+    knowing = replace(told_by(B, master="sdown"), problems=(Reason(code="stuck-leader", text=""),))
+    assert best_informed({A: told_by(A, master="failover"), B: knowing}) is knowing
+
+
 def test_equally_informed_sentinels_have_one_that_tells_it_on_each_host() -> None:
     reports = {one: told_by(one) for one in (B, A, C)}
     assert best_informed(reports) is best_informed(dict(reversed(reports.items()))) is reports[A]

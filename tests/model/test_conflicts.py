@@ -6,6 +6,7 @@ from tests.model.given import MASTER, NAME, P1, P2, P3, P4, R1, Given, given, ma
 from trio_sentinel.model import events as e
 from trio_sentinel.model import inputs as i
 from trio_sentinel.model.values import Address, PeerLink, RunId
+from trio_sentinel.wire.notifications import notifications_of
 
 
 def split(**more: int) -> Given:
@@ -160,6 +161,8 @@ def test_q14_a_leader_that_outlasts_failover_timeout_is_freed_once_by_the_lowest
     assert kit.master.config_epoch == 3, "it may still be at work"
     goes_on(kit, 10)
     assert (kit.master.address, kit.master.config_epoch) == (R1, 4)
+    (told,) = (line for one in kit.log if isinstance(one, e.ConfigEpochAdopted) for line in notifications_of(one))
+    assert told.line.startswith(f"sentinel {P1} ") and told.line.endswith("new master is down. Epoch 4 ends it")
 
 
 def test_a_leader_that_has_ended_its_failover_needs_no_further_epoch() -> None:

@@ -24,6 +24,7 @@ from tests.model.given import (
     peer_address,
     replica_info,
 )
+from tests.model.test_conflicts import goes_on, promoted_and_dead
 from trio_sentinel.model import effects as fx
 from trio_sentinel.model import events as e
 from trio_sentinel.model import inputs as i
@@ -481,6 +482,22 @@ def the_last_attempt_found_nobody_to_promote() -> Given:
     kit.master_down()
     kit.wait(30_300)
     return kit
+
+
+@situation(
+    Code.STUCK_LEADER,
+    "master: Sentinel 10.0.1.2:26379 still leads the last failover, and gives no vote. It is made to end it in 11 s",
+)
+def a_stock_leader_does_not_end_its_failover() -> Given:
+    kit = promoted_and_dead()
+    goes_on(kit, 10)
+    return kit
+
+
+def test_a_leader_that_asks_no_more_is_not_said_to_lead() -> None:
+    kit = a_stock_leader_does_not_end_its_failover()
+    kit.wait(3000)
+    assert Code.STUCK_LEADER.value not in {reason.code for _, reason in reasons(report(kit))}
 
 
 @situation(

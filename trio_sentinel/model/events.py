@@ -353,6 +353,8 @@ class ConfigEpochAdopted(Struct, frozen=True, kw_only=True):
     durable: ClassVar[bool] = True
     subject: Subject
     epoch: Epoch
+    freed: Subject | None = None
+    """That leader."""
 
 
 # ---------------------------------------------------------------- detection

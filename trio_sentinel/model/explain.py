@@ -8,7 +8,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from trio_sentinel.model import advice, belonging, candidacy, trust, views
-from trio_sentinel.model.decide import agreement, departures, failover, liveness, rescue
+from trio_sentinel.model.decide import agreement, conflicts, departures, failover, liveness, rescue
 from trio_sentinel.model.in_force import pause_of
 from trio_sentinel.model.observations import MOVES_KEPT, NEVER_MS, Observations, Opinion, Unusable
 from trio_sentinel.model.problems import locked_out, refusals
@@ -356,6 +356,7 @@ def _problems(s: Situation, master: Master, found: QuorumView) -> Iterator[Reaso
             text = f"{shown(s.state, replica.address)} is a master, too, by its own word: what is written there is lost"
             yield because(Code.SAYS_MASTER, text)
         yield from _unseen(s, master, replica)
+    yield from _stuck_leaders(s, master)
     yield from _unresolved(s, master.address)
     yield from (_why_unusable(one) for one in advice.announced_badly(s, master))
     if is_loopback(s.state.ip(master.address.host)):
@@ -374,6 +375,17 @@ def _problems(s: Situation, master: Master, found: QuorumView) -> Iterator[Reaso
         text = f"{found.usable} of {master.voters} sentinels can vote. If {one} fails, no failover is possible"
         missing = _missing(s, master)
         yield because(Code.NO_SPARE_SENTINEL, text + missing, how=_how_to_spare(s, master, found, missing))
+
+
+def _stuck_leaders(s: Situation, master: Master) -> Iterator[Reason]:
+    """`conflicts.free_leader`, told. A leader that ends its failover by itself asks no more once the master is down."""
+    lately_ms = max(master.s_down_since_ms or 0, s.now_ms - 3 * s.state.timing.ask_period_ms)
+    for run_id, peer in master.peers.items():
+        if conflicts.still_led_at_ms(s, master, run_id) > lately_ms:
+            left_ms = conflicts.freed_after_ms(s, master) - s.now_ms
+            when = f"in {length(left_ms)}" if left_ms > 0 else "as soon as a majority is heard"
+            text = f"Sentinel {shown(s.state, peer.address)} still leads the last failover, and gives no vote"
+            yield because(Code.STUCK_LEADER, f"{text}. It is made to end it {when}", master=master.name)
 
 
 def _why_unusable(one: Unusable) -> Reason:

@@ -56,6 +56,7 @@ class Code(enum.Enum):
     PAUSED = "paused"
     RECENT_ATTEMPT = "recent-attempt"
     VOTED_FOR_ANOTHER = "voted-for-another"
+    STUCK_LEADER = "stuck-leader"
     ITS_TURN = "its-turn"
     OTHER_ELECTIONS = "other-elections"
     NO_MORE_EPOCHS = "no-more-epochs"
@@ -135,6 +136,7 @@ HINTS: Final[dict[Code, str]] = {
     Code.PAUSED: "{when}: trio-sentinel resume {name}",
     Code.RECENT_ATTEMPT: "Put in order what is named beside this",
     Code.VOTED_FOR_ANOTHER: "Nothing to do: if that sentinel fails, another one takes over",
+    Code.STUCK_LEADER: "If its vote is needed and you cannot wait: SENTINEL FAILOVER {master}, at another sentinel",
     Code.ITS_TURN: "Nothing to do: sentinels begin one after the other, so that they do not split the votes",
     Code.OTHER_ELECTIONS: "Nothing to do: the elections that run are decided first",
     Code.NO_MORE_EPOCHS: "Somebody sent this epoch. Stop all sentinels, and lower the epochs in their files",

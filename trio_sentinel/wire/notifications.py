@@ -226,6 +226,13 @@ def _master_switched(event: e.MasterSwitched) -> Notifications:
     return tuple(told)
 
 
+def _epoch_adopted(event: e.ConfigEpochAdopted) -> Notifications:
+    if event.freed is None:
+        return ()
+    text = f"{event.freed} does not end its failover, whose new master is down. Epoch {event.epoch} ends it"
+    return (log_line(WARNING, text),)
+
+
 def _of_another(level: Level, channel: str, subject: Subject) -> Notification:
     """About an instance that is not the subject of the event."""
     return replace(notification(level, channel, str(subject)), about=subject)
@@ -305,7 +312,7 @@ TABLE: Final[dict[type[e.Event], _Row]] = {
     e.ReplicaConverted: _about_subject((NOTICE, "+convert-to-slave")),
     e.ReplicaRepointed: _about_subject((NOTICE, "+fix-slave-config")),
     e.MasterSwitched: _master_switched,
-    e.ConfigEpochAdopted: _not_published,
+    e.ConfigEpochAdopted: _epoch_adopted,
     e.WentDown: _about_subject((WARNING, "+sdown")),
     e.CameBack: _about_subject((WARNING, "-sdown")),
     e.AgreedDown: lambda event: (

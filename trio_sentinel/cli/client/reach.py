@@ -36,9 +36,10 @@ def best_informed(reports: Mapping[str, MasterReport]) -> MasterReport:
     """The report of the sentinel that knows the newest master and reaches the most. Of equal ones the lowest id
     decides, so that it is the same one on each host."""
 
-    def knowledge(report: MasterReport) -> tuple[int, bool, int, bool]:
+    def knowledge(report: MasterReport) -> tuple[int, bool, bool, int, bool]:
         own = report.sentinels[0].reasons if report.sentinels else ()
-        return report.config_epoch, report.state in ("odown", "failover"), sum(seen(report).values()), not own
+        stuck = any(one.code == Code.STUCK_LEADER.value for one in report.problems)  # that one says it is at work
+        return report.config_epoch, stuck, report.state in ("odown", "failover"), sum(seen(report).values()), not own
 
     by_id = sorted(reports.values(), key=lambda report: report.sentinels[0].id if report.sentinels else "")
     return max(by_id, key=knowledge)

@@ -20,7 +20,7 @@ from typing import Final
 from trio_sentinel.model.events import ConfigEpochAdopted, EpochRaised, Event, MasterSwitched
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master, Replica
-from trio_sentinel.model.values import MAX_EPOCH, Address, Hello, Role, RunId, Subject
+from trio_sentinel.model.values import MAX_EPOCH, Address, Hello, Millis, Role, RunId, Subject
 
 SPOKEN_PERIODS: Final = 2
 """After this many periods all have said whom they go by."""
@@ -100,24 +100,35 @@ def free_leader(s: Situation, master: Master, leader: RunId) -> Iterator[Event]:
 
     The epoch is the lowest that does this, so it outranks no later election. A candidate that got my vote under that
     very epoch is left to finish, because my hello would end its attempt."""
-    asked, timer = s.observations.asked_in_vain, s.observations.masters[master.name]
-    if not (asked and master.s_down) or leader not in master.peers or not _may_take_an_epoch(s, master):
+    if leader not in master.peers or not _may_take_an_epoch(s, master):
         return
-    asked_at_ms = max((asked.get((leader, s.state.address_key(old)), 0) for old in master.replicas), default=0)
-    ends_at_ms = max(timer.followed_at_ms, timer.since_ms) + master.settings.failover_timeout_ms
-    opinion = s.opinion(master, leader)
-    if asked_at_ms <= ends_at_ms + LAST_QUESTION_MS or asked_at_ms < opinion.hello_at_ms:
+    asked_at_ms, epoch = still_led_at_ms(s, master, leader), master.config_epoch + 1
+    if asked_at_ms <= freed_after_ms(s, master) or asked_at_ms < s.opinion(master, leader).hello_at_ms:
         return  # it may be at work, or have ended since
-    said, epoch = opinion.known_hello, master.config_epoch + 1
-    if said is None or said.config_epoch != master.config_epoch or contradicts(s, master, said):
-        return
     if master.leader_epoch == epoch and s.now_ms - (master.attempt_at_ms or 0) <= 2 * s.election_ms(master):
         return
     if 1 + _votes(s, s.named(master), master.address) > master.voters // 2:
         subject = s.state.subject_of_master(master)
         if epoch > s.state.current_epoch:
             yield EpochRaised(epoch=epoch, subject=subject)
-        yield ConfigEpochAdopted(subject=subject, epoch=epoch)
+        freed = s.state.subject_of_peer(master, leader, master.peers[leader].address)
+        yield ConfigEpochAdopted(subject=subject, epoch=epoch, freed=freed)
+
+
+def still_led_at_ms(s: Situation, master: Master, peer: RunId) -> Millis:
+    """When a peer that names my master, which is down, last asked for votes to replace the one before; 0: never."""
+    asked, said = s.observations.asked_in_vain, s.opinion(master, peer).known_hello
+    if not (asked and master.s_down) or said is None:
+        return 0
+    if said.config_epoch != master.config_epoch or contradicts(s, master, said):
+        return 0
+    return max((asked.get((peer, s.state.address_key(old)), 0) for old in master.replicas), default=0)
+
+
+def freed_after_ms(s: Situation, master: Master) -> Millis:
+    """A leader that still asks after this moment will never end its failover."""
+    timer = s.observations.masters[master.name]
+    return max(timer.followed_at_ms, timer.since_ms) + master.settings.failover_timeout_ms + LAST_QUESTION_MS
 
 
 def _may_take_an_epoch(s: Situation, master: Master) -> bool:
