@@ -131,6 +131,7 @@ FIELDS: Final[dict[type[e.Event], Callable[[Any], dict[str, Any]]]] = {
     e.ReplicaConverted: _about,
     e.ReplicaRepointed: _about,
     e.MasterSwitched: _master_switched,
+    e.ConfigEpochAdopted: lambda event: _about(event, config_epoch=event.epoch),
     e.WentDown: lambda event: _about(event, why=event.why or None, failing_ms=event.failing_ms),
     e.CameBack: _about,
     e.AgreedDown: lambda event: _about(
