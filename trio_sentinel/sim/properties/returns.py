@@ -42,10 +42,15 @@ class Returns:
         self._since_ms = {}
         for name in self.cluster.settings:
             for number, limit_ms, server, text in self._wrong(name):
-                lives = tuple(one.life for one in (*self.cluster.servers.values(), *self.cluster.each_up()))
+                lives = self._lives()
                 situation = number, server.address, len(self.cluster.notes), lives
                 since_ms = self._since_ms[situation] = before.get(situation, now_ms)
                 require(now_ms - since_ms <= limit_ms, number, f"for {now_ms - since_ms} ms {server.address} {text}")
+
+    def _lives(self) -> tuple[int, ...]:
+        """Another value whenever a process was started."""
+        cluster = self.cluster
+        return *(one.life for one in cluster.servers.values()), *(one.life for one in cluster.each_up())
 
     def _wrong(self, name: str) -> Iterator[tuple[int, int, FakeServer, str]]:
         """The property, its time, the server and what it does."""
@@ -90,8 +95,11 @@ class Returns:
         """Whether the present process of a sentinel has heard `server` as its master, which nobody made anything else,
         and has switched from it to the present one."""
         events = self._events(name, sentinel)
-        *_, began, switched = None, *(one for one in events if isinstance(one.event, BEGINNINGS))
-        if began is None or not isinstance(switched.event, MasterSwitched) or began.at_ms < _promoted_at_ms(server):
+        beginnings = [one for one in events if isinstance(one.event, BEGINNINGS)]
+        if len(beginnings) < 2:
+            return False
+        began, switched = beginnings[-2:]
+        if not isinstance(switched.event, MasterSwitched) or began.at_ms < _promoted_at_ms(server):
             return False
         heard = (one.event for one in events if began.at_ms <= one.at_ms < switched.at_ms - KNOWN_MS)
         identified = any(isinstance(event, ServerIdentified) and event.address == server.address for event in heard)
