@@ -106,9 +106,10 @@ class Returns:
         return identified and switched.event.old == server.address
 
     def _has_lost_writes(self, name: str, server: FakeServer, master: FakeServer) -> bool:
-        """Whether a usable replica has acknowledged writes that its master lost by a restart, which all have seen."""
+        """Whether a usable replica has acknowledged writes that its master lost by a restart, which all have seen.
+        One that has taken more since than it lost stays the master."""
         checker, watching = self.cluster.checker, self.cluster.watching(name)
-        if master.has(server.last_write) or not any(map(server.has, checker.acknowledged.lacking(name, master))):
+        if server.offset <= master.offset or not any(map(server.has, checker.acknowledged.lacking(name, master))):
             return False
         seen = all(self._saw_restart(name, sentinel, master) for sentinel in watching)
         return seen and bool(checker.availability.usable(name, list(watching), server.address))
