@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from tests.model.given import MASTER, NAME, P1, P3, R1, R2, R3, Given, beside, given, master_info, replica_info
+from tests.model.given import MASTER, NAME, P1, P2, P3, R1, R2, R3, Given, beside, given, master_info, replica_info
 from trio_sentinel.model import effects as fx
 from trio_sentinel.model import events as e
 from trio_sentinel.model import inputs as i
@@ -402,6 +402,21 @@ def test_master_of_another_name_is_not_taken_for_this_one_started_again() -> Non
     kit.hear(i.InfoHeard(there, theirs, b""))
     replaced(kit, MASTER, theirs, gone_ms=1000)
     assert kit.engine.observations.servers[NAME, MASTER].foreign == 'it belongs to the master "theirs"'
+    assert THEIR_REPLICA not in kit.master.replicas
+
+
+def test_master_of_another_name_is_not_taken_for_the_one_that_the_others_have_promoted() -> None:
+    """Their hellos have only its name, which leads to that master here."""
+    kit = healthy(names=(NAME, "theirs"))
+    theirs, there = stranger(replicas=(THEIR_REPLICA,)), ServerLink("theirs", beside(MASTER, 1))
+    kit.hear(i.InfoHeard(there, master_info(run_id="4" * 40, replid=NEW, keys=1), b""))
+    kit.hear(i.InfoHeard(there, theirs, b""))
+    kit.hello(P1)
+    replaced(kit, R1, theirs, gone_ms=1000)
+    for run_id in (P1, P2, P1, P2):
+        kit.hello(run_id, epoch=1, config_epoch=1, master=R1)
+        kit.wait(3000)
+    assert kit.engine.observations.servers[NAME, R1].foreign == 'it belongs to the master "theirs"'
     assert THEIR_REPLICA not in kit.master.replicas
 
 

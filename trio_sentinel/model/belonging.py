@@ -100,9 +100,9 @@ def judge(s: Situation, master: Master, observed: ServerObservation, reading: In
     goes_on = reading.replid2 in kin.histories and not used_by_others and not _ran_before(s, observed, reading)
     by_history = reading.replid in kin.histories or goes_on  # else it may be a copy that others made of our data
     if not (by_history or reading.run_id in kin.processes):
-        other = _other_master_of(s, master, reading, kin)
-        if other is not None and not _follows_ours(s, master, reading):  # else an operator moves it from there to here
-            return f'it belongs to the master "{other}"'
+        elsewhere = _belongs_elsewhere(s, master, reading, kin)
+        if elsewhere and not _follows_ours(s, master, reading):  # else an operator moves it from there to here
+            return elsewhere
         if observed.is_master:
             why = _why_no_master_of_ours(s, observed, reading, unknown, kin)
             if why:
@@ -168,9 +168,9 @@ def _remember(known: dict[str, None], one: str) -> None:
         del known[next(iter(known))]
 
 
-def _other_master_of(s: Situation, master: Master, reading: InfoReading, kin: Kin) -> str | None:
-    """The name of another master that this sentinel watches, and to which this process or its data belong. Two names
-    for the same servers have an address, a process or a history in common."""
+def _belongs_elsewhere(s: Situation, master: Master, reading: InfoReading, kin: Kin) -> str:
+    """That this process or its data belong to another master that this sentinel watches; empty if they do not. Two
+    names for the same servers have an address, a process or a history in common."""
     for name, timer in s.observations.masters.items():
         theirs = timer.kin
         if name != master.name and (reading.run_id in theirs.processes or reading.replid in theirs.histories):
@@ -178,8 +178,8 @@ def _other_master_of(s: Situation, master: Master, reading: InfoReading, kin: Ki
             others -= {reading.run_id, reading.replid, reading.replid2}
             apart = others and others.isdisjoint(kin.histories.keys() | kin.processes.keys())
             if kin.histories and apart and _servers(master).isdisjoint(_servers(s.state.masters[name])):
-                return name
-    return None
+                return f'it belongs to the master "{name}"'
+    return ""
 
 
 def _servers(master: Master) -> set[Address]:
@@ -349,6 +349,8 @@ def _compare_with_file(s: Situation, master: Master, observed: ServerObservation
     """
     kin = s.observations.masters[master.name].kin
     if reading.replid is not None and kin.histories.keys().isdisjoint((reading.replid, reading.replid2)):
+        if elsewhere := _belongs_elsewhere(s, master, reading, kin):
+            return elsewhere  # whatever the members say: its name may lead to another server for them
         if not _members_call_it_master(s, master, reading):
             since_ms = max(observed.command.opened_at_ms or s.now_ms, kin.doubted_at_ms)
             if observed.loading or s.now_ms - since_ms < ACQUAINTED_MS:
