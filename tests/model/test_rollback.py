@@ -9,6 +9,7 @@ from trio_sentinel.model import effects as fx
 from trio_sentinel.model import events as e
 from trio_sentinel.model import inputs as i
 from trio_sentinel.model.histories import ROLLBACK_MS
+from trio_sentinel.model.values import Address
 
 OLD, NEW = "1" * 40, "2" * 40
 
@@ -121,6 +122,33 @@ def comes_back(kit: Given, **info: object) -> bool:
 
 def test_a_master_that_froze_is_a_replica_as_soon_as_it_wakes() -> None:
     assert comes_back(replaced())
+
+
+@pytest.mark.parametrize("loads", [MASTER, R1], ids=["the old master", "the new master"])
+def test_the_order_to_an_old_master_waits_until_all_is_loaded_and_no_longer(loads: Address) -> None:
+    """Each order that the old one refuses would put the next one off. The new one may turn out to be empty."""
+    kit = replaced()
+    kit.servers[loads].pong = "LOADING"
+    kit.wait(1200)
+    kit.servers[MASTER].reachable = True
+    kit.info(MASTER, master_info(run_id=OLD, replid="old", loading=loads == MASTER))
+    assert not kit.wait(10_000).has(e.ReplicaConverted)
+    kit.servers[loads].pong = "PONG"
+    for run_id in (P1, P2):
+        kit.hello(run_id, epoch=5, config_epoch=5, master=R1)
+    assert comes_back(kit) or comes_back(kit), "with the next PING and the next INFO"
+
+
+def test_an_old_master_does_not_copy_at_once_a_new_one_that_was_started_again_empty() -> None:
+    kit = replaced()
+    kit.info(R1, master_info(run_id="3" * 40, replid="new", replid2="old", replid2_until=1001, keys=40))
+    kit.lose(R2)
+    kit.info(R1, master_info(run_id="4" * 40, replid="empty", keys=0))
+    comes_back(kit, run_id=NEW, replid="newest", replid2="old", replid2_until=900, keys=40)
+    for run_id in (P1, P2):
+        kit.hello(run_id, epoch=5, config_epoch=5, master=R1)
+    kit.wait(3000)
+    assert not any(isinstance(event, e.ReplicaConverted) for event in kit.log)
 
 
 def test_a_master_that_froze_may_have_been_chosen_again_in_an_epoch_of_which_nobody_told_the_end() -> None:

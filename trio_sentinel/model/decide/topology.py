@@ -202,7 +202,8 @@ def correct(s: Situation, master: Master, replica: Replica, reading: InfoReading
         settled = s.up_for(replica, wait_ms) and s.now_ms - since_ms > wait_ms
         was_master = replica.was_master or observed.was_master  # else somebody may be filling a server of their own
         replaced = settled or (was_master and _was_replaced(s, master, replica, observed))
-        if replaced and not (_may_be_replaced(s, master) or _is_claimed(s, master, replica)):
+        loading = observed.loading or s.server(master).loading  # it would refuse, or the master may have lost all
+        if replaced and not (loading or _may_be_replaced(s, master) or _is_claimed(s, master, replica)):
             yield ReplicaConverted(subject=subject_of(s, master, replica), address=replica.address)
         return
     wait_ms = master.settings.failover_timeout_ms
@@ -240,6 +241,8 @@ def _was_replaced(s: Situation, master: Master, replica: Replica, observed: Serv
     so two seconds after it was seen as a master, since its leader may need this long to save the promotion."""
     if max(master.leader_epoch, s.observations.masters[master.name].vote_refused_epoch) > master.config_epoch:
         return False
+    if _is_back_with_less(s, s.server(master), observed):
+        return False
     since_ms, period_ms = observed.restarted_at_ms, s.state.timing.publish_period_ms
     if _has_older_history(s, master, observed):
         since_ms = s.now_ms - 3 * period_ms
@@ -251,6 +254,12 @@ def _was_replaced(s: Situation, master: Master, replica: Replica, observed: Serv
     if began or goes_on or s.state.current_epoch > master.config_epoch:
         since_ms = max(since_ms, replica.role_since_ms + period_ms)
     return _name_it(s, master, since_ms) > master.voters // 2
+
+
+def _is_back_with_less(s: Situation, master: ServerObservation, other: ServerObservation) -> bool:
+    """Whether the master was started again just now, and has fewer keys than another server. It may be replaced yet."""
+    just_now = master.former is not None and s.now_ms - master.former.at_ms <= ROLLBACK_MS
+    return just_now and (master.keys or 0) < (other.keys or 0)
 
 
 def _has_older_history(s: Situation, master: Master, observed: ServerObservation) -> bool:
