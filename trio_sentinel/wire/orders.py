@@ -13,6 +13,7 @@ from __future__ import annotations
 
 import enum
 from collections.abc import Callable
+from functools import lru_cache
 from typing import Any, Final, NamedTuple, TypeAlias
 
 from trio_sentinel.model.effects import (
@@ -95,6 +96,7 @@ def handshake(
     return Order(commands(renamed, *lines), _NOTHING * len(lines))
 
 
+@lru_cache(maxsize=16)  # most servers have the same login
 def try_login(auth_user: str | None, auth_pass: str | None, renamed: Renamed | None) -> Order:
     """See whether a new connection could log in. If not, this one stays logged in, which AUTH does not promise: Redis 5
     would log it out. It knows no HELLO."""
