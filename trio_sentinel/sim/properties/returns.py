@@ -85,12 +85,13 @@ class Returns:
             return False
         if _promoted_at_ms(server) >= _promoted_at_ms(master):
             return False  # both were masters when one was chosen: their histories do not show which
-        if master.life > 1 and master.offset < server.offset:
-            return False  # it may have lost what only that one has
         its_own = {server.address, *(one.address for one in server.replicas())}  # with others it may be a stranger
+        knowing = (one for one, view in watching.items() if its_own <= view.replicas.keys())
         return any(
-            its_own <= view.replicas.keys() and _reaches(one, name, server) and self._saw_it_go(name, one, server)
-            for one, view in watching.items()
+            _reaches(one, name, server)
+            and self._saw_it_go(name, one, server)
+            and not self._saw_restart(name, one, master)  # then it may have lost what only the old one has
+            for one in knowing
         )
 
     def _saw_it_go(self, name: str, sentinel: SimSentinel, server: FakeServer) -> bool:
