@@ -18,6 +18,7 @@ from trio_sentinel.model.values import Address
 from trio_sentinel.sim.deployment import Deployment
 from trio_sentinel.sim.fast.cluster import SimSentinel
 from trio_sentinel.sim.properties.broken import Broken
+from trio_sentinel.sim.properties.returns import Returns
 
 DOWN_AFTER_S = 5
 LIMIT_S = DOWN_AFTER_S + 30
@@ -250,6 +251,7 @@ def test_with_a_rule_of_stock_the_master_is_missed(story, put_back, monkeypatch)
 )
 def test_with_a_rule_of_stock_more_is_lost(story, put_back, monkeypatch) -> None:
     put_back(monkeypatch)
+    monkeypatch.setattr(Returns, "look", lambda self: None)  # it would end the story
     assert story(0) > LOSSES[story]
 
 
@@ -315,11 +317,11 @@ def test_who_forces_the_old_master_back_in_a_part_without_a_majority_may_lose_it
     for tenths in range(0, 20, 3):
         deployment = deployed(0, replicas=1)
         old = deployment.servers[0]
-        deployment.kill(old)
+        deployment.freeze(old)
         until_replaced(deployment, old)
         deployment.partition([old, "s3"])
         deployment.advance(10)
-        deployment.restart(old)
+        deployment.thaw(old)
         deployment.advance(5)
         deployment.failover("s3")
         deployment.advance(tenths / 10)

@@ -17,6 +17,7 @@ DEATHS = (("kill server", 5), ("power off server", 5), ("crash sentinel", 3), ("
 ZONES = (("zone cut off", 5), ("kill server", 1))
 LASTING = (("failover_timeout_ms", 180_000), ("quiet_ms", 60_000), ("lasting", 0.5), ("faults_ms", 8000))
 LONG_COPIES = (*LASTING, ("resync_ms", (30_000, 60_000)), ("backlog_writes", 0), ("pause_ms", 3000))
+QUICK_RESTARTS = (("down_after_ms", 5000), ("pause_ms", 10_000))
 FOR_LONG = (("replicas", 3), ("faults_ms", 240_000), ("pause_ms", 30_000), ("write_ms", 1000))
 
 
@@ -115,6 +116,12 @@ DEFECTS: dict[str, Defect] = {
     ),
     "two masters stay under one epoch": Defect(
         _two_masters_under_one_epoch, ("30", "31", "35"), (("second operator failover", 5), ("partition", 3))
+    ),
+    "a restart of the master goes unnoticed": Defect(
+        restart_goes_unnoticed, ("45",), (("older file", 5),), (*QUICK_RESTARTS, ("sync_delay_ms", 5000))
+    ),
+    "an old master is left alone": Defect(
+        old_master_is_left_alone, ("44",), (("freeze server", 5), ("kill server", 5)), (("pause_ms", 10_000),)
     ),
     "the longest offset wins": Defect(_longest_offset_wins, ("36",), ZONES, FOR_LONG),
     "an empty replica is promoted": Defect(
