@@ -83,20 +83,22 @@ class Returns:
             return False
         if any(view.leader_epoch > view.config_epoch or view.failover is not None for view in watching.values()):
             return False
+        if self.cluster.network.proven:
+            return False  # hellos on servers may be recordings, and with many masters the direct ones are rare
         if _promoted_at_ms(server) >= _promoted_at_ms(master):
             return False  # both were masters when one was chosen: their histories do not show which
         its_own = {server.address, *(one.address for one in server.replicas())}  # with others it may be a stranger
         knowing = (one for one, view in watching.items() if its_own <= view.replicas.keys())
         return any(
             _reaches(one, name, server)
-            and self._saw_it_go(name, one, server)
+            and self._saw_it_go(name, one, server, master)
             and not self._saw_restart(name, one, master)  # then it may have lost what only the old one has
             for one in knowing
         )
 
-    def _saw_it_go(self, name: str, sentinel: SimSentinel, server: FakeServer) -> bool:
+    def _saw_it_go(self, name: str, sentinel: SimSentinel, server: FakeServer, master: FakeServer) -> bool:
         """Whether the present process of a sentinel has heard `server` as its master, which nobody made anything else,
-        and has switched from it to the present one."""
+        and has switched from it to `master`, and can tell that its history is the older one."""
         events = self._events(name, sentinel)
         beginnings = [one for one in events if isinstance(one.event, BEGINNINGS)]
         if len(beginnings) < 2:
@@ -106,7 +108,13 @@ class Returns:
             return False
         heard = (one.event for one in events if began.at_ms <= one.at_ms < switched.at_ms - KNOWN_MS)
         identified = any(isinstance(event, ServerIdentified) and event.address == server.address for event in heard)
-        return identified and switched.event.old == server.address
+        if not identified or switched.event.old != server.address or switched.event.only_in_file:
+            return False
+        later = (one.event for one in events if one.at_ms > switched.at_ms)
+        restarted = any(isinstance(event, ServerRebooted) and event.run_id == server.run_id for event in later)
+        history = server.replid2 if restarted else server.replid
+        known = history in sentinel.engine.state.masters[name].histories
+        return known and _heard_first(sentinel, history, master.replid)
 
     def _has_lost_writes(self, name: str, server: FakeServer, master: FakeServer) -> bool:
         """Whether a usable replica has acknowledged writes that its master lost by a restart, which all have seen.
@@ -139,6 +147,11 @@ def _reaches(sentinel: SimSentinel, name: str, server: FakeServer) -> bool:
     """A name may still lead elsewhere for a while."""
     leads_there = sentinel.place_of(server.address) == server.address
     return leads_there and sentinel.is_connected(ServerLink(name, server.address))
+
+
+def _heard_first(sentinel: SimSentinel, history: str | None, other: str) -> bool:
+    """Whether a sentinel has heard of a history sooner than of the other one."""
+    return next((one for one in sentinel.origins if one in (history, other)), other) != other
 
 
 def _promoted_at_ms(master: FakeServer) -> int:
