@@ -558,6 +558,17 @@ def test_a_history_that_began_unseen_comes_before_less_data() -> None:
     assert ranking(kit)[0] == R2
 
 
+def test_more_data_from_a_file_do_not_come_before_those_of_a_replica_that_had_a_link_since() -> None:
+    """This sentinel has not heard the master, and nothing connects the two histories."""
+    kit = given()
+    kit.silence(MASTER)
+    kit.restart()
+    started = {"master_link_up": False, "master_link_down_ms": -1000, "uptime_ms": 20_000}
+    kit.info(R1, replica_info(replid="lost", repl_offset=9000, keys=20, **started))
+    kit.info(R2, replica_info(replid="new", repl_offset=50, keys=5, master_link_up=False, master_link_down_ms=10_000))
+    assert ranking(kit)[0] == R2
+
+
 @pytest.mark.parametrize("known_before", [True, False])
 def test_a_long_offset_from_before_an_append_only_file_was_loaded_does_not_come_first(known_before: bool) -> None:
     """Offsets begin anew then. Keys were deleted since, and R1 has missed all that."""

@@ -365,7 +365,7 @@ def _has_gone_on_unseen(s: Situation, master: Master, one: Address, other: Addre
 
     Offsets alone would not show that: they begin anew when a master loads an append-only file. And where the other one
     has a link to the master, or the history that it told last, the first one must have had a link, or got its history,
-    since then."""
+    since then. The same holds where it had a link after the start of the first one."""
     here, there, at_master = s.server(master, one), s.server(master, other), s.server(master)
     most, least = _offset(s, master, master.replicas[one]), _offset(s, master, master.replicas[other])
     if here.replid is None or there.replid is None or most <= least or (here.keys or 0) <= (there.keys or 0):
@@ -374,11 +374,20 @@ def _has_gone_on_unseen(s: Situation, master: Master, one: Address, other: Addre
     if shared(kin, (here.replid, most), (there.replid, least)) >= 0 or was_known_first(kin, here.replid, there.replid):
         return False
     told_last = there.replid == at_master.replid and at_master.told_by == at_master.process
-    if master.role is not Role.MASTER or not (told_last or _has_link(s, master, there)):
+    if master.role is not Role.MASTER or not (told_last or _was_linked_after_start_of(s, master, there, here)):
         return True
     linked_at_ms = 0 if here.master_link_down_ms == NEVER_SYNCED_MS else _link_lost_at_ms(here) - INFO_STEP_MS
     later = max(linked_at_ms, here.replid_since_ms) > (at_master.wrote_at_ms or 0)
     return later and not follows_another(s, master, here)
+
+
+def _was_linked_after_start_of(s: Situation, master: Master, one: ServerObservation, other: ServerObservation) -> bool:
+    """Whether a replica has a link to its master, or had one while the other one ran with the data of its file."""
+    if one.master_host is None or follows_another(s, master, one) or one.master_link_up:
+        return _has_link(s, master, one)
+    if one.master_link_down_ms == NEVER_SYNCED_MS or other.master_link_down_ms != NEVER_SYNCED_MS:
+        return False
+    return (other.started_at_ms or s.now_ms - LINK_MARGIN_MS) <= _link_lost_at_ms(one) + INFO_STEP_MS
 
 
 def _has_link(s: Situation, master: Master, observed: ServerObservation) -> bool:
