@@ -271,6 +271,16 @@ def test_sentinel_that_was_off_knows_its_data_after_a_switch_that_it_hears_of_fi
     assert not kit.hear(theirs(NAME, THEIR_MASTER, on=R2)).events
 
 
+def test_word_of_a_foreign_sentinel_does_not_count_against_the_next_server_at_that_address() -> None:
+    """Ours is back, and was started twice meanwhile."""
+    kit = healthy()
+    off_while(kit, THEIRS["a master"])
+    kit.hear(theirs("other", MASTER, on=MASTER))
+    replaced(kit, MASTER, master_info(run_id="6" * 40, replid=NEW, keys=5, uptime_ms=1000), gone_ms=500)
+    assert not kit.wait(15_000).has(e.WentDown)
+    assert not kit.engine.observations.servers[NAME, MASTER].foreign
+
+
 def test_sentinel_that_was_off_calls_a_server_foreign_that_only_a_foreign_sentinel_watches() -> None:
     kit = healthy()
     off_while(kit, THEIRS["a master"])

@@ -9,6 +9,7 @@ from trio_sentinel.model import effects as fx
 from trio_sentinel.model import events as e
 from trio_sentinel.model import inputs as i
 from trio_sentinel.model.histories import ROLLBACK_MS
+from trio_sentinel.model.settings import GlobalSettings
 from trio_sentinel.model.values import Address
 
 OLD, NEW = "1" * 40, "2" * 40
@@ -317,3 +318,17 @@ def test_a_replica_that_has_data_from_before_a_restart_is_not_better_for_ever() 
     kit.master_down()
     kit.wait(500)
     assert [event.address for event in kit.log if isinstance(event, e.PromotionSent)] == [R2]
+
+
+def test_a_name_that_led_to_another_server_for_a_while_is_no_restart_of_the_master() -> None:
+    """It led to the old master, which has more than the new one."""
+    named = Address("redis", 6379)
+    kit = given(address=named, globals_=GlobalSettings(resolve_hostnames=True))
+    kit.hear(i.NameResolved(named.host, MASTER.host))
+    kit.find(named)
+    old = master_info(run_id=OLD, replid="old", written_offset=2000, keys=50)
+    kit.info(named, old)
+    kit.info(R1, old)
+    kit.info(R2, replica_info(named, replid="old", repl_offset=2000, keys=50))
+    kit.info(named, master_info(run_id=NEW, replid="new", replid2="old", replid2_until=1001, keys=40))
+    assert not kit.wait(1500).has(e.WentDown)

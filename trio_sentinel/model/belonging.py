@@ -349,13 +349,14 @@ def _compare_with_file(s: Situation, master: Master, observed: ServerObservation
     """
     kin = s.observations.masters[master.name].kin
     if reading.replid is not None and kin.histories.keys().isdisjoint((reading.replid, reading.replid2)):
-        if elsewhere := _belongs_elsewhere(s, master, reading, kin):
-            return elsewhere  # whatever the members say: its name may lead to another server for them
+        if kin.doubted_at_ms and (elsewhere := _belongs_elsewhere(s, master, reading, kin)):
+            return elsewhere  # a hello has named it, and that name may lead to another server for its sender
         if not _members_call_it_master(s, master, reading):
             since_ms = max(observed.command.opened_at_ms or s.now_ms, kin.doubted_at_ms)
             if observed.loading or s.now_ms - since_ms < ACQUAINTED_MS:
                 return None
-            if (claim := claim_on(s, observed)) is not None:
+            claim = claim_on(s, observed)
+            if claim is not None and claim.at_ms >= (observed.command.opened_at_ms or 0):  # else of the one before
                 return f'it has other data, and the sentinel {claim.by} watches it for the master "{claim.master}"'
         kin.histories.clear()
         kin.from_file = False

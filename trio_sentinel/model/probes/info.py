@@ -32,6 +32,7 @@ from trio_sentinel.model.values import (
     InfoReading,
     Millis,
     Role,
+    is_ip,
 )
 
 FAST_INFO_MS = 1000
@@ -298,10 +299,16 @@ def _note_restart(s: Situation, observed: ServerObservation, reading: InfoReadin
         return
     before, observed.former = observed.former, None
     observed.restarted_at_ms = s.now_ms
-    led = observed.is_master and observed.told_as_master
+    led = observed.is_master and observed.told_as_master and not _was_another(s, observed)
     if led and reading.role is Role.MASTER and observed.replid not in (None, reading.replid):
         again = before is not None and s.now_ms - before.at_ms <= ROLLBACK_MS  # nobody has followed it since
         note_lost_data(s, observed, before.replid if before is not None and again else observed.replid or "")
+
+
+def _was_another(s: Situation, observed: ServerObservation) -> bool:
+    """Whether the last process under a host name is known at another address: then the name had led astray."""
+    others = (one for one in s.observations.masters[observed.master].servers.values() if one is not observed)
+    return not is_ip(observed.address.host) and any(one.process == observed.process for one in others)
 
 
 def note_lost_data(s: Situation, observed: ServerObservation, replid: str) -> None:
