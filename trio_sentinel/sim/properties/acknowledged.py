@@ -76,6 +76,8 @@ class Acknowledged:
             return  # a name leads this sentinel to another server, whose data it has seen
         if not chosen.up or chosen.run_id != master.replicas[address].run_id:
             return  # the process that told what it has ended a moment ago
+        if chosen.loading and not chosen.starting:
+            return  # or a copy has just begun to replace its data
         writes, lacking = self._writes[master.name], self.lacking(master.name, chosen)
         if not lacking:
             return
@@ -85,6 +87,13 @@ class Acknowledged:
         old = self.cluster.servers.get(master.address)
         by_hand = old is not None and old.master == address and chosen.master is None
         known = sentinel.engine.observations.servers
+        if (
+            ordered
+            and old is not None
+            and old.master is not None
+            and not known[master.name, master.address].was_leading
+        ):
+            return  # its master was made a replica before this sentinel heard it, so no history is known to count
         was_told = known[master.name, master.address].keys != 0  # it may have got its first keys since its last INFO
         keys = known[master.name, address].keys
         empty = chosen.offset == 0 and not keys and was_told and old is not None and old.offset > 0

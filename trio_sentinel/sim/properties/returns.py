@@ -10,7 +10,14 @@ from collections.abc import Hashable, Iterator
 from itertools import takewhile
 from typing import TYPE_CHECKING, Final
 
-from trio_sentinel.model.events import MasterMonitored, MasterReset, MasterSwitched, ServerIdentified, ServerRebooted
+from trio_sentinel.model.events import (
+    MasterMonitored,
+    MasterReset,
+    MasterSwitched,
+    ReplicaConverted,
+    ServerIdentified,
+    ServerRebooted,
+)
 from trio_sentinel.model.values import ServerLink
 from trio_sentinel.sim.properties.broken import require
 
@@ -110,7 +117,9 @@ class Returns:
         identified = any(isinstance(event, ServerIdentified) and event.address == server.address for event in heard)
         if not identified or switched.event.old != server.address or switched.event.only_in_file:
             return False
-        later = (one.event for one in events if one.at_ms > switched.at_ms)
+        later = [one.event for one in events if one.at_ms > switched.at_ms]
+        if any(isinstance(event, ReplicaConverted) and event.address == server.address for event in later):
+            return False  # it has not obeyed, and is told less and less often
         restarted = any(isinstance(event, ServerRebooted) and event.run_id == server.run_id for event in later)
         history = server.replid2 if restarted else server.replid
         known = history in sentinel.engine.state.masters[name].histories
@@ -138,7 +147,7 @@ class Returns:
             for one in self.cluster.event_log
             if one.who == sentinel.name
             and one.at_ms >= sentinel.started_at_ms
-            and isinstance(one.event, BEGINNINGS | ServerIdentified | ServerRebooted)
+            and isinstance(one.event, BEGINNINGS | ReplicaConverted | ServerIdentified | ServerRebooted)
             and one.event.subject.master == name
         ]
 
