@@ -558,6 +558,18 @@ def test_a_history_that_began_unseen_comes_before_less_data() -> None:
     assert ranking(kit)[0] == R2
 
 
+def test_a_replica_that_has_just_loaded_its_file_is_not_chosen_before_it_has_told_what_was_in_it() -> None:
+    """A PONG shows that it has loaded. It may be empty."""
+    kit = given(replicas=1)
+    kit.info(MASTER, master_info(replid="old", keys=10))
+    kit.info(R1, replica_info(run_id="7" * 40, loading=True, **UNLINKED))
+    kit.servers[R1].info = None
+    kit.hear(i.PingAnswered(ServerLink(NAME, R1), "PONG"))
+    assert ranking(kit)[0] is None
+    kit.info(R1, replica_info(run_id="7" * 40, replid="old", keys=10, loading=False, **UNLINKED))
+    assert ranking(kit)[0] == R1
+
+
 def test_more_data_from_a_file_do_not_come_before_those_of_a_replica_that_had_a_link_since() -> None:
     """This sentinel has not heard the master, and nothing connects the two histories."""
     kit = given()

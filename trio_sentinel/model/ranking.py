@@ -178,6 +178,8 @@ def disqualified(
         return because(Code.LOADING, "It is loading its data")
     if observed.info_at_ms is None or not observed.identified:
         return because(Code.INFO_TOO_OLD, "It has not answered INFO yet")
+    if observed.told_by != observed.process:
+        return because(Code.INFO_TOO_OLD, "It has not told yet which data it has loaded")
     info_ago_ms = s.now_ms - observed.info_at_ms
     if info_ago_ms > info_limit_ms:
         text = f"Its last INFO came {length(info_ago_ms)} ago, the limit is {length(info_limit_ms)}"
