@@ -354,7 +354,7 @@ class ConfigEpochAdopted(Struct, frozen=True, kw_only=True):
     subject: Subject
     epoch: Epoch
     freed: Subject | None = None
-    """That leader."""
+    """The stock leader whose failover is ended by this epoch."""
 
 
 # ---------------------------------------------------------------- detection

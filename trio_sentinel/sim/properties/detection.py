@@ -55,7 +55,10 @@ def _looks_foreign(history: History, sentinel: SimSentinel, master: Master) -> b
         and one.event.snapshot.address == master.address
         for one in history.cluster.event_log
     )
-    return told.isdisjoint(master.histories) and (renamed or not others.issubset(master.peers))
+    verdict_ms = history.cluster.world.now_ms - 2 * master.settings.down_after_ms
+    lately = (one.event for one in history.cluster.event_log if one.who == sentinel.name and one.at_ms >= verdict_ms)
+    was_unknown = not others.issubset(master.peers) or any(isinstance(event, e.PeerFound) for event in lately)
+    return told.isdisjoint(master.histories) and (renamed or was_unknown)
 
 
 def _is_gone(history: History, sentinel: SimSentinel, master: Master) -> None:
