@@ -96,12 +96,9 @@ class Returns:
             return False  # both were masters when one was chosen: their histories do not show which
         its_own = {server.address, *(one.address for one in server.replicas())}  # with others it may be a stranger
         knowing = (one for one, view in watching.items() if its_own <= view.replicas.keys())
-        return any(
-            _reaches(one, name, server)
-            and self._saw_it_go(name, one, server, master)
-            and not self._saw_restart(name, one, master)  # then it may have lost what only the old one has
-            for one in knowing
-        )
+        if any(self._saw_restart(name, one, master) for one in watching):
+            return False  # it may have lost what only the old one has
+        return any(_reaches(one, name, server) and self._saw_it_go(name, one, server, master) for one in knowing)
 
     def _saw_it_go(self, name: str, sentinel: SimSentinel, server: FakeServer, master: FakeServer) -> bool:
         """Whether the present process of a sentinel has heard `server` as its master, which nobody made anything else,

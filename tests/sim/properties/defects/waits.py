@@ -109,7 +109,10 @@ WAITS: dict[str, tuple[Callable[[Patch], None], str]] = {
 DEFECTS: dict[str, Defect] = {
     "a long wait after each attempt": Defect(_long_wait_after_each_attempt, ("29", "35"), DEATHS, LASTING),
     "a long wait after a lost election": Defect(
-        _long_wait_after_a_lost_election, ("29", "35"), (*DEATHS, ("slow link", 8), ("slow disk", 5)), LASTING
+        _long_wait_after_a_lost_election,
+        ("29", "35"),
+        (*DEATHS, ("slow link", 8), ("slow disk", 5)),
+        (*LASTING, ("save_ms", (100, 900))),
     ),
     "the last replica is refused for ever": Defect(
         _last_replica_is_refused, ("29", "35"), (("kill server", 5),), (*LONG_COPIES, ("down_after_ms", 300))
