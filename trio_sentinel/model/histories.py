@@ -12,7 +12,7 @@ from collections.abc import Collection
 from typing import Final
 
 from trio_sentinel.model.observations import Kin, ServerObservation
-from trio_sentinel.model.values import InfoReading, Role
+from trio_sentinel.model.values import InfoReading, Millis, Role
 
 MAX_HISTORIES: Final = 10
 """This many replication ids of a master are saved."""
@@ -42,6 +42,11 @@ NO_END: Final = 2**63
 """The offset of a master that may have written more than it has told."""
 MAX_ORIGINS: Final = 4096
 """At most this many histories of one master are remembered."""
+
+
+def has_just_restarted(master: ServerObservation, now_ms: Millis) -> bool:
+    """Whether a master has begun another history by a restart, so lately that its replicas may have more."""
+    return master.former is not None and now_ms - master.former.at_ms <= ROLLBACK_MS
 
 
 def note_origin(kin: Kin, observed: ServerObservation, reading: InfoReading) -> None:

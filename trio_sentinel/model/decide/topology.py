@@ -30,7 +30,7 @@ from trio_sentinel.model.events import (
     ServerIdentified,
     ServerRebooted,
 )
-from trio_sentinel.model.histories import MAX_HISTORIES, ROLLBACK_MS, goes_on_from, is_older
+from trio_sentinel.model.histories import MAX_HISTORIES, goes_on_from, has_just_restarted, is_older
 from trio_sentinel.model.hosts import fault_of
 from trio_sentinel.model.in_force import forgets_replica, forgets_sentinel, over
 from trio_sentinel.model.observations import ServerObservation
@@ -258,14 +258,13 @@ def _was_replaced(s: Situation, master: Master, replica: Replica, observed: Serv
 
 def _is_back_with_less(s: Situation, master: ServerObservation, other: ServerObservation) -> bool:
     """Whether the master was started again just now, and has fewer keys than another server. It may be replaced yet."""
-    just_now = master.former is not None and s.now_ms - master.former.at_ms <= ROLLBACK_MS
-    return just_now and (master.keys or 0) < (other.keys or 0)
+    return has_just_restarted(master, s.now_ms) and (master.keys or 0) < (other.keys or 0)
 
 
 def _has_older_history(s: Situation, master: Master, observed: ServerObservation) -> bool:
     """Whether a server writes a history that was known here before that of the current master."""
     mine = s.server(master)
-    if mine.former is not None and s.now_ms - mine.former.at_ms <= ROLLBACK_MS and observed.replid != mine.replid2:
+    if has_just_restarted(mine, s.now_ms) and observed.replid != mine.replid2:
         return False  # its restart began the new history, perhaps after somebody promoted the other server
     kin = s.observations.masters[master.name].kin
     if observed.replid not in kin.histories and not goes_on_from(kin, mine.replid or "", observed.replid or ""):

@@ -13,7 +13,7 @@ from trio_sentinel.model.effects import (
     TryLogin,
     TryOrders,
 )
-from trio_sentinel.model.histories import ROLLBACK_MS, note_origin
+from trio_sentinel.model.histories import ROLLBACK_MS, has_just_restarted, note_origin
 from trio_sentinel.model.observations import (
     NEVER_MS,
     Former,
@@ -129,8 +129,7 @@ def _info_period_ms(s: Situation, master: Master, observed: ServerObservation) -
         return min(max((observed.info_at_ms - eager_since_ms) // 10, least_ms), FAST_INFO_MS)
     if master.o_down or master.s_down or master.failover is not None or observed.master_link_down_ms != 0:
         return min(FAST_INFO_MS, info_period_ms)
-    former = s.server(master).former
-    if former is not None and s.now_ms - former.at_ms <= ROLLBACK_MS:
+    if has_just_restarted(s.server(master), s.now_ms):
         return min(FAST_INFO_MS, info_period_ms)
     replica = None if observed.is_master else master.replicas[observed.address]
     if replica is not None and replica.role is Role.MASTER and not s.same_server(replica, master):
@@ -203,7 +202,7 @@ def answered(s: Situation, heard: i.InfoHeard) -> tuple[str, ...] | None:
         s.observations.masters[master.name].forgotten = None
     _note_data(s, observed, reading)
     at_master = s.server(master)
-    if at_master.former is not None and s.now_ms - at_master.former.at_ms <= ROLLBACK_MS:
+    if has_just_restarted(at_master, s.now_ms):
         return (master.name,)  # it may have lost writes that this server has
     if at_master.refused_since_ms is not None:
         return (master.name,)  # this server may have lost its link to it, too
