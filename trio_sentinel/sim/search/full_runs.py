@@ -20,7 +20,7 @@ from trio_sentinel.sim.full.cluster import DaemonCluster, ExtraOptions
 from trio_sentinel.sim.full.hostile_clients import ATTACKS, Attacker
 from trio_sentinel.sim.full.world import EPOCH_MS, TrioWorld, repeatable
 from trio_sentinel.sim.properties.broken import Broken
-from trio_sentinel.sim.search.options import Options, draw
+from trio_sentinel.sim.search.options import Options, Profile, draw
 from trio_sentinel.sim.search.report import Report, fill, found
 from trio_sentinel.sim.search.runs import WARM_UP_MS, play, populate
 
@@ -53,15 +53,16 @@ COVERAGE_GOALS: tuple[str, ...] = (
 """Interesting states that a long search should reach."""
 
 
-def draw_full(seed: int) -> Options:
+def draw_full(seed: int, profile: Profile | None = None) -> Options:
     """The options of a seed: those of the fast simulation with fewer processes, because each of them takes more
     time."""
     rng = random.Random(f"full stage {seed}")
     sentinels = rng.choice((1, 2, 3, 3, 3, 3, 3, 4, 5))
     majority = sentinels // 2 + 1
-    options = draw(seed)
+    options = draw(seed, profile)
     quick = random.Random(f"pings {seed}").random() < QUICK_PINGS_SHARE
-    planned_crashes = (("crash sentinel at a point", 20),) if rng.random() < CRASH_POINT_SHARE else ()
+    crashes = rng.random() < CRASH_POINT_SHARE and options.profile == "mixed"
+    planned_crashes = (("crash sentinel at a point", 20),) if crashes else ()
     return attrs.evolve(
         options,
         sentinels=sentinels,

@@ -8,14 +8,18 @@ from __future__ import annotations
 import json
 import random
 from collections.abc import Iterator
-from typing import Any
+from typing import Any, Literal, TypeAlias, get_args
 
-from attrs import evolve, fields, frozen
+from attrs import evolve, field, fields, frozen, validators
 
 from trio_sentinel.model.pace import PINGS_A_SECOND
 from trio_sentinel.model.situation import MANY_MASTERS
 from trio_sentinel.sim.search.faults.injector import FAULT_ACTIONS
 
+Profile: TypeAlias = Literal["mixed", "servers"]
+PROFILES: tuple[Profile, ...] = get_args(Profile)
+SERVERS_SHARE = 1 / 3
+"""How many of the runs have the profile "servers"."""
 STABLE_MS = 25_000
 """How long everything must stay in order at the end of a thorough run."""
 OURS = "ours"
@@ -88,6 +92,21 @@ FAILOVER_MAKERS: frozenset[str] = frozenset(
     {"kill server", "power off server", "freeze server", "isolate host", "partition", "operator failover"}
 )
 """Every run has one of them: most crash points are reached only in a failover."""
+SERVER_FAULTS = {
+    "kill server": 0.7,
+    "power off server": 0.5,
+    "older file": 0.5,
+    "quick restart": 0.5,
+    "server loses data": 0.4,
+    "freeze server": 0.4,
+    "death in synchronisation": 0.4,
+    "isolate host": 0.25,
+    "partition": 0.25,
+    "operator failover": 0.25,
+    "crash sentinel": 0.25,
+}
+"""How many of the runs with the profile "servers" have each fault. The last four leave a server behind the others, or
+make a sentinel miss a restart."""
 
 
 @frozen(kw_only=True)
@@ -95,6 +114,8 @@ class Options:
     """Everything that is decided before a run begins. Times are in ms."""
 
     seed: int
+    profile: Profile = field(default="mixed", validator=validators.in_(PROFILES))
+    """The kind of run: faults of all kinds, or faults of servers in quick succession. `weights` has the faults."""
     sentinels: int = 3
     masters: int = 1
     replicas: int = 2
@@ -156,7 +177,7 @@ class Options:
     def text(self) -> str:
         """The options that differ from the defaults, in one line. ``parse`` reads it."""
         plain = Options(seed=self.seed)
-        chosen = {field.name: getattr(self, field.name) for field in fields(Options)}
+        chosen = {one.name: getattr(self, one.name) for one in fields(Options)}
         changed = {name: value for name, value in chosen.items() if name == "seed" or value != getattr(plain, name)}
         return json.dumps(changed, separators=(",", ":"))
 
@@ -165,7 +186,7 @@ def parse(text: str) -> Options:
     """The options of an ``Options.text``. Raises ValueError."""
     try:
         given = json.loads(text)
-        known = {field.name: field for field in fields(Options)}
+        known = {one.name: one for one in fields(Options)}
         return Options(**{known[name].name: _frozen(value) for name, value in given.items()})
     except (KeyError, TypeError, AttributeError) as error:
         raise ValueError(f"no options of a run: {error}") from error
@@ -175,9 +196,9 @@ def _frozen(value: Any) -> Any:
     return tuple(_frozen(item) for item in value) if isinstance(value, list) else value
 
 
-def draw(seed: int) -> Options:
+def draw(seed: int, profile: Profile | None = None) -> Options:
     """The options of a seed. Most runs are short: sixty seconds of the same faults seldom find more than ten seconds,
-    and more seeds have more combinations of faults."""
+    and more seeds have more combinations of faults. `profile` replaces the profile that the seed would draw."""
     rng = random.Random(f"options {seed}")
     sentinels = rng.choice((1, 2, *[3] * 14, 4, 4, 5, 5, 5, 5, 5, 7))
     majority = sentinels // 2 + 1
@@ -209,7 +230,29 @@ def draw(seed: int) -> Options:
         members=members,
         crash_after_ms=_crash_after_ms(seed, latency_ms[1]),
     )
+    if profile is None:
+        profile = "servers" if random.Random(f"profile {seed}").random() < SERVERS_SHARE else "mixed"
+    if profile == "servers":
+        plain = _with_server_faults(plain)
     return _with_quiet_time(_with_long_faults(_with_replication(plain)))
+
+
+def _with_server_faults(options: Options) -> Options:
+    """One fault every 0.7 to 3 s, so that the next one meets servers that still have different data."""
+    rng = random.Random(f"server faults {options.seed}")
+    chosen = [name for name, share in SERVER_FAULTS.items() if rng.random() < share]
+    if not FAILOVER_MAKERS.intersection(chosen):
+        chosen.append("kill server")
+    return evolve(
+        options,
+        profile="servers",
+        weights=tuple((name, rng.choice((1, 2, 5))) for name in chosen),
+        masters=1,
+        replicas=rng.choice((1, 2, 2, 2, 3, 3, 4)),
+        pause_ms=rng.choice((700, 1500, 1500, 3000)),
+        faults_ms=rng.choice((5000, 10_000, 20_000)),
+        named=False,
+    )
 
 
 def _with_replication(options: Options) -> Options:
