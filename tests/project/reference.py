@@ -64,7 +64,8 @@ OTHERS: Final = {
         trio_sentinel.sim.search.runs: run run_options
         trio_sentinel.sim.search.full_runs: run_full run_full_options
         trio_sentinel.sim.search.soaks: soak Totals Simulation full_simulation
-        trio_sentinel.sim.search.report: Report Loss
+        trio_sentinel.sim.search.report: Report
+        trio_sentinel.sim.meter.losses: Loss
         trio_sentinel.sim.search.options: Options draw
         trio_sentinel.sim.search.shrinking: shrink
         trio_sentinel.sim.cli.timelines: timeline

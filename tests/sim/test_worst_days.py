@@ -330,15 +330,3 @@ def test_who_forces_the_old_master_back_in_a_part_without_a_majority_may_lose_it
         assert until_replaced(deployment) < LIMIT_S
         corrected += [one.event.address for one in deployment.events if isinstance(one.event, ReplicaConverted)]
     assert old in corrected
-
-
-def test_what_an_old_master_accepts_is_lost_although_the_leader_died_before_it_told_of_the_new_one() -> None:
-    deployment = deployed(0, replicas=1)
-    old, new = deployment.servers
-    deployment.partition(["s1", new])
-    deployment.advance(1)
-    deployment.failover("s1")
-    deployment.advance(1)
-    deployment.kill("s1")
-    assert deployment.master_address("s2") == old
-    assert deployment.cluster.checker.acknowledged._named(deployment.name) == new

@@ -42,6 +42,7 @@ if TYPE_CHECKING:
     from trio_sentinel.sim.incidents import sample as sample
     from trio_sentinel.sim.incidents import simulate_incident as simulate_incident
     from trio_sentinel.sim.incidents import tasks as tasks
+    from trio_sentinel.sim.meter.losses import Loss as Loss
     from trio_sentinel.sim.plan import Plan as Plan
     from trio_sentinel.sim.plan import distribute as distribute
     from trio_sentinel.sim.plan import parse_zones as parse_zones
@@ -50,7 +51,6 @@ if TYPE_CHECKING:
     from trio_sentinel.sim.search.full_runs import run_full_options as run_full_options
     from trio_sentinel.sim.search.options import Options as Options
     from trio_sentinel.sim.search.options import draw as draw
-    from trio_sentinel.sim.search.report import Loss as Loss
     from trio_sentinel.sim.search.report import Report as Report
     from trio_sentinel.sim.search.runs import run as run
     from trio_sentinel.sim.search.runs import run_options as run_options
@@ -64,10 +64,11 @@ _MODULES = {
     "cli.timelines": "timeline",
     "deployment": "CLIENT ConditionTimeout Deployment SentinelEvent ServerUnreachable Writes",
     "incidents": "INCIDENTS IncidentResults Sample Task recommendations sample simulate_incident tasks",
+    "meter.losses": "Loss",
     "plan": "Plan distribute parse_zones warnings",
     "search.full_runs": "run_full run_full_options",
     "search.options": "Options draw",
-    "search.report": "Loss Report",
+    "search.report": "Report",
     "search.runs": "run run_options",
     "search.shrinking": "shrink",
     "search.soaks": "Simulation Totals full_simulation soak",

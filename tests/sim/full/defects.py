@@ -259,7 +259,7 @@ RUNTIME_DEFECTS: dict[str, RuntimeDefect] = {
         500,
         extra=IN_PLACE,
     ),
-    "the rest of a partial write waits for ever": RuntimeDefect(room_is_not_waited_for, ("29", "30", "31", "32", "44")),
+    "the rest of a partial write waits for ever": RuntimeDefect(room_is_not_waited_for, ("29", "30", "31", "32")),
     "votes are not in the file": RuntimeDefect(file_without_votes, ("4",), CRASHES),
     "the promoted address is not in the file": RuntimeDefect(file_without_new_address, ("15",)),
     "replies are cached for ever": RuntimeDefect(replies_kept_too_long, ("reply",)),

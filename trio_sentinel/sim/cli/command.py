@@ -22,7 +22,8 @@ from trio_sentinel.sim.cli.arguments import (
 )
 from trio_sentinel.sim.cli.plans import DEFAULT_LATENCY_MS, DEFAULT_RUNS, try_deployment
 from trio_sentinel.sim.cli.screen import open_screen
-from trio_sentinel.sim.cli.seeds import DEFAULT_SECONDS, search_seeds, show_run
+from trio_sentinel.sim.cli.seeds import DEFAULT_SECONDS, compare_seeds, search_seeds, show_both_runs, show_run
+from trio_sentinel.sim.search.options import PROFILES
 from trio_sentinel.sim.search.soaks import FAST_SIMULATION, full_simulation
 
 NAME = "trio-sentinel simulate"
@@ -44,6 +45,10 @@ def _run(args: argparse.Namespace) -> int:
             if args.config is not None:
                 return try_deployment(args, screen)
             simulation = full_simulation() if args.full else FAST_SIMULATION
+            if args.profile is not None:
+                simulation = simulation.with_profile(args.profile)
+            if args.against_stock:
+                return (compare_seeds if args.seed is None else show_both_runs)(simulation, args, screen)
             if args.replay is not None:
                 return show_run(simulation, replayed(args.replay), args, screen)
             if args.seed is not None:
@@ -69,6 +74,7 @@ ONLY_WITH: dict[str, tuple[str, ...]] = {
 NOT_WITH: dict[str, tuple[str, ...]] = {
     **dict.fromkeys(("seconds", "runs", "seeds", "first"), ("seed", "replay")),
     **dict.fromkeys(("no_shrink", "coverage"), MODES),
+    **dict.fromkeys(("profile", "against_stock"), ("config", "replay")),
     "full": ("config",),
 }
 
@@ -87,6 +93,9 @@ def _parsed(argv: Sequence[str]) -> argparse.Namespace:
     for name, unwanted in NOT_WITH.items():
         if name in given and set(modes) & set(unwanted):
             parser.error(f"argument {_option(name)}: not allowed with {_option(modes[0])}")
+    for option in ("full", "coverage"):
+        if {"against_stock", option} <= given:
+            parser.error(f"argument --against-stock: not allowed with --{option}")
     if {"runs", "seeds"} <= given:
         parser.error("argument --runs: not allowed with --seeds")
     if args.zones is not None and not args.zones.isdecimal():
@@ -149,11 +158,22 @@ def _add_search(group: argparse._ArgumentGroup) -> None:
     )
     add("--seeds", type=span, metavar="A..B", help="use the seeds A to B instead of random ones; also with --config")
     add("--first", type=whole, metavar="SEED", help=argparse.SUPPRESS)  # an old way to say --seeds A..B
+    add(
+        "--profile",
+        choices=PROFILES,
+        help="faults of all kinds, or server faults in quick succession (default: each seed decides); also with --seed",
+    )
+    add(
+        "--against-stock",
+        action="store_true",
+        help="run each seed with trio-sentinel and with Redis Sentinel, and compare the data loss; also with --seed",
+    )
     add("--no-shrink", action="store_true", help="do not look for a shorter run that shows the same mistake")
     add(
         "--coverage",
         action="store_true",
-        help="show how often each interesting state was reached; exit status 1 when a long search missed one",
+        help="show how often each interesting state was reached and each property was judged; exit status 1 when a "
+        "long search missed a state",
     )
 
 

@@ -7,12 +7,16 @@ import itertools
 import random
 import shlex
 from collections.abc import Iterable, Sequence
+from functools import partial
 
 from trio_sentinel.sim.cli.arguments import INTERRUPTED, ctrl_c_from_trio
+from trio_sentinel.sim.cli.losses import show_comparison, show_losses
 from trio_sentinel.sim.cli.screen import Screen
 from trio_sentinel.sim.cli.timelines import timeline
+from trio_sentinel.sim.search.against_stock import Comparison, pair, run_pair
 from trio_sentinel.sim.search.options import Options
-from trio_sentinel.sim.search.report import Report, exemptions
+from trio_sentinel.sim.search.pool import in_parallel
+from trio_sentinel.sim.search.report import Report, exemptions, past_findings
 from trio_sentinel.sim.search.runs import run_catching
 from trio_sentinel.sim.search.shrinking import shortened
 from trio_sentinel.sim.search.soaks import Simulation, Totals, shorten_findings, soak
@@ -28,7 +32,8 @@ DEFAULT_SECONDS = 30.0
 
 def show_run(simulation: Simulation, options: Options, args: argparse.Namespace, screen: Screen) -> int:
     """Show the events of one run and its result. Returns the exit status."""
-    report = run_catching(simulation.run, options)
+    with past_findings():
+        report = run_catching(simulation.run, options)
     screen.title(f"Seed {options.seed}: a random deployment with random faults")
     screen.note("Each column shows what one process does. Rows with *** show faults and other changes from outside.")
     screen.say("")
@@ -40,11 +45,22 @@ def show_run(simulation: Simulation, options: Options, args: argparse.Namespace,
     return FOUND if report.broken is not None else 0
 
 
+def show_both_runs(simulation: Simulation, args: argparse.Namespace, screen: Screen) -> int:
+    """Show the two runs that ``--against-stock`` compares for one seed. Findings do not change the exit status."""
+    for options in pair(simulation.draw(args.seed)):
+        show_run(simulation, options, args, screen)
+    return 0
+
+
 def _results(report: Report) -> Iterable[tuple[str, str]]:
     healthy = f", {report.false_failovers} of them of a healthy master" if report.false_failovers else ""
     yield "virtual time", f"{report.virtual_ms / 1000:.1f} s, {counted(report.events, 'event')}"
     yield "failovers", f"{report.failovers}{healthy}"
     yield "writes", f"{report.acknowledged:,} acknowledged, {report.lost:,} of them lost"
+    for kind, writes in report.lost_by_class.items():
+        yield "lost", f"{writes:,}, {kind.value}"
+    if report.split_brain_ms:
+        yield "longest reachable split brain", f"{report.split_brain_ms / 1000:.1f} s"
     yield "longest time without writes", f"{report.longest_gap_ms / 1000:.1f} s"
     if report.recovery_ms is not None:
         yield "recovery after the last fault", f"{report.recovery_ms / 1000:.1f} s"
@@ -61,7 +77,7 @@ def _results(report: Report) -> Iterable[tuple[str, str]]:
 def search_seeds(simulation: Simulation, args: argparse.Namespace, screen: Screen) -> int:
     """Run seeds until all are done or the time is over, and show what was found. Returns the exit status."""
     seeds, first, number = _seeds(args)
-    limit_s = DEFAULT_SECONDS if args.seconds is None and number is None else args.seconds
+    limit_s = _limit_s(args, number)
     lasting = "" if limit_s is None else f" for {limit_s:.0f} s"
     screen.note(
         f"Simulating random deployments with random faults{lasting}, in {counted(args.jobs, 'process')}, from seed "
@@ -71,7 +87,7 @@ def search_seeds(simulation: Simulation, args: argparse.Namespace, screen: Scree
     def show(totals: Totals, report: Report) -> None:
         if report.broken is not None:
             screen.warn(f"seed {report.options.seed}: {report.broken}")
-            screen.say(f"    {_command(args)} --seed {report.options.seed}")
+            screen.say(f"    {_seed_command(args)} --seed {report.options.seed}")
         screen.progress(totals.runs, number, totals.progress)
 
     totals, interrupted = Totals(), False
@@ -84,13 +100,42 @@ def search_seeds(simulation: Simulation, args: argparse.Namespace, screen: Scree
         interrupted = True
         screen.warn(f"interrupted after {counted(totals.runs, 'run')}")
     missed = _show_coverage(simulation, totals, screen) if args.coverage else []
+    if args.coverage:
+        _show_judgements(totals, screen)
     if totals.runs:
+        show_losses(totals.losses, screen)
         show_totals(totals, screen, missed)
     elif not interrupted:
         screen.warn("time is over, and no run was finished: give it more --seconds")
     if interrupted:
         return INTERRUPTED
     return FOUND if totals.findings or missed else 0
+
+
+def compare_seeds(simulation: Simulation, args: argparse.Namespace, screen: Screen) -> int:
+    """Run each seed with our sentinels and with stock ones, and compare the data loss. Returns the exit status, which
+    is that of a search with our sentinels."""
+    seeds, first, number = _seeds(args)
+    screen.note(f"Simulating each seed from {first} twice: with trio-sentinel, and with stock Redis Sentinel.")
+    comparison, status = Comparison(), 0
+    try:
+        for ours, stock in in_parallel(partial(run_pair, simulation), seeds, args.jobs, seconds=_limit_s(args, number)):
+            comparison.add(ours, stock)
+            if ours.broken is not None:
+                status = FOUND
+                screen.warn(f"seed {ours.options.seed}: {ours.broken}")
+            screen.progress(comparison.runs, number, f"{counted(len(comparison.worse), 'seed')} worse than stock")
+    except KeyboardInterrupt:
+        status = INTERRUPTED
+        screen.warn(f"interrupted after {counted(comparison.runs, 'seed')}")
+    show_comparison(comparison, screen)
+    screen.note("To see both runs of a seed:")
+    screen.say(f"    {_seed_command(args)} --against-stock --seed SEED")
+    return status
+
+
+def _limit_s(args: argparse.Namespace, number: int | None) -> float | None:
+    return DEFAULT_SECONDS if args.seconds is None and number is None else args.seconds
 
 
 def _seeds(args: argparse.Namespace) -> tuple[Iterable[int], int, int | None]:
@@ -105,7 +150,11 @@ def _seeds(args: argparse.Namespace) -> tuple[Iterable[int], int, int | None]:
 
 
 def _command(args: argparse.Namespace) -> str:
-    return "trio-sentinel simulate --full" if args.full else "trio-sentinel simulate"
+    return "trio-sentinel simulate" + (" --full" if args.full else "")
+
+
+def _seed_command(args: argparse.Namespace) -> str:
+    return _command(args) + ("" if args.profile is None else f" --profile {args.profile}")
 
 
 def _show_shorter_runs(simulation: Simulation, totals: Totals, args: argparse.Namespace, screen: Screen) -> None:
@@ -123,6 +172,18 @@ def _show_coverage(simulation: Simulation, totals: Totals, screen: Screen) -> li
     for name in totals.not_covered(simulation.wanted):
         screen.say(f"{'never':>10}  {name}")
     return totals.not_covered(simulation.demanded(totals.runs))
+
+
+def _show_judgements(totals: Totals, screen: Screen) -> None:
+    """Show how often each property was judged, and how often and why its check abstained."""
+    screen.title("How often each property was judged")
+    screen.say(f"  {'property':<14}{'judged':>12}{'abstained':>12}")
+    numbers = {*totals.judged, *(number for number, _ in totals.abstained)}
+    for number in sorted(numbers, key=lambda number: number.zfill(3)):
+        reasons = [(why, times) for (one, why), times in totals.abstained.most_common() if one == number]
+        screen.say(f"  {number:<14}{totals.judged[number]:>12,}{sum(times for _, times in reasons):>12,}")
+        for why, times in reasons:
+            screen.say(f"  {times:>38,}  {why}")
 
 
 def show_totals(totals: Totals, screen: Screen, missed: Sequence[str] = ()) -> None:

@@ -12,10 +12,11 @@ from attrs import evolve, frozen
 from trio_sentinel.model import events as e
 from trio_sentinel.model.values import Address, Kind, RunId
 from trio_sentinel.sim.fast.cluster import SERVER_PORT
+from trio_sentinel.sim.properties.broken import Broken
 from trio_sentinel.sim.search.options import OURS
 from trio_sentinel.sim.search.report import Report
 from trio_sentinel.sim.search.runs import server_host, server_ip
-from trio_sentinel.terminal import wrapped_items
+from trio_sentinel.terminal import counted, wrapped_items
 
 LEAST_WIDTH = 12
 TIME_WIDTH = 9
@@ -28,7 +29,7 @@ class Row:
     at_ms: int
     process: str | None
     text: str
-    kind: type[e.Event] | None = None
+    kind: type[e.Event | Broken] | None = None
 
 
 class Names:
@@ -95,7 +96,8 @@ class Columns:
 def timeline(report: Report, *, width: int = 120, last: int | None = None, details: bool = False) -> Iterator[str]:
     """The lines of a run, for a screen of `width` columns: its processes, its events, and the writes it lost.
 
-    `last` leaves out all events but the last ones. With `details` every event is shown with all its fields; otherwise
+    `last` leaves out all events but the last ones, or the last ones before a finding.
+    With `details` every event is shown with all its fields; otherwise
     only those that matter to the reader, in words.
     """
     names = Names(report)
@@ -110,6 +112,8 @@ def timeline(report: Report, *, width: int = 120, last: int | None = None, detai
     yield ""
     yield columns.header
     rows = list(_rows(report, names, details=details))
+    if last is not None and report.broken is not None:
+        del rows[1 + max(n for n, row in enumerate(rows) if row.kind is Broken) :]
     shown = rows if last is None else rows[max(0, len(rows) - last) :]
     if len(shown) < len(rows):
         yield f"{'...':>{TIME_WIDTH}}  {len(rows) - len(shown)} rows before these are left out"
@@ -117,12 +121,14 @@ def timeline(report: Report, *, width: int = 120, last: int | None = None, detai
         yield from columns.printed(row)
     for loss in report.losses:
         yield loss.text(names.server)
+        for line in loss.details(names.server):
+            yield from textwrap.wrap(line, width, initial_indent="    ", subsequent_indent="        ")
+    for command, times in report.foreign_commands.items():
+        yield f"foreign server changed: {command}, {counted(times, 'time')}"
 
 
 def _rows(report: Report, names: Names, *, details: bool) -> Iterator[Row]:
-    notes = [Row(at_ms, None, f"*** {names.shortened(text)}") for at_ms, text in report.notes]
-    verdict = [notes.pop()] if report.broken is not None and notes else []
-    rows = notes
+    rows = [Row(at_ms, None, f"*** {names.shortened(text)}") for at_ms, text in report.notes]
     for at_ms, server, master in report.moves:
         short = names.server(server)
         role = "is a master" if master is None else f"follows {names.server(master)}"
@@ -133,8 +139,10 @@ def _rows(report: Report, names: Names, *, details: bool) -> Iterator[Row]:
             rows.append(Row(recorded.at_ms, process, describe(event)))
         elif type(event) in EVENT_TEXTS:
             rows.append(Row(recorded.at_ms, process, EVENT_TEXTS[type(event)](names, event), type(event)))
+    if report.broken is not None:
+        at_ms = 1_000_000 + (report.virtual_ms if report.broken_at_ms is None else report.broken_at_ms)
+        rows.append(Row(at_ms, None, f"*** {names.shortened(report.broken)}", Broken))
     yield from _joined(sorted(rows, key=lambda row: row.at_ms))
-    yield from verdict
 
 
 JOINED = (e.MasterMonitored, e.ReplicaFound, e.PeerFound, e.ReconfSent)

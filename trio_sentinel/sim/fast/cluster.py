@@ -6,7 +6,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Callable
 
-from attrs import Factory, define, frozen
+from attrs import define, frozen
 
 from trio_sentinel.model.events import Event, MasterSwitched, TiltEntered
 from trio_sentinel.model.settings import ExtraSettings, GlobalSettings, MasterSettings
@@ -19,6 +19,8 @@ from trio_sentinel.sim.fast.sentinel import SimSentinel
 from trio_sentinel.sim.fast.server import FakeServer, Write
 from trio_sentinel.sim.fast.stock_sentinel import StockSentinel
 from trio_sentinel.sim.fast.world import World
+from trio_sentinel.sim.meter.recorder import SAMPLE_MS, Meter
+from trio_sentinel.sim.meter.records import Origin
 from trio_sentinel.sim.properties.checker import Checker
 from trio_sentinel.sim.properties.stock import StockChecker
 from trio_sentinel.sim.properties.strangers import stays_the_master
@@ -37,6 +39,11 @@ report is too old when the last one arrives."""
 STOCK_BLIND_MS = 500
 """At a promotion, stock's own CLIENT KILL disconnects it from the server for some hundred ms. When it calls the server
 down in that time, and the quorum is 1, each failover leads to the next."""
+PROMOTIONS = {
+    FailoverMode.AUTOMATIC: Origin.FAILOVER,
+    FailoverMode.FORCED: Origin.FORCED,
+    FailoverMode.COORDINATED: Origin.SWITCHOVER,
+}
 
 
 @frozen
@@ -60,8 +67,6 @@ class Writer:
     last_ok_at_ms: int = 0
     longest_gap_ms: int = 0
     host: str = "10.0.9.1"
-    accepted_by: dict[int, Address] = Factory(dict)
-    """The server that accepted the writes of a branch, when the client knows it."""
 
     def run(self) -> None:
         """Write once, and plan the next time."""
@@ -87,12 +92,12 @@ class Writer:
         if not self.cluster.network.reaches(server.host, self.host):
             self.refused += 1
             return
-        self.accepted_by[write.branch] = server
-        self._note(write, server)
+        self._note(write)
 
-    def _note(self, write: Write, server: Address) -> None:
+    def _note(self, write: Write) -> None:
         self.writes.append(write)
-        self.cluster.checker.acknowledged.note(self.name, write, server)
+        if self.cluster.network.meter is not None:
+            self.cluster.network.meter.acknowledged(write)
         self.longest_gap_ms, self.last_ok_at_ms = self.gap_ms, self.cluster.world.now_ms
 
     @property
@@ -108,6 +113,27 @@ class Writer:
             if sentinel.runs and reachable and (master := sentinel.master(self.name)) is not None:
                 return master.current_address
         return None
+
+
+@frozen
+class GroundTruth:
+    """What the loss meter sees of a cluster."""
+
+    cluster: Cluster
+
+    @property
+    def now_ms(self) -> int:
+        return self.cluster.world.now_ms
+
+    def server_at(self, address: Address) -> FakeServer | None:
+        process = self.cluster.network.processes.get(address)
+        return process if isinstance(process, FakeServer) else None
+
+    def sentinel_hosts(self) -> list[str]:
+        return [sentinel.address.host for sentinel in self.cluster.sentinels.values() if sentinel.up]
+
+    def connects(self, one: str, other: str) -> bool:
+        return self.cluster.network.connects(one, other)
 
 
 class Cluster:
@@ -222,6 +248,16 @@ class Cluster:
         self.world.after(period_ms, writer.run)
         return writer
 
+    def add_meter(self) -> Meter:
+        """Measure the data loss of the present servers from now on."""
+        servers = {
+            name: [self.servers[address] for address, home in self.master_names.items() if home == name]
+            for name in self.settings
+        }
+        meter = self.network.meter = Meter(GroundTruth(self), servers)
+        self.world.every(SAMPLE_MS, meter.sample)
+        return meter
+
     # ------------------------------------------------------------ what happens
 
     def note(self, text: str) -> None:
@@ -240,6 +276,8 @@ class Cluster:
 
     def leader_elected(self, sentinel: SimSentinel, master: Master, mode: FailoverMode) -> None:
         """Count the failovers of healthy masters."""
+        if self.network.meter is not None:
+            self.network.meter.failover_begins(master.name, PROMOTIONS[mode])
         if mode is not FailoverMode.AUTOMATIC or self.network.cut or self.network.slow or self.network.hanging:
             return
         quiet_ms = 2 * master.settings.down_after_ms + WELL_FOR_MS
@@ -306,6 +344,11 @@ class Cluster:
         down, and a slow disk is enough to bring them into TILT."""
         blind = sum(sentinel.engine.state.tilt_since_ms is not None for sentinel in self._stock())
         return len(self.sentinels) - blind >= self.settings[name].quorum
+
+    def is_migrating(self, name: str) -> bool:
+        """Whether the first master of `name` still replicates from a service outside the deployment."""
+        first = next(self.servers[address] for address, home in self.master_names.items() if home == name)
+        return first.up and first.master is not None and self.master_names.get(first.master) not in self.settings
 
     def switches(self) -> int:
         """How many failovers were completed."""

@@ -19,6 +19,7 @@ from attrs import Factory, define, field
 from trio_sentinel.model.values import Address, Channel, LinkId
 from trio_sentinel.sim.fast.name_service import Names
 from trio_sentinel.sim.fast.world import World
+from trio_sentinel.sim.meter.recorder import Meter
 
 RETRY_MS = (20, 640)
 """The first and the longest pause before a blocked direction is tried again."""
@@ -136,6 +137,8 @@ class Network:
         self.recorded: deque[Any] = deque(maxlen=RECORDED)
         """The last signed hellos that servers have published: everybody can repeat them."""
         self.connections_made = 0
+        self.meter: Meter | None = None
+        """All servers on this network report their changes to it."""
 
     def delay_ms(self, source: str, target: str) -> int:
         """How long a packet takes that is sent now."""

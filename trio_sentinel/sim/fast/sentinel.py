@@ -89,8 +89,6 @@ class SimSentinel:
         """For the checkers: when each peer last reported that a master is down."""
         self.following: dict[LinkId, Following] = {}
         """For the checkers: which master each server reports."""
-        self.origins: dict[str, str | None] = {}
-        """For the checkers: the histories that servers have told, in that order, and from which each one goes on."""
         self.current_input: i.Input | None = None
         """For the checkers: the input of the current turn."""
         self._computed_us = 0
@@ -145,7 +143,7 @@ class SimSentinel:
         self.up, self.host_up, self.frozen = True, True, False
         self.life += 1
         self.started_at_ms = self.world.now_ms
-        self.pongs, self.down_reports, self.following, self.origins = {}, {}, {}, {}
+        self.pongs, self.down_reports, self.following = {}, {}, {}
         self._start_process()
 
     def _start_process(self) -> None:
@@ -316,8 +314,6 @@ class SimSentinel:
                 down_reports.pop(heard.peer.run_id, None)
         elif type(heard) is i.InfoHeard and heard.reading is not None:
             note_following(self.following, heard.link, heard.reading, now_ms)
-            if (history := heard.reading.replid) is not None:
-                self.origins[history] = heard.reading.replid2 or self.origins.get(history)
 
     def ask(self, make: Callable[[int], i.Request], on_answer: Callable[[Any], None] = lambda answer: None) -> None:
         self.requests += 1

@@ -19,6 +19,7 @@ from trio_sentinel.sim.fast.network import Connection, Delivery, Network
 from trio_sentinel.sim.fast.reading import Shown, look, reading, replid
 from trio_sentinel.sim.fast.replication import End, Feed, ReplicationData, Start
 from trio_sentinel.sim.fast.world import World
+from trio_sentinel.sim.meter.truth import Change, metered
 from trio_sentinel.wire.orders import FORCED_AFTER_MS
 
 SYNC_MS = (3, 40)
@@ -192,6 +193,7 @@ class FakeServer:
 
     def pause(self, length_ms: int) -> None:
         """CLIENT PAUSE WRITE, which never shortens an earlier pause. 0 is UNPAUSE."""
+        self._report_command("CLIENT PAUSE" if length_ms else "CLIENT UNPAUSE")
         self.paused_until_ms = max(self.paused_until_ms, self.world.now_ms + length_ms) if length_ms else 0
         self.held_at_ms = self.world.now_ms if length_ms else None
 
@@ -263,7 +265,7 @@ class FakeServer:
             if item.abort_handover:
                 self.end_handover()
             if item.restore:
-                self.follow(None)
+                self.obey_replicaof(None)
             elif not self.old:
                 self.pause(0)
             return
@@ -272,7 +274,7 @@ class FakeServer:
         if isinstance(item, fx.Promote | fx.Repoint):
             if self.handing_over:
                 return
-            self.follow(Address(item.host, item.port) if isinstance(item, fx.Repoint) else None)
+            self.obey_replicaof(Address(item.host, item.port) if isinstance(item, fx.Repoint) else None)
         elif item.keeps_clients:
             return
         elif not self.old:
@@ -299,7 +301,7 @@ class FakeServer:
             return
         offset = self.offset
         self.left = Left(self.branch, offset, to, other.life)
-        self.follow(to)
+        self.obey_replicaof(to)
         then(offset)
 
     def kill_clients(self, caller: Connection | None) -> None:
@@ -320,6 +322,17 @@ class FakeServer:
             return False
         return self.network.connects(self.address.host, master.address.host)
 
+    @metered(Change.COMMAND)
+    def obey_replicaof(self, master: Address | None) -> None:
+        """`follow` on the command of a sentinel."""
+        self._report_command("REPLICAOF")
+        self.follow(master)
+
+    def _report_command(self, command: str) -> None:
+        if self.network.meter is not None:
+            self.network.meter.commanded(self, command)
+
+    @metered(Change.REPLICAOF)
     def follow(self, master: Address | None) -> None:
         """SLAVEOF, or SLAVEOF NO ONE for None. Data that is under way from the old master is lost."""
         if master == self.master:
@@ -392,6 +405,7 @@ class FakeServer:
         elif data > self.offset:  # servers that follow each other would otherwise send the same data for ever
             self._advance(data)
 
+    @metered(Change.SYNC)
     def _begin(self, start: Start) -> None:
         """The answer to PSYNC arrives. Replicas of this replica must connect again when the branch changes."""
         if start.branch != self.branch or start.full:
@@ -471,7 +485,10 @@ class FakeServer:
         if not self.writable or (self.min_replicas and self._connected_replicas() < self.min_replicas):
             return None
         self._advance(self.offset + 1)
-        return Write(self.world.now_ms, self.branch, self.offset)
+        write = Write(self.world.now_ms, self.branch, self.offset)
+        if self.network.meter is not None:
+            self.network.meter.accepted(self, write)
+        return write
 
     def _connected_replicas(self) -> int:
         """How many replicas sent something within ``min-replicas-max-lag``."""
@@ -530,8 +547,8 @@ class FakeServer:
             return
         self.end_handover()
         self.left = Left(self.branch, self.offset, replica.address, replica.life)
-        replica.follow(None)
-        self.follow(replica.address)
+        replica.obey_replicaof(None)
+        self.obey_replicaof(replica.address)
 
     def end_handover(self) -> None:
         """FAILOVER ABORT, or the end or timeout of a FAILOVER."""
@@ -539,6 +556,7 @@ class FakeServer:
 
     # ------------------------------------------------------------ start and end of the process
 
+    @metered(Change.STOP)
     def kill(self, *, with_host: bool = False) -> None:
         """SIGKILL, or a power failure of the host."""
         self.up = False
@@ -552,6 +570,7 @@ class FakeServer:
         if self.feed is not None:
             self.feed.close()
 
+    @metered(Change.START)
     def restart(self, run_id: str, *, empty: bool = False, loading_ms: int = 0, unsaved: int = 0) -> None:
         """Start again after a crash with the former role (CONFIG REWRITE), with or without the data. `unsaved`: how
         many of the last writes are not in its file."""
@@ -585,6 +604,7 @@ class FakeServer:
         """A backup of this moment."""
         return Copy(self.master, self.branch, self.offset, dict(self.lineage))
 
+    @metered(Change.RESTORE)
     def put_back(self, copy: Copy) -> None:
         """Replace the data and the configuration of a server that does not run by those of a backup."""
         if copy.master != self.master:

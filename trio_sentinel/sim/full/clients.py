@@ -336,4 +336,4 @@ class RespWriter(Writer):
         if isinstance(reply, ErrorReply):
             self.refused += 1
             return
-        self._note(self.cluster.resp_server(address).writes.pop(value), address)
+        self._note(self.cluster.resp_server(address).writes.pop(value))

@@ -326,12 +326,12 @@ def _replicaof(client: ClientConnection, argv: Argv) -> Reply:
     if server.handing_over:
         return error(FAILING_OVER)
     if (argv[1].lower(), argv[2].lower()) == (b"no", b"one"):
-        server.follow(None)
+        server.obey_replicaof(None)
         return OK
     target = Address(decode(argv[1]), int(argv[2]))
     if target == server.master:
         return simple("OK Already connected to specified master")
-    server.follow(target)
+    server.obey_replicaof(target)
     return OK
 
 

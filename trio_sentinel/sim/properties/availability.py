@@ -23,6 +23,8 @@ if TYPE_CHECKING:
 LOOK_EVERY_MS: Final = 1000
 REPLACED_MS: Final = 30_000
 """How long there may be no master, besides `down-after-milliseconds`."""
+DATA_WAIT_MS: Final = 20_000
+"""How much longer that may take while a server that cannot be promoted may have the newest data."""
 SLOW_SAVE_MS: Final = 1000
 """A sentinel whose saves take longer does not count as one that works."""
 
@@ -46,16 +48,12 @@ class Availability:
     def begin(self) -> None:
         self.cluster.world.every(LOOK_EVERY_MS, self._look)
 
-    def can_all_decide(self, name: str) -> bool:
-        """Whether all sentinels work and know each other, are enough to elect a leader, and are not paused."""
-        everybody = list(self.cluster.sentinels.values())
-        well = all(one.up and _works(one, name) and not is_paused(one, name) for one in everybody)
-        return well and len(self._deciding(name, everybody)) == len(everybody)
-
     def _look(self) -> None:
-        self.cluster.checker.returns.look()
         for name in self.cluster.settings:
             working = [one for one in self.cluster.each_up() if _works(one, name)]
+            if self.cluster.is_migrating(name):
+                self.gaps.pop(name, None)  # the outside service takes the writes
+                continue
             if any(is_paused(one, name) for one in working):
                 self.gaps.pop(name, None)  # an operator wants it so
                 continue
@@ -78,7 +76,16 @@ class Availability:
         down_after_ms = max(one.engine.state.masters[name].settings.down_after_ms for one in deciding)
         waited_ms = now_ms - gap.since_ms
         text = f"{name} has had no master that takes writes for {waited_ms} ms; usable: {', '.join(map(str, usable))}"
-        require(waited_ms <= down_after_ms + REPLACED_MS, 35, text)
+        limit_ms = down_after_ms + REPLACED_MS + (DATA_WAIT_MS if self.may_wait_for_data(name, usable) else 0)
+        require(waited_ms <= limit_ms, 35, text)
+
+    def may_wait_for_data(self, name: str, usable: list[Address]) -> bool:
+        """Whether sentinels may be waiting for a server with more data: besides the master, another one is unusable,
+        or no usable one has the last acknowledged write."""
+        cluster = self.cluster
+        unusable = sum(home == name and address not in usable for address, home in cluster.master_names.items())
+        writes = cluster.writers[name].writes[-1:] if name in cluster.writers else []
+        return unusable > 1 or not any(all(map(cluster.servers[address].has, writes)) for address in usable)
 
     def _deciding(self, name: str, working: list[SimSentinel]) -> list[SimSentinel]:
         """Sentinels that know and reach each other and a usable server, if they are enough to elect a leader."""

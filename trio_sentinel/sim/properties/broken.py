@@ -1,8 +1,14 @@
-"""The error for a broken property."""
+"""The error for a broken property, and the count of how often each property was judged."""
 
 from __future__ import annotations
 
+from collections import Counter
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from contextvars import ContextVar
 from typing import TypeVar
+
+from attrs import Factory, define
 
 T = TypeVar("T")
 
@@ -16,14 +22,61 @@ class Broken(AssertionError):
         self.number = number
 
 
+@define(eq=False)
+class Judgements:
+    """What the checks of one run did."""
+
+    judged: Counter[int | str] = Factory(Counter)
+    """How often each property was judged."""
+    abstained: Counter[tuple[int | str, str]] = Factory(Counter)
+    """How often a check had a case before it and did not judge it, by property and reason."""
+    on_broken: Callable[[Broken], None] | None = None
+    """Gets a broken property in place of the caller of `require`, so that the run continues."""
+    has_continued: bool = False
+    """Whether the run has continued after a broken property."""
+
+
+_CURRENT: ContextVar[Judgements | None] = ContextVar("judgements", default=None)
+
+
+@contextmanager
+def judging(judgements: Judgements) -> Iterator[None]:
+    """Count all checks within the block in `judgements`."""
+    token = _CURRENT.set(judgements)
+    try:
+        yield
+    finally:
+        _CURRENT.reset(token)
+
+
 def require(fact: bool, number: int | str, what: str) -> None:
-    """Raise Broken unless `fact` holds."""
-    if not fact:
+    """Judge a property. Raises Broken unless `fact` holds, or the run is to continue."""
+    judgements = _CURRENT.get()
+    if judgements is not None:
+        judgements.judged[number] += 1
+    if fact:
+        return
+    if judgements is None or judgements.on_broken is None:
         raise Broken(number, what)
+    judgements.has_continued = True
+    judgements.on_broken(Broken(number, what))
 
 
 def required(value: T | None, number: int | str, what: str) -> T:
     """Return `value`. Raise Broken if it is None."""
+    require(value is not None, number, what)
     if value is None:
         raise Broken(number, what)
     return value
+
+
+def abstain(number: int | str, why: str) -> None:
+    """Count a case that a property covers, and that its check does not judge."""
+    if (judgements := _CURRENT.get()) is not None:
+        judgements.abstained[number, why] += 1
+
+
+def has_continued() -> bool:
+    """Whether this run has continued after a broken property. What a check assumes may be false then."""
+    judgements = _CURRENT.get()
+    return judgements is not None and judgements.has_continued

@@ -18,13 +18,11 @@ from trio_sentinel.model.evolve import evolve
 from trio_sentinel.model.replay import NOT_YET
 from trio_sentinel.model.values import RunId
 from trio_sentinel.sim.properties import coverage, detection, failovers, messages, single_events, strangers, votes
-from trio_sentinel.sim.properties.acknowledged import Acknowledged
 from trio_sentinel.sim.properties.availability import Availability
-from trio_sentinel.sim.properties.broken import require
+from trio_sentinel.sim.properties.broken import has_continued, require
 from trio_sentinel.sim.properties.deadlines import ENDS, Deadlines
 from trio_sentinel.sim.properties.operator_requests import OPERATOR_REQUESTS
 from trio_sentinel.sim.properties.records import History, ReplayedSentinel
-from trio_sentinel.sim.properties.returns import Returns
 from trio_sentinel.sim.properties.server_commands import DECISIONS
 from trio_sentinel.sim.properties.standing import Orders
 
@@ -53,8 +51,6 @@ class Checker:
         self.replays: dict[SimSentinel, ReplayedSentinel] = {}
         self.deadlines = Deadlines(cluster)
         self.availability = Availability(cluster)
-        self.acknowledged = Acknowledged(cluster)
-        self.returns = Returns(cluster)
         self.orders = Orders(cluster)
 
     # ------------------------------------------------------------ start and end of a process
@@ -82,6 +78,14 @@ class Checker:
         self.hash.update(f"{self.cluster.world.now_ms} {sentinel.name} {event}\n".encode())
 
     def events(self, sentinel: SimSentinel, events: tuple[e.Event, ...]) -> None:
+        """Check the events of one turn."""
+        try:
+            self._check_turn(sentinel, events)
+        except Exception:
+            if not has_continued():
+                raise
+
+    def _check_turn(self, sentinel: SimSentinel, events: tuple[e.Event, ...]) -> None:
         replayed, heard = self.replays[sentinel], sentinel.current_input
         if type(heard) in OPERATOR_REQUESTS:
             replayed.requests.decided(self.history.identities[replayed.my_id].acknowledged, heard)
@@ -136,7 +140,11 @@ class Checker:
         if isinstance(effect, fx.TellOrders):
             self.orders.told.setdefault(effect.sender, set()).update(effect.orders)
         if (rule := RULES.get(type(effect))) is not None:
-            rule(self.history, sentinel, self.replays[sentinel], effect)
+            try:
+                rule(self.history, sentinel, self.replays[sentinel], effect)
+            except Exception:
+                if not has_continued():
+                    raise
 
     def opinion_sent(
         self, sentinel: SimSentinel, asked: fx.AskPeer, answer: fx.AnswerOpinion, *, in_tilt: bool

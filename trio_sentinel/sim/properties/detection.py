@@ -8,14 +8,11 @@ from trio_sentinel.model import events as e
 from trio_sentinel.model.crash import GONE
 from trio_sentinel.model.state import Master, SentinelState
 from trio_sentinel.model.values import Address, PeerLink, Role, is_ip
-from trio_sentinel.sim.properties.broken import require
+from trio_sentinel.sim.properties.broken import abstain, require
 from trio_sentinel.sim.properties.records import History, ReplayedSentinel, Rules
 
 if TYPE_CHECKING:
     from trio_sentinel.sim.fast.sentinel import SimSentinel
-
-
-ROLLBACK_MS: Final = 15_000
 
 
 def _went_down(history: History, sentinel: SimSentinel, replayed: ReplayedSentinel, event: e.WentDown) -> None:
@@ -25,15 +22,11 @@ def _went_down(history: History, sentinel: SimSentinel, replayed: ReplayedSentin
     instance = _instance(master, event)
     require(not instance.s_down, 26, f"{sentinel.name} calls {event.subject} down twice")
     if event.run_id is None and instance is master:
-        if master.role is Role.REPLICA or master.rebooting_since_ms is not None:
-            return
-        if _has_lost_writes(history, sentinel, master) or _is_elsewhere(sentinel, master):
-            return
-        if sentinel.engine.observations.servers[master.name, master.address].foreign:
-            if history.duplicate_ids or _looks_foreign(history, sentinel, master):
-                return  # with the file of another sentinel it does not know that one
         if event.why.startswith(GONE):
             _is_gone(history, sentinel, master)
+            return
+        if (why := _answers_in_vain(history, sentinel, master)) is not None:
+            abstain(26, why)
             return
     link = PeerLink(event.run_id) if event.run_id is not None else master.link(event.address)
     heard_ms = sentinel.pongs.get(link)
@@ -43,11 +36,26 @@ def _went_down(history: History, sentinel: SimSentinel, replayed: ReplayedSentin
         require(late, 26, f"{sentinel.name} calls {event.subject} down {silent_ms} ms after a PONG")
 
 
+def _answers_in_vain(history: History, sentinel: SimSentinel, master: Master) -> str | None:
+    """Why a master may be marked as down although it answers PING."""
+    cluster = history.cluster
+    place = sentinel.place_of(master.address)
+    server = cluster.servers.get(place)
+    if master.role is Role.REPLICA:
+        return "the master reports that it is a replica"
+    if master.rebooting_since_ms is not None or (server is not None and server.runs and server.life > 1):
+        return "the master was restarted, and may have lost data"
+    if (not is_ip(master.address.host) and place != master.address) or _is_elsewhere(sentinel, master):
+        return "the name of the master has resolved to another server"
+    if sentinel.engine.observations.servers[master.name, master.address].foreign:
+        if place in cluster.tenants or history.duplicate_ids or _looks_foreign(history, sentinel, master):
+            return "the master looks like that of another deployment"
+    return None
+
+
 def _looks_foreign(history: History, sentinel: SimSentinel, master: Master) -> bool:
-    """Whether the master tells no history that is in the file of a sentinel, and an unknown sentinel watches it,
-    or a known one under another name. It looks just the same when another deployment has got its address."""
-    server = history.cluster.servers[master.address]
-    told = {server.replid, server.replid2}
+    """Whether an unknown sentinel watches the master, or a known one under another name. It looks just the same when
+    another deployment has got its address."""
     others = {one.own_id for one in history.cluster.sentinels.values() if one is not sentinel}
     renamed = any(
         isinstance(one.event, e.MasterMonitored)
@@ -58,14 +66,15 @@ def _looks_foreign(history: History, sentinel: SimSentinel, master: Master) -> b
     verdict_ms = history.cluster.world.now_ms - 2 * master.settings.down_after_ms
     lately = (one.event for one in history.cluster.event_log if one.who == sentinel.name and one.at_ms >= verdict_ms)
     was_unknown = not others.issubset(master.peers) or any(isinstance(event, e.PeerFound) for event in lately)
-    return told.isdisjoint(master.histories) and (renamed or was_unknown)
+    return renamed or was_unknown
 
 
 def _is_gone(history: History, sentinel: SimSentinel, master: Master) -> None:
     """Property 43. Its clock may be two percent too fast."""
     cluster = history.cluster
     if cluster.network.names.wrong:
-        return  # refusals are counted for each server, and another name may lead to the same one
+        abstain(43, "a name resolves to a wrong server")  # refusals are counted for each server, not for each name
+        return
     least_ms = (cluster.extras.detect.crash_after_ms or 0) * 49 // 50
     refusals = cluster.network.refusals.get((sentinel.address.host, sentinel.place_of(master.address)))
     for_ms = 0 if refusals is None else refusals.last_ms - refusals.since_ms
@@ -88,27 +97,12 @@ def _is_linked(history: History, sentinel: SimSentinel, master: Master, replica:
     return here and server.link_up and server.master == master.address and network.is_clear(sentinel.name, replica.host)
 
 
-def _has_lost_writes(history: History, sentinel: SimSentinel, master: Master) -> bool:
-    """Whether the master was really started again just now, or its name leads to another master: a replica may have had
-    more data then."""
-    former = sentinel.engine.observations.servers[master.name, master.address].former
-    if former is None or sentinel.clock_ms() - former.at_ms > ROLLBACK_MS:
-        return False
-    place = sentinel.place_of(master.address)
-    server = history.cluster.servers.get(place)
-    moved = not is_ip(master.address.host) and place != master.address
-    return moved or (server is not None and server.life > 1)
-
-
 def _is_elsewhere(sentinel: SimSentinel, master: Master) -> bool:
     """Whether the name of the master has led to another server since its last good answer. The PONGs of that server
     do not count."""
     if is_ip(master.address.host):
         return False
     observed, now_ms = sentinel.engine.observations.servers[master.name, master.address], sentinel.clock_ms()
-    if observed.foreign and sentinel.place_of(master.address) != master.address:
-        if now_ms - observed.foreign_since_ms >= master.settings.down_after_ms:
-            return True
     return observed.trial_since_ms is not None and now_ms - observed.trial_since_ms >= master.settings.down_after_ms
 
 

@@ -19,7 +19,6 @@ from trio_sentinel.model.state import (
 from trio_sentinel.model.values import MAX_EPOCH, Address, Role
 from trio_sentinel.sim.properties.broken import require, required
 from trio_sentinel.sim.properties.records import History, ReplayedSentinel, Rules, kept_line
-from trio_sentinel.sim.properties.standing import is_drained
 
 if TYPE_CHECKING:
     from trio_sentinel.sim.fast.sentinel import SimSentinel
@@ -57,40 +56,6 @@ def _replica_selected(
             limit_ms += sentinel.clock_ms() - master.s_down_since_ms
         linked = observed.master_link_down_ms <= max(limit_ms, CUT_OFF_MS)
         require(linked, 16, f"{sentinel.name} selected a replica that was disconnected for too long")
-        _best(sentinel, master, event.address, limit_ms)
-    history.cluster.checker.acknowledged.chosen(sentinel, master, event.address)
-
-
-def _best(sentinel: SimSentinel, master: Master, selected: Address, limit_ms: int) -> None:
-    """Property 16: no replica that was certainly eligible and has data of the same history is better than the selected
-    one."""
-    observations, now_ms = sentinel.engine.observations.servers, sentinel.clock_ms()
-    mine = observations[master.name, selected]
-    if master.replicas[selected].role is Role.MASTER:
-        return  # somebody has promoted it already
-    for replica in master.replicas.values():
-        observed = observations.get((master.name, replica.address))
-        if observed is None:
-            continue  # it was forgotten at the same moment
-        fell_at_ms = master.s_down_since_ms if master.s_down else None  # one that has not answered since may hang
-        fresh = observed.info_at_ms is not None and observed.info_at_ms >= max(now_ms - 1000, fell_at_ms or 0)
-        if not fresh or replica.s_down or not observed.command.open or now_ms - observed.last_ok_at_ms > 1000:
-            continue
-        if not observed.identified:
-            continue  # its connection is new, and nobody knows yet who answers there
-        if (
-            replica.role is not Role.REPLICA
-            or observed.replid != mine.replid
-            or observed.priority == 0
-            or not 0 <= observed.master_link_down_ms <= limit_ms
-        ):
-            continue
-        if observed.loading or observed.refused_orders or replica.failed_at_ms is not None:
-            continue  # it takes no orders, or did not become the master when it was told to
-        if is_drained(sentinel.engine.state, replica.address, now_ms):
-            continue
-        behind = (observed.priority, -observed.repl_offset) < (mine.priority, -mine.repl_offset)
-        require(not behind, 16, f"{sentinel.name} selected {selected}, but {replica.address} is better")
 
 
 def _promotion_sent(
@@ -118,7 +83,6 @@ def _promotion_seen(
     replica = replayed.master(event).replicas[event.address]
     require(replica.role is Role.MASTER, 14, f"{sentinel.name} treats {event.address} as promoted before INFO shows it")
     _lost_nothing(history, replayed.master(event), event.address)
-    history.cluster.checker.acknowledged.promoted(event.subject.master, event.address)
 
 
 def _lost_nothing(history: History, master: Master, promoted: Address) -> None:
@@ -141,8 +105,6 @@ def _promotion_published(
     assert running is not None
     kept = known is not None and known.address == running.promoted and known.config_epoch >= running.epoch
     require(kept, 15, f"{sentinel.name} publishes a promotion that is not on the disk")
-    if running.promoted is not None:  # until now the old master was the one that counts, and took writes
-        history.cluster.checker.acknowledged.promoted(master.name, running.promoted)
 
 
 def _reconf_sent(history: History, sentinel: SimSentinel, replayed: ReplayedSentinel, event: e.ReconfSent) -> None:

@@ -230,7 +230,6 @@ class StockChecker:
         """The configuration gets the epoch of the attempt, even if a higher one has arrived since
         (protocol/monitoring.md 5.3 B)."""
         name = event.subject.master
-        self.history.cluster.checker.acknowledged.promoted(name, event.address)
         sent = (epochs[1] for (about, _), epochs in self.processes[sentinel].sent.items() if about == name)
         if max(sent, default=0) > event.epoch:
             self.history.note_contested_by_stock(

@@ -21,7 +21,7 @@ from trio_sentinel.sim.full.hostile_clients import ATTACKS, Attacker
 from trio_sentinel.sim.full.world import EPOCH_MS, TrioWorld, repeatable
 from trio_sentinel.sim.properties.broken import Broken
 from trio_sentinel.sim.search.options import Options, Profile, draw
-from trio_sentinel.sim.search.report import Report, fill, found
+from trio_sentinel.sim.search.report import Report, checking, fill, found
 from trio_sentinel.sim.search.runs import WARM_UP_MS, play, populate
 
 SETTLE_MS = 2000
@@ -100,11 +100,12 @@ async def _perform(options: Options, extra: ExtraOptions, clock: trio.abc.Clock)
     async with trio.open_nursery() as nursery:
         cluster = DaemonCluster(TrioWorld(options.seed, clock), nursery, options.latency_ms, extra)
         cluster.note(f"{extra}")
-        nursery.start_soon(_keep_time, cluster, name="world")
-        try:
-            await _play(cluster, options, report)
-        except Exception as error:
-            cluster.broke(error)
+        with checking(report, cluster):
+            nursery.start_soon(_keep_time, cluster, name="world")
+            try:
+                await _play(cluster, options, report)
+            except Exception as error:
+                cluster.broke(error)
         nursery.cancel_scope.cancel(reason="the run is over")
     if cluster.error is not None:
         found(cluster.error, report, cluster)

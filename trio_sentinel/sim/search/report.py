@@ -5,15 +5,18 @@ from __future__ import annotations
 import hashlib
 import traceback
 from collections import Counter
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
+from contextlib import contextmanager
+from contextvars import ContextVar
 from pathlib import Path
 
-from attrs import Factory, define, frozen
+from attrs import Factory, define
 
 from trio_sentinel.model.values import Address
-from trio_sentinel.sim.fast.cluster import Cluster, FakeServer, RecordedEvent, Writer
+from trio_sentinel.sim.fast.cluster import Cluster, RecordedEvent
+from trio_sentinel.sim.meter.losses import Loss, LossClass
 from trio_sentinel.sim.old_fields import OldFields
-from trio_sentinel.sim.properties.broken import Broken
+from trio_sentinel.sim.properties.broken import Broken, Judgements, judging
 from trio_sentinel.sim.search.options import Options
 
 PACKAGE = Path(__file__).parents[2]
@@ -23,41 +26,16 @@ NOT_RECOVERED = "no recovery, because of a stock sentinel"
 NO_FINAL_FAILOVER = "no final failover, because of a stock sentinel"
 
 
-@frozen(kw_only=True)
-class Loss(OldFields):
-    """Acknowledged writes that one server accepted during one time as a master, and that the last master does not
-    have."""
-
-    name: str
-    count: int
-    first_ms: int
-    last_ms: int
-    others: int
-    """How many writes another server accepted in the same time. Then sentinels reported more than one master."""
-    accepted_by: Address | None
-    """None where the client does not know."""
-    missed_by: Address
-    """The last master."""
-
-    def text(self, short: Callable[[Address], str] = str) -> str:
-        """One line, with `short` names of servers."""
-        first, last = ((at_ms - 1_000_000) / 1000 for at_ms in (self.first_ms, self.last_ms))
-        span = f"at {first:.3f} s" if self.count == 1 else f"between {first:.3f} and {last:.3f} s"
-        others = f" ({self.others} more went elsewhere meanwhile)" if self.others else ""
-        writes = "1 write" if self.count == 1 else f"{self.count} writes"
-        by = "" if self.accepted_by is None else f", accepted by {short(self.accepted_by)}"
-        end = f", not held by {short(self.missed_by)} at the end"
-        if self.accepted_by == self.missed_by:
-            end = ", which lost them itself"
-        return f"lost: {writes} to {self.name} {span}{others}{by}{end}"
-
-
 @define(eq=False, kw_only=True)
 class Report(OldFields):
     """The result of one run. ``broken`` is None when every property held."""
 
     options: Options
     broken: str | None = None
+    broken_at_ms: int | None = None
+    """The virtual time of that finding."""
+    cut_short: bool = False
+    """Whether an error ended the run before the repair, so that later losses are missing."""
     event_hash: str = ""
     virtual_ms: int = 0
     cpu_s: float = 0.0
@@ -72,7 +50,13 @@ class Report(OldFields):
     acknowledged: int = 0
     lost: int = 0
     losses: list[Loss] = Factory(list)
-    """The lost writes, grouped by the server that accepted them."""
+    """The lost writes, grouped by the server that accepted them and by the cause."""
+    foreign_commands: Counter[str] = Factory(Counter)
+    """Commands of sentinels that changed a server outside the deployment."""
+    split_brain_ms: int = 0
+    """The longest time for which a replaced master was reachable and accepted writes, next to its successor."""
+    judgements: Judgements = Factory(Judgements)
+    """How often each property was judged, and how often its check abstained."""
     longest_gap_ms: int = 0
     """The longest time in which no write to one of the masters was acknowledged, even when it lasts to the end."""
     false_failovers: int = 0
@@ -91,6 +75,15 @@ class Report(OldFields):
             return None
         head = self.broken.partition(":")[0]
         return head.removeprefix("property ")
+
+    @property
+    def lost_by_class(self) -> Counter[LossClass]:
+        """How many writes were lost in each class."""
+        lost: Counter[LossClass] = Counter()
+        for loss in self.losses:
+            if loss.verdict is not None:
+                lost[loss.verdict.kind] += loss.count
+        return lost
 
     @property
     def exemption(self) -> str | None:
@@ -127,10 +120,41 @@ def exemptions(coverage: Counter[str]) -> dict[str, int]:
     }
 
 
+_CONTINUES: ContextVar[bool] = ContextVar("continues", default=False)
+
+
+@contextmanager
+def past_findings() -> Iterator[None]:
+    """Runs within the block continue after a broken property, so that all their data loss is measured."""
+    token = _CONTINUES.set(True)
+    try:
+        yield
+    finally:
+        _CONTINUES.reset(token)
+
+
+@contextmanager
+def checking(report: Report, cluster: Cluster) -> Iterator[None]:
+    """Count the checks within the block in `report`."""
+    if _CONTINUES.get():
+        report.judgements.on_broken = lambda error: _note_first(error, report, cluster)
+    try:
+        with judging(report.judgements):
+            yield
+    finally:
+        report.judgements.on_broken = None  # reports are sent between processes
+
+
 def found(error: BaseException, report: Report, cluster: Cluster) -> None:
-    """Write a finding into the report."""
-    report.broken = in_words(error)
-    cluster.note(report.broken)
+    """Write the error that has ended a run into its report."""
+    report.cut_short = not cluster.is_repaired
+    _note_first(error, report, cluster)
+
+
+def _note_first(error: BaseException, report: Report, cluster: Cluster) -> None:
+    """Only the first finding counts, because it may have caused the later ones."""
+    if report.broken is None:
+        report.broken, report.broken_at_ms = in_words(error), cluster.world.now_ms - 1_000_000
 
 
 def in_words(error: BaseException) -> str:
@@ -164,27 +188,10 @@ def fill(report: Report, cluster: Cluster) -> None:
     for address, server in cluster.servers.items():
         report.moves += ((at_ms, address, master) for at_ms, master in server.history)
     report.failovers, report.false_failovers = cluster.switches(), cluster.false_failovers
-    for name, writer in cluster.writers.items():
+    for writer in cluster.writers.values():
         report.acknowledged += len(writer.writes)
         report.longest_gap_ms = max(report.longest_gap_ms, writer.gap_ms)
-        agreed = next(iter(cluster.sentinels.values())).master(name)
-        holder = None if agreed is None else cluster.servers.get(agreed.address)
-        if holder is not None:
-            report.losses += _losses(writer, holder)
+    if (meter := cluster.network.meter) is not None:
+        report.losses, report.foreign_commands = meter.losses(), meter.foreign_commands
+        report.split_brain_ms = meter.split_brain_ms
     report.lost = sum(loss.count for loss in report.losses)
-
-
-def _losses(writer: Writer, holder: FakeServer) -> Iterator[Loss]:
-    lost = [write for write in writer.writes if not holder.has(write)]
-    for branch in dict.fromkeys(write.branch for write in lost):
-        here = [write for write in lost if write.branch == branch]
-        meanwhile = [write for write in writer.writes if here[0].at_ms <= write.at_ms <= here[-1].at_ms]
-        yield Loss(
-            name=writer.name,
-            count=len(here),
-            first_ms=here[0].at_ms,
-            last_ms=here[-1].at_ms,
-            others=len(meanwhile) - len(here),
-            accepted_by=writer.accepted_by.get(branch),
-            missed_by=holder.address,
-        )

@@ -15,7 +15,7 @@ from trio_sentinel.sim.search.faults.injector import FaultInjector
 from trio_sentinel.sim.search.options import OURS, Options, draw
 from trio_sentinel.sim.search.recovery import await_recovery, final_failover, require_no_lost_answers
 from trio_sentinel.sim.search.repair import repair_everything
-from trio_sentinel.sim.search.report import Report, fill, found, in_words
+from trio_sentinel.sim.search.report import Report, checking, fill, found, in_words
 from trio_sentinel.sim.stock.state import Flavour
 
 CLIENTS = "10.9.9"
@@ -74,6 +74,7 @@ def populate(cluster: Cluster, options: Options) -> None:
         server.old = options.old_servers
         server.resync_ms, server.backlog_writes = options.resync_ms, options.backlog_writes
         server.sync_delay_ms = options.sync_delay_ms
+    cluster.add_meter()
     if options.write_ms:
         for n, name in enumerate(masters):
             cluster.add_writer(name, options.write_ms, f"{CLIENTS}.{n + 1}")
@@ -99,10 +100,11 @@ def run_options(options: Options) -> Report:
     report = Report(options=options)
     cluster = Cluster(World(options.seed), options.latency_ms)
     try:
-        populate(cluster, options)
-        add_following_client(cluster, "mymaster", options.seed, f"{CLIENTS}.1")
-        for length_ms in play(cluster, options, report):
-            cluster.world.run_for(length_ms)
+        with checking(report, cluster):
+            populate(cluster, options)
+            add_following_client(cluster, "mymaster", options.seed, f"{CLIENTS}.1")
+            for length_ms in play(cluster, options, report):
+                cluster.world.run_for(length_ms)
     except Exception as error:  # a run is made to find errors of any kind
         found(error, report, cluster)
     fill(report, cluster)
@@ -114,7 +116,7 @@ def run_catching(run: Run, options: Options) -> Report:
     try:
         return run(options)
     except Exception as error:  # one seed must not end the search, and the report must name it
-        return Report(options=options, broken=in_words(error))
+        return Report(options=options, broken=in_words(error), cut_short=True)
 
 
 def play(cluster: Cluster, options: Options, report: Report, *, settle_ms: int = SETTLE_MS) -> Iterator[int]:

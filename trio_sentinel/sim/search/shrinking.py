@@ -67,14 +67,19 @@ def shortened(before: Report, after: Report) -> str:
         return "no shorter run found"
     return (
         f"{len(after.faults)} faults instead of {len(before.faults)}, "
-        f"{after.virtual_ms / 1000:.0f} s instead of {before.virtual_ms / 1000:.0f} s"
+        f"{_length_ms(after) / 1000:.0f} s instead of {_length_ms(before) / 1000:.0f} s"
     )
+
+
+def _length_ms(report: Report) -> int:
+    """The virtual time until the finding. A run that measures data loss continues after it."""
+    return report.virtual_ms if report.broken_at_ms is None else report.broken_at_ms
 
 
 def _end_with_the_failure(shrinking: Shrinking) -> None:
     """Leave out the time after the failure. When it came after the repair, repair as early as possible."""
     options = shrinking.report.options
-    needed_ms = shrinking.report.virtual_ms - WARM_UP_MS + 1
+    needed_ms = _length_ms(shrinking.report) - WARM_UP_MS + 1
     if 0 < needed_ms < options.faults_ms:
         shrinking.fails(attrs.evolve(options, faults_ms=needed_ms))
     while shrinking.report.options.faults_ms > 1000:

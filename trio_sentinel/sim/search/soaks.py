@@ -11,12 +11,13 @@ from contextlib import contextmanager
 from functools import partial
 from typing import TypeAlias
 
-from attrs import Factory, define, frozen
+from attrs import Factory, define, evolve, frozen
 
 from trio_sentinel.sim.old_fields import OldFields
-from trio_sentinel.sim.search.options import Options, draw
+from trio_sentinel.sim.search.loss_totals import LossTotals
+from trio_sentinel.sim.search.options import Options, Profile, draw
 from trio_sentinel.sim.search.pool import in_parallel
-from trio_sentinel.sim.search.report import Report
+from trio_sentinel.sim.search.report import Report, past_findings
 from trio_sentinel.sim.search.runs import Run, run_catching, run_options
 from trio_sentinel.sim.search.shrinking import shrink
 from trio_sentinel.terminal import counted
@@ -101,6 +102,12 @@ class Totals(OldFields):
     """The longest time without writes of all runs, in ms, and the seed of that run."""
     findings: list[Report] = Factory(list)
     coverage: Counter[str] = Factory(Counter)
+    losses: dict[str, LossTotals] = Factory(dict)
+    """The measured data loss, by the profile of the runs."""
+    judged: Counter[str] = Factory(Counter)
+    """How often each property was judged."""
+    abstained: Counter[tuple[str, str]] = Factory(Counter)
+    """How often a check abstained, by property and reason."""
 
     def add(self, report: Report) -> None:
         """Add one report."""
@@ -115,6 +122,11 @@ class Totals(OldFields):
         self.gaps[report.longest_gap_ms // 100] += 1
         self.worst_gap = max(self.worst_gap, (report.longest_gap_ms, report.options.seed))
         self.coverage += report.coverage
+        self.losses.setdefault(report.options.profile, LossTotals()).add(report)
+        for number, times in report.judgements.judged.items():
+            self.judged[str(number)] += times
+        for (number, why), times in report.judgements.abstained.items():
+            self.abstained[str(number), why] += times
         if report.broken is not None:
             self.findings.append(report)
 
@@ -156,6 +168,10 @@ class Simulation:
         """The states that this many runs must have reached."""
         return self.sure if runs >= self.long_run else ()
 
+    def with_profile(self, profile: Profile) -> Simulation:
+        """The same simulation, in which every seed has this profile."""
+        return evolve(self, draw=partial(self.draw, profile=profile), sure=())  # type: ignore[call-arg]
+
 
 FAST_SIMULATION = Simulation(draw, run_options, COVERAGE_GOALS, COVERAGE_GOALS)
 
@@ -174,9 +190,10 @@ def full_simulation() -> Simulation:
 
 
 def run_quietly(simulation: Simulation, seed: int) -> Report:
-    """Run one seed. The report comes without its events, because sending them between processes takes long."""
+    """Run one seed to its end, also after a broken property. The report comes without its events, because sending them
+    between processes takes long."""
     began_s = time.process_time()
-    with without_collector():
+    with without_collector(), past_findings():
         report = run_catching(simulation.run, simulation.draw(seed))
     report.cpu_s = time.process_time() - began_s
     report.event_log, report.notes, report.moves = [], [], []

@@ -28,7 +28,7 @@ DEFECTS = {
     "one refusal is enough": Defect(_one_refusal_is_enough, ("43",), RESTARTS, ON),
     "a restart does not end the time of refusals": Defect(
         _restart_does_not_count,
-        ("43", "36"),
+        ("43",),
         (("quick restart", 1),),
         (*ON, ("pause_ms", 300), ("latency_ms", (1, 20))),
     ),

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from typing import Any
 
-from tests.sim.properties.defects.planting import FAILOVERS, Defect, Patch, without_assertions
+from tests.sim.properties.defects.planting import AVOIDABLE_LOSS, FAILOVERS, Defect, Patch, without_assertions
 from trio_sentinel.model import belonging, candidacy, engine, evolve, links, ranking, react, replay
 from trio_sentinel.model import effects as fx
 from trio_sentinel.model import events as e
@@ -291,7 +291,7 @@ DEFECTS: dict[str, Defect] = {
     "a replica that is down is promoted": Defect(_filter_forgotten(Code.REPLICA_DOWN), ("16", "29"), FAILOVERS),
     "a server that says it is a master is promoted": Defect(
         _role_ignored,
-        ("36",),
+        AVOIDABLE_LOSS,
         (("kill server", 1),),
         (("replicas", 3), ("down_after_ms", 300), ("failover_timeout_ms", 1000), ("pause_ms", 1000)),
     ),
@@ -303,7 +303,7 @@ DEFECTS: dict[str, Defect] = {
     ),
     "the worst replica is promoted": Defect(
         _worst_replica,
-        ("16", "36"),
+        AVOIDABLE_LOSS,
         (("power off server", 1), ("slow link", 2)),
         (("replicas", 4), ("write_ms", 10), ("failover_timeout_ms", 1000)),
     ),

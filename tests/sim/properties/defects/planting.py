@@ -22,6 +22,10 @@ CUTS = (("partition", 5), ("one-way cut", 5), ("isolate host", 5), ("kill server
 ORDERS = (("operator set", 8), ("operator reset", 8), ("operator remove", 6), ("kill server", 2), ("crash sentinel", 4))
 TOPOLOGY = (*FAILOVERS, ("replica follows another", 6), ("priorities", 3), ("partition", 2))
 
+AVOIDABLE_LOSS = ("avoidable loss",)
+SPLIT_BRAIN = ("split brain",)
+"""In place of properties: the bug breaks none, and raises this figure of the loss meter."""
+
 
 def short_run(seed: int, weights: tuple[tuple[str, int], ...] = FAILOVERS, **others: Any) -> Options:
     """Options with short times and frequent faults."""

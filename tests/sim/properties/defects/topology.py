@@ -127,7 +127,7 @@ DEFECTS: dict[str, Defect] = {
     "a sentinel's own hello makes it its own peer": Defect(_own_hello_makes_a_peer, ("27",)),
     "replicas that say they are masters are converted at once": Defect(_converted_at_once, ("18",), TOPOLOGY),
     "replicas of another master are repointed at once": Defect(_repointed_at_once, ("18", "31"), TOPOLOGY),
-    "replicas of another master are never repointed": Defect(_never_repointed, ("31", "44"), TOPOLOGY),
+    "replicas of another master are never repointed": Defect(_never_repointed, ("31",), TOPOLOGY),
     "newer configurations are not adopted": Defect(
         _newer_configuration_ignored, ("30", "8", "22", "29", "35"), FAILOVERS
     ),
@@ -139,7 +139,7 @@ DEFECTS: dict[str, Defect] = {
     ),
     "a connection does not follow its name to the new address": Defect(
         _moved_name_not_followed,
-        ("18", "22", "26", "29", "30", "31", "35", "36", "reconnect"),
+        ("18", "22", "26", "29", "30", "31", "35", "reconnect"),
         (("wrong name", 8), ("kill server", 3)),
         (("named", True),),
     ),

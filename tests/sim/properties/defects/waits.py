@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from typing import Any
 
-from tests.sim.properties.defects.planting import Defect, Patch
+from tests.sim.properties.defects.planting import AVOIDABLE_LOSS, SPLIT_BRAIN, Defect, Patch
 from trio_sentinel.model import candidacy, ranking, rollback
 from trio_sentinel.model import events as e
 from trio_sentinel.model.decide import conflicts, failover, topology
@@ -121,13 +121,16 @@ DEFECTS: dict[str, Defect] = {
         _two_masters_under_one_epoch, ("30", "31", "35"), (("second operator failover", 5), ("partition", 3))
     ),
     "a restart of the master goes unnoticed": Defect(
-        restart_goes_unnoticed, ("45",), (("older file", 5),), (*QUICK_RESTARTS, ("sync_delay_ms", 5000))
+        restart_goes_unnoticed, AVOIDABLE_LOSS, (("older file", 5),), (*QUICK_RESTARTS, ("sync_delay_ms", 5000))
     ),
     "an old master is left alone": Defect(
-        old_master_is_left_alone, ("44",), (("freeze server", 5), ("kill server", 5)), (("pause_ms", 10_000),)
+        old_master_is_left_alone, SPLIT_BRAIN, (("freeze server", 5), ("kill server", 5)), (("pause_ms", 10_000),)
     ),
-    "the longest offset wins": Defect(_longest_offset_wins, ("36",), ZONES, FOR_LONG),
+    "the longest offset wins": Defect(_longest_offset_wins, AVOIDABLE_LOSS, ZONES, FOR_LONG),
     "an empty replica is promoted": Defect(
-        _empty_replica, ("36",), (("server loses data", 8), ("kill server", 5)), (("resync_ms", (10_000, 60_000)),)
+        _empty_replica,
+        AVOIDABLE_LOSS,
+        (("server loses data", 4), ("kill server", 5), ("priorities", 10)),
+        (("resync_ms", (10_000, 60_000)), ("replicas", 4), ("pause_ms", 1000)),
     ),
 }

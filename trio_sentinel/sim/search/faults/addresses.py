@@ -107,7 +107,7 @@ def _is_named(cluster: Cluster, server: FakeServer) -> bool:
     ]
     newest = max((master.config_epoch for _, master in known), default=0)
     return any(
-        master.address == server.address and (up or not master.histories or master.config_epoch == newest)
+        master.address == server.address and (up or not master.replicas or master.config_epoch == newest)
         for up, master in known
     )
 

@@ -91,11 +91,17 @@ def ask_to_stop(sentinel: SimSentinel, server: FakeServer, then: Callable[[], No
 
     def answered(answer: fx.Answer | fx.AnswerOpinion) -> None:
         assert isinstance(answer, fx.Answer)
-        role = "master" if sentinel.cluster.checker.acknowledged.is_master(server.address) else "replica"
+        role = "master" if _is_named(sentinel.cluster, server) else "replica"
         sentinel.cluster.coverage[f"a {role} {'may' if answer.error is None else 'may not'} stop"] += 1
         sentinel.world.after(0, then)
 
     sentinel.ask(_request(sentinel, Drain(host=server.address.host), FORGOTTEN_MS, WAIT_MS), answered)
+
+
+def _is_named(cluster: Cluster, server: FakeServer) -> bool:
+    """Whether the newest configuration of a running sentinel names this server as the master."""
+    known = [master for one, master in cluster.watching(cluster.master_names[server.address]).items() if one.up]
+    return bool(known) and max(known, key=lambda master: master.config_epoch).current_address == server.address
 
 
 def _reboot(faults: Faults, server: FakeServer, life: int, off_ms: int) -> None:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from msgspec.structs import replace
 
+from trio_sentinel.model.snapshot import MasterSnapshot
 from trio_sentinel.model.values import Address, RunId
 from trio_sentinel.sim.fast.cluster import SimSentinel
 from trio_sentinel.sim.fast.crash_points import CRASH_POINTS, SAVE_DONE, SAVE_HALF, PlannedCrash
@@ -135,15 +136,7 @@ def _start_with_new_file(faults: Faults, sentinel: SimSentinel, first: dict[str,
     my_id = sentinel.own_id = RunId(faults.cluster.new_id())
     faults.cluster.identities.add(my_id)
     masters = tuple(
-        replace(
-            known,
-            address=(first or {}).get(known.name, known.address),
-            config_epoch=0,
-            leader_epoch=0,
-            replicas=(),
-            peers=(),
-            histories=(),
-        )
+        MasterSnapshot(name=known.name, address=(first or {}).get(known.name, known.address), settings=known.settings)
         for known in sentinel.disk.masters
     )
     sentinel.disk = replace(sentinel.disk, my_id=my_id, current_epoch=0, masters=masters)

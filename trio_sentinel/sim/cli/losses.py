@@ -1,0 +1,78 @@
+"""Shows the data loss that the meter has measured in a search."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+
+from trio_sentinel.sim.cli.screen import Screen
+from trio_sentinel.sim.meter.losses import LossClass
+from trio_sentinel.sim.search.against_stock import Comparison
+from trio_sentinel.sim.search.loss_totals import LossTotals
+from trio_sentinel.terminal import counted, wrapped
+
+MOST_SEEDS = 40
+"""How many seeds one list shows."""
+LARGEST = 10
+
+
+def show_losses(by_profile: Mapping[str, LossTotals], screen: Screen, whose: str = "") -> None:
+    """For each profile: runs and writes by class, and the seeds with avoidable loss by cause."""
+    for profile, totals in sorted(by_profile.items()):
+        screen.title(f"Data loss{whose}, profile {profile}")
+        rows = [
+            (kind.value, f"{totals.runs_by_class[kind]:,}", f"{totals.writes_by_class[kind]:,}") for kind in LossClass
+        ]
+        everything = "all runs and acknowledged writes", f"{totals.runs:,}", f"{totals.acknowledged:,}"
+        screen.table(("class of a lost write", "runs", "writes"), [*rows, everything])
+        screen.say("")
+        avoidable = len(totals.avoidable_seeds)
+        _line(
+            screen, f"avoidable loss in {avoidable:,} of {counted(totals.runs, 'run')} ({avoidable / totals.runs:.1%})"
+        )
+        for cause, seeds in sorted(totals.seeds_by_cause.items(), key=lambda item: (-len(item[1]), item[0])):
+            size = f"{counted(len(seeds), 'run')}, {counted(totals.writes_by_cause[cause], 'write')}"
+            _line(screen, f"- {size}: {cause}. Seeds: {_listed(seeds)}")
+        if totals.foreign_seeds:
+            _seeds_line(screen, "a foreign server was changed", totals.foreign_seeds)
+        if totals.cut_short_seeds:
+            _seeds_line(screen, "an error ended the measurement early", totals.cut_short_seeds)
+        length_ms, seed = totals.longest_split_brain
+        if length_ms:
+            _line(
+                screen, f"a replaced master was reachable and writable for up to {length_ms / 1000:.1f} s (seed {seed})"
+            )
+
+
+def show_comparison(comparison: Comparison, screen: Screen) -> None:
+    """The totals of both sides, and the seeds in which they differ."""
+    show_losses(comparison.ours, screen, " with trio-sentinel")
+    show_losses(comparison.stock, screen, " with stock")
+    for profile, ours in sorted(comparison.ours.items()):
+        stock = comparison.stock[profile]
+        screen.title(f"trio-sentinel against stock, profile {profile}")
+        for what, our_seeds, stock_seeds in (
+            ("avoidable loss", ours.avoidable_seeds, stock.avoidable_seeds),
+            ("a foreign server changed", ours.foreign_seeds, stock.foreign_seeds),
+        ):
+            _seeds_line(screen, f"{what} only with trio-sentinel", sorted({*our_seeds} - {*stock_seeds}), most=None)
+            _seeds_line(screen, f"{what} only with stock", sorted({*stock_seeds} - {*our_seeds}))
+            _seeds_line(screen, f"{what} with both", sorted({*stock_seeds} & {*our_seeds}))
+    if comparison.excess:
+        screen.title("Writes of any class lost beyond what stock loses")
+        largest = (f"{writes:,} in seed {seed}" for writes, seed in sorted(comparison.excess, reverse=True)[:LARGEST])
+        _line(screen, f"in {counted(len(comparison.excess), 'run')}; the most: {', '.join(largest)}")
+    screen.say("")
+
+
+def _seeds_line(screen: Screen, what: str, seeds: Sequence[int], most: int | None = MOST_SEEDS) -> None:
+    _line(screen, f"{what}: {counted(len(seeds), 'run')}" + (f". Seeds: {_listed(seeds, most)}" if seeds else ""))
+
+
+def _listed(seeds: Sequence[int], most: int | None = MOST_SEEDS) -> str:
+    shown = seeds[:most]
+    return " ".join(map(str, shown)) + (f" and {len(seeds) - len(shown):,} more" if len(shown) < len(seeds) else "")
+
+
+def _line(screen: Screen, text: str) -> None:
+    for line in wrapped(text, screen.width, indent=4, first="  "):
+        screen.say(line)

@@ -1,0 +1,121 @@
+"""What the meter records during a run: who had which write at which moment, and who was a master."""
+
+from __future__ import annotations
+
+import enum
+from collections.abc import Iterator
+from typing import Any
+
+from attrs import Factory, define, frozen
+
+from trio_sentinel.model.values import Address
+
+
+class Origin(enum.Enum):
+    """How a server came to be a master."""
+
+    FIRST = "the first master"
+    FAILOVER = "a failover"
+    FORCED = "an operator's forced failover"
+    SWITCHOVER = "an operator's switchover"
+    REPLICAOF = "an operator's REPLICAOF NO ONE"
+    RESTART = "a restarted master"
+    RESTORE = "a master that an operator restored from a backup"
+    FOREIGN = "a server outside the deployment"
+
+    @property
+    def is_promotion(self) -> bool:
+        """Whether a command made it the master."""
+        return self in (Origin.FAILOVER, Origin.FORCED, Origin.SWITCHOVER, Origin.REPLICAOF)
+
+
+@frozen(kw_only=True)
+class ServerState:
+    """One server at one moment."""
+
+    address: Address
+    life: int
+    up: bool
+    is_master: bool
+    reachable: bool
+    writes: int
+    """A bit for each write that it has, by `Accepted.number`."""
+    remarks: tuple[str, ...]
+    """What may have kept sentinels from using it."""
+
+    def has(self, write: Accepted) -> bool:
+        """Whether it had `write`."""
+        return bool(self.writes >> write.number & 1)
+
+
+@frozen
+class Moment:
+    """The servers of one master name, just before or after a change."""
+
+    at_ms: int
+    servers: dict[Address, ServerState]
+
+    def holders(self, write: Accepted) -> list[ServerState]:
+        """The servers that had `write`."""
+        return [server for server in self.servers.values() if server.has(write)]
+
+    def reachable_holders(self, write: Accepted) -> list[ServerState]:
+        """The reachable servers that had `write`."""
+        return [server for server in self.holders(write) if server.reachable]
+
+
+@define(eq=False, kw_only=True)
+class Tenure:
+    """The time of one process as a master, from a promotion or a start."""
+
+    address: Address
+    origin: Origin
+    began: Moment
+    rank: int
+    """Orders tenures by the last promotion of their servers. A restart does not raise it."""
+    parent: Tenure | None = None
+    """The tenure whose data the server had when this one began."""
+    used: bool = False
+    """Whether it has accepted a write, or a replica has synchronised with it."""
+
+    def ancestry(self) -> Iterator[Tenure]:
+        """This tenure, its parent, and so on."""
+        tenure: Tenure | None = self
+        while tenure is not None:
+            yield tenure
+            tenure = tenure.parent
+
+
+@define(eq=False, kw_only=True)
+class Accepted:
+    """A write that a master has accepted."""
+
+    write: Any
+    number: int
+    at_ms: int
+    tenure: Tenure
+    newest_rank: int
+    """The highest `Tenure.rank` at that time."""
+    acknowledged: bool = False
+
+
+@frozen(kw_only=True)
+class Overwrite:
+    """A resynchronisation that removed writes from a running server."""
+
+    position: int
+    """That of the moment after it in `Record.moments`."""
+    address: Address
+    source: Tenure
+    by_operator: bool
+    """Whether an operator had pointed the server at that master."""
+
+
+@define(eq=False)
+class Record:
+    """The history of one master name."""
+
+    name: str
+    writes: list[Accepted] = Factory(list)
+    moments: list[Moment] = Factory(list)
+    overwrites: list[Overwrite] = Factory(list)

@@ -1,0 +1,51 @@
+"""The sum of the data loss that the meter has measured in many runs."""
+
+from __future__ import annotations
+
+from collections import Counter
+
+from attrs import Factory, define
+
+from trio_sentinel.sim.meter.losses import LossClass
+from trio_sentinel.sim.search.report import Report
+
+
+@define(eq=False)
+class LossTotals:
+    """Runs and writes by the class of the loss, with the seeds that somebody may want to examine."""
+
+    runs: int = 0
+    acknowledged: int = 0
+    runs_by_class: Counter[LossClass] = Factory(Counter)
+    writes_by_class: Counter[LossClass] = Factory(Counter)
+    avoidable_seeds: list[int] = Factory(list)
+    seeds_by_cause: dict[str, list[int]] = Factory(dict)
+    """The seeds with avoidable loss, by `Verdict.explanation`. A seed can have several causes."""
+    writes_by_cause: Counter[str] = Factory(Counter)
+    foreign_seeds: list[int] = Factory(list)
+    """The seeds in which a sentinel changed a server outside the deployment."""
+    cut_short_seeds: list[int] = Factory(list)
+    longest_split_brain: tuple[int, int] = (0, 0)
+    """In ms, with the seed."""
+
+    def add(self, report: Report) -> None:
+        """Add one run."""
+        seed, lost = report.options.seed, report.lost_by_class
+        self.runs += 1
+        self.acknowledged += report.acknowledged
+        self.runs_by_class.update(lost.keys())
+        self.writes_by_class += lost
+        self.longest_split_brain = max(self.longest_split_brain, (report.split_brain_ms, seed))
+        causes: Counter[str] = Counter()
+        for loss in report.losses:
+            if loss.verdict is not None and loss.verdict.kind is LossClass.AVOIDABLE:
+                causes[loss.verdict.explanation] += loss.count
+        self.writes_by_cause += causes
+        for cause in causes:
+            self.seeds_by_cause.setdefault(cause, []).append(seed)
+        if causes:
+            self.avoidable_seeds.append(seed)
+        if report.foreign_commands:
+            self.foreign_seeds.append(seed)
+        if report.cut_short:
+            self.cut_short_seeds.append(seed)
