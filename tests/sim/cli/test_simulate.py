@@ -536,7 +536,7 @@ def test_events_of_one_moment_share_a_row() -> None:
 
 
 def test_the_head_of_a_run_fits_and_breaks_between_names() -> None:
-    report = run_options(draw(47))
+    report = run_options(draw(47, "mixed"))
     lines = list(itertools.takewhile(bool, timeline(report, width=60)))
     assert len(lines) > 3
     assert max(map(len, lines)) <= 60
