@@ -9,7 +9,8 @@ model is written anew with ``REWRITE_STORIES=1 pytest tests/model/test_stories.p
     cut A B / heal                                        no packets between two hosts (s1, 2 ...) / all cuts mended
     disk S full|fine
     failover S [coordinated] / reset S / set S OPTION VALUE / simulate S after-election|after-promotion
-    offset|priority SERVER N, follow SERVER SERVER
+    offset SERVER N                                       its replication offset is N bytes higher
+    priority SERVER N, follow SERVER SERVER
     advance MS                                            let time pass
     quiet                                                 leave out what happened until here
 """
@@ -61,7 +62,7 @@ class StoryRunner:
             "simulate": lambda s, point: self.ask(
                 s, lambda n: i.CrashPointsSetAsked(n, point == "after-election", point == "after-promotion")
             ),
-            "offset": lambda n, value: setattr(self.server(n), "offset", int(value)),
+            "offset": self.advance_offset,
             "priority": lambda n, value: setattr(self.server(n), "priority", int(value)),
             "follow": lambda n, other: self.cluster.follow(self.server(n), self.server(other).address),
             "advance": lambda ms: self.cluster.world.run_for(int(ms)),
@@ -110,6 +111,9 @@ class StoryRunner:
             parallel_syncs=int(options.get("parallel-syncs", 1)),
         )
         self.start_ms = self.cluster.world.now_ms
+
+    def advance_offset(self, number: str, size: str) -> None:
+        self.server(number).stream.offset += int(size)
 
     def play(self, script: str) -> str:
         for line in script.splitlines():

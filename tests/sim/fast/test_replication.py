@@ -246,7 +246,7 @@ def test_info_tells_whose_data_a_server_has() -> None:
     assert {server.info().replid for server in (replica, other)} == {first}
     replica.follow(None)
     promoted = replica.info()
-    assert (promoted.replid2, promoted.replid2_until) == (first, replica.offset + 1)
+    assert (promoted.replid2, promoted.replid2_until) == (first, replica.stream.offset + 1)
     other.follow(replica.address)
     cluster.world.run_for(100)
     assert (other.info().replid, other.info().replid2) == (promoted.replid, first)

@@ -176,6 +176,8 @@ class Cluster:
         self._branches = [0]
         self.tenants: dict[Address, FakeServer] = {}
         """Servers of others that were given the address of one of ours."""
+        self.outsiders: dict[Address, FakeServer] = {}
+        """Servers of others that have addresses of their own. No sentinel.conf names them."""
 
     @property
     def cut(self) -> set[tuple[str, str]]:
@@ -202,7 +204,7 @@ class Cluster:
         if master is not None:
             server.join()
         else:
-            server.branch = self.new_branch()
+            server.data = server.data._replace(branch=self.new_branch())
         server.start_cron()
         return server
 

@@ -1,19 +1,16 @@
-"""What a simulated server says of itself in INFO, and whose data it has.
+"""What a simulated server reports in INFO.
 
-Each branch of the data has a replication id. A server that begins a new branch, or continues in one, keeps the id of
-the branch before (`FakeServer.former`) until it gets a full copy or its process ends, as Redis does. While a server
-loads its file after a start, it says nothing of the history in it.
+While it loads its file after a start, it reports a new replication ID and offset 0. While it loads a full copy, it
+reports the IDs and the ``master_repl_offset`` of the data that it has just dropped. In both cases ``slave_repl_offset``
+is 1, and the keys are those loaded so far.
 """
 
 from __future__ import annotations
 
-import functools
-import hashlib
-from typing import TYPE_CHECKING, Final
-
-from attrs import frozen
+from typing import TYPE_CHECKING, Final, NamedTuple
 
 from trio_sentinel.model.values import Address, InfoReading, Role
+from trio_sentinel.sim.fast.stream import NO_OFFSET
 
 if TYPE_CHECKING:
     from trio_sentinel.sim.fast.server import FakeServer
@@ -22,36 +19,38 @@ NEVER_MS: Final = -1000
 """``master_link_down_since_seconds:-1``"""
 
 
-@frozen
-class Shown:
+class Shown(NamedTuple):
     """The part of INFO that may be old."""
 
     at_ms: int
     replicas: tuple[Address, ...]
-    offset: int
     replid: str
     former: tuple[str, int] | None
-    """The replication id of the former branch, and its last offset here."""
+    offset: int
+    """``master_repl_offset``"""
+    replica_offset: int
+    """``slave_repl_offset``"""
     keys: int
-
-
-@functools.cache
-def replid(branch: int) -> str:
-    """The replication id of a branch of the data: 40 hexadecimal characters."""
-    return hashlib.sha1(b"branch %d" % branch, usedforsecurity=False).hexdigest()
+    loading: bool
 
 
 def look(server: FakeServer) -> Shown:
-    """What `server` has now. Each write adds a key; the first offset is that of a server without any."""
-    now_ms = server.world.now_ms
+    """What `server` reports now."""
+    now_ms, load = server.world.now_ms, server.load
     linked = tuple(other.address for other in server.replicas() if other.link_up or other.syncing)
-    replicas = linked + server.guests
-    keys = max(0, server.offset - 1)
-    if server.starting:
-        nothing = hashlib.sha1(server.run_id.encode(), usedforsecurity=False).hexdigest()
-        return Shown(now_ms, replicas, 1, nothing, None, keys // 2)
-    former = None if server.former is None else (replid(server.former[0]), server.former[1])
-    return Shown(now_ms, replicas, server.offset, server.replid, former, keys)
+    stream, keys = server.stream, server.data.keys
+    if load is not None:
+        stream, keys = load.stream, keys * (now_ms - load.began_ms) // load.length_ms
+    return Shown(
+        at_ms=now_ms,
+        replicas=linked + server.guests,
+        replid=stream.replid,
+        former=stream.former,
+        offset=stream.offset,
+        replica_offset=stream.offset if stream.resumable else NO_OFFSET,
+        keys=keys,
+        loading=load is not None,
+    )
 
 
 def reading(server: FakeServer, shown: Shown) -> InfoReading:
@@ -70,8 +69,8 @@ def reading(server: FakeServer, shown: Shown) -> InfoReading:
         master_link_up=server.link_up if following else None,
         master_link_down_ms=down_ms,
         priority=server.priority,
-        repl_offset=shown.offset,
-        written_offset=None if following else server.offset,
+        repl_offset=shown.replica_offset if following else None,
+        written_offset=shown.offset if following or shown.loading else server.stream.offset,
         announced=server.announced,
         failover_state=None if server.old else "failover-in-progress" if server.handing_over else "no-failover",
         replid=shown.replid,
@@ -79,4 +78,5 @@ def reading(server: FakeServer, shown: Shown) -> InfoReading:
         replid2_until=-1 if shown.former is None else shown.former[1] + 1,
         keys=shown.keys,
         loading=server.loading,
+        uptime_ms=(server.world.now_ms - server.started_at_ms) // 1000 * 1000,
     )

@@ -8,14 +8,15 @@
 from __future__ import annotations
 
 from collections import deque
-from typing import TYPE_CHECKING, Final, TypeAlias
+from typing import TYPE_CHECKING, Final, NamedTuple, TypeAlias
 
 from attrs import Factory, define, frozen
 
+from trio_sentinel.sim.fast.data import Dataset
 from trio_sentinel.sim.fast.network import RETRY_MS
 
 if TYPE_CHECKING:
-    from trio_sentinel.sim.fast.server import FakeServer
+    from trio_sentinel.sim.fast.node import Node
 
 
 @frozen
@@ -23,12 +24,19 @@ class Start:
     """The answer to PSYNC, with the data that the master had at that moment. A full copy replaces the data of the
     replica. Otherwise this continues it."""
 
-    branch: int
-    offset: int
-    lineage: dict[int, int]
+    data: Dataset
+    replid: str
+    repl_offset: int
     full: bool
     loading_ms: int = 0
     """How long the replica needs to load a full copy."""
+
+
+class Progress(NamedTuple):
+    """The stream up to an offset, and the data that results from it."""
+
+    data: Dataset
+    repl_offset: int
 
 
 @frozen
@@ -36,8 +44,7 @@ class End:
     """The master closes the connection."""
 
 
-ReplicationData: TypeAlias = int | Start | End
-"""An offset means all writes up to it."""
+ReplicationData: TypeAlias = Progress | Start | End
 END: Final = End()
 
 
@@ -45,8 +52,8 @@ END: Final = End()
 class Feed:
     """One replication connection, from a source (the master) to its replica."""
 
-    source: FakeServer
-    replica: FakeServer
+    source: Node
+    replica: Node
     life: int
     """The number of the source's process when the connection was opened."""
     open: bool = True
@@ -59,15 +66,17 @@ class Feed:
     _retry_ms: int = 0
     """0 unless data is waiting for a cut, or for the replica."""
 
-    def send(self, data: ReplicationData, *, takes_ms: int = 0) -> None:
-        """Send data to the replica. The source itself needs `takes_ms` for that."""
+    def send(self, data: ReplicationData, *, takes_ms: int = 0, idle: bool = False) -> None:
+        """Send data to the replica. The source itself needs `takes_ms` for that. `idle`: it is a hello or a PING, whose
+        exact delay is not worth a random number."""
         here, there = self.source.address.host, self.replica.address.host
-        world, line = self.source.world, self._on_its_way
+        world, network, line = self.source.world, self.source.network, self._on_its_way
         if takes_ms:
             self._left_at_ms = world.now_ms + takes_ms
-        arrives_ms = max(world.now_ms + takes_ms + self.source.network.delay_ms(here, there), self._free_at_ms)
+        delay_ms = network.latency_ms[0] + network.slow.get((here, there), 0) if idle else network.delay_ms(here, there)
+        arrives_ms = max(world.now_ms + takes_ms + delay_ms, self._free_at_ms)
         together = self._retry_ms or arrives_ms == self._free_at_ms
-        if together and line and type(data) is int and type(line[-1][1]) is int:
+        if together and line and type(data) is Progress and type(line[-1][1]) is Progress:
             line[-1] = line[-1][0], data
             return
         self._free_at_ms = arrives_ms
@@ -127,7 +136,7 @@ class Feed:
                 self._plan(now_ms + self._retry_ms)
                 return
             self._retry_ms = 0
-            self.replica.receive(self, line.popleft()[1])
+            self.replica.receive(line.popleft()[1])
         if line:
             self._plan(line[0][0])
 

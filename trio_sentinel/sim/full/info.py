@@ -11,7 +11,7 @@ REDIS_VERSION: Final = "7.0.15"
 NO_REPLID: Final = "0" * 40
 
 
-def info_text(reading: InfoReading, address: Address, *, syncing: bool) -> bytes:
+def info_text(reading: InfoReading, address: Address, *, syncing: bool, backlog: bool) -> bytes:
     """The text of INFO without arguments that contains `reading`."""
     lines = [
         "# Server",
@@ -20,6 +20,7 @@ def info_text(reading: InfoReading, address: Address, *, syncing: bool) -> bytes
         "os:Linux",
         f"run_id:{reading.run_id}",
         f"tcp_port:{address.port}",
+        f"uptime_in_seconds:{(reading.uptime_ms or 0) // 1000}",
         "",
         "# Clients",
         "connected_clients:1",
@@ -31,6 +32,7 @@ def info_text(reading: InfoReading, address: Address, *, syncing: bool) -> bytes
         "# Replication",
         *_replication(reading, syncing=syncing),
         *_history(reading),
+        f"repl_backlog_active:{int(backlog)}",
         "",
         "# CPU",
         "used_cpu_sys:0.000000",
@@ -48,9 +50,8 @@ def _replication(reading: InfoReading, *, syncing: bool) -> Iterator[str]:
         yield "role:master"
     yield f"connected_slaves:{len(reading.replicas)}"
     for number, replica in enumerate(reading.replicas):
-        yield (
-            f"slave{number}:ip={replica.host},port={replica.port},state=online,offset={reading.repl_offset or 0},lag=0"
-        )
+        offset = reading.written_offset
+        yield f"slave{number}:ip={replica.host},port={replica.port},state=online,offset={offset},lag=0"
     if reading.failover_state is not None:  # servers before Redis 6.2 have no such line
         yield f"master_failover_state:{reading.failover_state}"
 
@@ -58,10 +59,8 @@ def _replication(reading: InfoReading, *, syncing: bool) -> Iterator[str]:
 def _history(reading: InfoReading) -> Iterator[str]:
     yield f"master_replid:{reading.replid}"
     yield f"master_replid2:{reading.replid2 or NO_REPLID}"
-    written = reading.repl_offset if reading.written_offset is None else reading.written_offset
-    yield f"master_repl_offset:{written or 0}"
+    yield f"master_repl_offset:{reading.written_offset}"
     yield f"second_repl_offset:{reading.replid2_until}"
-    yield "repl_backlog_active:1"
 
 
 def _of_replica(reading: InfoReading, *, syncing: bool) -> Iterator[str]:

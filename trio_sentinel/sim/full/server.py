@@ -8,13 +8,13 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Callable
-from typing import Any, Final, TypeAlias
+from typing import Any, ClassVar, Final, TypeAlias
 
 from attrs import Factory, define
 
 from trio_sentinel.model.values import Address, Channel, Hello
 from trio_sentinel.sim.fast.network import RETRY_MS, Process
-from trio_sentinel.sim.fast.server import Condition, Copy, FakeServer, Write
+from trio_sentinel.sim.fast.server import Condition, FakeServer, Write
 from trio_sentinel.sim.full.info import info_text
 from trio_sentinel.sim.full.network import Endpoint, StreamNetwork
 from trio_sentinel.sim.properties.broken import require
@@ -38,9 +38,9 @@ MAX_TIMEOUT_MS: Final = 10**9
 class RespServer(FakeServer):
     """A simulated server behind a port."""
 
+    rewrites_config: ClassVar[bool] = False
+
     password: str | None = None
-    configured_master: Address | None = None
-    """The master in its configuration file, as of the last CONFIG REWRITE."""
     forbidden: bytes = b""
     """A command that an ACL forbids to all users."""
     clients: dict[int, ClientConnection] = Factory(dict)
@@ -54,7 +54,6 @@ class RespServer(FakeServer):
 
     def listen(self) -> None:
         """Open the port."""
-        self.configured_master = self.master
         self.move_in()
 
     def move_in(self) -> None:
@@ -65,16 +64,6 @@ class RespServer(FakeServer):
     def accepted(self, end: Endpoint) -> None:
         """See `full/network.py`."""
         self.clients[end.number] = end.user = ClientConnection(self, end)
-
-    def restart(self, run_id: str, *, empty: bool = False, loading_ms: int = 0, unsaved: int = 0) -> None:
-        """Start again after a crash, with the role in the file."""
-        self.master = self.configured_master
-        super().restart(run_id, empty=empty, loading_ms=loading_ms, unsaved=unsaved)
-
-    def put_back(self, copy: Copy) -> None:
-        """With the role in the file."""
-        super().put_back(copy)
-        self.configured_master = copy.master
 
     def kill(self, *, with_host: bool = False) -> None:
         """SIGKILL, or a power failure of the host."""
@@ -92,6 +81,7 @@ class RespServer(FakeServer):
         if self.network.proven and payload.count(b",") > HELLO_COMMAS:
             self.network.recorded.append(payload)
         frame = array([bulk(b"message"), bulk(channel), bulk(payload)])
+        self.propagate(len(frame))
         heard = [client for client in self.clients.values() if channel in client.channels]
         for client in heard:
             client.say(frame)
@@ -258,7 +248,8 @@ def _ping(client: ClientConnection, argv: Argv) -> Reply:
 
 def _info(client: ClientConnection, argv: Argv) -> Reply:
     server = client.server
-    return bulk(info_text(server.info(), server.address, syncing=server.syncing))
+    backlog = server.stream.has_backlog if server.load is None else server.master is None
+    return bulk(info_text(server.info(), server.address, syncing=server.syncing, backlog=backlog))
 
 
 def _auth(client: ClientConnection, argv: Argv) -> Reply:
@@ -368,14 +359,19 @@ def _failover(client: ClientConnection, argv: Argv) -> Reply:
 
 def _role(client: ClientConnection, argv: Argv) -> Reply:
     server = client.server
-    offset = integer(server.offset)
+    offset = integer(server.stream.offset)
     if server.master is None:
-        linked = [(one.address.host, one.address.port, one.offset) for one in server.replicas() if one.link_up]
+        linked = [(one.address.host, one.address.port, one.stream.offset) for one in server.replicas() if one.link_up]
         replicas = [array([bulk(str(value).encode()) for value in replica]) for replica in linked]
         return array([bulk(b"master"), offset, array(replicas)])
     state = b"connected" if server.link_up else b"sync" if server.syncing else b"connect"
     host, port = bulk(server.master.host.encode()), integer(server.master.port)
     return array([bulk(b"slave"), host, port, bulk(state), offset])
+
+
+def _save(client: ClientConnection, argv: Argv) -> Reply:
+    client.server.save()
+    return OK
 
 
 def _script(client: ClientConnection, argv: Argv) -> Reply:
@@ -408,6 +404,7 @@ COMMANDS: Final[dict[bytes, Callable[[ClientConnection, Argv], Reply]]] = {
     b"config": _config,
     b"failover": _failover,
     b"role": _role,
+    b"save": _save,
     b"script": _script,
     b"set": _set,
 }

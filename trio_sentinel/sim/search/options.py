@@ -44,6 +44,18 @@ QUIET_MS = 60_000
 """How long a deployment has to help itself in many of the runs."""
 LONG_TIMEOUT_SHARE = 0.2
 """In how many of the runs `failover-timeout` is three minutes, as by default."""
+MIGRATION_SHARE = {"mixed": 0.02, "servers": 0.08}
+"""How many of the runs of each profile begin with a migration."""
+PERSISTENCE = (
+    *[(("rdb",), 0)] * 2,
+    (("rdb",), 3000),
+    (("rdb",), 15_000),
+    (("aof",), 0),
+    (("aof",), 1000),
+    (("none",), 0),
+    (("none", "rdb", "aof"), 3000),
+)
+"""The choices for `Options.persistence` and `Options.dump_ms`."""
 LATER_FAULTS = {
     "lossy link": 0.2,
     "hanging attempts": 0.08,
@@ -68,6 +80,12 @@ LATER_FAULTS = {
     "operator rescue": 0.04,
     "operator stop": 0.06,
     "operator interferes": 0.06,
+    "cold start": 0.04,
+    "restored backup": 0.03,
+    "replica restarts as master": 0.05,
+    "master restarts with older data": 0.05,
+    "preferred replica lags": 0.04,
+    "long load": 0.04,
 }
 """How many of the runs have these faults. They were added later and have their own random numbers. A new fault among
 the others would change the options of every seed."""
@@ -100,6 +118,12 @@ SERVER_FAULTS = {
     "server loses data": 0.4,
     "freeze server": 0.4,
     "death in synchronisation": 0.4,
+    "cold start": 0.3,
+    "restored backup": 0.15,
+    "replica restarts as master": 0.3,
+    "master restarts with older data": 0.4,
+    "preferred replica lags": 0.3,
+    "long load": 0.2,
     "isolate host": 0.25,
     "partition": 0.25,
     "operator failover": 0.25,
@@ -133,6 +157,18 @@ class Options:
     """How long a master waits before it sends a full copy (``repl-diskless-sync-delay``)."""
     backlog_writes: int = 1_000_000
     """The length of the backlog: a replica that has missed more writes needs a full copy."""
+    backlog_ttl_ms: int = 3_600_000
+    """After this time without replicas a master frees its backlog and changes its replication ID."""
+    persistence: tuple[str, ...] = ("rdb",)
+    """How the servers keep their data, in turn: `none`, `rdb` or `aof`."""
+    dump_ms: int = 0
+    """The time between two dumps; append-only files are then synced once a second. 0: files are always up to date."""
+    keys: tuple[int, int] = (900, 1100)
+    """The number of keys after a write is anywhere in this range."""
+    valkey: bool = False
+    """Whether the servers are Valkey 9.1 instead of Redis 7.0."""
+    cutover_ms: int = 0
+    """For this long after the start, the first master replicates from an outside service. 0: no migration."""
     weights: tuple[tuple[str, int], ...] = ()
     """The faults of the run, with their relative frequency."""
     pause_ms: int = 5000
@@ -234,7 +270,7 @@ def draw(seed: int, profile: Profile | None = None) -> Options:
         profile = "servers" if random.Random(f"profile {seed}").random() < SERVERS_SHARE else "mixed"
     if profile == "servers":
         plain = _with_server_faults(plain)
-    return _with_quiet_time(_with_long_faults(_with_replication(plain)))
+    return _with_quiet_time(_with_long_faults(_with_data(_with_replication(plain))))
 
 
 def _with_server_faults(options: Options) -> Options:
@@ -269,13 +305,28 @@ def _with_replication(options: Options) -> Options:
     return evolve(options, resync_ms=resync_ms, backlog_writes=backlog_writes, unannounced=unannounced, old_servers=old)
 
 
+def _with_data(options: Options) -> Options:
+    """How the servers keep their data, and where it comes from."""
+    rng = random.Random(f"data {options.seed}")
+    persistence, dump_ms = rng.choice(PERSISTENCE)
+    migrates = rng.random() < MIGRATION_SHARE[options.profile]
+    return evolve(
+        options,
+        persistence=tuple(rng.sample(persistence, len(persistence))),
+        dump_ms=dump_ms,
+        keys=rng.choice(((1, 1), (1000, 1000), (900, 1100), (1, 1000))),
+        valkey=rng.random() < 0.5,
+        sync_delay_ms=rng.choice((0, 5000)),
+        backlog_ttl_ms=rng.choice((*[3_600_000] * 3, 2000)),
+        cutover_ms=rng.choice((2000, 8000, 15_000)) if migrates else 0,
+    )
+
+
 def _with_long_faults(options: Options) -> Options:
     """Zones are cut off for minutes, while less happens. In some runs a copy of all data takes up to a minute."""
     rng, faults = random.Random(f"long {options.seed}"), dict(options.weights)
     if "zone cut off" in faults:
         options = evolve(options, faults_ms=ZONE_RUN_MS, pause_ms=ZONE_PAUSE_MS, write_ms=1000)
-    if "older file" in faults:
-        options = evolve(options, sync_delay_ms=5000)
     if rng.random() < SLOW_COPIES_SHARE:
         options = evolve(options, resync_ms=(10_000, 60_000), backlog_writes=rng.choice((2, 20)))
     return options

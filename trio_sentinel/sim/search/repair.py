@@ -12,6 +12,7 @@ from trio_sentinel.model.values import Address
 from trio_sentinel.sim.fast.cluster import Cluster, SimSentinel
 from trio_sentinel.sim.fast.server import Condition
 from trio_sentinel.sim.search.faults.orders import end_work
+from trio_sentinel.sim.search.faults.outsiders import cut_over
 from trio_sentinel.wire.requests import setting_of
 
 if TYPE_CHECKING:
@@ -45,6 +46,7 @@ def repair_everything(cluster: Cluster, options: Options) -> None:
             server.restart(cluster.new_id())
         server.condition = Condition.WELL
         server.priority = server.priority or 100
+        cut_over(cluster, server)
     for sentinel in cluster.sentinels.values():
         sentinel.disk_fails = sentinel.refuses_questions = False
         sentinel.save_ms = options.save_ms

@@ -16,6 +16,7 @@ from trio_sentinel.sim.search.options import OURS, Options, draw
 from trio_sentinel.sim.search.recovery import await_recovery, final_failover, require_no_lost_answers
 from trio_sentinel.sim.search.repair import repair_everything
 from trio_sentinel.sim.search.report import Report, checking, fill, found, in_words
+from trio_sentinel.sim.search.server_setup import set_up_servers
 from trio_sentinel.sim.stock.state import Flavour
 
 CLIENTS = "10.9.9"
@@ -69,11 +70,7 @@ def populate(cluster: Cluster, options: Options) -> None:
         sentinel = cluster.add_sentinel(f"10.9.1.{n + 1}", masters, settings, stock=stock)
         sentinel.save_ms = options.save_ms
         sentinel.clock_ppm = options.clock_ppm[n] if n < len(options.clock_ppm) else 0
-    for server in cluster.servers.values():
-        server.repl_timeout_ms = options.repl_timeout_ms
-        server.old = options.old_servers
-        server.resync_ms, server.backlog_writes = options.resync_ms, options.backlog_writes
-        server.sync_delay_ms = options.sync_delay_ms
+    set_up_servers(cluster, options)
     cluster.add_meter()
     if options.write_ms:
         for n, name in enumerate(masters):

@@ -143,6 +143,9 @@ STEPS: tuple[Callable[[Options], Options | None], ...] = (
     _one_less("replicas"),
     _with("members", ()),
     _with("named", False),  # faults of the name service stay, without an effect: the others would change without them
+    _with("cutover_ms", 0),
+    _with("persistence", ("rdb",)),
+    _with("dump_ms", 0),
     _with("clock_ppm", ()),
     _with("latency_ms", (0, 2)),
     _with("save_ms", (1, 4)),

@@ -3,14 +3,12 @@ name to several servers."""
 
 from __future__ import annotations
 
-from typing import Any
-
 from attrs import frozen
 
 from trio_sentinel.model.values import Address, RunId
 from trio_sentinel.sim.fast.cluster import Cluster, FakeServer, SimSentinel
-from trio_sentinel.sim.properties.strangers import gets_no_order
 from trio_sentinel.sim.search.faults.context import Faults, hello_from
+from trio_sentinel.sim.search.faults.outsiders import foreign_server
 from trio_sentinel.sim.search.repair import end_sharing, give_back
 
 KEYS = (1, 100, 10_000)
@@ -127,29 +125,9 @@ def _move_in(
     """`has_led`: whether the address is that of a former master."""
     if server.up or server.life != life or cluster.is_repaired or _is_followed(cluster, server):
         return
-    kind = type(server)
-
-    class Tenant(kind):  # type: ignore[misc, valid-type]
-        """A server of another deployment. An order to follow another server deletes its data."""
-
-        def follow(self, master: Address | None) -> None:
-            """See `gets_no_order`."""
-            gets_no_order(self.address, master)
-
-    tenant: Any = Tenant(
-        world=cluster.world,
-        network=cluster.network,
-        address=server.address,
-        run_id=cluster.new_id(),
-        master=master,
-        branch=cluster.new_branch(),
-        offset=keys + 1,
-        guests=(THEIR_REPLICA,) if has_led and master is None else (),
-        life=server.life + TENANT_LIFE,
-    )
+    tenant = foreign_server(cluster, server.address, keys, master=master, life=server.life + TENANT_LIFE)
+    tenant.guests = (THEIR_REPLICA,) if has_led and master is None else ()
     cluster.tenants[server.address] = tenant
-    tenant.move_in()
-    tenant.start_cron()
 
 
 def _move_out(cluster: Cluster, server: FakeServer, life: int) -> None:

@@ -38,6 +38,14 @@ class Faults:
             servers = masters
         return self._one_of(servers)
 
+    def master(self) -> FakeServer:
+        """A running master. Raises NobodyUp."""
+        return self._one_of([one for one in self.cluster.servers.values() if one.up and one.master is None])
+
+    def replica(self) -> FakeServer:
+        """A running replica. Raises NobodyUp."""
+        return self._one_of([one for one in self.cluster.servers.values() if one.up and one.master is not None])
+
     def any_server(self) -> FakeServer:
         """A server, running or not."""
         return self.rng.choice(list(self.cluster.servers.values()))

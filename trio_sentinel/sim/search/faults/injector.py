@@ -12,6 +12,7 @@ from trio_sentinel.sim.search.faults import (
     network,
     operators,
     orders,
+    restarts,
     sentinels,
     servers,
     strangers,
@@ -124,5 +125,11 @@ FAULT_ACTIONS: dict[str, Callable[[Faults], str]] = {
     "operator rescue": orders.rescue,
     "operator stop": orders.stop,
     "operator interferes": orders.interfere,
+    "cold start": restarts.cold_start,
+    "restored backup": restarts.restore_backup,
+    "replica restarts as master": restarts.restart_as_master,
+    "master restarts with older data": restarts.restart_with_older_data,
+    "preferred replica lags": restarts.lag_preferred_replica,
+    "long load": restarts.load_for_long,
 }
 """The function of each fault. It returns a text for the reader of the run, or an empty one when nothing happened."""

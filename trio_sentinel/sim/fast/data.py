@@ -1,0 +1,53 @@
+"""Ground truth: which writes a server has. INFO shows none of this, except whether there are any keys.
+
+A server that becomes a master, by a promotion or a restart, begins a new branch of the data. A dataset has the first
+writes of each branch. So a few numbers show whether it has an acknowledged write.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import NamedTuple
+
+from attrs import frozen
+
+
+@frozen
+class Write:
+    """One acknowledged write."""
+
+    at_ms: int
+    branch: int
+    offset: int
+    """Its number, counted through all earlier branches. This is not the replication offset."""
+
+
+class Dataset(NamedTuple):
+    """The content of a server's memory, or of its file."""
+
+    branch: int
+    offset: int
+    """The number of its last write."""
+    lineage: Mapping[int, int]
+    """For each earlier branch: the number of the last write that it has."""
+    keys: int
+
+    @classmethod
+    def empty(cls, branch: int) -> Dataset:
+        """That of a server that starts without a file."""
+        return cls(branch, 0, {}, 0)
+
+    def has(self, write: Write) -> bool:
+        """Whether `write` is part of it."""
+        known = self.offset if write.branch == self.branch else self.lineage.get(write.branch, -1)
+        return known >= write.offset
+
+    def forked(self, branch: int) -> Dataset:
+        """The same data, as the beginning of a new branch."""
+        return Dataset(branch, self.offset, {**self.lineage, self.branch: self.offset}, self.keys)
+
+    def written(self, key_range: tuple[int, int]) -> Dataset:
+        """After one more write. Writes add, change and delete keys, so the new count is any number in `key_range`."""
+        low, high = key_range
+        scattered = (self.offset * 2654435761 + self.branch * 40503) >> 7
+        return Dataset(self.branch, self.offset + 1, self.lineage, low + scattered % (high - low + 1))

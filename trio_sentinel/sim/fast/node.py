@@ -1,0 +1,489 @@
+"""The part of a simulated server that holds data: writes, replication, its files, and its start and end.
+
+Three things are kept apart. `data` is what the server really has (`data.py`), `disk` is what a restart would load
+(`persistence.py`), and `stream` is what it reports about both (`stream.py`).
+"""
+
+from __future__ import annotations
+
+import enum
+from collections import deque
+from collections.abc import Mapping
+from typing import ClassVar
+
+from attrs import Factory, define, evolve, field, frozen
+
+from trio_sentinel.model.values import Address
+from trio_sentinel.sim.fast.data import Dataset, Write
+from trio_sentinel.sim.fast.network import Network
+from trio_sentinel.sim.fast.persistence import Disk, Dump, Persistence
+from trio_sentinel.sim.fast.replication import Feed, Progress, ReplicationData, Start
+from trio_sentinel.sim.fast.stream import PING_BYTES, WRITE_BYTES, Stream
+from trio_sentinel.sim.fast.world import World
+from trio_sentinel.sim.meter.truth import Change, metered
+
+SYNC_MS = (3, 40)
+"""How long a replica needs after SLAVEOF before it sends PSYNC."""
+CRON_MS = 1000
+PING_MS = 10_000
+"""``repl-ping-replica-period``"""
+LOADING_SHARE = 5
+"""Loading a full copy takes a fifth of the time that its transfer took."""
+MOST_UNSAVED = 50
+"""How many writes `Node.restart` can take back."""
+
+
+class Condition(enum.Enum):
+    """How a running server answers: as usual, or with an error."""
+
+    WELL = "PONG"
+    LOADING = "LOADING Redis is loading the dataset in memory"
+    BUSY = "BUSY Redis is busy running a script."
+    STALE = "MASTERDOWN Link with MASTER is down and replica-serve-stale-data is set to 'no'."
+    LOCKED = "NOAUTH Authentication required."
+
+    @property
+    def is_alive(self) -> bool:
+        """Whether a sentinel takes this answer to PING for a good one."""
+        return self in (Condition.WELL, Condition.LOADING, Condition.STALE)
+
+
+@frozen
+class Copy:
+    """A backup of a server: its data and its role."""
+
+    master: Address | None
+    dump: Dump
+
+
+@frozen(eq=False)
+class Load:
+    """A server loads its file after a start, or a full copy."""
+
+    at_start: bool
+    began_ms: int
+    length_ms: int
+    stream: Stream
+    """What INFO reports until the end. It is the position of a new process, or that of the data before the copy."""
+
+
+@define(eq=False, kw_only=True)
+class Node:
+    """One server in a replication topology. ``frozen`` is SIGSTOP: connections stay, nothing is answered."""
+
+    rewrites_config: ClassVar[bool] = True
+    """Whether CONFIG REWRITE is implied in each change of its master."""
+
+    world: World
+    network: Network
+    address: Address
+    run_id: str
+    master: Address | None = None
+    configured_master: Address | None = Factory(lambda self: self.master, takes_self=True)
+    """The ``replicaof`` in its configuration file."""
+    up: bool = True
+    host_up: bool = True
+    frozen: bool = False
+    life: int = 1
+    started_at_ms: int = Factory(lambda self: self.world.now_ms, takes_self=True)
+    condition: Condition = Condition.WELL
+    data: Dataset = Factory(lambda: Dataset(0, 1, {}, 0))
+    """What it has in memory. While it loads: what it will have. While it is down: what it had last."""
+    key_range: tuple[int, int] = (900, 1100)
+    """How many keys there are after a write."""
+    disk: Disk = Factory(Disk)
+    stream: Stream = Factory(lambda self: self._new_stream(), takes_self=True)
+    valkey: bool = False
+    """Valkey with an append-only file adds 1 to the offset for each write while it has no backlog. Redis 7.0 adds 0."""
+    link_up: bool = True
+    never_linked: bool = True
+    """Whether the link was never up since the start. INFO shows -1 seconds then."""
+    feed: Feed | None = None
+    """The connection to its master. The link is up when the answer to PSYNC has arrived."""
+    feeds: dict[Address, Feed] = Factory(dict)
+    """The connections to its replicas."""
+    syncing: bool = False
+    """Whether the master is sending a full copy."""
+    resync_ms: tuple[int, int] = (0, 0)
+    """How long a full copy takes."""
+    sync_delay_ms: int = 0
+    """How long it waits before it sends a full copy (``repl-diskless-sync-delay``)."""
+    backlog_writes: int = 1_000_000
+    """The length of the backlog: a replica that has missed more writes needs a full copy."""
+    backlog_ttl_ms: int = 3_600_000
+    """``repl-backlog-ttl``"""
+    linked_at_ms: int = 0
+    link_lost_at_ms: int = 0
+    master_seen_at_ms: int = 0
+    repl_timeout_ms: int = 10_000
+    handing_over: bool = False
+    """Whether a FAILOVER runs."""
+    touched_at_ms: int = 0
+    """When a fault or an operator last concerned this server."""
+    history: list[tuple[int, Address | None]] = Factory(list)
+    _load: Load | None = None
+    _pinged_at_ms: int = Factory(lambda self: self.world.now_ms, takes_self=True)
+    _backlog_used_at_ms: int = Factory(lambda self: self.world.now_ms, takes_self=True)
+    _earlier: deque[Dump] = Factory(lambda: deque(maxlen=MOST_UNSAVED))
+    """The dumps that it could have saved before each of its last writes."""
+    _branches: list[int] = field(factory=lambda: [0], alias="branches")
+
+    @property
+    def runs(self) -> bool:
+        """Whether its process is there and not frozen."""
+        return self.up and not self.frozen
+
+    @property
+    def loading(self) -> bool:
+        """Whether it replies LOADING."""
+        return self.condition is Condition.LOADING
+
+    @property
+    def load(self) -> Load | None:
+        """What it loads now. A fault can make it reply LOADING without that."""
+        return self._load if self.loading else None
+
+    @property
+    def starting(self) -> bool:
+        """Whether it still loads its file after a start."""
+        return self.load is not None and self.load.at_start
+
+    @property
+    def replid(self) -> str:
+        """The replication ID of its data."""
+        return self.stream.replid
+
+    @property
+    def replid2(self) -> str | None:
+        """The replication ID before that one, if this process knows it."""
+        return None if self.stream.former is None else self.stream.former[0]
+
+    # ------------------------------------------------------------ ground truth
+
+    @property
+    def branch(self) -> int:
+        """See `Dataset`."""
+        return self.data.branch
+
+    @property
+    def offset(self) -> int:
+        """The number of its last write. The replication offset is ``stream.offset``."""
+        return self.data.offset
+
+    @property
+    def lineage(self) -> Mapping[int, int]:
+        """See `Dataset`."""
+        return self.data.lineage
+
+    def has(self, write: Write) -> bool:
+        """Whether `write` is in its `data`."""
+        return self.data.has(write)
+
+    def has_on_disk(self, write: Write) -> bool:
+        """Whether it would have `write` after a restart. If it runs: after SIGKILL and a restart."""
+        if self.up and self.load is None and self.disk.survives(power_failure=False):
+            return self.has(write)
+        return self.disk.file is not None and self.disk.file.data.has(write)
+
+    @property
+    def last_write(self) -> Write:
+        """The newest write that it has. A server that has this one has all its data."""
+        branch = next((one for one, offset in self.lineage.items() if offset >= self.offset), self.branch)
+        return Write(0, branch, self.offset)
+
+    def _new_branch(self) -> int:
+        self._branches[0] += 1
+        return self._branches[0]
+
+    # ------------------------------------------------------------ as a master
+
+    def _apply_write(self) -> Write:
+        size = WRITE_BYTES if self.stream.has_backlog else int(self.valkey and self.disk.mode is Persistence.AOF)
+        self._advance(Progress(self.data.written(self.key_range), self.stream.offset + size))
+        return Write(self.world.now_ms, self.branch, self.offset)
+
+    def propagate(self, size: int) -> None:
+        """A master sends its replicas `size` bytes that change no data: PUBLISH or PING."""
+        if self.master is None and self.stream.has_backlog and self.load is None:
+            self._advance(Progress(self.data, self.stream.offset + size))
+
+    def _advance(self, progress: Progress) -> None:
+        idle = progress.data.offset == self.data.offset
+        if not idle:
+            self._earlier.append(self._dump())
+        self.data, self.stream.offset = progress
+        for feed in self.feeds.values():
+            feed.send(progress, idle=idle)
+
+    def answer_psync(self, replica: Node) -> Start:
+        """The answer to PSYNC. A replica gets only what it has missed when it has a beginning of this stream, and the
+        backlog reaches back that far. Otherwise it gets a full copy."""
+        stream = self.stream
+        self._backlog_used_at_ms = self.world.now_ms
+        if stream.continues(replica.stream) and self.offset - replica.offset <= self.backlog_writes:
+            return Start(self.data, stream.replid, stream.offset, full=False)
+        stream.ensure_backlog()
+        loading_ms = self.world.random.randint(*replica.resync_ms) // LOADING_SHARE
+        return Start(self.data, stream.replid, stream.offset, full=True, loading_ms=loading_ms)
+
+    def _dismiss_replicas(self) -> None:
+        """Close the links to all replicas. They will connect again."""
+        for feed in self.feeds.values():
+            feed.end()
+        self.feeds.clear()
+
+    def _master_cron(self) -> None:
+        now_ms = self.world.now_ms
+        if self.feeds:
+            self._backlog_used_at_ms = now_ms
+            if now_ms - self._pinged_at_ms >= PING_MS and not self.handing_over:
+                self._pinged_at_ms = now_ms
+                self.propagate(PING_BYTES)
+        elif self.stream.has_backlog and now_ms - self._backlog_used_at_ms > self.backlog_ttl_ms:
+            self.stream.free_backlog()
+
+    # ------------------------------------------------------------ as a replica
+
+    def _master_server(self) -> Node | None:
+        other: object = None if self.master is None else self.network.processes.get(self.master)
+        return other if isinstance(other, Node) else None
+
+    def _reaches_master(self) -> bool:
+        master = self._master_server()
+        if master is None or not master.runs or not master.host_up:
+            return False
+        return self.network.connects(self.address.host, master.address.host)
+
+    @metered(Change.REPLICAOF)
+    def follow(self, master: Address | None) -> None:
+        """SLAVEOF, or SLAVEOF NO ONE for None. Data that is under way from the old master is lost."""
+        if self.rewrites_config:
+            self.configured_master = master
+        if master == self.master:
+            return
+        self.lose_link()  # one that was lost before keeps its time
+        if master is None:
+            self.never_linked, self._backlog_used_at_ms = True, self.world.now_ms
+            self.data = self.data.forked(self._new_branch())
+            self.stream.promote()
+            self._dismiss_replicas()
+        elif self.master is None:
+            self.stream.resumable = True
+        self._set_master(master)
+        self.plan_sync()
+
+    def _set_master(self, master: Address | None) -> None:
+        if master != self.master:
+            self.master = master
+            self.history.append((self.world.now_ms, master))
+
+    def plan_sync(self) -> None:
+        """Connect to the master soon."""
+        if self.master is not None:
+            asks_ms = self.world.random.randint(*SYNC_MS)
+            asks_ms += self.network.delay_ms(self.address.host, self.master.host)
+            self.world.after(asks_ms, self._sync, self.master, self.life)
+
+    def _sync(self, wanted: Address, life: int) -> None:
+        if self.master != wanted or not self.runs or life != self.life or self.feed is not None:
+            return
+        master = self._master_server()
+        if master is None or master is self or not self._reaches_master() or master.loading or self.loading:
+            return  # the cron tries again
+        if master.master is not None and not master.link_up:
+            return  # -NOMASTERLINK
+        self.master_seen_at_ms = self.world.now_ms
+        self.feed = master.feeds[self.address] = Feed(master, self, master.life)
+        start = master.answer_psync(self)
+        self.syncing = start.full
+        delay_ms = master.sync_delay_ms if start.full else 0
+        self.feed.send(start, takes_ms=delay_ms + LOADING_SHARE * start.loading_ms)
+
+    def join(self) -> None:
+        """Begin as a replica whose link is up and that has all data of its master."""
+        master = self._master_server()
+        assert master is not None
+        master.stream.ensure_backlog()
+        self.feed = master.feeds[self.address] = Feed(master, self, master.life)
+        self._begin(Start(master.data, master.replid, master.stream.offset, full=True))
+
+    def receive(self, data: ReplicationData) -> None:
+        """Data arrives from the master. A replica sends it on to its own replicas."""
+        self.master_seen_at_ms = self.world.now_ms
+        if isinstance(data, Progress):
+            if data.repl_offset > self.stream.offset:  # or servers in a circle would send the same data forever
+                self._advance(data)
+        elif isinstance(data, Start):
+            self._begin(data)
+        else:
+            self.lose_link()
+            self.plan_sync()
+
+    @metered(Change.SYNC)
+    def _begin(self, start: Start) -> None:
+        """The answer to PSYNC arrives. Replicas of this replica must connect again when the ID changes."""
+        if start.replid != self.replid or start.full:
+            self._dismiss_replicas()
+        if start.full and start.loading_ms and self.condition is Condition.WELL:
+            before = evolve(self.stream, resumable=False, backlog_from=None)
+            self.save()  # an append-only file keeps the old data until the copy is loaded
+            self._begin_load(start.loading_ms, before, at_start=False)
+        if start.full:
+            self._earlier.clear()
+        self.data = start.data
+        self.stream.resync(start.replid, start.repl_offset, full=start.full)
+        for feed in self.feeds.values():
+            feed.send(Progress(start.data, start.repl_offset))
+        if start.full and (self.disk.mode is not Persistence.AOF or self.load is None):
+            self.disk.put(self._dump())
+        if self.load is None:
+            self._link_comes_up()
+
+    def _link_comes_up(self) -> None:
+        self.link_up, self.never_linked, self.syncing = True, False, False
+        self.linked_at_ms = self.world.now_ms
+
+    @property
+    def reads_nothing(self) -> bool:
+        """Whether data from the master has to wait."""
+        return self.frozen or self.loading
+
+    def _replica_cron(self) -> None:
+        """Check the replication link and open it again."""
+        feed = self.feed
+        if feed is None:
+            self.plan_sync()
+        elif self._reaches_master():
+            if feed.life != feed.source.life:
+                self.lose_link()
+            else:
+                self.master_seen_at_ms = self.world.now_ms
+        elif self.world.now_ms - self.master_seen_at_ms > self.repl_timeout_ms:
+            self.lose_link()
+
+    def lose_link(self) -> None:
+        if self.link_up:
+            self.link_lost_at_ms = self.world.now_ms
+        self._close_feed()
+
+    def _close_feed(self) -> None:
+        if self.feed is not None:
+            self.feed.close()
+        self.feed, self.link_up, self.syncing = None, False, False
+
+    # ------------------------------------------------------------ files
+
+    def _dump(self) -> Dump:
+        stream = self.stream
+        placed = stream.has_backlog if self.master is None else stream.resumable
+        return Dump(self.data, (stream.replid, stream.offset) if placed else None)
+
+    def save(self) -> None:
+        """SAVE, or an fsync of the append-only file. A server that loads does neither."""
+        if self.load is None:
+            self.disk.put(self._dump())
+            self.disk.saved_at_ms = self.world.now_ms
+
+    def copy(self) -> Copy:
+        """A backup of this moment."""
+        return Copy(self.master, self._dump())
+
+    @metered(Change.RESTORE)
+    def put_back(self, copy: Copy) -> None:
+        """Replace the data file and the configuration of a server that does not run by those of a backup."""
+        self.configured_master = copy.master
+        self.disk.put(copy.dump)
+        self._earlier.clear()
+
+    def _begin_load(self, length_ms: int, reported: Stream, *, at_start: bool) -> None:
+        self.condition, self._load = Condition.LOADING, Load(at_start, self.world.now_ms, length_ms, reported)
+        self.world.after(length_ms, self._end_load, self._load, self.feed)
+
+    def _end_load(self, load: Load, feed: Feed | None) -> None:
+        if load is not self._load:
+            return
+        self._load = None
+        if self.loading:
+            self.condition = Condition.WELL
+        if not load.at_start and self.disk.mode is Persistence.AOF:
+            self.save()
+        if feed is not None and self.feed is feed:
+            self._link_comes_up()
+
+    # ------------------------------------------------------------ start and end of the process
+
+    def start_cron(self) -> None:
+        self.world.after(1 + self.world.random.randrange(CRON_MS), self.cron, self.life)
+
+    def cron(self, life: int) -> None:
+        """What a server does once a second."""
+        if life != self.life or not self.up:
+            return
+        self.world.after(CRON_MS, self.cron, life)
+        if self.frozen:
+            return
+        if self.disk.is_due(self.world.now_ms):
+            self.save()
+        if self.master is not None:
+            self._replica_cron()
+        elif self.load is None:
+            self._master_cron()
+        else:
+            self._backlog_used_at_ms = self.world.now_ms
+
+    @metered(Change.STOP)
+    def kill(self, *, with_host: bool = False) -> None:
+        """SIGKILL, or a power failure of the host."""
+        if self.up and self.disk.survives(power_failure=with_host):
+            self.save()
+        self.up, self.host_up, self.frozen, self._load = False, not with_host, False, None
+        self.touched_at_ms = self.world.now_ms
+        for feed in self.feeds.values():
+            feed.source_dies(quietly=with_host)
+        self.feeds.clear()
+        if self.feed is not None:
+            self.feed.close()
+
+    def shut_down(self) -> None:
+        """SIGTERM: save, unless persistence is off, and exit. It does not wait for replicas that lag."""
+        if self.up and self.disk.mode is not Persistence.NONE:
+            self.save()
+        self.kill()
+
+    @metered(Change.START)
+    def restart(self, run_id: str, *, empty: bool = False, loading_ms: int = 0, unsaved: int = 0) -> None:
+        """Start again with the role in its configuration file and the data in its data file. `empty`: that file is
+        lost. `unsaved`: the file was saved that many writes before the end, or fewer if the process had no more."""
+        if empty:
+            self.disk.file = None
+        elif unsaved:
+            older = next((dump for dump in self._earlier if dump.data.offset >= self.offset - unsaved), None)
+            if older is not None:
+                self.disk.put(older)
+        now_ms = self.world.now_ms
+        self.up, self.host_up, self.frozen, self.run_id = True, True, False, run_id
+        self.life += 1
+        self.condition, self._load, self.handing_over = Condition.WELL, None, False
+        self.started_at_ms = self.touched_at_ms = self.link_lost_at_ms = now_ms
+        self._backlog_used_at_ms = self._pinged_at_ms = self.disk.saved_at_ms = now_ms
+        self._set_master(self.configured_master)
+        self._close_feed()
+        self.never_linked = True
+        self._read_file()
+        if loading_ms:
+            self._begin_load(loading_ms, self._new_stream(), at_start=True)
+        self.start_cron()
+        self.plan_sync()
+
+    def _new_stream(self) -> Stream:
+        return Stream(f"{self.address} {self.life} {self.run_id}")
+
+    def _read_file(self) -> None:
+        file, self.stream = self.disk.file, self._new_stream()
+        self._earlier.clear()
+        if file is None:
+            self.data = Dataset.empty(self._new_branch())
+            return
+        self.data = file.data.forked(self._new_branch()) if self.master is None else file.data
+        if file.position is not None:
+            self.stream.load(*file.position, as_master=self.master is None)

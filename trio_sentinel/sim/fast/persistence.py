@@ -1,0 +1,58 @@
+"""The file of a server: what it contains, and when it is written."""
+
+from __future__ import annotations
+
+import enum
+from typing import Final, NamedTuple
+
+from attrs import define
+
+from trio_sentinel.sim.fast.data import Dataset
+
+FSYNC_MS: Final = 1000
+"""``appendfsync everysec``"""
+
+
+class Persistence(enum.Enum):
+    """How a server is configured to keep its data."""
+
+    NONE = "none"
+    """``save ""``. SAVE and a full resync still write a dump, and the next start loads it."""
+    RDB = "rdb"
+    AOF = "aof"
+
+
+class Dump(NamedTuple):
+    """The content of a file."""
+
+    data: Dataset
+    position: tuple[str, int] | None = None
+    """The replication ID and offset, if the server had them when it saved."""
+
+
+@define(eq=False)
+class Disk:
+    """One server's dump or append-only file. By default it is a dump that is always up to date."""
+
+    mode: Persistence = Persistence.RDB
+    period_ms: int = 0
+    """The time between two dumps. With an append-only file, any period means one fsync a second. 0: no crash loses a
+    write."""
+    file: Dump | None = None
+    saved_at_ms: int = 0
+
+    def put(self, dump: Dump) -> None:
+        """Replace the file. An append-only file has no replication position."""
+        self.file = Dump(dump.data) if self.mode is Persistence.AOF else dump
+
+    def is_due(self, now_ms: int) -> bool:
+        """Whether it is time for the next dump or fsync."""
+        if not self.period_ms or self.mode is Persistence.NONE:
+            return False
+        return now_ms - self.saved_at_ms >= (FSYNC_MS if self.mode is Persistence.AOF else self.period_ms)
+
+    def survives(self, *, power_failure: bool) -> bool:
+        """Whether the file has all writes after a crash."""
+        if self.mode is Persistence.NONE:
+            return False
+        return not self.period_ms or (self.mode is Persistence.AOF and not power_failure)
