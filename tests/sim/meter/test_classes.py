@@ -7,7 +7,7 @@ import pytest
 
 from trio_sentinel.sim.fast.cluster import FakeServer, simple_cluster
 from trio_sentinel.sim.fast.server import Condition
-from trio_sentinel.sim.meter.losses import LossClass, Verdict
+from trio_sentinel.sim.meter.losses import CAME_BACK, LossClass, Verdict
 from trio_sentinel.sim.meter.records import Origin
 from trio_sentinel.sim.search.options import Options
 from trio_sentinel.sim.search.report import Report, fill
@@ -99,6 +99,7 @@ def test_only_the_dead_master_had_it_although_it_comes_back_and_is_overwritten(s
     scene.master.obey_replicaof(scene.one.address)
     scene.wait()
     assert scene.lost() == [(DEAD, 3)]
+    assert scene.verdict().remarks == (CAME_BACK,)
 
 
 def test_only_the_restarted_master_had_it(scene: Scene) -> None:

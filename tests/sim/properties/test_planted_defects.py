@@ -9,7 +9,7 @@ from collections.abc import Callable
 import pytest
 
 from tests.sim.properties.defects import DEFECTS
-from tests.sim.properties.defects.planting import AVOIDABLE_LOSS, SPLIT_BRAIN, Defect, short_run
+from tests.sim.properties.defects.planting import AVOIDABLE_LOSS, LOST_WRITES, SPLIT_BRAIN, Defect, short_run
 from trio_sentinel.sim.meter.losses import LossClass
 from trio_sentinel.sim.search.report import Report, past_findings
 from trio_sentinel.sim.search.runs import run_options
@@ -21,6 +21,7 @@ FIRST = int(os.environ.get("DEFECT_SEED", "0"))
 """Another first seed gives other runs. Use it to find out how many seeds a mistake usually needs."""
 MEASURES: dict[tuple[str, ...], Callable[[Report], int]] = {
     AVOIDABLE_LOSS: lambda report: report.lost_by_class[LossClass.AVOIDABLE],
+    LOST_WRITES: lambda report: report.lost,
     SPLIT_BRAIN: lambda report: report.split_brain_ms // 1000,
 }
 MEASURED = [name for name, defect in DEFECTS.items() if defect.properties in MEASURES]
@@ -47,8 +48,9 @@ def test_a_planted_mistake_is_found(name: str, monkeypatch: pytest.MonkeyPatch) 
 
 
 def measured(defect: Defect, seed: int) -> int:
+    options = short_run(seed, defect.weights, stable_ms=2000, **dict(defect.others))
     with past_findings():
-        return MEASURES[defect.properties](run_options(short_run(seed, defect.weights, **dict(defect.others))))
+        return MEASURES[defect.properties](run_options(options))
 
 
 @pytest.mark.parametrize("name", MEASURED)

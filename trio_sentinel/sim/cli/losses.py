@@ -32,6 +32,10 @@ def show_losses(by_profile: Mapping[str, LossTotals], screen: Screen, whose: str
         for cause, seeds in sorted(totals.seeds_by_cause.items(), key=lambda item: (-len(item[1]), item[0])):
             size = f"{counted(len(seeds), 'run')}, {counted(totals.writes_by_cause[cause], 'write')}"
             _line(screen, f"- {size}: {cause}. Seeds: {_listed(seeds)}")
+        if totals.came_back:
+            size = f"{counted(len(totals.came_back), 'run')}, {counted(totals.came_back.total(), 'write')}"
+            most = ", ".join(f"{writes:,} in seed {seed}" for seed, writes in totals.came_back.most_common(LARGEST))
+            _line(screen, f"a dead or unreachable server came back with lost writes: {size}; the most: {most}")
         if totals.foreign_seeds:
             _seeds_line(screen, "a foreign server was changed", totals.foreign_seeds)
         if totals.cut_short_seeds:

@@ -17,6 +17,9 @@ from trio_sentinel.model.values import Address
 from trio_sentinel.sim.meter.records import Accepted, Moment, Origin, Overwrite, Record, ServerState, Tenure
 from trio_sentinel.sim.old_fields import OldFields
 
+CAME_BACK = "came back later"
+"""The remark on a loss that waiting longer would have prevented."""
+
 
 class LossClass(enum.Enum):
     """Why an acknowledged write is lost."""
@@ -227,5 +230,5 @@ def _unavoidable(record: Record, write: Accepted, moment: Moment, cause: str, wi
         cause=cause,
         winner=winner,
         holders=tuple(holder.address for holder in holders),
-        remarks=("came back later",) if returned else (),
+        remarks=(CAME_BACK,) if returned else (),
     )

@@ -13,7 +13,7 @@ from attrs import frozen
 
 from trio_sentinel.model.events import MasterMonitored
 from trio_sentinel.model.values import Address
-from trio_sentinel.sim.properties.broken import require
+from trio_sentinel.sim.properties.broken import SHARED_ID, abstain, require
 from trio_sentinel.sim.properties.failovers import CUT_OFF_MS
 from trio_sentinel.sim.properties.standing import is_drained, is_paused
 
@@ -51,18 +51,28 @@ class Availability:
     def _look(self) -> None:
         for name in self.cluster.settings:
             working = [one for one in self.cluster.each_up() if _works(one, name)]
-            if self.cluster.is_migrating(name):
-                self.gaps.pop(name, None)  # the outside service takes the writes
+            if working and self._has_master(name, working):
+                pass  # only the seconds without a master count as judged or abstained
+            elif (why := self._exemption(name, working)) is not None:
+                abstain(35, why)
+            elif not (deciding := self._deciding(name, working)):
+                abstain(35, "too few working sentinels reach each other and a usable server")
+            elif not self._has_master(name, deciding):
+                self._is_missing(name, deciding)
                 continue
-            if any(is_paused(one, name) for one in working):
-                self.gaps.pop(name, None)  # an operator wants it so
-                continue
-            if working and not self._has_master(name, working):
-                deciding = self._deciding(name, working)
-                if deciding and not self._has_master(name, deciding):
-                    self._is_missing(name, deciding)
-                    continue
             self.gaps.pop(name, None)
+
+    def _exemption(self, name: str, working: list[SimSentinel]) -> str | None:
+        """Why no master is promised, whoever reaches whom."""
+        cluster = self.cluster
+        reasons = {
+            "the master replicates from an outside service": cluster.is_migrating(name),
+            "an operator has paused failover": any(is_paused(one, name) for one in working),
+            "some sentinels are stock": cluster.has_stock,
+            SHARED_ID: bool(cluster.checker.history.duplicate_ids),
+            "the name service has a fault": not cluster.network.names.is_well,
+        }
+        return next((why for why, holds in reasons.items() if holds), None)
 
     def _is_missing(self, name: str, deciding: list[SimSentinel]) -> None:
         """Require that it has not been so for too long."""
@@ -90,8 +100,6 @@ class Availability:
     def _deciding(self, name: str, working: list[SimSentinel]) -> list[SimSentinel]:
         """Sentinels that know and reach each other and a usable server, if they are enough to elect a leader."""
         cluster = self.cluster
-        if cluster.has_stock or cluster.checker.history.duplicate_ids or not cluster.network.names.is_well:
-            return []
         reaching = (
             self._friends(name, [one for one in working if self.usable(name, [one], address)])
             for address, home in cluster.master_names.items()

@@ -6,11 +6,14 @@ from collections import Counter
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar
-from typing import TypeVar
+from typing import NoReturn, TypeVar
 
 from attrs import Factory, define
 
 T = TypeVar("T")
+
+SHARED_ID = "two processes have had the same id"
+"""A reason to abstain that many checks have."""
 
 
 class Broken(AssertionError):
@@ -64,16 +67,36 @@ def require(fact: bool, number: int | str, what: str) -> None:
 
 def required(value: T | None, number: int | str, what: str) -> T:
     """Return `value`. Raise Broken if it is None."""
-    require(value is not None, number, what)
     if value is None:
-        raise Broken(number, what)
+        fail(number, what)
+    passed(number)
     return value
+
+
+def passed(*numbers: int | str) -> None:
+    """Count that these properties were judged, and hold."""
+    for number in numbers:
+        require(True, number, "")
+
+
+def fail(number: int | str, what: str) -> NoReturn:
+    """Raise Broken, also in a run that continues after other findings: the check itself cannot continue."""
+    require(False, number, what)
+    raise Broken(number, what)
 
 
 def abstain(number: int | str, why: str) -> None:
     """Count a case that a property covers, and that its check does not judge."""
     if (judgements := _CURRENT.get()) is not None:
         judgements.abstained[number, why] += 1
+
+
+def require_unless(exemption: str | None, fact: bool, number: int | str, what: str) -> None:
+    """Judge a property, or abstain if there is an `exemption`."""
+    if exemption is None:
+        require(fact, number, what)
+    else:
+        abstain(number, exemption)
 
 
 def has_continued() -> bool:

@@ -19,7 +19,7 @@ from trio_sentinel.model.replay import NOT_YET
 from trio_sentinel.model.values import RunId
 from trio_sentinel.sim.properties import coverage, detection, failovers, messages, single_events, strangers, votes
 from trio_sentinel.sim.properties.availability import Availability
-from trio_sentinel.sim.properties.broken import has_continued, require
+from trio_sentinel.sim.properties.broken import SHARED_ID, abstain, has_continued, require
 from trio_sentinel.sim.properties.deadlines import ENDS, Deadlines
 from trio_sentinel.sim.properties.operator_requests import OPERATOR_REQUESTS
 from trio_sentinel.sim.properties.records import History, ReplayedSentinel
@@ -61,6 +61,9 @@ class Checker:
         self.replays[sentinel] = ReplayedSentinel(my_id)
         if my_id not in self.history.duplicate_ids:
             messages.restarted(self.history, sentinel, my_id)
+        else:
+            for number in (1, 4, 15, "durable"):
+                abstain(number, SHARED_ID)
 
     def ended(self, sentinel: SimSentinel) -> None:
         """A process ends, or the run is over."""

@@ -16,7 +16,7 @@ from trio_sentinel.model import events as e
 from trio_sentinel.model.observations import PeerObservation, ServerObservation
 from trio_sentinel.model.state import Master, Reconf, ReconfiguringReplicas, SendingPromotion
 from trio_sentinel.model.values import Address
-from trio_sentinel.sim.properties.broken import require
+from trio_sentinel.sim.properties.broken import abstain, require
 from trio_sentinel.sim.properties.detection import down_reports
 
 if TYPE_CHECKING:
@@ -29,6 +29,7 @@ SLACK_MS: Final = 3000
 """Covers the network's delay, clocks that are 2 % slow, PINGs once a second, and checks once a second."""
 RELEASE_MS: Final = 100
 """How long UNPAUSE takes, besides the network's delay."""
+UNREACHED: Final = "a fault keeps the command from the server"
 ENDS: Final = frozenset({e.FailoverAborted, e.MasterReset, e.MasterRemoved})
 """Events after which the sentinel has forgotten a coordinated failover."""
 
@@ -58,6 +59,9 @@ class Deadlines:
         now_ms, since_ms = self.cluster.world.now_ms, dict[Hashable, int]()
         for sentinel in self.cluster.each_up():
             if sentinel.kind != "ours" or sentinel.frozen or sentinel.engine.state.tilt_since_ms is not None:
+                if sentinel.kind == "ours":
+                    for number in ("reconnect", "12"):
+                        abstain(number, "the sentinel is frozen or in TILT")
                 continue
             for wait in (*self._unconnected(sentinel), *self._outdated(sentinel), *self._held_up(sentinel)):
                 key = sentinel.name, sentinel.life, wait.key
@@ -109,11 +113,11 @@ class Deadlines:
 
     def _held_up(self, sentinel: SimSentinel) -> Iterator[Wait]:
         """Masters with a replica that died during its synchronisation. The others wait until it is called down."""
-        if self.cluster.network.names.addresses:
-            return  # a name may lead to another server than the one that died
         for master in sentinel.engine.state.masters.values():
             dead = self._dead_in_synchronisation(master)
-            if dead and self._has_room(sentinel, master, len(dead)):
+            if dead and self.cluster.network.names.addresses:
+                abstain("next replica", "a name may resolve to another server than the dead one")
+            elif dead and self._has_room(sentinel, master, len(dead)):
                 yield Wait(
                     key=(master.name, master.failover_epoch, dead),
                     limit_ms=master.settings.down_after_ms + SLACK_MS,
@@ -156,8 +160,10 @@ class Deadlines:
             return
         server, now_ms = self.cluster.servers.get(master.address), self.cluster.world.now_ms
         if server is None or server.old:
+            abstain("writers", "the server is too old for UNPAUSE")
             return  # nothing ends the pause of an old server, which is short, before its time
         if not self._obeys(sentinel, server) or not sentinel.is_connected(master.link()):
+            abstain("writers", UNREACHED)
             return
         paused_at_ms = now_ms - (sentinel.clock_ms() - phase.paused_at_ms)
         if server.held_at_ms is None or server.held_at_ms >= paused_at_ms:  # an older pause may hold up the order
@@ -171,6 +177,7 @@ class Deadlines:
 
     def _released(self, sentinel: SimSentinel, life: int, server: FakeServer, its_life: int, sent_ms: int) -> None:
         if (sentinel.life, server.life) != (life, its_life) or not self._obeys(sentinel, server):
+            abstain("writers", UNREACHED)
             return
         held_at_ms = server.held_at_ms
         held = server.paused and held_at_ms is not None and held_at_ms <= sent_ms

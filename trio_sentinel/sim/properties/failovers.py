@@ -17,7 +17,7 @@ from trio_sentinel.model.state import (
     UpdatingConfig,
 )
 from trio_sentinel.model.values import MAX_EPOCH, Address, Role
-from trio_sentinel.sim.properties.broken import require, required
+from trio_sentinel.sim.properties.broken import SHARED_ID, abstain, require, required
 from trio_sentinel.sim.properties.records import History, ReplayedSentinel, Rules, kept_line
 
 if TYPE_CHECKING:
@@ -46,6 +46,7 @@ def _replica_selected(
     require(leads, 13, f"{sentinel.name} selects a replica without being the leader")
     require(not replica.s_down, 16, f"{sentinel.name} selected a replica that is down")
     if running is not None and running.order is not None and running.order.to is not None:
+        abstain(16, "an operator has named the replica")
         return  # an operator has named it, and it gets the rest of the data before it is promoted
     observed = sentinel.engine.observations.servers.get((master.name, event.address))
     if observed is not None:
@@ -74,6 +75,8 @@ def _promotion_sent(
     if replayed.my_id not in history.duplicate_ids:
         promoted = history.identities[replayed.my_id].promoted.setdefault((master.name, running.epoch), event.address)
         require(promoted == event.address, 13, f"{sentinel.name} promotes a second replica in one attempt")
+    else:
+        abstain(13, SHARED_ID)
 
 
 def _promotion_seen(
@@ -90,10 +93,12 @@ def _lost_nothing(history: History, master: Master, promoted: Address) -> None:
     running, servers = master.failover, history.cluster.servers
     old, new = servers.get(master.address), servers.get(promoted)
     left = None if old is None else old.left
-    if running is None or running.mode is not FailoverMode.COORDINATED or new is None or left is None:
+    if running is None or running.mode is not FailoverMode.COORDINATED:
         return
-    if left.to == promoted and left.life == new.life:
+    if new is not None and left is not None and left.to == promoted and left.life == new.life:
         require(new.has_all(left), 38, f"{promoted} lacks writes of {master.address}, which handed over to it")
+    else:
+        abstain(38, "the old master has not handed over to this process")
 
 
 def _promotion_published(
@@ -264,6 +269,7 @@ def _unpause(history: History, sentinel: SimSentinel, replayed: ReplayedSentinel
         return  # it has handed over already, and takes no writes
     master = sentinel.engine.state.masters[effect.link.master]
     if master.failover is None and master.voted_for == replayed.my_id:
+        abstain(13, "a sentinel ends a pause that may be its own")
         return  # the pause is its own: after RESET there may be a second leader of whom it knows nothing
     log = ((one.at_ms, one.event) for one in reversed(history.cluster.event_log))
     sent_at_ms = next((at for at, it in log if isinstance(it, e.WritersPaused) and it.subject.master == master.name), 0)

@@ -11,11 +11,13 @@ from trio_sentinel.model.inputs import ConfigSaved, ConfigSaveFailed
 from trio_sentinel.model.snapshot import MasterSnapshot, Snapshot
 from trio_sentinel.model.values import Address, Epoch, RunId
 from trio_sentinel.sim.properties import operator_requests, single_events
-from trio_sentinel.sim.properties.broken import require, required
+from trio_sentinel.sim.properties.broken import SHARED_ID, abstain, require, require_unless, required
 from trio_sentinel.sim.properties.records import History, IdentityHistory, ReplayedSentinel, Rules, kept_line
 
 if TYPE_CHECKING:
     from trio_sentinel.sim.fast.sentinel import SimSentinel
+
+REMOVED: Final = "an operator has removed the master"
 
 
 def restarted(history: History, sentinel: SimSentinel, my_id: RunId) -> None:
@@ -33,14 +35,20 @@ def restarted(history: History, sentinel: SimSentinel, my_id: RunId) -> None:
 def _require_vote(sentinel: SimSentinel, name: str, epoch: Epoch, kept_as: list[str]) -> None:
     """Property 4. A vote may be missing when its master was removed."""
     lines = [kept_line(sentinel, place) for place in {name, *kept_as}]
-    kept = any(line is None or line.leader_epoch >= epoch for line in lines)
-    require(kept, 4, f"{sentinel.name} restarted without its vote in epoch {epoch} of {name}")
+    kept = any(line is not None and line.leader_epoch >= epoch for line in lines)
+    require_unless(
+        REMOVED if None in lines else None,
+        kept,
+        4,
+        f"{sentinel.name} restarted without its vote in epoch {epoch} of {name}",
+    )
 
 
 def _require_configurations(sentinel: SimSentinel, identity: IdentityHistory) -> None:
     """Properties 15, 20 and 21: after a restart a sentinel has no older configuration than it has sent."""
     for name, (epoch, address) in identity.sent_configurations.items():
         if name in identity.removed:
+            abstain(15, REMOVED)
             continue
         line = required(kept_line(sentinel, name), 15, f"{sentinel.name} restarted without {name}")
         followed = epoch == 0  # the server of the file may be a replica: then its master is told
@@ -62,7 +70,11 @@ def _hello(history: History, sentinel: SimSentinel, replayed: ReplayedSentinel, 
     single_events.told_in_hello(sentinel.name, replayed.state, hello, late=_may_be_late(sentinel))
     raw = hello.current_epoch, hello.config_epoch, hello.master_host, hello.master_port
     identity = history.identities[replayed.my_id]
-    if identity.told_raw.get(hello.master) == raw or replayed.my_id in history.duplicate_ids:
+    if identity.told_raw.get(hello.master) == raw:
+        return
+    if replayed.my_id in history.duplicate_ids:
+        for number in (1, 5, 15, 20, 21, 22):
+            abstain(number, SHARED_ID)
         return
     for epoch in (hello.current_epoch, hello.config_epoch):
         single_events.epoch_in_range(sentinel.name, epoch)
@@ -81,6 +93,8 @@ def _hello(history: History, sentinel: SimSentinel, replayed: ReplayedSentinel, 
         followed = hello.config_epoch == 0  # a replica since, and no failover has been
         same = known.config_epoch == hello.config_epoch and (known.address == address or followed)
         require(later or same, 15, f"{sentinel.name} sends {address} in epoch {hello.config_epoch} before saving it")
+    else:
+        abstain(15, REMOVED)
     _published(history, sentinel, identity, hello.master, hello.config_epoch, address)
 
 
@@ -88,11 +102,14 @@ def _published(
     history: History, sentinel: SimSentinel, identity: IdentityHistory, name: str, epoch: Epoch, address: Address
 ) -> None:
     before_epoch, before = identity.sent_configurations.get(name, (0, address))
-    if name in identity.removed:
-        before_epoch, before = epoch, address
-    require(epoch >= before_epoch, 20, f"{sentinel.name}: the configuration epoch of {name} decreases to {epoch}")
+    exemption = REMOVED if name in identity.removed else None
+    require_unless(
+        exemption, epoch >= before_epoch, 20, f"{sentinel.name}: the configuration epoch of {name} decreases to {epoch}"
+    )
     moved = epoch == before_epoch and before != address and epoch > 0  # 0: a sentinel may have followed a replica
-    require(not moved, 21, f"{sentinel.name} sends two addresses of {name} in epoch {epoch}: {before}, {address}")
+    require_unless(
+        exemption, not moved, 21, f"{sentinel.name} sends two addresses of {name} in epoch {epoch}: {before}, {address}"
+    )
     identity.sent_configurations[name] = epoch, address
     history.note_address(sentinel, name, epoch, address)
 
@@ -113,6 +130,8 @@ def _ask(history: History, sentinel: SimSentinel, replayed: ReplayedSentinel, ef
     known = kept_line(sentinel, effect.master)
     if known is not None:
         require(known.leader_epoch >= effect.epoch, 4, f"{sentinel.name} asks for votes before its own is saved")
+    else:
+        abstain(4, REMOVED)
     if replayed.my_id not in history.duplicate_ids:
         identity = history.identities[replayed.my_id]
         identity.current_epoch = max(identity.current_epoch, effect.epoch)
@@ -147,6 +166,8 @@ def opinion_sent(
         require(kept, 4, f"{sentinel.name} sends a vote in epoch {answer.leader_epoch} before saving it")
         under = [line.name for line in known if line.leader_epoch >= answer.leader_epoch]
         history.kept_as[asked.master, answer.leader_epoch, replayed.my_id] = under
+    else:
+        abstain(4, REMOVED)
     history.note_vote(sentinel, asked.master, answer.leader_epoch, replayed.my_id, answer.leader)
     if asked.candidate is not None and answer.leader not in (asked.candidate, replayed.my_id):
         history.cluster.coverage["two candidates in one epoch"] += asked.epoch == answer.leader_epoch
@@ -157,6 +178,8 @@ def _answer(history: History, sentinel: SimSentinel, replayed: ReplayedSentinel,
         replayed.requests.answered(
             sentinel.name, history.identities[replayed.my_id].acknowledged, sentinel.kept, effect
         )
+    elif replayed.requests.open:
+        abstain("durable", SHARED_ID)
 
 
 def _may_be_late(sentinel: SimSentinel) -> bool:

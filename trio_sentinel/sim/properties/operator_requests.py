@@ -18,7 +18,7 @@ from trio_sentinel.model import events as e
 from trio_sentinel.model import inputs as i
 from trio_sentinel.model.snapshot import MasterSnapshot, Snapshot
 from trio_sentinel.model.values import Address, RunId
-from trio_sentinel.sim.properties.broken import require
+from trio_sentinel.sim.properties.broken import abstain, require
 
 Key: TypeAlias = tuple[str, str]
 """A master and a field of its settings. An empty field: whether the master is watched; an empty name: CONFIG SET."""
@@ -87,6 +87,7 @@ class OperatorRequests:
         for name in request.names:
             line, found = line_of(kept, name), self.since_reset.pop(name, None)
             if line is None or found is None or any(_concerns(other, name) for other in self.open.values()):
+                abstain("durable", "something else has changed the master since the RESET")
                 continue
             peers = {run_id for run_id, _ in line.peers}
             forgotten = set(line.replicas) <= found.replicas and (found.keeps_peers or peers <= found.peers)

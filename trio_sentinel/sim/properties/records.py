@@ -14,7 +14,7 @@ from trio_sentinel.model.replay import NOT_YET
 from trio_sentinel.model.snapshot import MasterSnapshot
 from trio_sentinel.model.state import FailoverMode, Master, SentinelState
 from trio_sentinel.model.values import Address, Epoch, Hello, RunId
-from trio_sentinel.sim.properties.broken import require
+from trio_sentinel.sim.properties.broken import SHARED_ID, abstain, require
 from trio_sentinel.sim.properties.operator_requests import Key, OperatorRequests, line_of
 from trio_sentinel.sim.properties.server_commands import Explained
 
@@ -105,6 +105,10 @@ class History:
         self.duplicate_votes: dict[MasterEpoch, set[tuple[str, RunId]]] = {}
         """Their votes, by process. Each process may vote, and peers may know it by its former identity."""
 
+    def shared_id(self, run_id: RunId) -> str | None:
+        """The reason to abstain if two processes have had this id."""
+        return SHARED_ID if run_id in self.duplicate_ids else None
+
     # ------------------------------------------------------------ votes
 
     def note_vote(self, sentinel: SimSentinel, name: str, epoch: Epoch, voter: RunId, candidate: RunId) -> None:
@@ -118,6 +122,7 @@ class History:
 
     def note_duplicate_vote(self, sentinel: SimSentinel, key: MasterEpoch, candidate: RunId) -> None:
         """A vote of a process that shares its id with another one. It is stored for the process."""
+        abstain(3, SHARED_ID)
         self.duplicate_votes.setdefault(key, set()).add((sentinel.name, candidate))
 
     def votes_for(self, candidate: RunId, key: MasterEpoch) -> int:
@@ -140,9 +145,11 @@ class History:
         self.contested.add((name, epoch))
         if FailoverMode.FORCED in (one.mode, other.mode):
             self.cluster.coverage["a forced leader beside another in one epoch"] += 1
+            abstain(8, "an operator forced one of two leaders")
             return
         if not (one.votes_are_real and other.votes_are_real):
             self.cluster.coverage["two leaders in one epoch, one of them stock (Q1)"] += 1
+            abstain(8, "a stock leader counted votes of another epoch")
             return
         voters = len(self.cluster.identities) + self.repeated[name, epoch]
         voters += len(self.duplicate_votes.get((name, epoch), ()))
@@ -164,6 +171,8 @@ class History:
             first, who = self.configurations.setdefault((name, epoch), (address, sentinel.name))
             text = f"{who} reports {first} for {name}, {sentinel.name} reports {address}, both in epoch {epoch}"
             require(first == address, 22, text)
+        elif epoch > 0:
+            abstain(22, "the epoch may have more than one leader")
 
     def _led_by_duplicate(self, name: str, epoch: Epoch) -> bool:
         """Whether one of the leaders shared its identity with another process."""

@@ -18,7 +18,7 @@ from trio_sentinel.model.state import (
     WaitingForPromotion,
 )
 from trio_sentinel.model.values import Address, Epoch, Hello
-from trio_sentinel.sim.properties.broken import require, required
+from trio_sentinel.sim.properties.broken import abstain, require, required
 
 LIMIT: Final = 2**63
 """Property 6."""
@@ -65,6 +65,7 @@ def told_in_hello(who: str, state: SentinelState, hello: Hello, *, late: bool) -
     """Property 23, for peers. A hello that is `late` waited for the disk and may have an older configuration."""
     master = state.masters.get(hello.master)
     if master is None or (late and (hello.config_epoch < master.config_epoch or hello.config_epoch == 0)):
+        abstain(23, "the hello has waited for the disk, or its master is removed")
         return  # in epoch 0 a sentinel may have followed a replica since
     right, told = told_address(master), hello.named
     same = (state.announced_host(right.host), right.port) == told and hello.config_epoch == master.config_epoch

@@ -35,7 +35,7 @@ from trio_sentinel.model import effects as fx
 from trio_sentinel.model import events as e
 from trio_sentinel.model.state import FailoverMode
 from trio_sentinel.model.values import Address, Epoch, LinkId, Millis, RunId
-from trio_sentinel.sim.properties.broken import require, required
+from trio_sentinel.sim.properties.broken import abstain, require, require_unless, required
 from trio_sentinel.sim.properties.checker import Checker
 from trio_sentinel.sim.properties.messages import newest_epoch
 from trio_sentinel.sim.properties.operator_requests import line_of
@@ -43,6 +43,8 @@ from trio_sentinel.sim.properties.records import Leader
 
 if TYPE_CHECKING:
     from trio_sentinel.sim.fast.stock_sentinel import StockSentinel
+
+FORGETFUL = "a stock sentinel may have forgotten what it sent"
 
 
 @define(eq=False)
@@ -108,6 +110,8 @@ class StockChecker:
         record.may_forget = record.may_forget or sentinel.lost_writes > 0
         self.processes[sentinel] = ProcessRecord()
         if record.may_forget or disk.my_id in self.history.duplicate_ids:
+            for number in (1, 4):
+                abstain(number, FORGETFUL)
             return
         kept = newest_epoch(disk) >= record.current_epoch or record.current_epoch in record.manual
         require(kept, 1, f"{sentinel.name} restarted with a lower epoch than {record.current_epoch}, which it had sent")
@@ -151,6 +155,8 @@ class StockChecker:
         if self._trusted(sentinel, record, name):
             fresh = event.epoch > record.voted.get(name, 0)
             require(fresh, 2, f"{sentinel.name} votes again in epoch {event.epoch} of {name}")
+        else:
+            abstain(2, FORGETFUL)
         record.voted[name] = max(event.epoch, record.voted.get(name, 0))
         if event.attempt_at_ms is not None:
             self.processes[sentinel].not_before_ms[name] = event.attempt_at_ms
@@ -167,7 +173,9 @@ class StockChecker:
         if ballots.setdefault(voter, candidate) == candidate:
             return
         trusted = self._trusted(sentinel, record, name)
-        require(not trusted, 3, f"{sentinel.name} voted twice in epoch {epoch} of {name}")
+        require_unless(
+            None if trusted else FORGETFUL, False, 3, f"{sentinel.name} voted twice in epoch {epoch} of {name}"
+        )
         self.history.note_contested_by_stock(name, epoch, "a stock sentinel votes twice in one epoch (Q3, Q25)")
         self.history.repeated[name, epoch] += 1
 
@@ -283,6 +291,9 @@ class StockChecker:
                 )
             kept = epochs[1] != before[1] or address == before[2] or (name, epochs[1]) in self.history.contested
             require(kept, 21, f"{sentinel.name} sends two addresses of {name} in epoch {epochs[1]}")
+        else:
+            for number in (1, 20, 21):
+                abstain(number, FORGETFUL)
         record.current_epoch = max(record.current_epoch, hello.current_epoch)
         self.processes[sentinel].sent[name, effect.link] = (*epochs, address)
         known, _ = self.history.configurations.get((name, epochs[1]), (address, ""))
@@ -307,6 +318,8 @@ class StockChecker:
             line = line_of(sentinel.disk, asked.master)
             kept = line is None or line.leader_epoch >= answer.leader_epoch
             require(kept, 4, f"{sentinel.name} sends a vote in epoch {answer.leader_epoch} before saving it")
+        else:
+            abstain(4, FORGETFUL)
         self._ballot(sentinel, record, asked.master, answer.leader_epoch, answer.leader)
 
 

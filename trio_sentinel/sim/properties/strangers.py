@@ -10,7 +10,7 @@ from typing import Any, Final
 from trio_sentinel.model import events as e
 from trio_sentinel.model import inputs as i
 from trio_sentinel.model.values import Address, Proof
-from trio_sentinel.sim.properties.broken import require
+from trio_sentinel.sim.properties.broken import require, require_unless
 from trio_sentinel.sim.properties.single_events import MEANWHILE
 
 HOST: Final = "10.66.6.6"
@@ -61,4 +61,5 @@ def stays_the_master(address: Address, coverage: Counter[str]) -> None:
     """Called when a leader is elected to replace a healthy master. `coverage` has the faults of the run."""
     faults = {name.removeprefix("fault ") for name in coverage if name.startswith("fault ")}
     only_names = sorted(faults) if faults and faults <= HARMLESS else None
-    require(only_names is None, 42, f"the healthy master at {address} is replaced because of: {only_names}")
+    exemption = None if only_names else "the run has other faults than names, files and requested failovers"
+    require_unless(exemption, False, 42, f"the healthy master at {address} is replaced because of: {only_names}")

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Final
 
 from trio_sentinel.model import events as e
 from trio_sentinel.model.state import FailoverMode, WaitingForVotes
-from trio_sentinel.sim.properties.broken import require
+from trio_sentinel.sim.properties.broken import require, require_unless
 from trio_sentinel.sim.properties.detection import down_reports
 from trio_sentinel.sim.properties.records import History, Leader, ReplayedSentinel, Rules, kept_line
 
@@ -69,8 +69,10 @@ def _vote_saved(history: History, sentinel: SimSentinel, replayed: ReplayedSenti
     kept = known is not None and known.leader_epoch >= epoch
     require(kept, 4, f"{sentinel.name} counts its vote before it is on the disk")
     used = history.identities[replayed.my_id].attempts
-    fresh = (name, epoch) not in used or replayed.my_id in history.duplicate_ids
-    require(fresh, 10, f"{sentinel.name} starts two attempts in epoch {epoch} of {name}")
+    fresh = (name, epoch) not in used
+    require_unless(
+        history.shared_id(replayed.my_id), fresh, 10, f"{sentinel.name} starts two attempts in epoch {epoch} of {name}"
+    )
     used.add((name, epoch))
     history.note_vote(sentinel, name, epoch, replayed.my_id, replayed.my_id)
 

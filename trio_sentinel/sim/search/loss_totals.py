@@ -6,7 +6,7 @@ from collections import Counter
 
 from attrs import Factory, define
 
-from trio_sentinel.sim.meter.losses import LossClass
+from trio_sentinel.sim.meter.losses import CAME_BACK, LossClass
 from trio_sentinel.sim.search.report import Report
 
 
@@ -22,6 +22,8 @@ class LossTotals:
     seeds_by_cause: dict[str, list[int]] = Factory(dict)
     """The seeds with avoidable loss, by `Verdict.explanation`. A seed can have several causes."""
     writes_by_cause: Counter[str] = Factory(Counter)
+    came_back: Counter[int] = Factory(Counter)
+    """By seed: lost writes that only dead or unreachable servers had, and one of these became reachable later."""
     foreign_seeds: list[int] = Factory(list)
     """The seeds in which a sentinel changed a server outside the deployment."""
     cut_short_seeds: list[int] = Factory(list)
@@ -40,6 +42,8 @@ class LossTotals:
         for loss in report.losses:
             if loss.verdict is not None and loss.verdict.kind is LossClass.AVOIDABLE:
                 causes[loss.verdict.explanation] += loss.count
+            elif loss.verdict is not None and CAME_BACK in loss.verdict.remarks:
+                self.came_back[seed] += loss.count
         self.writes_by_cause += causes
         for cause in causes:
             self.seeds_by_cause.setdefault(cause, []).append(seed)

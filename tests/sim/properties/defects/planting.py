@@ -23,6 +23,7 @@ ORDERS = (("operator set", 8), ("operator reset", 8), ("operator remove", 6), ("
 TOPOLOGY = (*FAILOVERS, ("replica follows another", 6), ("priorities", 3), ("partition", 2))
 
 AVOIDABLE_LOSS = ("avoidable loss",)
+LOST_WRITES = ("lost writes",)
 SPLIT_BRAIN = ("split brain",)
 """In place of properties: the bug breaks none, and raises this figure of the loss meter."""
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from typing import Any
 
-from tests.sim.properties.defects.planting import AVOIDABLE_LOSS, SPLIT_BRAIN, Defect, Patch
+from tests.sim.properties.defects.planting import AVOIDABLE_LOSS, LOST_WRITES, SPLIT_BRAIN, Defect, Patch
 from trio_sentinel.model import candidacy, ranking, rollback
 from trio_sentinel.model import events as e
 from trio_sentinel.model.decide import conflicts, failover, topology
@@ -129,8 +129,8 @@ DEFECTS: dict[str, Defect] = {
     "the longest offset wins": Defect(_longest_offset_wins, AVOIDABLE_LOSS, ZONES, FOR_LONG),
     "an empty replica is promoted": Defect(
         _empty_replica,
-        AVOIDABLE_LOSS,
-        (("server loses data", 4), ("kill server", 5), ("priorities", 10)),
-        (("resync_ms", (10_000, 60_000)), ("replicas", 4), ("pause_ms", 1000)),
+        LOST_WRITES,  # mostly in place of a master that is dead for a moment, which is not the class "avoidable"
+        (("server loses data", 3), ("freeze server", 5), ("kill server", 5)),
+        (("replicas", 1), ("resync_ms", (10_000, 60_000)), ("down_after_ms", 300), ("faults_ms", 15_000)),
     ),
 }
