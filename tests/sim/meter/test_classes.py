@@ -170,6 +170,29 @@ def test_later_failovers_do_not_hide_an_avoidable_one(scene: Scene) -> None:
     assert (scene.verdict().kind, scene.verdict().at_ms) == (AVOIDABLE, promoted_ms)
 
 
+def test_the_first_promotion_that_lacks_a_write_decides_its_class(scene: Scene) -> None:
+    scene.cut_replication(scene.other)
+    scene.leave_one_behind()
+    scene.fail_over(scene.one, scene.other)
+    scene.restart(scene.master)
+    scene.one.kill()
+    scene.fail_over(scene.other)
+    assert scene.lost() == [(DEAD, 3)]
+
+
+def test_an_overwrite_that_a_later_resync_undoes_gives_nothing_up(scene: Scene) -> None:
+    scene.hide(scene.master, 3)
+    scene.one.follow(None)
+    scene.restart(scene.one, empty=True)
+    for source in (scene.one, scene.master):
+        scene.other.follow(source.address)
+        scene.wait()
+    scene.other.kill()
+    for server in (scene.master, scene.other):
+        scene.restart(server, empty=True)
+    assert scene.lost() == [(DEAD, 5)]
+
+
 def test_replicas_that_copy_a_restarted_master_are_an_avoidable_loss(scene: Scene) -> None:
     scene.restart(scene.master, empty=True)
     scene.wait()

@@ -23,6 +23,8 @@ NOT_FOR_STOCK: Final = frozenset(
         *(f"operator {what}" for what in ("switchover", "pause", "forget", "drain", "rescue", "stop", "interferes")),
         "stranger",
         "first file",
+        "address of others",
+        "address of others, unseen",
     }
 )
 """Faults that cannot happen to simulated stock sentinels. Both runs leave them out."""

@@ -292,8 +292,8 @@ DEFECTS: dict[str, Defect] = {
     "a server that says it is a master is promoted": Defect(
         _role_ignored,
         AVOIDABLE_LOSS,
-        (("kill server", 1),),
-        (("replicas", 3), ("down_after_ms", 300), ("failover_timeout_ms", 1000), ("pause_ms", 1000)),
+        (("replica restarts as master", 1), ("freeze server", 1)),
+        (("replicas", 4), ("down_after_ms", 300), ("pause_ms", 700), ("faults_ms", 15_000), ("write_ms", 100)),
     ),
     "a replica that was cut off for too long is promoted": Defect(
         _filter_forgotten(Code.CUT_OFF),
@@ -304,8 +304,11 @@ DEFECTS: dict[str, Defect] = {
     "the worst replica is promoted": Defect(
         _worst_replica,
         AVOIDABLE_LOSS,
-        (("power off server", 1), ("slow link", 2)),
-        (("replicas", 4), ("write_ms", 10), ("failover_timeout_ms", 1000)),
+        (("one-way cut", 10), ("power off server", 1)),
+        (
+            *(("sentinels", 1), ("quorum", 1), ("replicas", 4)),
+            *(("lasting", 1.0), ("faults_ms", 8000), ("pause_ms", 500), ("write_ms", 100)),
+        ),
     ),
     "a replica follows itself": Defect(_follow_itself, ("14",)),
     "a handover to another replica": Defect(
