@@ -1,5 +1,6 @@
 """The simulator's servers and real ones read alike: the same script is played on both, and what a sentinel would read
-is compared. Where versions differ the fake follows Redis 7.0; an error counts by its code.
+is compared. Where versions differ the fake follows Redis 7.0; an error counts by its code. `test_fake_data.py` compares
+replication IDs, offsets and data after random operations.
 """
 
 from __future__ import annotations
@@ -213,7 +214,14 @@ def loading(rig: Rig) -> Story:
         )
     ]
     reading = rig.info("C")
-    return [*told, rig.tell(reading), reading.replid2, reading.replid2_until]
+    return [
+        *told,
+        rig.tell(reading),
+        reading.replid2,
+        reading.replid2_until,
+        reading.repl_offset,
+        rig.field("C", "master_repl_offset"),
+    ]
 
 
 def busy(rig: Rig) -> Story:
@@ -258,71 +266,32 @@ def stale(rig: Rig) -> Story:
     return [*told, rig.info("B").role]
 
 
-def written(rig: Rig) -> Story:
-    """The offsets of replicas grow with what is written, to the same."""
-    before = [rig.info(name).repl_offset or 0 for name in ("B", "C")]
-    line = rig.line("A")
-    told: Story = [shape(line.ask("SET", "key", f"{number}")) for number in range(3)]
-    rig.wait(lambda: _level(rig, "B") and _level(rig, "C"))
-    return [*told, [(rig.info(name).repl_offset or 0) > old for name, old in zip("BC", before, strict=True)]]
-
-
-def _level(rig: Rig, replica: str) -> bool:
-    key = "master_repl_offset"
-    return rig.field(replica, "slave_repl_offset") == rig.field(replica, key) == rig.field("A", key)
-
-
-def histories(rig: Rig) -> Story:
-    """A promotion begins another history, and replicas that come to it continue theirs."""
+def idle_backlog(rig: Rig) -> Story:
+    """A master without replicas frees its backlog and changes its replication ID. Writes no longer move the offset."""
     rig.line("A").ask("SET", "key", "value")
-    rig.wait(lambda: _level(rig, "B") and _level(rig, "C"))
-    old = rig.field("A", "master_replid")
-    told: Story = [rig.field(name, "master_replid") == old for name in ("B", "C")]
-    told.append(rig.field("B", "master_replid2") == "0" * 40)
-    rig.line("B").ask("SLAVEOF", "NO", "ONE")
-    new = rig.field("B", "master_replid")
-    told += [new == old, rig.field("B", "master_replid2") == old, rig.field("B", "second_repl_offset") == "-1"]
-    rig.line("C").ask("SLAVEOF", *rig.target("B"))
-    rig.linked("C")
-    return [*told, rig.field("C", "master_replid") == new, rig.field("C", "master_replid2") == old]
-
-
-def without_data(rig: Rig) -> Story:
-    """A master comes back without its data, and its replicas lose theirs."""
-    line = rig.line("A")
-    for number in range(20):
-        line.ask("SET", f"key{number}", "value")
-    rig.wait(lambda: _level(rig, "B") and _level(rig, "C"))
-    old, offset = rig.field("A", "master_replid"), rig.info("B").repl_offset or 0
-    rig.kill("A")
-    rig.lose_data("A")
-    rig.start("A")
-    rig.wait(lambda: len(rig.info("A").replicas) == 2)
-    rig.wait(lambda: all(rig.info(name).master_link_up for name in ("B", "C")))
-    new = rig.field("A", "master_replid")
-    told: Story = [new == old, [rig.field(name, "master_replid") == new for name in ("B", "C")]]
-    return [*told, (rig.info("B").repl_offset or 0) < offset, rig.tell(rig.info("B")), rig.tell(rig.info("A"))]
-
-
-def with_data(rig: Rig) -> Story:
-    """A replica that starts again with its data keeps their history. A master goes on from it under another id."""
-    rig.line("A").ask("SET", "key", "value")
-    rig.wait(lambda: _level(rig, "B") and _level(rig, "C"))
-    old = rig.info("A").replid
-    for name in ("A", "B"):
-        rig.save_data(name)
+    before = rig.info("A")
+    rig.expire_backlog("A")
+    for name in ("B", "C"):
         rig.kill(name)
-    rig.start("B")
-    replica = rig.info("B")
-    told: Story = [replica.replid == old, replica.replid2, replica.replid2_until, rig.tell(replica)]
-    if rig.old:
-        return told  # a master of Redis 6.2 forgets the history
-    rig.start("A")
-    master = rig.info("A")
-    told += [master.replid == old, master.replid2 == old, master.replid2_until == (replica.repl_offset or 0) + 1]
-    rig.wait(lambda: len(rig.info("A").replicas) == 2)
-    both = [rig.linked(name) for name in ("B", "C")]
-    return [*told, [(one.replid == master.replid, one.replid2 == old, bool(one.keys)) for one in both]]
+    rig.wait(lambda: rig.field("A", "repl_backlog_active") == "0")
+    idle = rig.info("A")
+    rig.line("A").ask("SET", "key", "other")
+    told: Story = [idle.run_id == before.run_id, idle.replid == before.replid, idle.replid2, bool(idle.written_offset)]
+    return [*told, rig.info("A").written_offset == idle.written_offset]
+
+
+def loading_copy(rig: Rig) -> Story:
+    """While a replica loads a full copy, it reports the replication IDs of the data that it has dropped."""
+    line = rig.line("C")
+    line.ask("SLAVEOF", "NO", "ONE")
+    line.ask("SET", "own", "value")
+    rig.slow_loads("A", "C")
+    before, offset = rig.info("C"), rig.field("C", "master_repl_offset")
+    line.ask("SLAVEOF", *rig.target("A"))
+    rig.wait(lambda: rig.info("C").loading)
+    now = rig.info("C")
+    told: Story = [now.loading, now.master_link_up, now.repl_offset, rig.field("C", "master_repl_offset") == offset]
+    return [*told, now.replid == before.replid, now.replid2 == before.replid2, rig.field("C", "repl_backlog_active")]
 
 
 def whole_copy(rig: Rig) -> Story:
@@ -381,10 +350,8 @@ SCENARIOS: tuple[Callable[[Rig], Story], ...] = (
     loading,
     busy,
     stale,
-    written,
-    histories,
-    without_data,
-    with_data,
+    idle_backlog,
+    loading_copy,
     whole_copy,
     forbidden,
     hidden,
@@ -395,7 +362,7 @@ def _cases() -> Iterator[Any]:
     """Every scenario with every flavour; but Redis 6.2 can hardly be asked anything while it loads."""
     for scenario in SCENARIOS:
         for flavour in Flavour:
-            if scenario is not loading or flavour is not Flavour.REDIS62:
+            if scenario not in (loading, loading_copy) or flavour is not Flavour.REDIS62:
                 marks = [pytest.mark.needs_redis7] if flavour is Flavour.REDIS70 else []
                 yield pytest.param(scenario, flavour, marks=marks, id=f"{scenario.__name__}-{flavour.value}")
 
@@ -404,6 +371,4 @@ def _cases() -> Iterator[Any]:
 def test_the_fake_reads_like_a_real_server(scenario: Callable[[Rig], Story], flavour: Flavour, tmp_path: Path) -> None:
     with real_rig(flavour, tmp_path) as rig:
         real = scenario(rig)
-    fake = FakeRig()
-    fake.old = flavour is Flavour.REDIS62
-    assert scenario(fake) == real
+    assert scenario(FakeRig(flavour)) == real

@@ -7,6 +7,7 @@ the servers, and everything that differs from run to run (ids, offsets) by what 
 from __future__ import annotations
 
 import os
+import shutil
 import signal
 import socket
 import time
@@ -20,6 +21,7 @@ from tests.real.harness.ports import PortClaims
 from tests.real.harness.processes import LOOPBACK
 from tests.real.harness.servers import DataServer, Flavour
 from trio_sentinel.model.values import Address, InfoReading
+from trio_sentinel.sim.fast.persistence import Persistence
 from trio_sentinel.sim.fast.server import Condition
 from trio_sentinel.sim.fast.world import World
 from trio_sentinel.sim.full.clients import ClientProcess, RespClient, make_reader
@@ -31,6 +33,7 @@ from trio_sentinel.wire.replies import ErrorReply, Reply
 
 LIMIT_S = 60.0
 SILENCE_S = 0.15
+HOUR_MS = 3_600_000
 NAMES = ("A", "B", "C")
 SLOW_LOADING = ("--key-load-delay", "20000", "--loading-process-events-interval-bytes", "1024")
 
@@ -126,8 +129,20 @@ class Rig(ABC):
         """For a server that is killed: it will start without data."""
 
     @abstractmethod
-    def save_data(self, name: str) -> None:
-        """It will start with the data that it has now."""
+    def shut_down(self, name: str) -> None:
+        """SIGTERM."""
+
+    @abstractmethod
+    def persist(self, name: str, mode: Persistence) -> None:
+        """Keep the data in this way from now on. No timer saves a dump."""
+
+    @abstractmethod
+    def expire_backlog(self, name: str) -> None:
+        """``repl-backlog-ttl 1``."""
+
+    @abstractmethod
+    def slow_loads(self, master: str, replica: str) -> None:
+        """The replica needs some seconds to load a copy of all data from now on."""
 
     @abstractmethod
     def slow_copies(self, master: str, replica: str) -> None:
@@ -254,9 +269,9 @@ class RealLine(Line):
 
 
 class RealRig(Rig):
-    """Servers of one flavour."""
+    """Servers of one flavour, with `settings` on their command lines."""
 
-    def __init__(self, flavour: Flavour, directory: Path) -> None:
+    def __init__(self, flavour: Flavour, directory: Path, *settings: str) -> None:
         self.old = flavour is Flavour.REDIS62
         self._ports = PortClaims()
         self._lines: list[RealLine] = []
@@ -269,8 +284,9 @@ class RealRig(Rig):
             self._servers[name] = DataServer(
                 name, flavour, port=self._ports.claim(), directory=place, replica_of=master, priority=100
             )
-        for server in self._servers.values():
-            server.spawn()
+        for name, server in self._servers.items():
+            server.argv += settings
+            self.start(name)  # a replica that finds no master waits for a second
         self.settle()
 
     def settle(self) -> None:
@@ -348,10 +364,36 @@ class RealRig(Rig):
         assert shape(self.line(name).ask("CONFIG", "SET", "replica-announced", "no")) == "OK"
 
     def lose_data(self, name: str) -> None:
-        assert not (self._servers[name].conf_path.parent / "dump.rdb").exists(), "it saves nothing by itself"
+        directory = self._servers[name].conf_path.parent
+        (directory / "dump.rdb").unlink(missing_ok=True)
+        shutil.rmtree(directory / "appendonlydir", ignore_errors=True)
 
-    def save_data(self, name: str) -> None:
-        assert shape(self.line(name).ask("SAVE")) == "OK"
+    def shut_down(self, name: str) -> None:
+        assert self._servers[name].terminate() == 0
+
+    def persist(self, name: str, mode: Persistence) -> None:
+        self._configure(
+            name,
+            {
+                "save": "3600 1000000" if mode is Persistence.RDB else "",
+                "appendonly": "yes" if mode is Persistence.AOF else "no",
+            },
+        )
+        assert shape(self.line(name).ask("CONFIG", "REWRITE")) == "OK"
+
+    def _configure(self, name: str, settings: dict[str, str]) -> None:
+        line = self.line(name)
+        for setting in settings.items():
+            assert shape(line.ask("CONFIG", "SET", *setting)) == "OK"
+
+    def expire_backlog(self, name: str) -> None:
+        self._configure(name, {"repl-backlog-ttl": "1"})
+
+    def slow_loads(self, master: str, replica: str) -> None:
+        line = self.line(master)
+        for number in range(100):
+            assert shape(line.ask("SET", f"k{number}", os.urandom(1000).hex())) == "OK"
+        self._configure(replica, {"key-load-delay": "20000", "loading-process-events-interval-bytes": "1024"})
 
     def slow_copies(self, master: str, replica: str) -> None:
         line = self.line(master)
@@ -415,13 +457,13 @@ class FakeLine(Line):
 class FakeRig(Rig):
     """Servers of the simulator."""
 
-    def __init__(self, seed: int = 1) -> None:
+    def __init__(self, flavour: Flavour, seed: int = 1) -> None:
+        self.old = flavour is Flavour.REDIS62
         self.world = World(seed)
         self.network = StreamNetwork(self.world)
         self.network.fragmented = True
         self.client_process = ClientProcess(Address("10.0.9.9", 1))
         self._servers: dict[str, RespServer] = {}
-        self._empty: set[str] = set()
         branches = [0]
         for number, name in enumerate(NAMES):
             address = Address(f"10.0.0.{number + 1}", 6379)
@@ -432,6 +474,7 @@ class FakeRig(Rig):
                 run_id=f"{number:040x}",
                 master=None if name == "A" else self.address("A"),
                 link_up=False,
+                valkey=flavour is Flavour.VALKEY9,
                 branches=branches,
             )
             self._servers[name] = server
@@ -450,8 +493,7 @@ class FakeRig(Rig):
         self._servers[name].kill()
 
     def start(self, name: str) -> None:
-        self._servers[name].restart("f" * 40, empty=name in self._empty)
-        self._empty.discard(name)
+        self._servers[name].restart("f" * 40)
 
     def stop(self, name: str) -> None:
         self._servers[name].frozen = True
@@ -485,10 +527,25 @@ class FakeRig(Rig):
         self._servers[name].announced = False
 
     def lose_data(self, name: str) -> None:
-        self._empty.add(name)
+        self._servers[name].disk.file = None
 
-    def save_data(self, name: str) -> None:
-        """Every server does that by itself."""
+    def shut_down(self, name: str) -> None:
+        self._servers[name].shut_down()
+
+    def persist(self, name: str, mode: Persistence) -> None:
+        server = self._servers[name]
+        server.disk.mode, server.disk.period_ms = mode, HOUR_MS
+
+    def expire_backlog(self, name: str) -> None:
+        self._servers[name].backlog_ttl_ms = 1000
+
+    def slow_loads(self, master: str, replica: str) -> None:
+        self._servers[master].write()
+        self._servers[replica].resync_ms = 10_000, 10_000
+
+    def server(self, name: str) -> RespServer:
+        """For its ground truth."""
+        return self._servers[name]
 
     def slow_copies(self, master: str, replica: str) -> None:
         for _ in range(200):

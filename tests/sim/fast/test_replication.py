@@ -238,7 +238,7 @@ def test_a_master_with_an_older_file_takes_the_last_writes_from_its_replicas() -
 
 
 def test_info_tells_whose_data_a_server_has() -> None:
-    """As Redis 7 does; `tests/real/test_fake_conformance.py` asks real servers."""
+    """As Redis 7 does; `tests/real/test_fake_data.py` asks real servers."""
     cluster = simple_cluster(3, sentinels=1)
     master, replica, other = cluster.servers.values()
     write_for(cluster, master, 10)

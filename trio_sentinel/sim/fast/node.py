@@ -25,8 +25,6 @@ from trio_sentinel.sim.meter.truth import Change, metered
 SYNC_MS = (3, 40)
 """How long a replica needs after SLAVEOF before it sends PSYNC."""
 CRON_MS = 1000
-PING_MS = 10_000
-"""``repl-ping-replica-period``"""
 LOADING_SHARE = 5
 """Loading a full copy takes a fifth of the time that its transfer took."""
 MOST_UNSAVED = 50
@@ -94,7 +92,8 @@ class Node:
     disk: Disk = Factory(Disk)
     stream: Stream = Factory(lambda self: self._new_stream(), takes_self=True)
     valkey: bool = False
-    """Valkey with an append-only file adds 1 to the offset for each write while it has no backlog. Redis 7.0 adds 0."""
+    """Valkey 9.1 differs from Redis 7.0 in two ways. With an append-only file and no backlog, each write adds 1 to the
+    offset. And at offset 0 it sends its replicas a PING within a second."""
     link_up: bool = True
     never_linked: bool = True
     """Whether the link was never up since the start. INFO shows -1 seconds then."""
@@ -112,6 +111,8 @@ class Node:
     """The length of the backlog: a replica that has missed more writes needs a full copy."""
     backlog_ttl_ms: int = 3_600_000
     """``repl-backlog-ttl``"""
+    ping_ms: int = 10_000
+    """``repl-ping-replica-period``"""
     linked_at_ms: int = 0
     link_lost_at_ms: int = 0
     master_seen_at_ms: int = 0
@@ -236,7 +237,8 @@ class Node:
         now_ms = self.world.now_ms
         if self.feeds:
             self._backlog_used_at_ms = now_ms
-            if now_ms - self._pinged_at_ms >= PING_MS and not self.handing_over:
+            due = now_ms - self._pinged_at_ms >= self.ping_ms or (self.valkey and not self.stream.offset)
+            if due and not self.handing_over:
                 self._pinged_at_ms = now_ms
                 self.propagate(PING_BYTES)
         elif self.stream.has_backlog and now_ms - self._backlog_used_at_ms > self.backlog_ttl_ms:

@@ -7,6 +7,7 @@ is 1, and the keys are those loaded so far.
 
 from __future__ import annotations
 
+import math
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from trio_sentinel.model.values import Address, InfoReading, Role
@@ -40,7 +41,7 @@ def look(server: FakeServer) -> Shown:
     linked = tuple(other.address for other in server.replicas() if other.link_up or other.syncing)
     stream, keys = server.stream, server.data.keys
     if load is not None:
-        stream, keys = load.stream, keys * (now_ms - load.began_ms) // load.length_ms
+        stream, keys = load.stream, math.ceil(keys * (now_ms - load.began_ms) / load.length_ms)
     return Shown(
         at_ms=now_ms,
         replicas=linked + server.guests,
@@ -54,7 +55,8 @@ def look(server: FakeServer) -> Shown:
 
 
 def reading(server: FakeServer, shown: Shown) -> InfoReading:
-    """The INFO of `server` with the replicas and the data of `shown`."""
+    """The INFO of `server` with the replicas and the data of `shown`, as `wire/readings.py` reads it: it has one of the
+    two offsets, by the role."""
     following = server.master is not None
     down_ms = 0
     if following and not server.link_up:
@@ -70,7 +72,7 @@ def reading(server: FakeServer, shown: Shown) -> InfoReading:
         master_link_down_ms=down_ms,
         priority=server.priority,
         repl_offset=shown.replica_offset if following else None,
-        written_offset=shown.offset if following or shown.loading else server.stream.offset,
+        written_offset=None if following else shown.offset if shown.loading else server.stream.offset,
         announced=server.announced,
         failover_state=None if server.old else "failover-in-progress" if server.handing_over else "no-failover",
         replid=shown.replid,

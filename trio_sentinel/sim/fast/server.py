@@ -296,10 +296,14 @@ class FakeServer(Node):
 
     # ------------------------------------------------------------ INFO
 
-    def info(self) -> InfoReading:
-        """The present INFO. Its replicas and offsets may be old, but its history always fits to its role."""
+    def shown(self) -> Shown:
+        """Its replicas and offsets in INFO. They may be old, but its replication ID always fits to its role."""
         shown = self._shown
         lags = shown is not None and self.world.now_ms - shown.at_ms < self.info_lag_ms
         if shown is None or not lags or shown.replid != self.replid or shown.loading or self.loading:
             shown = self._shown = look(self)
-        return reading(self, shown)
+        return shown
+
+    def info(self) -> InfoReading:
+        """The present INFO."""
+        return reading(self, self.shown())

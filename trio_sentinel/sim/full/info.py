@@ -5,21 +5,25 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Final
 
-from trio_sentinel.model.values import Address, InfoReading, Role
+from trio_sentinel.model.values import InfoReading, Role
+from trio_sentinel.sim.fast.server import FakeServer
 
 REDIS_VERSION: Final = "7.0.15"
 NO_REPLID: Final = "0" * 40
 
 
-def info_text(reading: InfoReading, address: Address, *, syncing: bool, backlog: bool) -> bytes:
-    """The text of INFO without arguments that contains `reading`."""
+def info_text(server: FakeServer) -> bytes:
+    """The reply of `server` to INFO without arguments."""
+    reading = server.info()
+    offset = server.shown().offset if reading.written_offset is None else reading.written_offset
+    backlog = server.stream.has_backlog if server.load is None else server.master is None
     lines = [
         "# Server",
         f"redis_version:{REDIS_VERSION}",
         "redis_mode:standalone",
         "os:Linux",
         f"run_id:{reading.run_id}",
-        f"tcp_port:{address.port}",
+        f"tcp_port:{server.address.port}",
         f"uptime_in_seconds:{(reading.uptime_ms or 0) // 1000}",
         "",
         "# Clients",
@@ -30,8 +34,8 @@ def info_text(reading: InfoReading, address: Address, *, syncing: bool, backlog:
         f"loading:{int(bool(reading.loading))}",
         "",
         "# Replication",
-        *_replication(reading, syncing=syncing),
-        *_history(reading),
+        *_replication(reading, offset, syncing=server.syncing),
+        *_history(reading, offset),
         f"repl_backlog_active:{int(backlog)}",
         "",
         "# CPU",
@@ -43,23 +47,22 @@ def info_text(reading: InfoReading, address: Address, *, syncing: bool, backlog:
     return "".join(f"{line}\r\n" for line in lines).encode()
 
 
-def _replication(reading: InfoReading, *, syncing: bool) -> Iterator[str]:
+def _replication(reading: InfoReading, offset: int, *, syncing: bool) -> Iterator[str]:
     if reading.role is Role.REPLICA:
         yield from _of_replica(reading, syncing=syncing)
     else:
         yield "role:master"
     yield f"connected_slaves:{len(reading.replicas)}"
     for number, replica in enumerate(reading.replicas):
-        offset = reading.written_offset
         yield f"slave{number}:ip={replica.host},port={replica.port},state=online,offset={offset},lag=0"
     if reading.failover_state is not None:  # servers before Redis 6.2 have no such line
         yield f"master_failover_state:{reading.failover_state}"
 
 
-def _history(reading: InfoReading) -> Iterator[str]:
+def _history(reading: InfoReading, offset: int) -> Iterator[str]:
     yield f"master_replid:{reading.replid}"
     yield f"master_replid2:{reading.replid2 or NO_REPLID}"
-    yield f"master_repl_offset:{reading.written_offset}"
+    yield f"master_repl_offset:{offset}"
     yield f"second_repl_offset:{reading.replid2_until}"
 
 

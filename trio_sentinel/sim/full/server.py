@@ -247,9 +247,7 @@ def _ping(client: ClientConnection, argv: Argv) -> Reply:
 
 
 def _info(client: ClientConnection, argv: Argv) -> Reply:
-    server = client.server
-    backlog = server.stream.has_backlog if server.load is None else server.master is None
-    return bulk(info_text(server.info(), server.address, syncing=server.syncing, backlog=backlog))
+    return bulk(info_text(client.server))
 
 
 def _auth(client: ClientConnection, argv: Argv) -> Reply:
