@@ -18,7 +18,6 @@ from trio_sentinel.model.values import Address
 from trio_sentinel.sim.deployment import Deployment
 from trio_sentinel.sim.fast.cluster import SimSentinel
 from trio_sentinel.sim.properties.broken import Broken
-from trio_sentinel.sim.properties.returns import Returns
 
 DOWN_AFTER_S = 5
 LIMIT_S = DOWN_AFTER_S + 30
@@ -251,7 +250,6 @@ def test_with_a_rule_of_stock_the_master_is_missed(story, put_back, monkeypatch)
 )
 def test_with_a_rule_of_stock_more_is_lost(story, put_back, monkeypatch) -> None:
     put_back(monkeypatch)
-    monkeypatch.setattr(Returns, "look", lambda self: None)  # it would end the story
     assert story(0) > LOSSES[story]
 
 
