@@ -531,6 +531,7 @@ def given(
     timing: Timing | None = None,
     address: Address = MASTER,
     settled: bool = True,
+    lag_bytes: int = 1,
     pings_a_second: int = 0,
     many_masters: int = MANY_MASTERS,
     peer_rules: PeerRules | None = None,
@@ -539,7 +540,8 @@ def given(
 ) -> Given:
     """A sentinel that watches a healthy master with some replicas, together with some peers.
 
-    All links are open, everybody answered, unless `settled` is False: then the engine was only just started.
+    All links are open, everybody answered, unless `settled` is False: then the engine was only just started. Each
+    replica is `lag_bytes` behind the one before.
     """
     others = [P1, P2, P3, P4][:peers]
     known_replicas = [R1, R2, R3][:replicas]
@@ -566,7 +568,7 @@ def given(
         servers[known.address] = Server(info=master_info())
         for n, replica in enumerate(known.replicas):
             run_id = f"{len(servers):040x}"
-            servers[replica] = Server(info=replica_info(known.address, run_id=run_id, repl_offset=1000 - n))
+            servers[replica] = Server(info=replica_info(known.address, run_id=run_id, repl_offset=1000 - n * lag_bytes))
     scripted = ScriptedRandom(*rng)
     kit = Given(
         engine=Engine(scripted, START_MS, pings_a_second=pings_a_second, many_masters=many_masters),

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import pytest
+from msgspec.structs import replace
 
 from tests.model.given import MASTER, NAME, P1, P2, P3, R1, R2, R3, Given, beside, given, master_info, replica_info
 from trio_sentinel.model import effects as fx
@@ -192,9 +193,9 @@ def test_hellos_over_a_new_connection_wait_until_it_is_known_who_is_there(addres
     link = ServerLink(NAME, address)
     kit.hear(i.LinkLost(link, Channel.PUBSUB, "reset"))
     kit.wait(200)
-    assert not kit.hear(theirs(NAME, THEIR_MASTER, on=address)).events
+    assert not kit.hear(theirs(NAME, MASTER, on=address)).events
     kit.wait(11_000)
-    assert kit.hear(theirs(NAME, THEIR_MASTER, on=address)).has(e.PeerFound)
+    assert kit.hear(theirs(NAME, MASTER, on=address)).has(e.PeerFound)
 
 
 def test_stranger_that_names_another_master_is_not_believed_while_ours_works_and_members_name_it() -> None:
@@ -276,6 +277,8 @@ def test_word_of_a_foreign_sentinel_does_not_count_against_the_next_server_at_th
     kit = healthy()
     off_while(kit, THEIRS["a master"])
     kit.hear(theirs("other", MASTER, on=MASTER))
+    for address in (R1, R2):
+        kit.servers[address].info = replica_info(run_id=f"{address.host:0<40}", replid=NEW, keys=5)
     replaced(kit, MASTER, master_info(run_id="6" * 40, replid=NEW, keys=5, uptime_ms=1000), gone_ms=500)
     assert not kit.wait(15_000).has(e.WentDown)
     assert not kit.engine.observations.servers[NAME, MASTER].foreign
@@ -312,15 +315,17 @@ def test_master_with_a_new_history_is_ours_as_soon_as_its_members_say_so() -> No
     kit.wait(1000)
     assert R3 in kit.master.replicas
     assert kit.disk is not None
-    assert kit.disk.masters[0].histories == (NEW,)
+    assert kit.disk.masters[0].ledger.newest == NEW
 
 
 def test_master_with_a_new_history_is_ours_if_nobody_says_anything() -> None:
     kit = healthy()
+    for address in (R1, R2):
+        kit.servers[address].reachable = False
     all_restarted(kit, replicas=False)
     heard = kit.wait(12_000)
     assert R3 in kit.master.replicas
-    assert not heard.has(e.WentDown)
+    assert MASTER not in {event.address for event in heard.all(e.WentDown)}
 
 
 def test_restart_beside_an_unchanged_master_writes_nothing() -> None:
@@ -469,7 +474,7 @@ def test_what_this_sentinel_has_promoted_is_ours_although_it_knows_nothing_else(
     kit.restart()
     kit.agree()
     kit.wait(6000)
-    promoted = master_info(run_id="8" * 40, replid="new", replid2="old", replid2_until=5, keys=65)
+    promoted = master_info(run_id=kit.master.replicas[R1].run_id, replid="new", replid2="old", replid2_until=5, keys=65)
     assert kit.info(R1, promoted).has(e.PromotionSeen)
     kit.find(MASTER)
     kit.info(MASTER, master_info(run_id="9" * 40, replid="other"))
@@ -517,6 +522,7 @@ def test_a_replica_that_somebody_promoted_is_ours_although_this_sentinel_never_h
 
 EXCHANGED = {
     "of others": stranger(),
+    "with a dump, which may be old": OWN["restarted from its snapshot"],
     "empty": master_info(run_id="5" * 40, replid=OTHERS, keys=0, uptime_ms=1000),
 }
 
@@ -531,12 +537,6 @@ def test_another_master_at_the_address_of_the_chosen_replica_is_no_promotion(rea
     assert "another process" in heard.one(e.FailoverAborted).why
     heard.events += kit.wait(2000).events
     assert heard.one(e.PromotionSent).address == R2
-
-
-def test_chosen_replica_that_was_started_again_as_the_master_with_our_data_is_promoted() -> None:
-    kit = healthy()
-    kit.elected()
-    assert kit.info(R1, OWN["restarted from its snapshot"]).has(e.PromotionSeen)
 
 
 def test_old_news_do_not_make_a_server_of_others_ours() -> None:
@@ -612,3 +612,49 @@ def test_stranger_whom_our_replica_follows_is_believed_when_the_members_have_fal
     kit.wait(9000)
     kit.info(R1, replica_info(R3, replid=NEW, **mine))
     assert kit.hear(theirs(NAME, R3, on=R1)).has(e.MasterSwitched)
+
+
+def with_append_only_files() -> Given:
+    kit = healthy()
+    kit.info(R1, replace(kit.servers[R1].info, aof_bytes=5000))
+    kit.info(MASTER, replace(kit.servers[MASTER].info, written_offset=1600))
+    return kit
+
+
+@pytest.mark.parametrize(
+    ("gone_ms", "aof_bytes", "ours"),
+    [
+        (0, 200, True),
+        (60_000, 5000, True),
+        (60_000, 5600, True),
+        (60_000, 5601, False),
+        (60_000, 200, False),
+        (0, None, False),
+    ],
+)
+def test_replica_that_restarts_as_a_master_is_recognised_by_its_append_only_file(gone_ms, aof_bytes, ours) -> None:
+    """It is back within moments, or its file has grown by no more than the master has sent."""
+    kit = with_append_only_files()
+    replaced(kit, R1, stranger(aof_bytes=aof_bytes), gone_ms=gone_ms)
+    assert (fx.Repoint in orders(kit, R1)) is ours
+
+
+def test_foreign_server_is_down_for_clients_that_read_from_replicas() -> None:
+    kit = healthy()
+    replaced(kit, R1, stranger(), gone_ms=6000)
+    kit.wait(30_000)
+    assert kit.master.replicas[R1].s_down
+    assert not [event for event in kit.log if isinstance(event, e.CameBack)], "not for a moment"
+    kit.info(R1, replica_info(run_id="5" * 40, replid=OURS, keys=5))
+    assert not kit.master.replicas[R1].s_down
+
+
+def test_hello_alone_does_not_replace_a_working_master_with_an_unknown_server() -> None:
+    """A tool that copies another deployment copies its hellos too, and this sentinel has no peer that knows better."""
+    kit = healthy(peers=0, quorum=1)
+    assert not kit.hear(theirs(NAME, THEIR_MASTER, on=MASTER), theirs(NAME, THEIR_MASTER, on=R1)).events
+
+
+def test_client_that_fetches_a_backup_is_no_replica() -> None:
+    kit = healthy()
+    assert not kit.info(MASTER, replace(kit.servers[MASTER].info, replicas=(R1, R2, Address(R3.host, 0)))).events

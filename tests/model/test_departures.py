@@ -253,3 +253,16 @@ def test_people_are_told_who_will_be_forgotten() -> None:
     found = outlook(kit.engine.state, kit.engine.observations, kit.master, kit.now_ms)
     assert "10.0.0.4:6379 came in its place, so it is forgotten in 4" in found.replicas[R2].refused[0].text
     assert f"{peer_address(P3)} came in its place, so it is forgotten in " in found.sentinels[P1][0].text
+
+
+def test_a_replica_that_was_there_from_the_start_does_not_replace_the_first_master() -> None:
+    kit = given(replicas=0)
+    replica_comes(kit, R1)
+    kit.wait(2 * MINUTE_MS)
+    kit.hello(P1)
+    kit.lose(MASTER)
+    kit.servers[R1].info = master_info()
+    kit.hello(P1, epoch=1, config_epoch=1, master=R1)
+    keep_talking(kit, 5 * MINUTE_MS, P1, P2)
+    assert kit.master.replicas[MASTER].s_down
+    assert departures.replicas(kit.engine._s, kit.master)[0].successor is None

@@ -222,7 +222,7 @@ def test_replica_that_is_down_is_not_waited_for_before_the_choice() -> None:
 
 def test_only_one_replica_is_told_to_become_master_in_an_attempt() -> None:
     """Property 13."""
-    kit = given(replicas=3)
+    kit = given(replicas=3, lag_bytes=0)
     kit.agree()
     heard = kit.master_down()
     for _ in range(9):
@@ -249,7 +249,7 @@ def test_promotion_that_is_not_seen_in_time_is_given_up(forced: bool) -> None:
 
 
 def test_a_candidate_that_dies_is_given_up_sooner() -> None:
-    kit = given()
+    kit = given(lag_bytes=0)
     kit.elected()
     kit.lose(R1)
     heard = kit.wait(LOST_MS + 1100)
@@ -515,7 +515,7 @@ def test_higher_configuration_overtakes_an_attempt_silently() -> None:
 
 def test_higher_configuration_with_the_same_address_ends_an_attempt() -> None:
     """Otherwise my promotion would lower the configuration epoch (property 20)."""
-    kit = given()
+    kit = given(lag_bytes=0)
     kit.elected()
     heard = kit.hello(P1, epoch=9, config_epoch=9)
     assert heard.has(e.FailoverAborted)
@@ -526,7 +526,7 @@ def test_higher_configuration_with_the_same_address_ends_an_attempt() -> None:
 
 def test_configuration_of_my_own_epoch_with_the_same_address_ends_an_attempt() -> None:
     """Operators forced two failovers under one epoch: my promotion would tell a second address in it (property 21)."""
-    kit = given()
+    kit = given(lag_bytes=0)
     kit.elected()
     heard = kit.hello(P1, epoch=1, config_epoch=1)
     assert heard.one(e.FailoverAborted).subject.name == NAME

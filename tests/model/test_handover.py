@@ -25,6 +25,7 @@ def coordinated(
         script.votes = True
     kit.servers[MASTER].pauses = pauses
     kit.servers[R1].info = replica_info(repl_offset=999 if behind else 1000, master_link_up=linked)
+    kit.servers[R2].info = replica_info(repl_offset=998, master_link_up=linked)
     kit.wait(11_000)
     kit.failover(coordinated=True)
     return kit

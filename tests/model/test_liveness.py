@@ -199,7 +199,7 @@ def test_pong_of_a_replica_does_not_say_that_the_rebooted_master_is_back() -> No
 
 
 def test_reboot_is_told_but_not_waited_for_without_a_reboot_period() -> None:
-    kit = given()
+    kit = given(replicas=0)
     kit.info(MASTER, master_info(run_id="1" * 40))
     kit.servers[MASTER].pong = "LOADING"
     assert not kit.info(MASTER, master_info(run_id="2" * 40)).one(e.ServerRebooted).waiting

@@ -59,6 +59,8 @@ def test_the_promoted_replica_is_told_with_its_own_epoch() -> None:
     """Not sooner: another address under the old epoch would be a lie."""
     kit = given()
     kit.info(MASTER, master_info(run_id=FIRST))
+    kit.info(R1, replica_info(run_id=SECOND))
+    kit.wait(1)
     kit.elected()
     assert located(kit) is None
     kit.saving = None

@@ -13,11 +13,13 @@ from trio_sentinel.model.belonging import CLAIM_MS
 from trio_sentinel.model.observations import Claim
 from trio_sentinel.model.values import Hello, ServerLink
 
+PROMOTED = {"run_id": "1" * 40, "replid": "1" * 40, "replid2": "2" * 40, "replid2_until": 500}
+
 
 def old_file(*, config_epoch: int = 0, peers: int = 0) -> Given:
     """A sentinel that was started with the address of a server that is a replica of R1 now."""
     kit = given(settled=False, replicas=0, peers=peers, config_epoch=config_epoch, epoch=config_epoch)
-    kit.servers[R1] = Server(info=master_info(replicas=(MASTER,), replid="1" * 40))
+    kit.servers[R1] = Server(info=master_info(replicas=(MASTER,), **PROMOTED))
     kit.servers[MASTER].info = None
     kit.wait(5000)
     return kit
@@ -29,7 +31,8 @@ FOLLOWS_R1 = replica_info(R1, replid="1" * 40)
 def test_the_master_of_a_replica_that_the_first_file_names_is_meant() -> None:
     kit = old_file()
     kit.engine.observations.servers[NAME, MASTER].was_leading = False
-    switched = kit.info(MASTER, FOLLOWS_R1).one(e.MasterSwitched)
+    kit.info(MASTER, FOLLOWS_R1)
+    switched = kit.wait(1500).one(e.MasterSwitched)
     assert (switched.old, switched.new, switched.config_epoch) == (MASTER, R1, 0)
     assert kit.master.replicas.keys() == {MASTER}
     assert not kit.wait(60_000).has(fx.Repoint)
@@ -151,18 +154,6 @@ def test_what_a_sentinel_of_others_said_long_ago_keeps_nobody_from_the_master() 
     assert kit.wait(CLAIM_MS + 10_000).one(e.MasterSwitched).new == R1
 
 
-def test_an_election_that_nobody_joins_keeps_nobody_from_the_master() -> None:
-    kit = given(settled=False, replicas=0, quorum=1)
-    kit.servers[MASTER].info = replace(FOLLOWS_R1, master_link_up=False)
-    kit.servers[R1] = Server(info=master_info(replid="1" * 40))
-    for _ in range(60):
-        if kit.master.failover is None:
-            kit.wait(1000)
-    assert kit.master.failover is not None
-    kit.engine.observations.servers[NAME, MASTER].was_leading = False
-    assert kit.info(MASTER, FOLLOWS_R1).one(e.MasterSwitched).new == R1
-
-
 def test_a_majority_that_has_replaced_my_master_and_lost_its_files_is_followed_under_a_new_epoch() -> None:
     """They take this sentinel for a stranger, and would never agree that its master is down."""
     kit = given(config_epoch=3, epoch=3)
@@ -173,3 +164,48 @@ def test_a_majority_that_has_replaced_my_master_and_lost_its_files_is_followed_u
     kit.hello(P1, master=R1)
     switched = kit.info(MASTER, FOLLOWS_R1).one(e.MasterSwitched)
     assert (switched.new, switched.config_epoch) == (R1, 4)
+
+
+def test_a_master_that_waits_for_its_link_is_left_when_it_has_one() -> None:
+    kit = given(settled=False, replicas=0, quorum=1)
+    kit.servers[MASTER].info = replace(FOLLOWS_R1, master_link_up=False)
+    kit.servers[R1] = Server(info=master_info(**PROMOTED))
+    kit.restart()
+    kit.wait(60_000)
+    kit.info(MASTER, FOLLOWS_R1)
+    assert kit.wait(10_000).one(e.MasterSwitched).new == R1
+
+
+# ---------------------------------------------------------------- migration
+
+
+OLD_SERVICE = R3
+COMMANDS = (fx.Repoint, fx.Promote, fx.SayHello, fx.TryOrders)
+
+
+@pytest.mark.parametrize(
+    ("replicas", "source"),
+    [((R2,), PROMOTED), ((), {"run_id": "1" * 40, "replid": "1" * 40})],
+    ids=["replica", "alone"],
+)
+def test_the_source_of_a_migration_is_not_adopted_however_long_the_copying_takes(replicas, source) -> None:
+    kit = given(settled=False, replicas=0, peers=0, quorum=1)
+    kit.servers[OLD_SERVICE] = Server(info=master_info(replicas=(MASTER,), **source))
+    kit.servers[R2] = Server(info=replica_info(replid="1" * 40))
+    kit.servers[MASTER].info = replica_info(OLD_SERVICE, replid="1" * 40, replicas=replicas)
+    kit.restart()
+    heard = kit.wait(120_000)
+    kit.info(MASTER, master_info(replid="3" * 40, replid2="1" * 40, replid2_until=1001, replicas=replicas))
+    heard.effects += kit.wait(60_000).effects
+    assert not [event for event in kit.log if isinstance(event, e.MasterSwitched | e.WentDown)]
+    assert not [one for one in heard.effects if isinstance(one, COMMANDS) and one.link.address == OLD_SERVICE]
+    assert kit.master.replicas.keys() == set(replicas)
+
+
+def test_the_server_that_is_only_being_checked_is_never_saved_as_a_replica() -> None:
+    """Redis Sentinel would make it one."""
+    kit = old_file()
+    kit.engine.observations.servers[NAME, MASTER].was_leading = False
+    kit.servers[R1].reachable = False
+    assert kit.info(MASTER, FOLLOWS_R1).one(e.ReplicaFound).upstream
+    assert kit.disk.masters[0].replicas == ()

@@ -11,7 +11,7 @@ from trio_sentinel.model import effects as fx
 from trio_sentinel.model import events as e
 from trio_sentinel.model import inputs as i
 from trio_sentinel.model.observations import ServerObservation
-from trio_sentinel.model.ranking import LONG_CUT_OFF_MS, rank, sort_key
+from trio_sentinel.model.ranking import LONG_CUT_OFF_MS, WAIT_MS, rank
 from trio_sentinel.model.reasons import Code
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.values import Address, Channel, ServerLink
@@ -22,6 +22,13 @@ def ranking(kit: Given) -> tuple[Address | None, dict[Address, Code]]:
     situation: Situation = kit.engine._s
     result = rank(situation, kit.master)
     return result.best, {address: Code(reason.code) for address, reason in result.not_chosen.items()}
+
+
+def ranking_after_failure(kit: Given) -> tuple[Address | None, dict[Address, Code]]:
+    """The same when the master is down, and the replicas have been asked again."""
+    kit.lose(kit.master.address)
+    kit.wait(DOWN_AFTER_MS + 1)
+    return ranking(kit)
 
 
 def observed(kit: Given, address: Address) -> ServerObservation:
@@ -105,12 +112,10 @@ def test_info_may_be_five_ping_periods_old_while_the_master_is_down() -> None:
     assert ranking(kit)[1][R1] == Code.INFO_TOO_OLD
 
 
-def test_a_replica_without_a_link_for_ten_times_down_after_comes_last() -> None:
+def test_a_replica_without_a_link_comes_after_those_that_receive_the_stream() -> None:
     kit = given()
     kit.info(MASTER, master_info())
-    kit.info(R1, replica_info(master_link_down_ms=10 * DOWN_AFTER_MS, master_link_up=False))
-    assert ranking(kit)[0] == R1
-    kit.info(R1, replica_info(master_link_down_ms=10 * DOWN_AFTER_MS + 1, master_link_up=False, priority=1))
+    kit.info(R1, replica_info(master_link_down_ms=3000, master_link_up=False, priority=1))
     assert ranking(kit) == (R2, {R1: Code.CUT_OFF})
     kit.info(R2, replica_info(priority=0))
     assert ranking(kit)[0] == R1, "better than none"
@@ -210,24 +215,6 @@ def test_a_replica_with_a_link_has_the_masters_data_whatever_the_master_last_sai
     assert ranking(kit) == (R1, {R2: Code.LESS_DATA})
 
 
-@pytest.mark.parametrize("linked", [True, False])
-def test_a_new_master_that_was_never_heard_goes_on_from_the_one_before_it(linked: bool) -> None:
-    """Unless a replica that is linked to it shows that it did not. R3 was promoted and died before its first INFO as
-    the master, and was last heard long before, when another history was written."""
-    kit = given(replicas=3)
-    kit.info(R3, replica_info(replid="a"))
-    kit.info(R1, replica_info(replid="x", replid2="a", replid2_until=1100, repl_offset=9000))
-    kit.info(MASTER, master_info(replid="b", replid2="a", replid2_until=1100, written_offset=1500))
-    kit.lose(R3)
-    kit.hello(epoch=1, config_epoch=1, master=R3)
-    told = {"master_link_up": False, "master_link_down_ms": 0}
-    kit.info(R1, replica_info(R3, replid="x", replid2="a", replid2_until=1100, repl_offset=9000, **told))
-    kit.info(MASTER, replica_info(R3, replid="b", replid2="a", replid2_until=1100, repl_offset=1500, **told))
-    history = {"replid": "x" if linked else "b", "replid2": "a", "replid2_until": 1100, "repl_offset": 1400}
-    kit.info(R2, replica_info(R3, **history, **({} if linked else told)))
-    assert ranking(kit)[0] == (R1 if linked else MASTER)
-
-
 def test_a_master_that_was_started_again_and_again_has_what_its_replicas_copied() -> None:
     """It died before it told that, and its history has a name that nobody knows."""
     kit = given()
@@ -237,7 +224,7 @@ def test_a_master_that_was_started_again_and_again_has_what_its_replicas_copied(
         R1, replica_info(replid="aside", replid2="first", replid2_until=900, repl_offset=901, master_link_up=False)
     )
     kit.info(R2, replica_info(replid="new", replid2="between", replid2_until=1100, repl_offset=1200))
-    assert ranking(kit)[0] == R2
+    assert ranking_after_failure(kit)[0] == R2
 
 
 def test_a_replica_that_was_linked_to_the_master_for_longer_than_this_sentinel_has_its_data() -> None:
@@ -248,15 +235,17 @@ def test_a_replica_that_was_linked_to_the_master_for_longer_than_this_sentinel_h
     kit.wait(4000)
     kit.info(R1, replica_info(replid="old", repl_offset=1400, master_link_up=False, master_link_down_ms=4000))
     kit.info(R2, replica_info(replid="new", repl_offset=1800, master_link_up=False, master_link_down_ms=0))
-    assert ranking(kit) == (R2, {R1: Code.LESS_DATA})
+    assert ranking_after_failure(kit)[0] == R2
 
 
 def test_a_leader_knows_the_history_of_the_one_that_it_promoted_at_once() -> None:
     """It may die before its next INFO, or be replaced under a higher epoch. The next master goes on from there."""
     kit = given()
+    kit.info(MASTER, master_info(replid="old"))
+    kit.info(R1, replica_info(replid="old"))
     kit.elected()
     kit.info(R1, master_info(replid="new", replid2="old", replid2_until=1001))
-    assert kit.engine.observations.masters[NAME].kin.led == "new"
+    assert kit.disk.masters[0].ledger.newest == "new"
 
 
 def test_a_master_may_begin_a_new_history_unnoticed() -> None:
@@ -269,16 +258,13 @@ def test_a_master_may_begin_a_new_history_unnoticed() -> None:
 
 
 def test_nobody_is_promoted_who_lacks_what_another_one_has_beside_the_same_data() -> None:
-    """The master died before it told its history. R1 follows it, and branched off from the history of R2, which has
-    more of that."""
+    """R1 has forked from the replication ID of R2, which has more of that."""
     kit = given()
-    kit.engine.observations.servers[NAME, MASTER].replid = None
+    kit.info(MASTER, master_info(replid="old"))
     cut_off = {"master_link_up": False, "master_link_down_ms": 40_000}
     kit.info(R1, replica_info(replid="new", replid2="old", replid2_until=14, repl_offset=13, **cut_off))
     kit.info(R2, replica_info(R1, replid="old", repl_offset=18, **cut_off))
-    assert ranking(kit)[0] == R2
-    kit.info(R1, replica_info(replid="new", replid2="old", replid2_until=14, repl_offset=15, **cut_off))
-    assert ranking(kit)[0] == R1, "it has writes of its own"
+    assert ranking(kit) == (R2, {R1: Code.OLDER_DATA})
 
 
 def test_where_the_master_never_told_its_history_those_who_follow_it_come_first() -> None:
@@ -286,7 +272,7 @@ def test_where_the_master_never_told_its_history_those_who_follow_it_come_first(
     kit = given()
     kit.info(R1, replica_info(R3, replid="old", repl_offset=9000, master_link_up=False))
     kit.info(R2, replica_info(replid="new"))
-    assert ranking(kit) == (R2, {R1: Code.OTHER_HISTORY})
+    assert ranking_after_failure(kit) == (R2, {R1: Code.UNKNOWN_DATA})
     kit.info(R1, replica_info(R2, replid="new", repl_offset=9000))
     assert ranking(kit) == (R1, {R2: Code.LESS_DATA}), "it follows another replica, with the same data"
 
@@ -298,11 +284,11 @@ def test_a_replica_that_somebody_has_promoted_is_judged_by_what_it_has_of_the_ma
     kit.info(MASTER, master_info(replid="old"))
     kit.master_down()
     kit.info(R1, replica_info(replid="old", repl_offset=2000))
-    kit.info(R2, master_info(replid="new", replid2="old", replid2_until=2002))
-    assert ranking(kit) == (R2, {R1: Code.LESS_DATA})
+    kit.info(R2, master_info(replid="new", replid2="old", replid2_until=2002, written_offset=2001))
+    assert ranking(kit) == (R2, {R1: Code.OLDER_DATA})
     kit.info(R1, replica_info(replid="old", repl_offset=2000, keys=20))
-    kit.info(R2, master_info(replid="new", replid2="old", replid2_until=1001, keys=30))
-    assert ranking(kit) == (R1, {R2: Code.LESS_DATA}), "what it has taken since belongs to no master of ours"
+    kit.info(R2, master_info(replid="other", replid2="old", replid2_until=1001, written_offset=3000, keys=30))
+    assert ranking(kit) == (R1, {R2: Code.OTHER_HISTORY}), "what it has taken since belongs to no master of ours"
 
 
 def test_one_that_was_only_told_to_follow_the_master_does_not_show_the_masters_history() -> None:
@@ -318,7 +304,7 @@ def test_one_that_was_only_told_to_follow_the_master_does_not_show_the_masters_h
     kit.info(MASTER, replica_info(R3, replid="old", repl_offset=9000, **unlinked))
     kit.info(R1, replica_info(MASTER, replid="old", repl_offset=9000))
     kit.info(R2, replica_info(R3, replid="new", replid2="old", replid2_until=1001, repl_offset=1200))
-    assert ranking(kit)[0] == R2
+    assert ranking_after_failure(kit)[0] == R2
 
 
 def test_of_those_that_left_the_masters_history_the_one_with_most_of_it_is_best() -> None:
@@ -330,19 +316,6 @@ def test_of_those_that_left_the_masters_history_the_one_with_most_of_it_is_best(
     kit.info(R1, replica_info(replid="x", replid2="a", replid2_until=90, repl_offset=5000, keys=9, **unlinked))
     kit.info(R2, replica_info(R3, replid="y", replid2="b", replid2_until=150, repl_offset=149, keys=9, priority=200))
     assert ranking(kit)[0] == R2
-
-
-def test_a_server_that_was_started_again_and_again_has_what_it_had() -> None:
-    """R1 was the master before. It names a history that it had for a moment, and nobody else knows that."""
-    kit = given(replicas=2)
-    kit.info(MASTER, master_info(**NEW))
-    kit.info(R1, master_info(run_id="1" * 40, replid="old"))
-    kit.info(R1, master_info(run_id="2" * 40, replid="third", replid2="second", replid2_until=980, written_offset=990))
-    unlinked = {"master_link_up": False, "master_link_down_ms": -1000}
-    third = {"replid": "third", "replid2": "second", "replid2_until": 980, "repl_offset": 990}
-    kit.info(R1, replica_info(run_id="2" * 40, **third, **unlinked))
-    kit.info(R2, replica_info(R3, replid="old", repl_offset=700, **unlinked))
-    assert ranking(kit)[0] == R1
 
 
 def restarted_master(now: dict[str, object]) -> Given:
@@ -360,17 +333,7 @@ def test_a_replica_that_did_not_follow_the_master_after_its_restart_comes_last()
     unlinked = {"master_link_up": False, "master_link_down_ms": 1000}
     kit.info(R1, replica_info(replid="old", repl_offset=24, keys=23, **unlinked))
     kit.info(R2, replica_info(replid="between", repl_offset=25, keys=24, **unlinked))
-    assert ranking(kit) == (R2, {R1: Code.LESS_DATA})
-
-
-@pytest.mark.parametrize(("keys", "best"), [(23, R1), (25, R2)])
-def test_what_the_master_lost_in_a_restart_counts_less_than_more_that_it_took_since(keys: int, best: Address) -> None:
-    """It was started once more, and has not told yet what it has taken. R2 follows it, and has that."""
-    kit = restarted_master({"replid": "new", "keys": 8})
-    observed(kit, MASTER).identified = False
-    kit.info(R1, replica_info(replid="old", repl_offset=24, keys=24, master_link_up=False, master_link_down_ms=-1000))
-    kit.info(R2, replica_info(replid="newer", repl_offset=19, keys=keys))
-    assert ranking(kit)[0] == best
+    assert ranking(kit) == (R2, {R1: Code.OLDER_DATA})
 
 
 def test_a_master_that_died_before_it_told_what_it_loaded_has_what_its_last_replica_has() -> None:
@@ -379,34 +342,7 @@ def test_a_master_that_died_before_it_told_what_it_loaded_has_what_its_last_repl
     unlinked = {"master_link_up": False, "master_link_down_ms": -1000}
     kit.info(R1, replica_info(replid="old", repl_offset=26, keys=25, **unlinked))
     kit.info(R2, replica_info(replid="new", repl_offset=29, keys=28, master_link_up=False, master_link_down_ms=1000))
-    assert ranking(kit)[0] == R2
-
-
-def test_a_replica_that_follows_the_master_shows_that_it_was_started_again() -> None:
-    """Somebody made the master a replica before it told its new history. R1 has lost its link long ago."""
-    kit = given()
-    kit.info(MASTER, master_info(replid="old", keys=79))
-    for address in (R1, R2):
-        kit.info(address, replica_info(replid="old", keys=79))
-    kit.info(MASTER, replica_info(R1, replid="new"))
-    unlinked = {"master_link_up": False, "master_link_down_ms": 11_000}
-    kit.info(R1, replica_info(replid="old", repl_offset=96, keys=95, priority=1, **unlinked))
-    kit.info(R2, replica_info(replid="new", repl_offset=107, keys=106))
-    assert ranking(kit)[0] == R2
-
-
-def test_a_master_that_was_made_a_replica_and_has_copied_nothing_tells_what_it_had() -> None:
-    """It was started again, and made a replica before it told its new history. R1 has followed it since."""
-    kit = given()
-    kit.info(MASTER, master_info(replid="old", keys=0))
-    unlinked = {"master_link_up": False, "master_link_down_ms": -1000}
-    kit.info(R1, replica_info(replid="new", repl_offset=19, keys=18, **unlinked))
-    kit.info(R2, replica_info(replid="old", repl_offset=11, keys=10, **unlinked))
-    assert ranking(kit)[0] == R2
-    kit.info(MASTER, replica_info(R1, replid="new", keys=37, **unlinked))
-    assert ranking(kit)[0] == R1
-    kit.info(MASTER, replica_info(R1, replid="other", keys=37))
-    assert ranking(kit)[0] == R1, "these are data that it has copied"
+    assert ranking_after_failure(kit)[0] == R2
 
 
 EMPTY = {"keys": 0, "master_link_up": False, "master_link_down_ms": -1000}
@@ -485,7 +421,7 @@ def test_announced_or_not_makes_no_difference() -> None:
 
 
 Candidate = tuple[int, int, str | None]
-CANDIDATES: list[Candidate] = list(itertools.product((1, 100), (-1, 0, 500), (None, "a" * 40, "B" * 40, "c" * 40)))
+CANDIDATES: list[Candidate] = list(itertools.product((1, 100), (0, 500), (None, "a" * 40, "B" * 40, "c" * 40)))
 
 
 def better(one: Candidate, other: Candidate) -> bool:
@@ -499,23 +435,14 @@ def better(one: Candidate, other: Candidate) -> bool:
     return one[2].lower() < other[2].lower()
 
 
-def key(candidate: Candidate) -> tuple[bool, int, int, bool, str]:
-    priority, offset, run_id = candidate
-    made = ServerObservation(
-        last_ok_at_ms=0,
-        last_pong_at_ms=0,
-        ping_since_ms=None,
-        link=ServerLink(NAME, MASTER),
-        priority=priority,
-        repl_offset=offset,
-    )
-    return sort_key(made, run_id)
-
-
-@pytest.mark.parametrize("one", CANDIDATES)
-def test_order_whole(one: Candidate) -> None:
-    for other in CANDIDATES:
-        assert (key(one) < key(other)) == better(one, other), (one, other)
+def test_order_whole() -> None:
+    """Of replicas that receive the stream of a working master."""
+    kit = given()
+    for pair in itertools.permutations(CANDIDATES, 2):
+        for address, (priority, offset, run_id) in zip((R1, R2), pair, strict=True):
+            kit.hear(i.InfoHeard(ServerLink(NAME, address), replica_info(priority=priority, repl_offset=offset), b""))
+            kit.master.replicas[address].run_id = run_id
+        assert (ranking(kit)[0] == R1) == better(*pair), pair
 
 
 @pytest.mark.parametrize("order", [*itertools.permutations([R1, R2, R3])])
@@ -555,7 +482,7 @@ def test_a_history_that_began_unseen_comes_before_less_data() -> None:
     kit.wait(3000)
     kit.info(R1, replica_info(replid="old", repl_offset=1000, keys=10))
     kit.info(R2, replica_info(replid="c", replid2="b", replid2_until=1500, repl_offset=2000, keys=20, **UNLINKED))
-    assert ranking(kit)[0] == R2
+    assert ranking_after_failure(kit)[0] == R2
 
 
 def test_a_replica_that_has_just_loaded_its_file_is_not_chosen_before_it_has_told_what_was_in_it() -> None:
@@ -586,11 +513,12 @@ def test_a_long_offset_from_before_an_append_only_file_was_loaded_does_not_come_
     """Offsets begin anew then. Keys were deleted since, and R1 has missed all that."""
     kit = given()
     if known_before:
-        kit.info(MASTER, master_info(replid="old", keys=20))
-    kit.info(MASTER, master_info(replid="new", keys=10))
+        kit.info(MASTER, master_info(run_id="1" * 40, replid="old", keys=20))
+    kit.info(MASTER, master_info(run_id="2" * 40, replid="new", keys=10))
     kit.info(R1, replica_info(replid="old", repl_offset=9000, keys=20, master_link_up=False, master_link_down_ms=9000))
     kit.info(R2, replica_info(replid="new", repl_offset=50, keys=10))
-    assert ranking(kit)[0] == R2
+    kit.wait(WAIT_MS + 2000)
+    assert ranking_after_failure(kit)[0] == R2
 
 
 def test_a_replica_with_a_full_copy_tells_the_history_of_a_new_master_that_was_never_heard() -> None:
@@ -604,7 +532,7 @@ def test_a_replica_with_a_full_copy_tells_the_history_of_a_new_master_that_was_n
     kit.wait(DOWN_AFTER_MS + 1)
     kit.info(MASTER, master_info(replid="c", replid2="b", replid2_until=2001, written_offset=2000, keys=9))
     kit.info(R2, replica_info(R1, replid="x", repl_offset=1100))
-    assert ranking(kit) == (R2, {MASTER: Code.SAYS_MASTER})
+    assert ranking(kit) == (R2, {MASTER: Code.OLDER_DATA})
 
 
 def test_a_link_to_a_master_that_was_made_a_replica_shows_nothing() -> None:
@@ -640,17 +568,6 @@ def test_the_file_tells_the_history_of_a_master_that_has_been_a_replica_since_th
     assert ranking(kit)[0] == R2
 
 
-def test_a_history_that_a_restarted_replica_got_after_the_last_word_of_the_master_is_a_later_one() -> None:
-    kit = given()
-    for address in (R1, R2):
-        kit.info(address, replica_info(replid="old", keys=10))
-    kit.info(MASTER, master_info(replid="old", keys=10))
-    kit.lose(MASTER)
-    kit.wait(3000)
-    kit.info(R2, replica_info(replid="new", repl_offset=2000, keys=20, master_link_up=False, master_link_down_ms=-1000))
-    assert ranking(kit)[0] == R2
-
-
 def test_more_keys_of_a_fork_do_not_count_while_the_master_tells_what_it_has() -> None:
     """R1 was the master for a while. Now the two follow each other."""
     kit = given()
@@ -677,7 +594,7 @@ def test_a_replica_with_a_link_comes_before_more_data_of_an_unknown_history() ->
     kit.lose(MASTER)
     kit.info(R1, replica_info(R2, replid="unknown", repl_offset=9000, keys=20, **UNLINKED))
     kit.info(R2, replica_info(replid="new", keys=10))
-    assert ranking(kit)[0] == R2
+    assert ranking_after_failure(kit)[0] == R2
 
 
 def test_writes_that_the_master_lost_come_before_more_of_a_fork() -> None:

@@ -413,7 +413,7 @@ def the_master_was_started_again_and_loads() -> Given:
 
 @situation(
     Code.MASTER_LOST_DATA,
-    "master: The master was started again without writes that a replica has. It counts as down",
+    "master: The master has restarted, and cannot prove that it has a replica's writes. It counts as down",
 )
 def the_master_came_back_without_its_data() -> Given:
     kit = given()
@@ -640,35 +640,66 @@ def second_is_behind(**info: object) -> Given:
     return kit
 
 
-@situation(Code.OTHER_HISTORY, "10.0.0.3:6379: Its data are of another history than those of the master")
+@situation(Code.OTHER_HISTORY, "10.0.0.3:6379: Its data diverged from the master's at a failover or restart")
 def a_replica_was_cut_off_with_an_old_master() -> Given:
     kit = second_is_behind(replid="old", repl_offset=2000, master_link_up=False, master_link_down_ms=40_000)
     kit.info(MASTER, master_info(replid="new", replid2="old", replid2_until=1001))
+    kit.info(R1, replica_info(replid="new"))
+    return kit
+
+
+@situation(Code.OLDER_DATA, "10.0.0.3:6379: Its data is older than that of the chosen one")
+def a_replica_has_not_followed_the_new_master_yet() -> Given:
+    kit = second_is_behind(replid="old", repl_offset=900, master_link_up=False, master_link_down_ms=40_000)
+    kit.info(MASTER, master_info(replid="new", replid2="old", replid2_until=1001))
+    kit.info(R1, replica_info(replid="new"))
+    return kit
+
+
+@situation(Code.UNKNOWN_DATA, "10.0.0.3:6379: Its position is unknown: nothing connects its data with the master's")
+def a_replica_has_restarted_with_an_unknown_file() -> Given:
+    kit = second_is_behind(replid="random", repl_offset=1, master_link_up=False, master_link_down_ms=-1000)
+    kit.info(MASTER, master_info(replid="new"))
+    kit.info(R1, replica_info(replid="new"))
     return kit
 
 
 @situation(
-    Code.OLDER_DATA,
-    "10.0.0.3:6379: It has not followed the master since that was promoted or started again, so its data are older",
+    Code.AWAITS_DATA,
+    "failover: 10.0.0.1:6379 may have more data than any replica that could be promoted now. The failover waits 20 s "
+    "for it",
 )
-def a_replica_has_not_followed_the_new_master_yet() -> Given:
-    kit = second_is_behind(replid="old", repl_offset=900, master_link_up=False, master_link_down_ms=40_000)
-    kit.info(MASTER, master_info(replid="new", replid2="old", replid2_until=1001))
+def the_only_replica_has_just_restarted() -> Given:
+    kit = given(replicas=1)
+    kit.info(R1, replica_info(master_link_up=False, master_link_down_ms=-1000))
+    kit.agree()
+    kit.master_down()
     return kit
 
 
-@situation(Code.PROMOTION_FAILED, "10.0.0.2:6379: It was told to become the master just now, and did not")
+@situation(
+    Code.MASTER_ALIVE,
+    "10.0.0.2:6379: It is not in sync, and the master is alive: it only refuses the password of this sentinel",
+)
+def the_password_was_changed_on_a_replica_and_the_sentinels() -> Given:
+    kit = given(replicas=1)
+    kit.info(R1, replica_info(master_link_up=False, master_link_down_ms=-1000))
+    kit.hear(i.AccessDenied(ServerLink(NAME, MASTER), "WRONGPASS invalid username-password pair"))
+    return kit
+
+
+@situation(Code.PROMOTION_FAILED, "10.0.0.2:6379: Its promotion failed a moment ago")
 def the_chosen_replica_hung() -> Given:
-    kit = given()
+    kit = given(lag_bytes=0)
     kit.elected()
     kit.wait(5000)
     kit.muted.add(fx.AskPeer)
     return kit
 
 
-@situation(Code.NEVER_SYNCED, "10.0.0.3:6379: It never finished a synchronisation")
+@situation(Code.NEVER_SYNCED, "10.0.0.3:6379: It has not synchronised with the master since it was started")
 def a_replica_never_synchronised() -> Given:
-    return second_is_behind(master_link_up=False, master_link_down_ms=-1000)
+    return second_is_behind(repl_offset=1000, master_link_up=False, master_link_down_ms=-1000)
 
 
 @situation(

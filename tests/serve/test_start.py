@@ -9,11 +9,12 @@ from trio.testing import MockClock
 from tests.serve.fakes import CONF, FOLLOWER, ME, OTHER, FakeSentinels
 from trio_sentinel.model.values import Address
 from trio_sentinel.serve.rules import Standing
+from trio_sentinel.serve.server_conf import ServerConf
 from trio_sentinel.serve.start import find_master
 
 
-async def found(sentinels: FakeSentinels, timeout_s: float = 60) -> Address | None:
-    return await find_master(sentinels, CONF, timeout_s, sentinels.write)
+async def found(sentinels: FakeSentinels, timeout_s: float = 60, conf: ServerConf = CONF) -> Address | None:
+    return await find_master(sentinels, conf, timeout_s, sentinels.write)
 
 
 async def test_a_server_follows_the_master_that_the_sentinels_name(autojump_clock: MockClock) -> None:
@@ -41,15 +42,35 @@ async def test_a_master_that_crashed_is_replaced_and_follows(autojump_clock: Moc
     assert set(sentinels.orders) == {"FAILOVER mymaster"}
 
 
-async def test_where_nobody_replaces_it_the_master_goes_on(autojump_clock: MockClock) -> None:
+def with_dump(folder) -> ServerConf:
+    (folder / "dump.rdb").write_bytes(b"REDIS0010")
+    return evolve(CONF, dump=str(folder / "dump.rdb"))
+
+
+async def test_where_no_replica_is_known_to_have_more_the_master_goes_on_in_time(autojump_clock, tmp_path) -> None:
     sentinels = FakeSentinels(obey=lambda _: "NOGOODSLAVE none")
     began = trio.current_time()
-    assert await found(sentinels, 60) is None
+    assert await found(sentinels, 60, with_dump(tmp_path)) is None
     assert 60 <= trio.current_time() - began < 65
     assert "its own data" in sentinels.log[-1]
 
 
-async def test_a_replica_that_dies_meanwhile_keeps_the_master_waiting_no_longer(autojump_clock: MockClock) -> None:
+async def test_a_master_with_less_than_a_replica_waits_for_an_operator(autojump_clock, tmp_path) -> None:
+    conf = evolve(CONF, dump=str(tmp_path / "dump.rdb"))
+    sentinels = FakeSentinels(now=Standing(address=ME, paused=True, replicas=(FOLLOWER,)))
+    with trio.move_on_after(3600) as waiting:
+        await found(sentinels, 60, conf)
+    assert waiting.cancelled_caught
+    (line,) = sentinels.log
+    assert "trio-sentinel resume mymaster" in line
+    assert line.endswith(f"touch {tmp_path}/force-master.signal")
+    (tmp_path / "force-master.signal").touch()
+    assert await found(sentinels, 60, conf) is None
+
+
+async def test_a_replica_that_can_no_longer_be_promoted_keeps_the_master_waiting_no_longer(
+    autojump_clock, tmp_path
+) -> None:
     sentinels = FakeSentinels()
 
     def obey(_: str) -> str:
@@ -58,7 +79,7 @@ async def test_a_replica_that_dies_meanwhile_keeps_the_master_waiting_no_longer(
 
     sentinels.obey = obey
     began = trio.current_time()
-    assert await found(sentinels) is None
+    assert await found(sentinels, conf=with_dump(tmp_path)) is None
     assert trio.current_time() - began < 5
 
 

@@ -12,22 +12,21 @@ to us and calls it its master. So is a server of another master that this sentin
 again from an append-only file has a new history, too. So one more thing counts: whether it may be the master of before,
 started after that one was last heard.
 
-What a sentinel knows of the data survives its own restart (`Master.histories`). Somebody else may have the address of
+What a sentinel knows of the data survives its own restart (`Master.ledger`). Somebody else may have the address of
 the master since, so a server there with other data is believed only when the members say that it is the master, or when
 no sentinel of others speaks on it.
 """
 
 from __future__ import annotations
 
-from trio_sentinel.model.histories import lineage
 from trio_sentinel.model.inputs import HelloHeard
-from trio_sentinel.model.observations import Claim, Kin, ServerObservation
+from trio_sentinel.model.observations import Claim, Lineage, ServerObservation
 from trio_sentinel.model.reasons import Code, Reason, because, length
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master
 from trio_sentinel.model.values import Address, InfoReading, Millis, Proof, Role
 
-MAX_KIN = 4096
+MAX_KNOWN = 4096
 """At most this many histories and processes of one master are remembered."""
 CLAIM_MS = 30_000
 """The claim of a foreign sentinel counts for this long."""
@@ -53,14 +52,10 @@ def is_ours(observed: ServerObservation) -> bool:
 
 
 def was_exchanged(s: Situation, master: Master, address: Address, since_ms: Millis) -> bool:
-    """Whether another process has been found at an address since then, without the data of the one before. That it
-    is a master is no promotion: it was started empty, or belongs to others, and all our servers would copy it."""
-    observed, kin = s.server(master, address), s.observations.masters[master.name].kin
-    if observed.reborn_at_ms is None or observed.reborn_at_ms < since_ms or observed.before_replid is None:
-        return False
-    if observed.foreign or observed.told_by != observed.process:  # or it has not told yet what is in its file
-        return True
-    return observed.before_replid not in lineage(kin, observed.replid or "")
+    """Whether another process has been found at an address since then. If it is a master, that is no promotion: it may
+    have older data or belong to others, and all our servers would copy it."""
+    reborn_at_ms = s.server(master, address).reborn_at_ms
+    return reborn_at_ms is not None and reborn_at_ms >= since_ms
 
 
 def claim_on(s: Situation, observed: ServerObservation) -> Claim | None:
@@ -89,66 +84,70 @@ def foreign_server(s: Situation, master: Master, address: Address) -> Reason | N
 def judge(s: Situation, master: Master, observed: ServerObservation, reading: InfoReading) -> str:
     """Why the server with this INFO does not belong to `master`; empty if nothing speaks against it. The data and the
     process of one that is surely ours are remembered."""
-    kin = s.observations.masters[master.name].kin
+    lineage = s.lineage(master)
     if reading.replid is None:  # the server is too old to tell
         return ""
-    if reading.replid in kin.histories and reading.run_id in kin.processes:
+    if reading.replid in lineage.histories and reading.run_id in lineage.processes:
         observed.was_master = observed.was_master or reading.role is Role.MASTER
         return ""  # nearly always
     unknown = _unknown_replicas(s, master, reading)
     used_by_others = bool(unknown) and not _follows_ours(s, master, reading)
-    goes_on = reading.replid2 in kin.histories and not used_by_others and not _ran_before(s, observed, reading)
-    by_history = reading.replid in kin.histories or goes_on  # else it may be a copy that others made of our data
-    if not (by_history or reading.run_id in kin.processes):
-        elsewhere = _belongs_elsewhere(s, master, reading, kin)
+    goes_on = reading.replid2 in lineage.histories and not used_by_others and not _ran_before(s, observed, reading)
+    by_history = reading.replid in lineage.histories or goes_on  # else it may be a copy that others made of our data
+    if not (by_history or reading.run_id in lineage.processes):
+        elsewhere = _belongs_elsewhere(s, master, reading, lineage)
         if elsewhere and not _follows_ours(s, master, reading):  # else an operator moves it from there to here
             return elsewhere
         if observed.is_master:
-            why = _why_no_master_of_ours(s, observed, reading, unknown, kin)
+            why = _why_no_master_of_ours(s, observed, reading, unknown, lineage)
             if why:
                 return why
         else:
-            why = _why_no_replica_of_ours(s, master, observed, reading, unknown, kin)
-            unheard = master.s_down if kin.in_doubt else not kin.histories
+            why = _why_no_replica_of_ours(s, master, observed, reading, unknown, lineage)
+            unheard = master.s_down if lineage.in_doubt else not lineage.histories
             if not why and unheard and reading.run_id is not None and _follows_ours(s, master, reading):
-                _remember(kin.processes, reading.run_id)  # the master may be dead, and this one the next
+                _remember(lineage.processes, reading.run_id)  # the master may be dead, and this one the next
             return why
-    elif reading.role is Role.MASTER and not observed.is_master and _is_copy(reading, kin):
+    elif reading.role is Role.MASTER and not observed.is_master and _is_copy(reading, lineage):
         return ""  # a new process with a copy of our data: it may get replicas and sentinels of its own yet
-    _remember(kin.histories, reading.replid)
+    _remember(lineage.histories, reading.replid)
     if reading.replid2 is not None:
-        _remember(kin.histories, reading.replid2)
+        _remember(lineage.histories, reading.replid2)
     if reading.run_id is not None:
-        _remember(kin.processes, reading.run_id)
+        _remember(lineage.processes, reading.run_id)
     observed.was_master = observed.was_master or reading.role is Role.MASTER
     return ""
 
 
-def _is_copy(reading: InfoReading, kin: Kin) -> bool:
+def _is_copy(reading: InfoReading, lineage: Lineage) -> bool:
     """Whether neither the process nor its history was seen before, but only the one from which it goes on."""
-    return reading.replid not in kin.histories and reading.run_id not in kin.processes
+    return reading.replid not in lineage.histories and reading.run_id not in lineage.processes
 
 
 def adopt(s: Situation, master: Master, address: Address) -> None:
     """Remember a server that was promoted by us: it is ours by that. A sentinel that was started again may know no
     other history yet."""
-    observed, kin = s.server(master, address), s.observations.masters[master.name].kin
+    observed, lineage = s.server(master, address), s.lineage(master)
     for history in filter(None, (observed.replid, observed.replid2)):
-        _remember(kin.histories, history)
+        _remember(lineage.histories, history)
     if observed.process is not None:
-        _remember(kin.processes, observed.process)
-    observed.foreign, kin.in_doubt = "", False
+        _remember(lineage.processes, observed.process)
+    observed.foreign, lineage.in_doubt = "", False
 
 
 def follow_hello(s: Situation, master: Master) -> None:
     """A newer configuration names the master. It may be old news from a sentinel that was off as well, and somebody
     else may have that address by now. So data that have nothing in common with ours are in doubt, as after a start."""
-    observed, kin = s.server(master), s.observations.masters[master.name].kin
-    known = observed.process in kin.processes or observed.replid in kin.histories or observed.replid2 in kin.histories
-    if (known and not observed.foreign) or not kin.histories:
+    observed, lineage = s.server(master), s.lineage(master)
+    known = (
+        observed.process in lineage.processes
+        or observed.replid in lineage.histories
+        or observed.replid2 in lineage.histories
+    )
+    if (known and not observed.foreign) or not lineage.histories:
         adopt(s, master, master.address)
     else:
-        kin.in_doubt, kin.doubted_at_ms = True, s.now_ms
+        lineage.in_doubt, lineage.doubted_at_ms = True, s.now_ms
         observed.identified, observed.foreign = False, ""  # its next INFO is judged anew
 
 
@@ -156,28 +155,29 @@ def forget_all(s: Situation, name: str) -> None:
     """The master of the file was never the master, and perhaps a server of others: what was learnt from it counts for
     nothing, and each server must say anew who it is."""
     timer = s.observations.masters[name]
-    timer.kin.histories.clear()
-    timer.kin.processes.clear()
+    timer.lineage.histories.clear()
+    timer.lineage.processes.clear()
     for observed in timer.servers.values():
         observed.identified = observed.was_master = observed.was_leading = False
+        observed.data = None
 
 
 def _remember(known: dict[str, None], one: str) -> None:
     known[one] = None
-    if len(known) > MAX_KIN:
+    if len(known) > MAX_KNOWN:
         del known[next(iter(known))]
 
 
-def _belongs_elsewhere(s: Situation, master: Master, reading: InfoReading, kin: Kin) -> str:
+def _belongs_elsewhere(s: Situation, master: Master, reading: InfoReading, lineage: Lineage) -> str:
     """That this process or its data belong to another master that this sentinel watches; empty if they do not. Two
     names for the same servers have an address, a process or a history in common."""
     for name, timer in s.observations.masters.items():
-        theirs = timer.kin
+        theirs = timer.lineage
         if name != master.name and (reading.run_id in theirs.processes or reading.replid in theirs.histories):
             others = theirs.histories.keys() | theirs.processes.keys()
             others -= {reading.run_id, reading.replid, reading.replid2}
-            apart = others and others.isdisjoint(kin.histories.keys() | kin.processes.keys())
-            if kin.histories and apart and _servers(master).isdisjoint(_servers(s.state.masters[name])):
+            apart = others and others.isdisjoint(lineage.histories.keys() | lineage.processes.keys())
+            if lineage.histories and apart and _servers(master).isdisjoint(_servers(s.state.masters[name])):
                 return f'it belongs to the master "{name}"'
     return ""
 
@@ -187,11 +187,11 @@ def _servers(master: Master) -> set[Address]:
 
 
 def _why_no_master_of_ours(
-    s: Situation, observed: ServerObservation, reading: InfoReading, unknown: list[Address], kin: Kin
+    s: Situation, observed: ServerObservation, reading: InfoReading, unknown: list[Address], lineage: Lineage
 ) -> str:
     """Where the master is, operators have said. So a master that was started again is believed, whatever its data are,
     and so is one that our replicas follow."""
-    if not kin.histories or not _ran_before(s, observed, reading) or len(unknown) < len(reading.replicas):
+    if not lineage.histories or not _ran_before(s, observed, reading) or len(unknown) < len(reading.replicas):
         return ""
     return f"it has run for {length(reading.uptime_ms or 0)}, while another server was the master, and has other data"
 
@@ -202,7 +202,7 @@ def _why_no_replica_of_ours(
     observed: ServerObservation,
     reading: InfoReading,
     unknown: list[Address],
-    kin: Kin,
+    lineage: Lineage,
 ) -> str:
     if (claim := claim_on(s, observed)) is not None:
         return f'the sentinel {claim.by} calls it the master "{claim.master}"'
@@ -213,7 +213,7 @@ def _why_no_replica_of_ours(
         named = ", ".join(map(str, unknown[:MAX_NAMED]))
         return f"it has replicas that are none of this master: {named}"
     elsewhere = reading.master_link_up and not _follows_ours(s, master, reading)
-    if not kin.histories and reading.role is not Role.MASTER and not elsewhere:
+    if not lineage.histories and reading.role is not Role.MASTER and not elsewhere:
         return ""  # the master has not been heard yet
     data = "data" if reading.keys is None else "1 key" if reading.keys == 1 else f"{reading.keys} keys"
     if reading.role is Role.REPLICA:
@@ -225,11 +225,31 @@ def _why_no_replica_of_ours(
         return f"it follows {leader}" + (f", and has {data} that did not come from this master" if reading.keys else "")
     if reading.keys == 0:
         return ""
+    if _restarted_in_place(s, master, observed, reading):
+        return ""
     replica = master.replicas.get(observed.address)
     was_master = observed.was_master or (replica is not None and replica.was_master)
     if was_master and not (_ran_before(s, observed, reading) or _is_new_to_me(s, master, observed, reading)):
         return ""
     return f"it is a master with {data} that did not come from this one"
+
+
+def _restarted_in_place(s: Situation, master: Master, observed: ServerObservation, reading: InfoReading) -> bool:
+    """Whether this is our replica, restarted from its append-only file. That leaves no replication ID to go by. But it
+    was back within moments, or its file has grown by no more than the master has sent since."""
+    before, head = observed.data, s.server(master).point
+    if before is not None and before.process == reading.run_id:
+        return not before.empty  # it was recognised before
+    if reading.aof_bytes is None or reading.uptime_ms is None or _ran_before(s, observed, reading):
+        return False
+    started_at_ms = s.now_ms - reading.uptime_ms
+    if before is None:  # this sentinel was restarted too, as in a cold start
+        return abs(started_at_ms - s.observations.masters[master.name].since_ms) <= STARTED_TOGETHER_MS
+    if before.aof_bytes is None:
+        return False
+    sent = head.offset - before.point.offset if head is not None and head.replid == before.point.replid else 0
+    quick = started_at_ms - (observed.command.lost_at_ms or 0) <= MARGIN_MS
+    return quick or 0 <= reading.aof_bytes - before.aof_bytes <= max(0, sent)
 
 
 def _leader(reading: InfoReading) -> Address:
@@ -274,7 +294,7 @@ def note_hello(s: Situation, heard: HelloHeard) -> bool:
     claim = Claim(Address(hello.host, hello.port), hello.master, s.now_ms)
     observed = None if server is None else s.observations.servers.get((server.master, server.address))
     if heard.proof is Proof.NONE:
-        if observed is not None and observed.is_master and s.observations.masters[observed.master].kin.in_doubt:
+        if observed is not None and observed.is_master and s.observations.masters[observed.master].lineage.in_doubt:
             if not (hello.master == observed.master and hello.run_id in s.observations.peers):  # a peer for another one
                 observed.claim = claim
         if not _names_our_master(s, heard, named) and _members_know_better(
@@ -286,7 +306,7 @@ def note_hello(s: Situation, heard: HelloHeard) -> bool:
     master = s.state.masters[observed.master]
     if hello.run_id in master.peers:
         return False
-    histories = s.observations.masters[master.name].kin.histories
+    histories = s.lineage(master).histories
     if not _hears_same_server(observed) and (histories or not observed.is_master):
         return True  # it comes again in two seconds
     if observed.is_master:
@@ -323,15 +343,20 @@ def _members_know_better(s: Situation, name: str, named: Address, *, direct: boo
     timer = s.observations.masters[name]
     starts_again = bool(master.peers) and s.now_ms - timer.since_ms < ACQUAINTED_MS
     if s.state.same_address(named, master.address):
-        return timer.kin.in_doubt and (starts_again or s.server(master).command.open)
-    if direct and timer.kin.histories:
+        return timer.lineage.in_doubt and (starts_again or s.server(master).command.open)
+    if direct and timer.lineage.histories:
         return True  # meant for the sentinel that had our address before, or else it is also heard on our servers
     if starts_again:
         return True
-    if master.role is not Role.MASTER or master.s_down or not is_ours(s.server(master)):
+    if master.role is not Role.MASTER or master.s_down:
         return False
+    member = any(s.state.same_address(named, address) for address in master.replicas)
+    if not is_ours(s.server(master)):
+        return not (member or direct or s.server(master).foreign)  # it comes again when the master has answered
     # Those who have fallen silent may have lost their files, and be the strangers that our replica follows by now.
     followed = any(_is_linked_to(s, s.server(master, address), named) for address in master.replicas)
+    if not (member or followed):
+        return True  # a hello alone does not replace a master that works: tools that copy data copy hellos too
     said = [one.known_hello for one in timer.opinions.values() if not followed or s.is_recent(one.hello_at_ms)]
     return any(one is not None and s.state.same_address(one.named, master.address) for one in said)
 
@@ -347,20 +372,20 @@ def _compare_with_file(s: Situation, master: Master, observed: ServerObservation
 
     After a power failure all servers may have new histories. Then those of the file say nothing about them.
     """
-    kin = s.observations.masters[master.name].kin
-    if reading.replid is not None and kin.histories.keys().isdisjoint((reading.replid, reading.replid2)):
-        if kin.doubted_at_ms and (elsewhere := _belongs_elsewhere(s, master, reading, kin)):
+    lineage = s.lineage(master)
+    if reading.replid is not None and lineage.histories.keys().isdisjoint((reading.replid, reading.replid2)):
+        if lineage.doubted_at_ms and (elsewhere := _belongs_elsewhere(s, master, reading, lineage)):
             return elsewhere  # a hello has named it, and that name may lead to another server for its sender
         if not _members_call_it_master(s, master, reading):
-            since_ms = max(observed.command.opened_at_ms or s.now_ms, kin.doubted_at_ms)
+            since_ms = max(observed.command.opened_at_ms or s.now_ms, lineage.doubted_at_ms)
             if observed.loading or s.now_ms - since_ms < ACQUAINTED_MS:
                 return None
             claim = claim_on(s, observed)
             if claim is not None and claim.at_ms >= (observed.command.opened_at_ms or 0):  # else of the one before
                 return f'it has other data, and the sentinel {claim.by} watches it for the master "{claim.master}"'
-        kin.histories.clear()
-        kin.from_file = False
-    kin.in_doubt, observed.claim = False, None
+        lineage.histories.clear()
+        lineage.from_file = False
+    lineage.in_doubt, observed.claim = False, None
     return ""
 
 
@@ -387,8 +412,8 @@ def _hears_same_server(observed: ServerObservation) -> bool:
 
 def note_info(s: Situation, master: Master, observed: ServerObservation, reading: InfoReading) -> None:
     """See whose the server is that sent this INFO."""
-    unlike_before: str | None = ""
-    if observed.is_master and s.observations.masters[master.name].kin.in_doubt:
+    unlike_before: str | None = "the master replicates from it" if observed.upstream else ""
+    if observed.is_master and s.lineage(master).in_doubt:
         unlike_before = _compare_with_file(s, master, observed, reading)
     observed.identified = unlike_before is not None
     if unlike_before is None:

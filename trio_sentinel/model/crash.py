@@ -14,7 +14,7 @@ from __future__ import annotations
 from typing import Final
 
 from trio_sentinel.model.observations import NEVER_MS, ServerObservation
-from trio_sentinel.model.ranking import follows_another
+from trio_sentinel.model.positions import follows_another
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master
 from trio_sentinel.model.values import Millis

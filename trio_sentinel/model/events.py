@@ -11,6 +11,7 @@ from typing import ClassVar, TypeAlias
 
 from msgspec import Struct
 
+from trio_sentinel.model.ledger import Ledger, Point
 from trio_sentinel.model.settings import ExtraSettings, GlobalSettings, MasterSettings, PeerRules, Timing
 from trio_sentinel.model.snapshot import MasterSnapshot
 from trio_sentinel.model.standing import Known, StandingOrder
@@ -191,12 +192,14 @@ class StandingOrderExpired(Struct, frozen=True, kw_only=True):
 
 
 class ReplicaFound(Struct, frozen=True, kw_only=True):
-    """INFO of the master names a replica that was not known."""
+    """INFO of the master names a replica that was not known, or with ``upstream`` the server that it replicates
+    from."""
 
     durable: ClassVar[bool] = False
     subject: Subject
     address: Address
     at_ms: Millis
+    upstream: bool = False
 
 
 class PeerFound(Struct, frozen=True, kw_only=True):
@@ -286,6 +289,19 @@ class HistoryFound(Struct, frozen=True, kw_only=True):
     durable: ClassVar[bool] = False
     subject: Subject
     histories: tuple[str, ...]
+    ledger: Ledger = Ledger()
+    """The ledger with the new entry."""
+    warning: str = ""
+    """What a restarted master has lost, if that is known."""
+
+
+class InSyncChanged(Struct, frozen=True, kw_only=True):
+    """Other replicas are out of sync than before. ``head`` is the offset that the master has reached."""
+
+    durable: ClassVar[bool] = False
+    subject: Subject
+    out_of_sync: tuple[tuple[Address, Point | None], ...]
+    head: int
 
 
 class RebootOver(Struct, frozen=True, kw_only=True):
@@ -371,6 +387,8 @@ class WentDown(Struct, frozen=True, kw_only=True):
     """Of a master that answers, and yet counts as down."""
     failing_ms: Millis | None = None
     """For how long a master had given no good answer by then."""
+    hint: str = ""
+    """What an operator must know if this was not meant to happen."""
     at_ms: Millis
 
 
@@ -536,6 +554,8 @@ class ReplicaSelected(Struct, frozen=True, kw_only=True):
     not_chosen: tuple[tuple[Address, str], ...]
     lag_bytes: int | None = None
     """How much of what the master had written at its last INFO this replica had not read."""
+    preferred: Address | None = None
+    """A replica with a better priority and less data. The master is handed over to it when it has caught up."""
     at_ms: Millis
 
 
@@ -678,6 +698,7 @@ Event: TypeAlias = (
     | ServerRebooted
     | ServerIdentified
     | HistoryFound
+    | InSyncChanged
     | RebootOver
     | RoleReported
     | ReplicaConverted
@@ -722,6 +743,7 @@ SAVED_SOON: frozenset[type[Event]] = frozenset(
         PeerAddressSpread,
         PeerEvicted,
         HistoryFound,
+        InSyncChanged,
         StandingOrderExpired,
     }
 )

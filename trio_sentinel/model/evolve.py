@@ -11,6 +11,7 @@ from typing import Any
 from msgspec.structs import replace
 
 from trio_sentinel.model import events as e
+from trio_sentinel.model.ledger import Entry, Ledger
 from trio_sentinel.model.state import (
     Failover,
     FailoverMode,
@@ -27,7 +28,7 @@ from trio_sentinel.model.state import (
     WaitingForPromotion,
     WaitingForVotes,
 )
-from trio_sentinel.model.values import Kind, Millis, Role
+from trio_sentinel.model.values import Epoch, Kind, Millis, Role
 
 ALLOWED_TRANSITIONS: dict[type[Phase], tuple[type[Phase], ...]] = {
     WaitingForVotes: (WaitingForVotes, SelectingReplica),
@@ -85,8 +86,13 @@ def _master_monitored(state: SentinelState, event: e.MasterMonitored) -> None:
         role_since_ms=event.at_ms,
         replicas={address: Replica(address=address, role_since_ms=event.at_ms) for address in known.replicas},
         peers={run_id: Peer(run_id=run_id, address=address) for run_id, address in known.peers},
-        histories=known.histories,
+        ledger=known.ledger if known.ledger.entries else _ledger_of(known.histories, known.config_epoch),
     )
+
+
+def _ledger_of(replids: tuple[str, ...], epoch: Epoch) -> Ledger:
+    """From a file that has the replication IDs only."""
+    return Ledger(tuple([Entry(replid, epoch) for replid in replids]))
 
 
 def _master_removed(state: SentinelState, event: e.MasterRemoved) -> None:
@@ -119,7 +125,6 @@ def _master_reset(state: SentinelState, event: e.MasterReset) -> None:
     _start_afresh(master, event.at_ms)
     master.changing_since_ms = None
     master.replicas.clear()
-    master.histories = ()
     if not event.keeps_peers:
         master.peers.clear()
     state.first_epoch = state.current_epoch
@@ -194,7 +199,8 @@ def _failover_released(state: SentinelState, event: e.FailoverReleased) -> None:
 
 
 def _replica_found(state: SentinelState, event: e.ReplicaFound) -> None:
-    _master(state, event).replicas[event.address] = Replica(address=event.address, role_since_ms=event.at_ms)
+    found = Replica(address=event.address, role_since_ms=event.at_ms, upstream=event.upstream, s_down=event.upstream)
+    _master(state, event).replicas[event.address] = found
 
 
 def _peer_found(state: SentinelState, event: e.PeerFound) -> None:
@@ -240,7 +246,12 @@ def _server_identified(state: SentinelState, event: e.ServerIdentified) -> None:
 
 
 def _history_found(state: SentinelState, event: e.HistoryFound) -> None:
-    _master(state, event).histories = event.histories
+    _master(state, event).ledger = event.ledger
+
+
+def _in_sync_changed(state: SentinelState, event: e.InSyncChanged) -> None:
+    master = _master(state, event)
+    master.ledger = replace(master.ledger, out_of_sync=event.out_of_sync, head=event.head)
 
 
 def _reboot_over(state: SentinelState, event: e.RebootOver) -> None:
@@ -260,7 +271,7 @@ def _master_switched(state: SentinelState, event: e.MasterSwitched) -> None:
         master.changing_since_ms = event.at_ms
     masters = {replica.address for replica in master.replicas.values() if replica.was_master}
     if event.only_in_file:
-        master.histories = ()
+        master.ledger = Ledger()
     else:
         masters.add(master.address)
     master.address = event.new
@@ -469,6 +480,7 @@ EVOLVE: dict[type[e.Event], Callable[[SentinelState, Any], None]] = {
     e.ServerRebooted: _server_rebooted,
     e.ServerIdentified: _server_identified,
     e.HistoryFound: _history_found,
+    e.InSyncChanged: _in_sync_changed,
     e.RebootOver: _reboot_over,
     e.RoleReported: _role_reported,
     e.ReplicaConverted: _nothing,

@@ -7,12 +7,12 @@ from collections.abc import Iterator, Mapping
 from msgspec import Struct
 from msgspec.structs import replace
 
-from trio_sentinel.model import advice, belonging, candidacy, trust, views
+from trio_sentinel.model import advice, belonging, candidacy, positions, trust, views
 from trio_sentinel.model.decide import agreement, conflicts, departures, failover, liveness, rescue
 from trio_sentinel.model.in_force import pause_of
-from trio_sentinel.model.observations import MOVES_KEPT, NEVER_MS, Observations, Opinion, Unusable
+from trio_sentinel.model.observations import MOVES_KEPT, NEVER_MS, NEVER_SYNCED_MS, Observations, Opinion, Unusable
 from trio_sentinel.model.problems import locked_out, refusals
-from trio_sentinel.model.ranking import NEVER_SYNCED_MS, Ranking, follows_another, has_the_only_data, rank
+from trio_sentinel.model.ranking import Ranking, awaited, has_the_only_data, rank
 from trio_sentinel.model.reasons import NO_VOTES, Code, Reason, because, can_vote, hint_about, length, told_of
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import (
@@ -254,6 +254,11 @@ def _too_early(s: Situation, master: Master, *, may_begin: bool) -> Iterator[Rea
         if code is not Code.DISK and until_ms > begins_ms:  # a problem of this sentinel that is told already
             if code is Code.PAUSED:
                 yield _paused(s, master)
+            elif code is Code.AWAITS_DATA and (better := awaited(s, master)) is not None:
+                text = f"{shown(s.state, better[0])} may have more data than any replica that could be promoted now"
+                yield because(
+                    code, f"{text}. The failover waits {length(until_ms - s.now_ms)} for it", master=master.name
+                )
             elif code is Code.NOT_AGREED:
                 yield _not_agreed(s, master)
             elif may_begin or code is not Code.ITS_TURN:
@@ -324,20 +329,28 @@ def _problems(s: Situation, master: Master, found: QuorumView) -> Iterator[Reaso
     doubts = [*liveness.doubts(s, master)]
     is_gone = any(code is Code.MASTER_GONE for code, _, _ in doubts)
     for code, since_ms, limit_ms in doubts:
-        if is_gone and code is Code.MASTER_SILENT:
-            continue  # of course
+        if (is_gone and code is Code.MASTER_SILENT) or code is Code.LOADING:
+            continue  # it follows from the other one, or is reported below
         quiet_ms = (2 if observed.command.open else 1) * s.state.timing.ping_period_ms
         if code in (Code.MASTER_GONE, Code.MASTER_LOST_DATA) or s.now_ms - since_ms > quiet_ms:
             how = advice.replace_replica(s, master) if code is Code.MASTER_IS_REPLICA else ""
-            reason = because(code, _doubt(code, s.now_ms - since_ms, limit_ms, observed.complaint), how=how)
+            reason = because(
+                code, _doubt(code, s.now_ms - since_ms, limit_ms, observed.complaint), how=how, master=master.name
+            )
             if observed.refuses_login:
                 reason = replace(reason, hint="")  # the network is not to blame
             elif code is Code.MASTER_SILENT and observed.complaint:
                 reason = replace(reason, hint=hint_about(observed.complaint))
             yield reason
-    if observed.loading and not master.s_down:
-        text = "The master was started again and loads its data. Nobody can read or write before that is done"
-        hint = f"Wait, or make a replica the master now, which has the data: SENTINEL FAILOVER {master.name}"
+    if positions.copies_outside_server(s, master):
+        text = f"The master replicates from {observed.leader}, which is not monitored. It accepts no writes"
+        how = "In a migration, cut over with REPLICAOF NO ONE on the master. Otherwise monitor that address instead"
+        yield because(Code.MASTER_IS_REPLICA, text, how=how)
+    if observed.loading and observed.command.open:
+        text = "The master has restarted and is loading its data. Nobody can read or write before that is done"
+        hint = f"Wait, or promote a replica now: SENTINEL FAILOVER {master.name}"
+        if any(code is Code.LOADING for code, _, _ in doubts):
+            hint = "An in-sync replica takes over after down-after-milliseconds, unless failovers are paused"
         yield Reason(code=Code.LOADING.value, text=text, hint=hint)
     if (held_since_ms := observed.greeting.held_since_ms) is not None and not master.s_down:
         text = (
@@ -348,7 +361,9 @@ def _problems(s: Situation, master: Master, found: QuorumView) -> Iterator[Reaso
         for reason in refusals(observed, master):
             yield replace(reason, text=f"The master{reason.text.removeprefix('It')}")
     for replica in master.replicas.values() if master.failover is None else ():
-        if (foreign := belonging.foreign_server(s, master, replica.address)) is not None and not replica.s_down:
+        if (foreign := belonging.foreign_server(s, master, replica.address)) is not None and s.server(
+            master, replica.address
+        ).command.open:
             text = f"The server at {shown(s.state, replica.address)}{foreign.text.removeprefix('It')}"
             yield replace(foreign, text=text)
             continue
@@ -432,7 +447,7 @@ def _doubt(code: Code, for_ms: Millis, limit_ms: Millis, complaint: str) -> str:
         case Code.MASTER_IS_REPLICA:
             return f"The master has said for {length(for_ms)} that it is a replica. {follows}"
         case Code.MASTER_LOST_DATA:
-            return "The master was started again without writes that a replica has. It counts as down"
+            return "The master has restarted, and cannot prove that it has a replica's writes. It counts as down"
         case _:
             return f"The master was started again {length(for_ms)} ago and does not answer yet. {follows}"
 
@@ -479,6 +494,7 @@ def _of_replica(s: Situation, master: Master, replica: Replica, ranking: Ranking
         *refusals(s.server(master, address), master),
         *_of_place(s, master, address, "replica-announce-ip there"),
         *_of_replication(s, master, replica),
+        *_of_data(s, master, replica),
     )
     refused = ranking.refused.get(address)
     if refused is not None:
@@ -491,13 +507,21 @@ def _of_replica(s: Situation, master: Master, replica: Replica, ranking: Ranking
     return ReplicaOutlook(refused=(), behind=ranking.behind.get(address), problems=causes)
 
 
+def _of_data(s: Situation, master: Master, replica: Replica) -> Iterator[Reason]:
+    """While the master is down, it matters that a replica cannot be placed on its timeline."""
+    observed = s.server(master, replica.address)
+    if master.s_down and master.ledger.entries and observed.keys and not replica.s_down:
+        if not positions.timeline_of(s, master).places(observed.point):
+            yield because(Code.UNKNOWN_DATA, "Its position is unknown: nothing connects its data with the master's")
+
+
 def _of_replication(s: Situation, master: Master, replica: Replica) -> Iterator[Reason]:
     observed = s.server(master, replica.address)
     if observed.info_at_ms is None or replica.s_down or master.s_down or replica.role is not Role.REPLICA:
         return
     if observed.loading or s.server(master).loading:
         return  # before that is done there is no link
-    if follows_another(s, master, observed):
+    if positions.follows_another(s, master, observed):
         other = observed.leader
         yield because(Code.FOLLOWS_ANOTHER, f"It follows {other}, not the master")
     elif not observed.master_link_up:

@@ -39,6 +39,9 @@ from trio_sentinel.model.values import (
 MIN_REDIAL_MS = 100
 """A lost connection is tried again after this long, then ever more slowly up to the PING period, so that a server
 that restarts is seen as back before it is called down."""
+MASTER_REDIAL_MS = 20
+"""The same for a master, where few are watched: if it restarts with older data, its replicas may copy that within a
+second."""
 REDIAL_GRID_MS = 50
 """Lost connections are tried again at multiples of this."""
 PENDING_LIMIT = 100
@@ -60,6 +63,13 @@ def _redial_due_ms(s: Situation, observed: LinkObservation, connection: ChannelO
     gone_ms = 0 if connection.lost_at_ms is None else connection.wanted_at_ms - connection.lost_at_ms
     period_ms = s.state.timing.ping_period_ms
     length_ms = max(min(gone_ms // 5, period_ms), MIN_REDIAL_MS)
+    if (
+        gone_ms < 5 * MIN_REDIAL_MS
+        and isinstance(observed, ServerObservation)
+        and observed.is_master
+        and not s.pace.sparing
+    ):
+        return connection.wanted_at_ms + max(gone_ms // 5, MASTER_REDIAL_MS)
     if s.lacks_time and s.pace.sparing and gone_ms > observed.down_after_ms:
         length_ms = 2 * period_ms
     return -(-(connection.wanted_at_ms + length_ms) // REDIAL_GRID_MS) * REDIAL_GRID_MS

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from msgspec import Struct
 
+from trio_sentinel.model import restarts
 from trio_sentinel.model.decide import liveness
 from trio_sentinel.model.explain import master_named_by, situation_at
 from trio_sentinel.model.observations import Observations, ServerObservation
@@ -70,11 +71,9 @@ def _may_be_replaced(s: Situation, master: Master, observed: ServerObservation) 
     """Whether something speaks against the master, or it is too early to say that nothing does."""
     if any(code is not Code.MASTER_SILENT for code, _, _ in liveness.doubts(s, master)):
         return True
-    former = observed.former
-    if former is None or s.now_ms - former.at_ms > COMPARED_MS:
+    if observed.restart is None or s.now_ms - observed.restart.seen_at_ms > COMPARED_MS:
         return False
-    told = (s.server(master, replica.address).info_at_ms for replica in master.replicas.values() if not replica.s_down)
-    return any(at_ms is None or at_ms < former.at_ms for at_ms in told)
+    return not all(one.s_down or restarts.is_compared(s, master, one) for one in master.replicas.values())
 
 
 def _is_agreed(s: Situation, master: Master) -> bool:

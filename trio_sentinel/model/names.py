@@ -75,7 +75,7 @@ def begin_trial(s: Situation, observed: ServerObservation) -> None:
     elsewhere = observed.accepted_ip not in (None, s.state.ip(observed.address.host))
     if elsewhere and observed.trial_since_ms is None:
         observed.trial_since_ms = s.now_ms if observed.silent_since_ms is None else observed.silent_since_ms
-        observed.former = None  # that was the server at the last address
+        observed.restart = None  # that was the server at the last address
 
 
 def find_master(s: Situation, observed: ServerObservation, reading: InfoReading) -> Iterator[Effect]:

@@ -1,109 +1,70 @@
-"""Which replica is promoted: the filters, one order, and why each other one lost (protocol/failover.md 3.3).
+"""Which replica is promoted: the filters, one order, and why each other one lost (docs/data.md).
 
-Stock's filters and order are kept, with these rules before them (defect Q8):
+The position on the master's timeline comes first. Redis Sentinel's order (priority, offset, run ID) decides between
+replicas that have the same data. While the master works, all replicas that receive its stream count as equal.
 
-1. How much of the master's data a replica has comes first: offsets of different histories say nothing about each other
-   (``histories.py``).
-2. A replica without data is not promoted, unless an operator orders it: the master would copy it when it returns.
-3. A server that says it is a master comes last, and only if the master is down: when an old master has just come back
-   and the new one dies, there may never be another candidate. If it goes on from the master's history, somebody has
-   promoted it already, and what it has of that history counts like the data of a replica.
-
-And one after stock's priority: when the master is moved on purpose, its writers wait until the chosen replica has
-everything, so a few bytes do not matter. The replica that was started last is the best one then. Where servers are
-restarted one after the other in a fixed order, as in a rolling update, its next turn is the farthest away.
+In a switchover, writers wait until the chosen replica has everything. Among those with the best priority, the replica
+that was started last is chosen: in a rolling update, its next restart is the farthest away.
 """
 
 from __future__ import annotations
 
-import enum
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping
 from typing import NamedTuple
 
 from msgspec import Struct
 from msgspec.structs import replace
 
-from trio_sentinel.model import belonging, in_force
-from trio_sentinel.model.histories import (
-    NO_END,
-    Data,
-    compare,
-    goes_on_from,
-    is_older,
-    lineage,
-    shared,
-    was_known_first,
-)
-from trio_sentinel.model.observations import ServerObservation
+from trio_sentinel.model import belonging, in_force, positions
+from trio_sentinel.model.ledger import NO_END, NO_REPLID, Point, Position, Timeline
+from trio_sentinel.model.observations import NEVER_SYNCED_MS, ServerObservation
 from trio_sentinel.model.problems import refusal, refused_orders
 from trio_sentinel.model.reasons import Code, Reason, because, hint_about, length
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master, Replica
 from trio_sentinel.model.values import Address, Millis, Role
 
-NEVER_SYNCED_MS = -1000
-"""`master_link_down_since_seconds:-1` of a replica that never had its link up."""
+WAIT_MS = 20_000
+"""How long sentinels wait for a server that may have more data. A failover still ends within `down-after-milliseconds`
+and 30 seconds."""
 LONG_CUT_OFF_MS = 300_000
-"""Without an order of an operator, no replica is promoted if the master has written for longer without it: the limit of
-stock with its default settings. There it is ten times `down-after-milliseconds`, so deployments that want a dead master
-to be found soon may end without any."""
-LINK_MARGIN_MS = 2000
-"""How much earlier than the last answer of the master a link to it may have ended because the master died: INFO tells
-whole seconds."""
-INFO_STEP_MS = 1000
-"""INFO tells whole seconds."""
+"""Only an operator can promote a replica if the master has written for longer without it. This is the limit of Redis
+Sentinel with its default settings; there it is ten times `down-after-milliseconds`."""
 FAILED_MS = 60_000
-"""This long it counts that a replica did not become the master when it was told to."""
+"""A failed promotion counts against a replica for this long."""
 MOST_FAILURES = 2
 """After this many failures even a replica with older data is better: the master may never come back."""
-
-
-class Fitness(enum.IntEnum):
-    """What comes before priority and offset; the smallest is best."""
-
-    FOLLOWED = 0  # by the configured master itself
-    HAS_LOST_WRITES = 1  # it has writes that the master lost when it was started again
-    UP_TO_DATE = 2
-    SILENT = 3  # it has not answered INFO since the master went down, so it may hang
-    CUT_OFF = 4
-    OLDER_DATA = 5
-    OTHER_HISTORY = 6
-    FAILED = 7  # it was told to become the master again and again, and did not
-    SAYS_MASTER = 8
-    NO_DATA = 9  # only an operator can have it promoted, and only where nobody has any
-
-
-class Rank(NamedTuple):
-    """The smallest is best."""
-
-    tier: Fitness
-    """The fitness, but another history is no worse than an older part of the master's: what both have of that
-    counts."""
-    failures: int
-    """How often it did not become the master when it was told to, lately."""
-    lacks: int
-    """Of one that has left the master's history: up to which offset it has that, negative."""
-    fitness: Fitness
-    never_synced: bool
-    priority: int
-    ran_ms: Millis
-    """For how long it has run, if that matters."""
-    missing: int
-    """Up to which offset it has the master's data, negative."""
-    more: int
-    """The offset of its own data, negative."""
-    no_run_id: bool
-    run_id: str
-
-
-ANY_TIME_MS = 2**62
-"""Longer than any process has run."""
 SOON_BYTES = 2**24
 """Writers hardly notice it when a replica that is so far behind another one catches up."""
 SHORT_LIFE_MS = 20_000
-"""A server that has run no longer than this, and no longer before its last start, may crash again and again."""
+"""A server that has run no longer than this, and no longer before its last start, may be in a crash loop."""
 RECONNECTED_MS = 2000
 """A server that works is connected again after this time."""
+AWAY = frozenset(
+    code.value for code in (Code.REPLICA_DOWN, Code.UNCONNECTED, Code.REPLICA_SILENT, Code.LOADING, Code.INFO_TOO_OLD)
+)
+"""A replica that is refused for one of these reasons may be back in a moment."""
+
+
+class Rank(NamedTuple):
+    """The smallest is best. Amounts of data are negative."""
+
+    no_data: bool
+    keeps_failing: bool
+    position: Position
+    out_of_sync: bool
+    recorded_out_of_sync: bool
+    stray_master: bool
+    """It reports that it is a master, and has nothing in common with the timeline."""
+    beyond: int
+    failures: int
+    silent: bool
+    """It has not answered INFO since the master went down, so it may hang."""
+    priority: int
+    ran_ms: Millis
+    offset: int
+    no_run_id: bool
+    run_id: str
 
 
 class Ranking(Struct, frozen=True):
@@ -114,6 +75,8 @@ class Ranking(Struct, frozen=True):
     """Why these may not be promoted."""
     behind: Mapping[Address, Reason]
     """Why these come after the best one."""
+    preferred: Address | None = None
+    """A replica with a better priority than the best one, which was passed over only for its replication lag."""
 
     @property
     def not_chosen(self) -> Mapping[Address, Reason]:
@@ -150,6 +113,8 @@ def disqualified(
     timing = s.state.timing
     ok_ago_ms, ok_limit_ms = s.now_ms - observed.last_ok_at_ms, 5 * timing.ping_period_ms
     info_limit_ms = 5 * timing.ping_period_ms if down else 3 * timing.info_period_ms
+    if observed.command.open and (foreign := belonging.foreign_server(s, master, replica.address)) is not None:
+        return foreign
     if replica.s_down:
         reason = because(Code.REPLICA_DOWN, f"It is down: no good answer for {length(ok_ago_ms)}")
         if not observed.complaint:
@@ -163,8 +128,6 @@ def disqualified(
     if ok_ago_ms > ok_limit_ms:
         text = f"Its last good answer to PING came {length(ok_ago_ms)} ago, the limit is {length(ok_limit_ms)}"
         return because(Code.REPLICA_SILENT, text)
-    if (foreign := belonging.foreign_server(s, master, replica.address)) is not None:
-        return foreign
     if (drained := in_force.drain_of(s, replica.address)) is not None:
         where = str(drained.order.what).partition(" ")[2]
         return because(Code.DRAINED, f"It is about to stop: drained {drained.order.origin}", where=where)
@@ -184,11 +147,8 @@ def disqualified(
     if info_ago_ms > info_limit_ms:
         text = f"Its last INFO came {length(info_ago_ms)} ago, the limit is {length(info_limit_ms)}"
         return because(Code.INFO_TOO_OLD, text)
-    if (lacks_ms := _written_without(s, master, observed)) > LONG_CUT_OFF_MS and not (ordered and down):
-        text = f"The master has written for {length(lacks_ms)} without it, the limit is {length(LONG_CUT_OFF_MS)}"
-        return because(Code.CUT_OFF, text)
-    if not (ordered and down) and lacks_data(s, master, replica, observed):
-        return because(Code.NO_DATA, "It has no data: its first copy is not complete", master=master.name)
+    if not (ordered and down) and (unfit := _unfit_data(s, master, replica)) is not None:
+        return unfit
     if replica.role is not Role.REPLICA and not down:
         return because(Code.SAYS_MASTER, "It says that it is a master")
     return None
@@ -202,35 +162,31 @@ def _twin(s: Situation, master: Master, replica: Replica) -> Address | None:
     return next((one for one in others if process is not None and s.server(master, one).process == process), None)
 
 
-def _written_without(s: Situation, master: Master, observed: ServerObservation) -> Millis:
-    """For how long the master has taken writes since the replica lost its link. The time after the death of the master
-    does not count, nor what it needed to load its data."""
-    wrote_at_ms = s.server(master).wrote_at_ms
-    if observed.master_link_up or wrote_at_ms is None or observed.master_link_down_ms == NEVER_SYNCED_MS:
-        return 0
-    return max(0, wrote_at_ms - _link_lost_at_ms(observed))
+def _unfit_data(s: Situation, master: Master, replica: Replica) -> Reason | None:
+    """Why only an operator may decide that the data of this replica are good enough."""
+    observed, at_master = s.server(master, replica.address), s.server(master)
+    if replica.role is Role.REPLICA:
+        if (lacks_ms := positions.unlinked_ms(observed, at_master.wrote_at_ms)) > LONG_CUT_OFF_MS:
+            text = f"The master has written for {length(lacks_ms)} without it, the limit is {length(LONG_CUT_OFF_MS)}"
+            return because(Code.CUT_OFF, text)
+    if at_master.refuses_login and at_master.command.open and not positions.is_in_sync(s, master, replica):
+        text = "It is not in sync, and the master is alive: it only refuses the password of this sentinel"
+        return because(Code.MASTER_ALIVE, text, master=master.name)
+    if _lacks_data(s, master, replica):
+        return because(Code.NO_DATA, "It has no data: its first copy is not complete", master=master.name)
+    return None
 
 
-def _link_lost_at_ms(observed: ServerObservation) -> Millis:
-    """When a replica without a link to its master had one last."""
-    return (observed.info_at_ms or 0) - observed.master_link_down_ms
-
-
-def lacks_data(s: Situation, master: Master, replica: Replica, observed: ServerObservation) -> bool:
-    """Whether a replica has no keys because it has not copied those of the master. One that was linked to the master
-    until that died is as empty as the master was. An empty deployment needs a master, too."""
-    if observed.keys != 0 or observed.info_at_ms is None:
+def _lacks_data(s: Situation, master: Master, replica: Replica) -> bool:
+    """Whether a replica is empty because it has not copied the master. An in-sync replica is as empty as the master
+    was, and an empty deployment needs a master too."""
+    observed = s.server(master, replica.address)
+    if observed.keys != 0:
         return False
-    at_master = s.server(master)
-    if at_master.keys == 0 and not any(s.server(master, address).keys for address in master.replicas):
+    if s.server(master).keys == 0 and not any(s.server(master, address).keys for address in master.replicas):
         return False
-    if replica.role is Role.MASTER:
-        return True
-    if observed.master_link_up:
-        return follows_another(s, master, observed)
-    if observed.master_link_down_ms == NEVER_SYNCED_MS:
-        return True
-    return at_master.keys is not None and not _was_linked(s, master, observed, _last_told(s, master))
+    follows = replica.role is Role.REPLICA and not positions.follows_another(s, master, observed)
+    return not (follows and positions.is_in_sync(s, master, replica))
 
 
 def has_the_only_data(s: Situation, master: Master) -> bool:
@@ -243,310 +199,141 @@ def has_the_only_data(s: Situation, master: Master) -> bool:
     return bool(replicas) and not leads and all(s.server(master, one.address).keys == 0 for one in replicas)
 
 
-def _was_linked(s: Situation, master: Master, observed: ServerObservation, mine: str | None) -> bool:
-    """Whether a replica has a link to the master, or had one until that died: then it has the master's data, whatever
-    the master last said of its history, which is `mine`. One that still has an older history never got so far: it was
-    just told to follow it."""
-    at_master = s.server(master)
-    kin, its = s.observations.masters[master.name].kin, observed.replid
-    if is_older(kin, mine, its):
-        return False
-    other = its != mine and not goes_on_from(kin, its or "", mine or "")
-    if other and _was_demoted(master, at_master):
-        return False
-    if other and not observed.master_link_up and _has_told_last(master, at_master):
-        if not _was_linked_later(at_master, observed):
-            return False
-    if follows_another(s, master, observed) or observed.master_link_down_ms == NEVER_SYNCED_MS:
-        return False
-    return observed.master_link_up or _link_lost_at_ms(observed) >= at_master.last_ok_at_ms - LINK_MARGIN_MS
-
-
-def _was_demoted(master: Master, at_master: ServerObservation) -> bool:
-    """Whether somebody has made the master a replica. What it passes on since then are the data of another server."""
-    return master.role is Role.REPLICA and (at_master.was_leading or (at_master.replid,) == master.histories[-1:])
-
-
-def _was_linked_later(at_master: ServerObservation, observed: ServerObservation) -> bool:
-    """Whether a replica still had its link to the master after this sentinel had lost its own connection. Then the
-    master was started again meanwhile if the two have told different histories."""
-    lost_at_ms = at_master.command.lost_at_ms
-    if at_master.command.open or lost_at_ms is None or observed.conf_changed_at_ms > lost_at_ms:
-        return False
-    return _link_lost_at_ms(observed) - INFO_STEP_MS > lost_at_ms
-
-
-def _has_told_last(master: Master, at_master: ServerObservation) -> bool:
-    """Whether the master died with the history that it has told. A process keeps it for as long as it is a master, and
-    another process would have needed a new connection."""
-    told = at_master.told_as_master and at_master.replid is not None and at_master.told_by == at_master.process
-    return told and at_master.identified and master.role is Role.MASTER
-
-
-def sort_key(
-    observed: ServerObservation, run_id: str | None, offset: int | None = None
-) -> tuple[bool, int, Millis, int, bool, str]:
-    """Smallest is best: synchronised, low priority number, high offset, then the run id."""
-    never_synced = observed.master_link_down_ms == NEVER_SYNCED_MS and not observed.keys  # else started with its data
-    offset = observed.repl_offset if offset is None else offset
-    return never_synced, observed.priority, 0, -offset, run_id is None, (run_id or "").lower()
-
-
 def rank(s: Situation, master: Master, *, ordered: bool = False, rescue: bool = False, moved: bool = False) -> Ranking:
     """Choose among the replicas of `master` as they are known now. `ordered`, `rescue`: an operator wants it. `moved`:
     the master works, and hands over."""
-    refused: dict[Address, Reason] = {}
-    eligible: list[tuple[Rank, Address]] = []
-    told = _last_told(s, master)  # for all of them: there may be a thousand
-    history = _newest_history(s, master, told)
+    timeline, refused, ranks = positions.timeline_of(s, master), dict[Address, Reason](), dict[Address, Rank]()
     for replica in master.replicas.values():
-        reason = disqualified(s, master, replica, ordered=ordered, rescue=rescue)
-        if reason is not None:
+        if (reason := disqualified(s, master, replica, ordered=ordered, rescue=rescue)) is not None:
             refused[replica.address] = reason
         else:
-            observed = s.server(master, replica.address)
-            failures = replica.failures if s.now_ms - (replica.failed_at_ms or -FAILED_MS) < FAILED_MS else 0
-            fitness, common = _fitness(s, master, replica, observed, told, history)
-            if ordered and master.s_down and lacks_data(s, master, replica, observed):  # else refused for that
-                fitness = Fitness.NO_DATA
-            elif failures >= MOST_FAILURES:
-                fitness = Fitness.FAILED
-            left = fitness in (Fitness.OLDER_DATA, Fitness.OTHER_HISTORY)
-            tier, lacks = (Fitness.OLDER_DATA, -common) if left else (fitness, 0)
-            offset = _offset(s, master, replica)
-            order = sort_key(observed, replica.run_id, offset if left else common)
-            key = Rank(tier, failures, lacks, fitness, *order[:4], -offset, *order[4:])
-            eligible.append((key._replace(priority=0) if rescue else key, replica.address))
-    if moved:
-        eligible = [(key._replace(ran_ms=_ran_ms(s, master, one, eligible)), one) for key, one in eligible]
-    eligible.sort()
-    if not eligible:
+            key = _rank_of(s, master, replica, timeline)
+            ranks[replica.address] = key._replace(priority=0) if rescue else key
+    if not ranks:
         return Ranking(None, refused, {})
-    first = eligible[0]
-    for other in eligible[1:]:
-        first = other if _is_better(s, master, other, first) else first
-    eligible.remove(first)
-    eligible.insert(0, first)
-    best_key, best = first
-    return Ranking(best, refused, {address: _why_behind(key, best_key) for key, address in eligible[1:]})
+    if moved:
+        most = max(-key.offset for key in ranks.values())
+        ranks = {one: key._replace(ran_ms=_ran_ms(s, s.server(master, one), most)) for one, key in ranks.items()}
+    best, *others = sorted(ranks, key=lambda one: (ranks[one], one))
+    behind = {one: _why_behind(s, master, timeline, (one, ranks[one]), (best, ranks[best])) for one in others}
+    better = [one for one in others if ranks[one].priority < ranks[best].priority and not ranks[one].failures]
+    return Ranking(best, refused, behind, min(better, key=lambda one: ranks[one].priority, default=None))
 
 
-def _is_better(s: Situation, master: Master, other: tuple[Rank, Address], first: tuple[Rank, Address]) -> bool:
-    """Whether a replica has what the first one has, and more, although the history of its data comes later."""
-    (rank, one), (first_rank, first_one) = other, first
-    here, there = s.server(master, one), s.server(master, first_one)
-    fit = rank.fitness in (Fitness.UP_TO_DATE, Fitness.OLDER_DATA, Fitness.OTHER_HISTORY)
-    if rank.failures or not fit:
-        return False
-    if _has_gone_on_unseen(s, master, one, first_one):
-        return True
-    if first_rank.fitness is Fitness.FOLLOWED:  # it has what its replicas have, though it may have told less
-        return here.replid != there.replid and _has_more(s, master, one, first_one)
-    kin = s.observations.masters[master.name].kin
-    if there.keys == 0 and here.keys and shared(kin, (here.replid or "", 0), (there.replid or "", 0)) < 0:
-        return True  # nothing shows that the data were deleted on purpose: the master may have lost its file
-    at_master = s.server(master)
-    if rank.fitness is first_rank.fitness is Fitness.OTHER_HISTORY and rank.lacks == first_rank.lacks:
-        own = goes_on_from(kin, at_master.replid or "", here.replid or "")
-        if own and here.replid not in lineage(kin, there.replid or ""):
-            return True  # it has writes that the master lost, and the first one those of a fork
-    untold = is_older(kin, here.replid, there.replid) and not (  # the master has not told its new history yet
-        belonging.is_ours(at_master) and master.role is Role.REPLICA and at_master.replid == there.replid
+def _rank_of(s: Situation, master: Master, replica: Replica, timeline: Timeline) -> Rank:
+    observed, in_sync = s.server(master, replica.address), positions.is_in_sync(s, master, replica)
+    point = observed.point or Point(NO_REPLID, 0)
+    offset = point.offset
+    if replica.role is Role.MASTER and observed.replid is not None:
+        point = point._replace(offset=NO_END)  # it has all that its own replicas have, whichever INFO is newer
+    streaming = in_sync and observed.master_link_up and not master.s_down  # its offset is out of date
+    failures = replica.failures if s.now_ms - (replica.failed_at_ms or -FAILED_MS) < FAILED_MS else 0
+    stray = replica.role is Role.MASTER and (observed.replid is None or not timeline.places(point))
+    position = timeline.position(None if stray else point)
+    return Rank(
+        no_data=_lacks_data(s, master, replica),
+        keeps_failing=failures >= MOST_FAILURES,
+        position=(-NO_END,) if streaming else tuple([-offset for offset in position]),
+        out_of_sync=not in_sync,
+        recorded_out_of_sync=not in_sync and positions.is_recorded_out_of_sync(master, replica),
+        stray_master=stray,
+        beyond=0 if streaming else -timeline.beyond(point),
+        failures=failures,
+        silent=master.s_down and (observed.info_at_ms or 0) < (master.s_down_since_ms or 0),
+        priority=observed.priority,
+        ran_ms=0,
+        offset=-offset,
+        no_run_id=replica.run_id is None,
+        run_id=(replica.run_id or "").lower(),
     )
-    restarted = first_rank.fitness is Fitness.HAS_LOST_WRITES or untold
-    follows = rank.fitness is Fitness.UP_TO_DATE and master.replicas[one].role is Role.REPLICA
-    if follows and restarted and (here.keys or 0) > (there.keys or 0):
-        return True  # the master has taken more since its restart than it had lost
-    alike = rank.fitness is first_rank.fitness and here.replid == there.replid  # there the priority comes first
-    return not alike and _has_more(s, master, one, first_one)
 
 
-def _has_gone_on_unseen(s: Situation, master: Master, one: Address, other: Address) -> bool:
-    """Whether a replica has a history that began while this sentinel did not see the master, and more data than another
-    one. A server tells two histories only, so after two restarts or promotions nothing connects it with the known ones.
-
-    Offsets alone would not show that: they begin anew when a master loads an append-only file. And where the other one
-    has a link to the master, or the history that it told last, the first one must have had a link, or got its history,
-    since then. The same holds where it had a link after the start of the first one."""
-    here, there, at_master = s.server(master, one), s.server(master, other), s.server(master)
-    most, least = _offset(s, master, master.replicas[one]), _offset(s, master, master.replicas[other])
-    if here.replid is None or there.replid is None or most <= least or (here.keys or 0) <= (there.keys or 0):
-        return False
-    kin = s.observations.masters[master.name].kin
-    if shared(kin, (here.replid, most), (there.replid, least)) >= 0 or was_known_first(kin, here.replid, there.replid):
-        return False
-    told_last = there.replid == at_master.replid and at_master.told_by == at_master.process
-    if master.role is not Role.MASTER or not (told_last or _was_linked_after_start_of(s, master, there, here)):
-        return True
-    linked_at_ms = 0 if here.master_link_down_ms == NEVER_SYNCED_MS else _link_lost_at_ms(here) - INFO_STEP_MS
-    later = max(linked_at_ms, here.replid_since_ms) > (at_master.wrote_at_ms or 0)
-    return later and not follows_another(s, master, here)
-
-
-def _was_linked_after_start_of(s: Situation, master: Master, one: ServerObservation, other: ServerObservation) -> bool:
-    """Whether a replica has a link to its master, or had one while the other one ran with the data of its file."""
-    if one.master_host is None or follows_another(s, master, one) or one.master_link_up:
-        return _has_link(s, master, one)
-    if one.master_link_down_ms == NEVER_SYNCED_MS or other.master_link_down_ms != NEVER_SYNCED_MS:
-        return False
-    return (other.started_at_ms or s.now_ms - LINK_MARGIN_MS) <= _link_lost_at_ms(one) + INFO_STEP_MS
-
-
-def _has_link(s: Situation, master: Master, observed: ServerObservation) -> bool:
-    """Whether a replica has said last that it has a link to its master."""
-    return observed.master_link_up and observed.master_host is not None and not follows_another(s, master, observed)
-
-
-def _ran_ms(s: Situation, master: Master, address: Address, eligible: Sequence[tuple[Rank, Address]]) -> Millis:
-    """For how long a replica has run that can take over at once."""
-    observed, most = s.server(master, address), max(-key.missing for key, _ in eligible)
+def _ran_ms(s: Situation, observed: ServerObservation, most: int) -> Millis:
+    """For how long a replica has run that can take over immediately. `most` is the highest offset of any."""
     if observed.started_at_ms is None or most - observed.repl_offset > SOON_BYTES or not observed.master_link_up:
-        return ANY_TIME_MS
+        return NO_END
     ran_ms = s.now_ms - observed.started_at_ms
     crashes = observed.before_ran_ms is not None and max(observed.before_ran_ms, ran_ms) < SHORT_LIFE_MS
-    return ANY_TIME_MS if crashes else ran_ms
+    return NO_END if crashes else ran_ms
 
 
-def _has_more(s: Situation, master: Master, one: Address, other: Address) -> bool:
-    """Whether a replica has all data of another one, and more. What they have of the master's history may not tell it,
-    where the master has died soon after its promotion."""
-    here, there = s.server(master, one).replid, s.server(master, other).replid
-    most, least = _offset(s, master, master.replicas[one]), _offset(s, master, master.replicas[other])
-    if here is None or there is None or most <= least:
-        return False
-    return shared(s.observations.masters[master.name].kin, (here, most), (there, least)) >= least
+# ---------------------------------------------------------------- waiting for a better server
 
 
-def _offset(s: Situation, master: Master, replica: Replica) -> int:
-    """How much a replica has read, or written if it says that it is a master."""
-    observed = s.server(master, replica.address)
-    if replica.role is Role.REPLICA:
-        return observed.repl_offset
-    return max(observed.written_offset or 0, observed.replid2_until - 1)
+def awaited(s: Situation, master: Master) -> tuple[Address, Millis] | None:
+    """A server that is away and may have more than the best replica, and until when an automatic failover waits for it.
+    The time runs from the failure of the master, or from the start of that replica: in a cold start, the others are
+    usually just behind it."""
+    if not master.s_down or (s.server(master).restart is not None and belonging.is_ours(s.server(master))):
+        return None  # while a restarted master serves, its replicas are about to copy it
+    ranking = rank(s, master)
+    if ranking.best is None:
+        return None
+    until_ms = max(master.s_down_since_ms or 0, s.server(master, ranking.best).started_at_ms or 0) + WAIT_MS
+    better = next(_may_have_more(s, master, ranking, master.replicas[ranking.best]), None)
+    return None if better is None or until_ms <= s.now_ms else (better, until_ms)
 
 
-def _fitness(
-    s: Situation, master: Master, replica: Replica, observed: ServerObservation, told: str | None, history: str | None
-) -> tuple[Fitness, int]:
-    """How fit a replica is, and up to which offset it has the master's data. `history`: the newest one of the
-    master."""
-    at_master, kin = s.server(master), s.observations.masters[master.name].kin
-    offset = _offset(s, master, replica)
-    data = compare(kin, at_master, history, observed, offset)
-    common = offset
-    if history is not None and observed.replid is not None:
-        common = shared(kin, (history, NO_END), (observed.replid, offset))
-    if replica.role is not Role.REPLICA:
-        if _is_followed_by_master(s, master, replica):
-            return Fitness.FOLLOWED, common
-        return (Fitness.UP_TO_DATE if data is Data.LATER else Fitness.SAYS_MASTER), common
-    never_led = master.role is Role.REPLICA and not _was_demoted(master, at_master)
-    left = data in (Data.EARLIER, Data.BEFORE_RESTART)  # the master has another history since
-    if never_led or (not left and _was_linked(s, master, observed, told)):
-        data, common = Data.SAME, offset  # where the master was a replica all the time, nobody knows the right history
-    if data is Data.OTHER:
-        return Fitness.OTHER_HISTORY, common
-    if data is Data.EARLIER:
-        return Fitness.OLDER_DATA, common
-    if _written_without(s, master, observed) > 10 * master.settings.down_after_ms:
-        return Fitness.CUT_OFF, offset
-    fell_at_ms = master.s_down_since_ms if master.s_down else None
-    silent = fell_at_ms is not None and (observed.info_at_ms or 0) < fell_at_ms
-    if silent:
-        return Fitness.SILENT, offset
-    return (Fitness.HAS_LOST_WRITES, offset) if data is Data.BEFORE_RESTART else (Fitness.UP_TO_DATE, common)
+def _may_have_more(s: Situation, master: Master, ranking: Ranking, best: Replica) -> Iterator[Address]:
+    in_sync = any(positions.is_in_sync(s, master, master.replicas[one]) for one in (best.address, *ranking.behind))
+    if not in_sync and master.role is Role.MASTER and not s.server(master).foreign:
+        yield master.address
+    timeline = positions.timeline_of(s, master)
+    reached = timeline.position(s.server(master, best.address).point)
+    for address, reason in ranking.refused.items():
+        observed = s.server(master, address)
+        if reason.code in AWAY and observed.priority != 0:
+            was_in_sync = not positions.is_recorded_out_of_sync(master, master.replicas[address])
+            if timeline.position(observed.point) > reached or (was_in_sync and not in_sync):
+                yield address
 
 
-def _is_followed_by_master(s: Situation, master: Master, replica: Replica) -> bool:
-    """Whether the configured master is a replica of this server, as after an old file was written back. Any other
-    choice would make a second master."""
-    at_master = s.server(master)
-    return master.role is Role.REPLICA and at_master.master_link_up and s.follows(at_master, replica.address)
+# ---------------------------------------------------------------- reasons
 
 
-def _last_told(s: Situation, master: Master) -> str | None:
-    """The last history that the master has told. If it has told none since its promotion, a replica with a link to it
-    does, or else it goes on from the history of the master before it, unless it had other data."""
-    at_master, kin = s.server(master), s.observations.masters[master.name].kin
-    told = at_master.replid
-    if at_master.told_as_master:
-        return told
-    if _was_demoted(master, at_master) and kin.led is not None:
-        return told if goes_on_from(kin, told or "", kin.led) else kin.led  # it may have copied other data since
-    known = [s.server(master, one.address) for one in master.replicas.values() if one.role is Role.REPLICA]
-    linked = [one.replid for one in known if _has_link(s, master, one)]
-    for history in linked:  # after a full copy it does not tell from which one that goes on
-        if history not in (None, told) and not is_older(kin, told, history):
-            return history
-    return kin.led if kin.led is not None and (told is None or goes_on_from(kin, kin.led, told)) else told
-
-
-def _newest_history(s: Situation, master: Master, told: str | None) -> str | None:
-    """The newest known history of the master. It may have begun one since it was last heard, by its promotion or a
-    restart. Then the replicas that were linked to it tell that, and where its last process only said that it loads its
-    data, they alone know what these are."""
-    kin, at_master = s.observations.masters[master.name].kin, s.server(master)
-    newest = told
-    for replica in master.replicas.values():
-        observed = s.server(master, replica.address)
-        if replica.role is not Role.REPLICA or observed.replid is None or observed.master_host is None:
-            continue
-        if follows_another(s, master, observed):
-            continue
-        linked = observed.master_link_down_ms != NEVER_SYNCED_MS
-        if told is not None:
-            linked = _was_linked(s, master, observed, told)
-        unheard = newest == told and at_master.told_by != at_master.process
-        if linked and (newest is None or unheard or goes_on_from(kin, observed.replid, newest)):
-            newest = observed.replid
-    return newest
-
-
-def follows_another(s: Situation, master: Master, observed: ServerObservation) -> bool:
-    """Whether a replica says that it replicates from somebody else than its master."""
-    if observed.master_host is None:
-        return False
-    if s.state.settings.resolve_hostnames and s.awaits_ip(observed.master_host):
-        return False  # it may be the right one
-    return not s.follows(observed, master.address)
-
-
-def _why_behind(key: Rank, best: Rank) -> Reason:
+def _why_behind(
+    s: Situation, master: Master, timeline: Timeline, other: tuple[Address, Rank], first: tuple[Address, Rank]
+) -> Reason:
     """The first place where two ranks differ decides."""
-    if key.fitness is not best.fitness:
-        return because(*_WHY_UNFIT[key.fitness])
-    if key.failures != best.failures:
-        return because(*_WHY_UNFIT[Fitness.FAILED])
-    if key.lacks != best.lacks:
-        return because(Code.LESS_DATA, "The chosen one has more of the master's data")
-    if key.never_synced != best.never_synced:
-        return because(Code.NEVER_SYNCED, "It never finished a synchronisation")
-    if key.priority != best.priority:
-        text = f"Its replica-priority is {key.priority}, and that of the chosen one {best.priority}"
-        return because(Code.LOWER_PRIORITY, f"{text}: the lowest comes first")
-    if key.ran_ms != best.ran_ms:
-        return because(Code.RUNS_LONGER, "Of those that can take over at once, the chosen one was started last")
-    if (key.missing, key.more) != (best.missing, best.more):
-        its, chosen = (key.missing, best.missing) if key.missing != best.missing else (key.more, best.more)
-        text = f"Its replication offset is {-its}, and that of the chosen one {-chosen}"
-        return because(Code.LESS_DATA, text)
-    if key.no_run_id != best.no_run_id:
-        return because(Code.NO_RUN_ID, "Its run id is not known yet")
-    return because(Code.HIGHER_RUN_ID, "It is as good as the chosen one, whose run id comes first in the alphabet")
+    (address, key), (best_address, best) = other, first
+    observed = s.server(master, address)
+    differs = (name for name, mine, its in zip(Rank._fields, key, best, strict=True) if mine != its)
+    match next(differs, "run_id"):
+        case "no_data":
+            return because(Code.LESS_DATA, "It has no data: its first copy is not complete")
+        case "keeps_failing" | "failures":
+            return because(Code.PROMOTION_FAILED, "Its promotion failed a moment ago")
+        case "silent":
+            return because(Code.INFO_TOO_OLD, "It has not answered INFO since the master went down")
+        case "priority":
+            text = f"Its replica-priority is {key.priority}, and that of the chosen one {best.priority}"
+            return because(Code.LOWER_PRIORITY, f"{text}: the lowest comes first")
+        case "ran_ms":
+            return because(Code.RUNS_LONGER, "Of those that can take over at once, the chosen one was started last")
+        case "no_run_id":
+            return because(Code.NO_RUN_ID, "Its run id is not known yet")
+        case "run_id" if master.ledger.entries and not timeline.places(observed.point):
+            return because(Code.UNKNOWN_DATA, "It is unknown whether it has more or less than the chosen one")
+        case "run_id":
+            text = "It is as good as the chosen one, whose run id comes first in the alphabet"
+            return because(Code.HIGHER_RUN_ID, text)
+        case _ if key.stray_master:
+            return because(Code.SAYS_MASTER, "It says that it is a master")
+        case _:
+            return _why_less(timeline, observed, s.server(master, best_address))
 
 
-_WHY_UNFIT: dict[Fitness, tuple[Code, str]] = {
-    Fitness.FOLLOWED: (Code.OLDER_DATA, "The configured master follows it, but the chosen one has more data"),
-    Fitness.HAS_LOST_WRITES: (Code.OLDER_DATA, "The chosen one is followed by the configured master"),
-    Fitness.UP_TO_DATE: (Code.OLDER_DATA, "The chosen one has more data, or is followed by the configured master"),
-    Fitness.SILENT: (Code.INFO_TOO_OLD, "It has not answered INFO since the master went down"),
-    Fitness.FAILED: (Code.PROMOTION_FAILED, "It was told to become the master just now, and did not"),
-    Fitness.CUT_OFF: (Code.CUT_OFF, "It has had no link to the master for a long time"),
-    Fitness.OLDER_DATA: (
-        Code.OLDER_DATA,
-        "It has not followed the master since that was promoted or started again, so its data are older",
-    ),
-    Fitness.OTHER_HISTORY: (Code.OTHER_HISTORY, "Its data are of another history than those of the master"),
-    Fitness.SAYS_MASTER: (Code.SAYS_MASTER, "It says that it is a master"),
-    Fitness.NO_DATA: (Code.LESS_DATA, "It has no data: its first copy is not complete"),
-}
+def _why_less(timeline: Timeline, observed: ServerObservation, best: ServerObservation) -> Reason:
+    mine, its = observed.point, best.point
+    if mine is not None and its is not None and mine.replid == its.replid:
+        if mine.offset < its.offset:
+            text = f"Its replication offset is {mine.offset}, and that of the chosen one {its.offset}"
+            return because(Code.LESS_DATA, text)
+        if observed.master_link_down_ms == NEVER_SYNCED_MS:
+            return because(Code.NEVER_SYNCED, "It has not synchronised with the master since it was started")
+        return because(Code.CUT_OFF, "It is out of sync: the master went on without it")
+    if mine is None or its is None or not timeline.places(mine):
+        return because(Code.UNKNOWN_DATA, "Its position is unknown: nothing connects its data with the master's")
+    if timeline.missing(its, mine):
+        return because(Code.OTHER_HISTORY, "Its data diverged from the master's at a failover or restart")
+    return because(Code.OLDER_DATA, "Its data is older than that of the chosen one")

@@ -54,6 +54,7 @@ class Code(enum.Enum):
     NOT_AGREED = "not-agreed"
     # When a failover may begin
     PAUSED = "paused"
+    AWAITS_DATA = "awaits-data"
     RECENT_ATTEMPT = "recent-attempt"
     VOTED_FOR_ANOTHER = "voted-for-another"
     STUCK_LEADER = "stuck-leader"
@@ -76,11 +77,13 @@ class Code(enum.Enum):
     NO_DATA = "no-data"
     SAYS_MASTER = "says-master"
     FOREIGN_SERVER = "foreign-server"
+    MASTER_ALIVE = "master-alive"
     LINK_DOWN = "link-down"
     FOLLOWS_ANOTHER = "follows-another"
     # Why another replica is chosen first
     OTHER_HISTORY = "other-history"
     OLDER_DATA = "older-data"
+    UNKNOWN_DATA = "unknown-data"
     PROMOTION_FAILED = "promotion-failed"
     NEVER_SYNCED = "never-synced"
     LOWER_PRIORITY = "lower-priority"
@@ -128,12 +131,16 @@ HINTS: Final[dict[Code, str]] = {
     Code.MASTER_SILENT: "Look at the server and at the network between",
     Code.MASTER_GONE: "Start it again. If a replica has taken its place, it follows that one",
     Code.MASTER_IS_REPLICA: "{how}",
-    Code.MASTER_LOST_DATA: "Nothing to do: a replica that has these writes becomes the master",
+    Code.MASTER_LOST_DATA: (
+        "A replica takes over. To restore a backup on purpose, pause failovers before you restart the master: "
+        "trio-sentinel pause {master} --for 1h"
+    ),
     Code.MASTER_REBOOTED: "It may still load its data",
     Code.WRITERS_PAUSED: "If nobody is at work there, end it: CLIENT UNPAUSE, on the master",
     Code.FOREIGN_MASTER: "Find out who was given the address of the master. A replica takes its place meanwhile",
     Code.NOT_AGREED: "If the others reach the master, look at the network of this machine",
     Code.PAUSED: "{when}: trio-sentinel resume {name}",
+    Code.AWAITS_DATA: "Start that server. To fail over now and accept the data loss: SENTINEL FAILOVER {master}",
     Code.RECENT_ATTEMPT: "Put in order what is named beside this",
     Code.VOTED_FOR_ANOTHER: "Nothing to do: if that sentinel fails, another one takes over",
     Code.STUCK_LEADER: "If its vote is needed and you cannot wait: SENTINEL FAILOVER {master}, at another sentinel",
@@ -160,10 +167,12 @@ HINTS: Final[dict[Code, str]] = {
         "Nothing to do if it is somebody else's: it gets no order. If it is yours, and its data may be deleted: "
         "redis-cli -h {host} -p {port} REPLICAOF {master_host} {master_port}"
     ),
+    Code.MASTER_ALIVE: "Give the sentinels the master's password: SENTINEL SET {master} auth-pass PASSWORD",
     Code.LINK_DOWN: "Look at its log: it needs the right masterauth, and a way to the master",
     Code.FOLLOWS_ANOTHER: "It will be ordered to follow the master after failover-timeout",
     Code.OTHER_HISTORY: "Nothing to do: it copies the data of the master as soon as it follows it",
     Code.OLDER_DATA: "Nothing to do: it gets the newer data as soon as it follows the master",
+    Code.UNKNOWN_DATA: "If it may have data that no other server has, copy its files before it resynchronises",
     Code.PROMOTION_FAILED: "Look at its log, and whether it answers; it is tried again after the others",
     Code.NEVER_SYNCED: "Look at its log, and wait until its first synchronisation is complete",
     Code.LOWER_PRIORITY: "If it should come first, give it the lowest replica-priority above 0",

@@ -85,15 +85,17 @@ def snapshot_of(state: SentinelState, unchanged: Mapping[str, MasterSnapshot] | 
 
 def _master_snapshot(master: Master) -> MasterSnapshot:
     address, config_epoch = _configuration_to_save(master)
+    members = (replica.address for replica in master.replicas.values() if not replica.upstream)
     return MasterSnapshot(
         name=master.name,
         address=address,
         settings=master.settings,
         config_epoch=config_epoch,
         leader_epoch=master.leader_epoch,
-        replicas=tuple(master.address if replica == address else replica for replica in master.replicas),
+        replicas=tuple(master.address if replica == address else replica for replica in members),
         peers=tuple((run_id, peer.address) for run_id, peer in master.peers.items()),
         histories=master.histories,
+        ledger=master.ledger,
     )
 
 

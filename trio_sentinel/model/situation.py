@@ -8,7 +8,15 @@ from typing import Final, Protocol
 from msgspec import Struct, field
 
 from trio_sentinel.model.events import Unpause
-from trio_sentinel.model.observations import NEVER_MS, Observations, Opinion, PeerObservation, ServerObservation, Timer
+from trio_sentinel.model.observations import (
+    NEVER_MS,
+    Lineage,
+    Observations,
+    Opinion,
+    PeerObservation,
+    ServerObservation,
+    Timer,
+)
 from trio_sentinel.model.state import Master, Replica, SendingPromotion, SentinelState, WaitingForPromotion
 from trio_sentinel.model.structs import often_set
 from trio_sentinel.model.turns import Turns
@@ -125,6 +133,10 @@ class Situation(Struct, eq=False):
     def server(self, master: Master, address: Address | None = None) -> ServerObservation:
         """What is observed of the server at `address`, by default of the master itself."""
         return self.observations.servers[master.name, master.address if address is None else address]
+
+    def lineage(self, master: Master) -> Lineage:
+        """The replication IDs and processes that were seen with `master`."""
+        return self.observations.masters[master.name].lineage
 
     def server_of(self, link: ServerLink) -> tuple[Master, Replica | None] | None:
         """The master and the replica (None for the master itself) at the other end of a link."""

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from msgspec import Struct
 
+from trio_sentinel.model.ledger import Ledger
 from trio_sentinel.model.settings import GlobalSettings, MasterSettings
 from trio_sentinel.model.standing import StandingOrder
 from trio_sentinel.model.values import Address, Epoch, RunId
@@ -25,6 +26,8 @@ class MasterSnapshot(Struct, frozen=True, kw_only=True):
     peers: tuple[tuple[RunId, Address], ...] = ()
     histories: tuple[str, ...] = ()
     """The last replication ids of its data, the newest at the end."""
+    ledger: Ledger = Ledger()
+    """The same IDs with their forks, and the replicas that are out of sync. Empty in files of format 1 and 2."""
 
 
 class Snapshot(Struct, frozen=True, kw_only=True):

@@ -14,6 +14,7 @@ from typing import TypeAlias
 
 from msgspec import Struct, field
 
+from trio_sentinel.model.ledger import Ledger
 from trio_sentinel.model.settings import ExtraSettings, GlobalSettings, MasterSettings, PeerRules, Timing
 from trio_sentinel.model.standing import Known, What
 from trio_sentinel.model.values import (
@@ -172,6 +173,9 @@ class Replica(Struct, kw_only=True):
     """Last *entry* into S_DOWN; kept when the replica comes back (protocol/monitoring.md 5.3, no-down-for)."""
     was_master: bool = False
     """Whether it may have been the master before: then it can come back as one, with data but without our history."""
+    upstream: bool = False
+    """It is no replica, but the server that the configured master replicates from. It is only asked for INFO, and not
+    saved."""
     failed_at_ms: Millis | None = None
     """When I last gave up to promote it ..."""
     failures: int = 0
@@ -230,10 +234,14 @@ class Master(Struct, kw_only=True):
     held: bool = False
     """Whether it was told that an order of an operator keeps it from being replaced, although it is down."""
     rebooting_since_ms: Millis | None = None
-    histories: tuple[str, ...] = ()
-    """The last replication ids of its data, the newest at the end: they show after a restart whose a server is."""
+    ledger: Ledger = Ledger()
     replicas: dict[Address, Replica] = field(default_factory=dict)
     peers: dict[RunId, Peer] = field(default_factory=dict)
+
+    @property
+    def histories(self) -> tuple[str, ...]:
+        """The last replication IDs of its data, the newest at the end."""
+        return self.ledger.replids
 
     @property
     def voters(self) -> int:

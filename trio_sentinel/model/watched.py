@@ -16,7 +16,7 @@ from trio_sentinel.model.effects import (
 )
 from trio_sentinel.model.observations import (
     Forgotten,
-    Kin,
+    Lineage,
     MasterTimer,
     Opinion,
     PeerObservation,
@@ -126,6 +126,7 @@ def _restructure(s: Situation, name: str) -> Iterator[Effect]:
         watch_server(s, name, address)
     for address, observed in s.observations.masters[name].servers.items():
         observed.is_master = address == master.address
+        observed.upstream = not observed.is_master and master.replicas[address].upstream
     for run_id in master.peers:
         yield from watch_peer(s, master, run_id)
 
@@ -174,7 +175,7 @@ def restart_clocks(s: Situation, name: str, but: Address | None) -> None:
             observed.last_ok_at_ms = observed.last_pong_at_ms = s.now_ms
             if observed.ping_since_ms is not None:
                 observed.ping_since_ms = s.now_ms
-        observed.info_at_ms = observed.former = None
+        observed.info_at_ms = observed.restart = None
         observed.polling.begin_anew()
         observed.conf_changed_at_ms = s.now_ms
         observed.master_host, observed.master_port = None, 0
@@ -197,9 +198,13 @@ def _restored(s: Situation, event: e.SentinelRestored) -> Iterator[Effect]:
 
 def _master_monitored(s: Situation, event: e.MasterMonitored) -> Iterator[Effect]:
     yield from _restructure(s, event.subject.master)
-    if event.snapshot.histories:
-        known = dict.fromkeys(event.snapshot.histories)
-        s.observations.masters[event.subject.master].kin = Kin(known, from_file=True, in_doubt=True)
+    if entries := s.state.masters[event.subject.master].ledger.entries:
+        s.observations.masters[event.subject.master].lineage = Lineage(
+            histories={entry.replid: None for entry in entries},
+            forks={entry.replid: entry.fork for entry in entries if entry.fork is not None},
+            from_file=True,
+            in_doubt=True,
+        )
     pace.set_pace(s)
     before = s.observations.removed.pop(event.subject.master, None)
     address = s.state.masters[event.subject.master].address
@@ -233,11 +238,10 @@ def _master_moved(s: Situation, event: e.MasterSwitched | e.MasterReset) -> Iter
             belonging.adopt(s, master, event.new)
         else:
             belonging.follow_hello(s, master)
-        _note_history(s, event.subject.master, event.new)
     if isinstance(event, e.MasterReset):
         observed = s.server(s.state.masters[event.subject.master])
-        if timer.kin.in_doubt and observed.command.open:
-            timer.kin = Kin()  # whoever answers is believed
+        if timer.lineage.in_doubt and observed.command.open:
+            timer.lineage = Lineage()  # whoever answers is believed
         # The next INFO comes a second later and not at once: scripts that ask right after RESET expect no replicas.
         # But where another server has answered, the master would count as down before that.
         if observed.trial_since_ms is None and not observed.foreign:
@@ -251,6 +255,7 @@ def _members(s: Situation, timer: MasterTimer) -> Forgotten:
     """Who belongs to a master, and who did before the last RESET, if the master has not been heard since."""
     before = timer.forgotten
     replicas = [address for address, observed in timer.servers.items() if not observed.is_master]
+    replicas = [address for address in replicas if not timer.servers[address].upstream]
     peers = [(run_id, s.observations.peers[run_id].address) for run_id in timer.opinions]
     return Forgotten(
         master=next(address for address, observed in timer.servers.items() if observed.is_master),
@@ -262,20 +267,21 @@ def _members(s: Situation, timer: MasterTimer) -> Forgotten:
 
 def _promotion_seen(s: Situation, event: e.PromotionSeen) -> Iterator[Effect]:
     belonging.adopt(s, s.state.masters[event.subject.master], event.address)
-    _note_history(s, event.subject.master, event.address)
     return iter(())
 
 
-def _note_history(s: Situation, name: str, new: Address) -> None:
-    """The new master may die before its next INFO, and its successor continues its history."""
-    observed = s.observations.servers.get((name, new))
-    if observed is not None and observed.told_as_master:
-        s.observations.masters[name].kin.led = observed.replid
+def _history_found(s: Situation, event: e.HistoryFound) -> Iterator[Effect]:
+    """A restarted master whose replication ID is in the ledger is no longer on trial."""
+    observed = s.server(s.state.masters[event.subject.master])
+    if observed.restart is not None and observed.data is not None and observed.data.point.replid == event.ledger.newest:
+        observed.restart, observed.wrote_at_ms = None, observed.data.at_ms
+    return iter(())
 
 
 def _replica_found(s: Situation, event: e.ReplicaFound) -> Iterator[Effect]:
     watch_server(s, event.subject.master, event.address)
-    s.observations.servers[event.subject.master, event.address].came_at_ms = s.now_ms
+    observed = s.observations.servers[event.subject.master, event.address]
+    observed.came_at_ms, observed.upstream = s.now_ms, event.upstream
     pace.set_pace(s)
     return iter(())
 
@@ -298,6 +304,8 @@ def _forgotten(s: Situation, event: e.PeerForgotten | e.ReplicaForgotten) -> Ite
     """A new member can replace only one that is gone."""
     timer = s.observations.masters[event.subject.master]
     if isinstance(event, e.ReplicaForgotten):
+        if timer.servers[event.address].upstream:
+            timer.outside = event.address
         if event.successor is not None:
             timer.servers[event.successor].came_at_ms = None
     else:
@@ -329,7 +337,14 @@ def _setting_changed(s: Situation, event: e.SettingChanged) -> Iterator[Effect]:
 
 def _failover_started(s: Situation, event: e.FailoverStarted) -> Iterator[Effect]:
     s.observations.unsaved_epoch = event.epoch
-    s.observations.masters[event.subject.master].attempted_at_ms = s.now_ms
+    timer = s.observations.masters[event.subject.master]
+    timer.attempted_at_ms, timer.preferred = s.now_ms, None
+    return iter(())
+
+
+def _replica_selected(s: Situation, event: e.ReplicaSelected) -> Iterator[Effect]:
+    if event.preferred is not None:
+        s.observations.masters[event.subject.master].preferred = event.address, event.preferred
     return iter(())
 
 
@@ -404,6 +419,8 @@ OBSERVATION_UPDATES: dict[type[e.Event], Callable[[Situation, Any], Iterator[Eff
     e.PromotionPublished: _promotion_published,
     e.SettingChanged: _setting_changed,
     e.FailoverStarted: _failover_started,
+    e.ReplicaSelected: _replica_selected,
+    e.HistoryFound: _history_found,
     e.VoteCast: _voted,
     e.ReplicaConverted: _corrected,
     e.ReplicaRepointed: _corrected,

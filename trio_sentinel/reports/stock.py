@@ -10,8 +10,10 @@ from typing import Final
 
 from attrs import frozen
 
+from trio_sentinel.model.ledger import NO_REPLID, Point
 from trio_sentinel.model.observations import (
     ChannelObservation,
+    Dataset,
     MasterTimer,
     Observations,
     Opinion,
@@ -161,6 +163,7 @@ def _observe(master: Master, fields: Fields, observations: Observations) -> None
         master_link_down_ms=number(fields, "master-link-down-time"),
         priority=number(fields, "slave-priority", 100),
         repl_offset=number(fields, "slave-repl-offset"),
+        data=Dataset(point=Point(NO_REPLID, number(fields, "slave-repl-offset"))),
     )
     observations.servers[master.name, address] = observed
 

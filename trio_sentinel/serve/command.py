@@ -55,7 +55,7 @@ def make_parser() -> access.Parser:
         metavar="S",
         type=access.seconds,
         default=60.0,
-        help="how long a master that crashed waits to be replaced before it goes on as master (default: 60)",
+        help="how long a restarted master waits for a replica that may have newer data to replace it (default: 60)",
     )
     access.add_login(parser, timeout=False)
     parser.set_defaults(timeout=ANSWER_S)

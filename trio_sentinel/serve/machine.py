@@ -49,6 +49,16 @@ def saved_data(conf: ServerConf) -> Saved:
     return Saved(any=bool(head), history=facts.get("repl-id", ""), offset=number(facts, "repl-offset"))
 
 
+def signal_file(conf: ServerConf) -> Path:
+    """The file with which an operator lets the master start although a replica has more data."""
+    return Path(conf.dump).absolute().with_name("force-master.signal")
+
+
+def is_forced(conf: ServerConf) -> bool:
+    """Whether an operator has created the signal file."""
+    return os.path.exists(signal_file(conf))  # noqa: PTH110 - false where the directory cannot be read
+
+
 def _has_content(name: str) -> bool:
     with suppress(OSError):
         path = Path(name)

@@ -1,19 +1,19 @@
 """What a server should be when it starts, and who could take its place. Pure: no I/O, and times are arguments.
 
 1. The sentinels say who the master is. Every other server starts as its replica, whatever its own files say.
-2. The server that they name may have been the master until a moment ago, and have less on its disk than its replicas
-   have in memory. If it came back as a master, they would copy that. So it waits until one of them has taken over.
-3. Where no replica has more than itself, it is the master at once: at the very first start, and after a power failure
-   of all servers.
+2. The server that they name may have less on its disk than a replica has. As a master it would overwrite that replica,
+   so it compares positions as the sentinels do (``model/ledger.py``), and waits until a better replica has taken over.
 """
 
 from __future__ import annotations
 
+import enum
 from collections.abc import Iterable
 from typing import Final
 
 from attrs import frozen
 
+from trio_sentinel.model.ledger import Fork, Point, Timeline, note_fork
 from trio_sentinel.model.values import Address
 from trio_sentinel.serve.saved import Saved
 from trio_sentinel.wire.fields import Fields, address_of, flags_of, number
@@ -37,10 +37,14 @@ class Replica:
     unlinked_s: int | None = None
     """For how long it has had none; None when it has not had one since its own start."""
     priority: int = 100
-    history: str = ""
-    """The replication id to which the offset belongs."""
-    offset: int = 0
-    has_keys: bool = False
+    point: Point | None = None
+    replid2: tuple[str, int] | None = None
+    """With `second_repl_offset`."""
+    has_keys: bool | None = None
+    """None: unknown."""
+    loading: bool = False
+    away_s: float | None = None
+    """If the sentinel does not reach it: for how long."""
 
 
 def replica_of_info(address: Address, info: Fields) -> Replica:
@@ -49,31 +53,32 @@ def replica_of_info(address: Address, info: Fields) -> Replica:
     linked = info.get("master_link_status") == "up"
     # Before Redis 6 the time of a server that was never linked is that since 1970.
     was_linked = 0 <= unlinked_s <= number(info, "uptime_in_seconds") + 1
+    until = number(info, "second_repl_offset", -1)
     return Replica(
         address=address,
         is_master=info.get("role") == "master",
         linked=linked,
         unlinked_s=unlinked_s if was_linked and not linked else None,
         priority=number(info, "slave_priority", 100),
-        history=str(info.get("master_replid", "")),
-        offset=number(info, "slave_repl_offset"),
+        point=Point(str(info.get("master_replid", "")), number(info, "slave_repl_offset")),
+        replid2=(str(info.get("master_replid2")), until) if until > 0 else None,
+        loading=info.get("loading") == "1",
         has_keys=any(name.startswith("db") and name[2:].isdecimal() for name in info),
     )
 
 
-def replica_of_sentinel(fields: Fields) -> Replica | None:
-    """What a sentinel says of a replica that cannot be asked; None when it is down."""
-    if {"s_down", "disconnected", "o_down"} & flags_of(fields):
-        return None
-    linked = fields.get("master-link-status") == "ok"
+def replica_of_sentinel(fields: Fields) -> Replica:
+    """What a sentinel reports of a replica."""
+    away = not {"s_down", "disconnected"}.isdisjoint(flags_of(fields))
+    linked = not away and fields.get("master-link-status") == "ok"
     unlinked_ms = number(fields, "master-link-down-time")
     return Replica(
         address=address_of(fields),
         answers=False,
         linked=linked,
-        unlinked_s=unlinked_ms // 1000 if unlinked_ms > 0 and not linked else None,
+        unlinked_s=unlinked_ms // 1000 if unlinked_ms > 0 and not (linked or away) else None,
         priority=number(fields, "slave-priority", 100),
-        offset=number(fields, "slave-repl-offset"),
+        away_s=number(fields, "last-ok-ping-reply") / 1000 if away else None,
     )
 
 
@@ -108,26 +113,38 @@ def standing_of(
     )
 
 
-def with_more_data(standing: Standing, saved: Saved) -> Replica | None:
-    """A replica that may have writes which the master lost when its process ended; None if there is none. `saved` is
-    what the master has on its disk."""
-    if standing.paused and saved.any and saved.is_log:
-        return None  # nobody would replace it, and only a machine that lost its power can have lost a write
-    return next((one for one in standing.replicas if _has_more(standing, one, saved)), None)
+class Lead(enum.IntEnum):
+    """What a replica has beyond the files of the master."""
+
+    NONE = 0
+    POSSIBLE = 1
+    """It may have more. The master waits for a limited time."""
+    CERTAIN = 2
+    """It has more, or the master has nothing. Only an operator can let the master start."""
 
 
-def _has_more(standing: Standing, replica: Replica, saved: Saved) -> bool:
-    if replica.is_master:
-        return True  # it is being promoted
-    if replica.priority == 0:
-        return False  # sentinels never promote it
-    if saved.history and saved.history == replica.history:
-        return replica.offset > saved.offset
-    if replica.linked:
-        return True  # the end of the master's process has not been noticed there
-    if replica.unlinked_s is not None and replica.unlinked_s <= standing.silent_s + SLACK_S:
-        return True  # it was linked until the end
-    return replica.has_keys and not saved.any
+def lead_of(standing: Standing, replica: Replica, saved: Saved) -> Lead:
+    """Compare a replica with what the master has on its disk."""
+    in_sync, mine = is_in_sync(standing, replica), Point(saved.history, saved.offset)
+    if not saved.any and (replica.has_keys is not False or replica.loading):
+        return Lead.CERTAIN
+    if replica.is_master or not saved.any:
+        return Lead.POSSIBLE if replica.is_master or in_sync else Lead.NONE  # it is being promoted, or could be
+    if replica.priority == 0 or (saved.is_log and standing.paused):
+        return Lead.NONE  # nobody would replace the master. An append-only file lacks writes only after a power failure
+    if replica.point is not None and not replica.loading and not saved.is_log:
+        forks: dict[str, Fork] = {}
+        if replica.replid2 is not None:
+            note_fork(forks, replica.point.replid, *replica.replid2)
+        timeline = Timeline([mine.replid, replica.point.replid] if in_sync else [mine.replid], forks)
+        return Lead.CERTAIN if timeline.position(replica.point) > timeline.position(mine) else Lead.NONE
+    left_with_it = replica.away_s is not None and replica.away_s <= standing.silent_s + SLACK_S
+    return Lead.POSSIBLE if in_sync or (not saved.is_log and (replica.loading or left_with_it)) else Lead.NONE
+
+
+def is_in_sync(standing: Standing, replica: Replica) -> bool:
+    """Whether a replica had its link to the master until that ended."""
+    return replica.linked or (replica.unlinked_s is not None and replica.unlinked_s <= standing.silent_s + SLACK_S)
 
 
 def can_take_over(replica: Replica) -> bool:
@@ -136,9 +153,13 @@ def can_take_over(replica: Replica) -> bool:
     return replica.priority > 0 and not replica.is_master and (replica.answers or replica.linked)
 
 
-def may_force(standing: Standing) -> bool:
-    """Whether a forced failover may be ordered for a master that is dead. Where one is under way, stock sentinels that
-    find the master dead by themselves could promote another replica in the same epoch."""
+def may_force(standing: Standing, ahead: Iterable[Replica]) -> bool:
+    """Whether a forced failover may be requested for a master that is dead. It does not wait for better replicas, so an
+    in-sync one must be there, or all of them with data. Where one is in flight, Redis Sentinels that find the master
+    dead by themselves could promote another replica in the same epoch."""
     if standing.failing_over or standing.paused:
+        return False
+    complete = all(one.has_keys and not one.loading for one in standing.replicas)
+    if not complete and not any(is_in_sync(standing, one) and not one.loading for one in ahead):
         return False
     return not standing.is_stock or standing.down_after_ms - standing.silent_s * 1000 > FORCED_MS

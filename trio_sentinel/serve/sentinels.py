@@ -18,7 +18,7 @@ from trio_sentinel.model.values import Address
 from trio_sentinel.reports.standing import OrdersReport
 from trio_sentinel.serve.rules import Replica, Standing, replica_of_info, replica_of_sentinel, standing_of
 from trio_sentinel.wire import documents
-from trio_sentinel.wire.fields import address_of, info_fields
+from trio_sentinel.wire.fields import address_of, flags_of, info_fields
 from trio_sentinel.wire.resp3 import ErrorText, as_map
 
 MAX_REPLICAS: Final = 16
@@ -60,14 +60,15 @@ class Sentinels:
                 found = await at_once(self._look_at, map(as_map, listed[:MAX_REPLICAS]))
                 is_stock = isinstance(answers[2], ErrorText)
                 paused = not is_stock and _is_paused(self.name, answers[2])
-                return standing_of(master, filter(None, found), paused=paused, is_stock=is_stock)
+                return standing_of(master, found, paused=paused, is_stock=is_stock)
         return None
 
-    async def _look_at(self, fields: dict[str, Any]) -> Replica | None:
-        """Ask a replica itself: a sentinel knows only what it was some seconds ago."""
-        address = address_of(fields)
-        info = await self.info(address)
-        return replica_of_sentinel(fields) if info is None else replica_of_info(address, info)
+    async def _look_at(self, fields: dict[str, Any]) -> Replica:
+        """Ask a replica itself: a sentinel knows only what it was some seconds ago. One that the sentinel marks as down
+        may be a foreign server, and is not asked."""
+        known = replica_of_sentinel(fields)
+        info = None if "s_down" in flags_of(fields) else await self.info(known.address)
+        return known if info is None else replica_of_info(known.address, info)
 
     async def info(self, server: Address) -> dict[str, str] | None:
         """INFO of a server; None if it cannot be had."""

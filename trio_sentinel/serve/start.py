@@ -8,13 +8,15 @@ import trio
 
 from trio_sentinel.interfaces import Log
 from trio_sentinel.model.values import Address, Level
-from trio_sentinel.serve.machine import is_here, saved_data
-from trio_sentinel.serve.rules import may_force, with_more_data
+from trio_sentinel.serve.machine import is_forced, is_here, saved_data, signal_file
+from trio_sentinel.serve.rules import Lead, Replica, Standing, lead_of, may_force
 from trio_sentinel.serve.sentinels import Sentinels, wait_named
 from trio_sentinel.serve.server_conf import ServerConf
 
 AGAIN_S: Final = 1.0
 """The time between two checks of the replicas while one of them should take over."""
+AWAY_S: Final = 10.0
+"""How long a master with a dump waits for a replica that stopped together with it."""
 PATIENCE_S: Final = 2.0
 """Sentinels that do not answer in this time are worth a line in the log."""
 TELL_S: Final = 30.0
@@ -22,31 +24,47 @@ TELL_S: Final = 30.0
 
 
 async def find_master(sentinels: Sentinels, conf: ServerConf, timeout_s: float, log: Log) -> Address | None:
-    """The server to follow; None if this one should be the master. Waits for sentinels as long as it takes, and for a
-    replica to replace this server `timeout_s` at most."""
-    until = float("inf")
+    """The server to follow; None if this one should be the master. Waits as long as it takes for sentinels, and while a
+    replica has more data. For one that only may have more, it waits `timeout_s` at most."""
+    began, said = None, ""
     while True:
         named = await _wait_named(sentinels, log)
         if not await is_here(named, conf):
             return named
         told, standing = sentinels.told, await sentinels.standing()
         if standing is not None:
-            better = with_more_data(standing, saved_data(conf))
-            if better is None:
+            saved = saved_data(conf)
+            leads = {one: lead for one in standing.replicas if (lead := lead_of(standing, one, saved))}
+            if not leads or is_forced(conf):
                 return None
-            if until == float("inf"):
-                until = trio.current_time() + timeout_s
+            began, better = began or trio.current_time(), max(leads, key=lambda one: (leads[one], bool(one.has_keys)))
+            limit_s = timeout_s if better.away_s is None else min(timeout_s, AWAY_S)
+            if leads[better] is Lead.POSSIBLE and trio.current_time() - began >= limit_s:
                 log(
-                    Level.NOTICE,
-                    f"This server was the master, and waits until one with newer data replaces it: {better.address}",
+                    Level.WARNING, f"No replica has taken over for {limit_s:g} s: this server goes on with its own data"
                 )
-            elif trio.current_time() >= until:
-                log(Level.WARNING, f"Nobody has replaced this server for {timeout_s:g} s: it goes on with its own data")
                 return None
-            if may_force(standing):
+            if (text := _why_it_waits(sentinels.name, conf, standing, better, leads[better])) != said:
+                log(Level.WARNING if leads[better] is Lead.CERTAIN else Level.NOTICE, said := text)
+            if may_force(standing, leads):
                 await order_replacement(sentinels, log)
         with trio.move_on_after(AGAIN_S):
             await sentinels.changed(told)
+
+
+def _why_it_waits(name: str, conf: ServerConf, standing: Standing, better: Replica, lead: Lead) -> str:
+    if better.has_keys is None and lead is Lead.CERTAIN:
+        text = f"This server is the master and has no data. It waits for {better.address}, which may have some"
+        text += f". If that replica is gone for good: trio-sentinel forget {name} {better.address}"
+    else:
+        has = "has" if lead is Lead.CERTAIN else "may have"
+        text = f"This server was the master, and waits until it is replaced: {better.address} {has} newer data"
+    if standing.paused:
+        text += f". Failovers are paused; to allow them: trio-sentinel resume {name}"
+    if lead is Lead.CERTAIN:
+        pause = "" if standing.paused else "pause failovers, then "
+        text += f". To overwrite the replicas on purpose, as in a restore: {pause}touch {signal_file(conf)}"
+    return text
 
 
 async def _wait_named(sentinels: Sentinels, log: Log) -> Address:

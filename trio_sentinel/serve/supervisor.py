@@ -22,8 +22,10 @@ from trio_sentinel.serve.machine import (
     CANNOT_START,
     ended_with,
     is_first_process,
+    is_forced,
     is_here,
     is_taken,
+    signal_file,
     start_server,
     status_of,
 )
@@ -91,6 +93,7 @@ class Supervisor:
                 master = await find_master(sentinels, plan.conf, plan.failover_timeout_s, self._log)
             if self._stop.is_set():
                 return 0
+            self._use_up_signal_file(is_master=master is None)
             self._log(Level.NOTICE, f"Starting the server as {f'replica of {master}' if master else 'master'}")
             try:
                 self._server = server = await start_server(with_master(plan.words, master, plan.conf))
@@ -112,6 +115,20 @@ class Supervisor:
         async with move_on_when(self._stop.wait):
             await self._see_to_replacement()
         return status_of(code)
+
+    def _use_up_signal_file(self, *, is_master: bool) -> None:
+        """The signal file counts for one start only."""
+        if not is_forced(self._plan.conf):
+            return
+        path = signal_file(self._plan.conf)
+        meaning = (
+            "the replicas will copy this server's data" if is_master else "ignored, as another server is the master"
+        )
+        self._log(Level.WARNING, f"Found {path}: {meaning}")
+        try:
+            path.unlink()
+        except OSError as error:
+            self._log(Level.WARNING, f"Remove {path}, or it counts for the next start too: {error.strerror}")
 
     async def _listen(self, *, task_status: trio.TaskStatus[None]) -> None:
         """Take signals: the server gets them, but it must hand over before it stops."""

@@ -127,6 +127,7 @@ FIELDS: Final[dict[type[e.Event], Callable[[Any], dict[str, Any]]]] = {
     e.PeerForgotten: _about,
     e.ReplicaForgotten: _about,
     e.ServerRebooted: lambda event: _about(event, run_id=event.run_id),
+    e.HistoryFound: lambda event: _about(event, why=event.warning),
     e.RoleReported: lambda event: _about(event, reported_role=_ROLES[event.role]),
     e.ReplicaConverted: _about,
     e.ReplicaRepointed: _about,

@@ -193,6 +193,21 @@ def _failover_held(event: e.FailoverHeld) -> Notifications:
 # ---------------------------------------------------------------- rows: topology
 
 
+def _replica_found(event: e.ReplicaFound) -> Notifications:
+    if event.upstream:
+        return (log_line(NOTICE, f"{event.subject.master} replicates from {event.address}: checking that server"),)
+    return (notification(NOTICE, "+slave", str(event.subject)),)
+
+
+def _history_found(event: e.HistoryFound) -> Notifications:
+    return (log_line(WARNING, f"{event.subject} {event.warning}"),) if event.warning else ()
+
+
+def _went_down(event: e.WentDown) -> Notifications:
+    told = notification(WARNING, "+sdown", str(event.subject))
+    return (told, log_line(WARNING, f"{event.subject} is down: {event.why}. {event.hint}")) if event.hint else (told,)
+
+
 def _peer_moved(event: e.PeerMoved) -> Notifications:
     text = f"{event.subject} ip {event.announced_host} port {event.address.port} for {event.run_id}"
     return (notification(NOTICE, "+sentinel-address-switch", text),)
@@ -297,7 +312,7 @@ TABLE: Final[dict[type[e.Event], _Row]] = {
     e.StandingOrderTaken: _order_taken,
     e.StandingOrderEnded: _order_ended,
     e.StandingOrderExpired: _order_expired,
-    e.ReplicaFound: _about_subject((NOTICE, "+slave")),
+    e.ReplicaFound: _replica_found,
     e.PeerFound: _about_subject((NOTICE, "+sentinel")),
     e.PeerMoved: _peer_moved,
     e.PeerAddressSpread: _peer_address_spread,
@@ -306,14 +321,15 @@ TABLE: Final[dict[type[e.Event], _Row]] = {
     e.ReplicaForgotten: _forgotten,
     e.ServerRebooted: _about_subject((NOTICE, "+reboot")),
     e.ServerIdentified: _not_published,
-    e.HistoryFound: _not_published,
+    e.HistoryFound: _history_found,
+    e.InSyncChanged: _not_published,
     e.RebootOver: _not_published,
     e.RoleReported: _role_reported,
     e.ReplicaConverted: _about_subject((NOTICE, "+convert-to-slave")),
     e.ReplicaRepointed: _about_subject((NOTICE, "+fix-slave-config")),
     e.MasterSwitched: _master_switched,
     e.ConfigEpochAdopted: _epoch_adopted,
-    e.WentDown: _about_subject((WARNING, "+sdown")),
+    e.WentDown: _went_down,
     e.CameBack: _about_subject((WARNING, "-sdown")),
     e.AgreedDown: lambda event: (
         notification(WARNING, "+odown", f"{event.subject} #quorum {event.agreed}/{event.quorum}"),

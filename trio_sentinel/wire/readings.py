@@ -44,6 +44,9 @@ _OLD_REPLICA: Final = re.compile(rb"([^,=]*),([0-9]{1,5}),")
 
 _HEADER: Final = b"# Replication\r\n"
 _LOADING_KEY: Final = b"\r\nloading:"
+_AOF_KEY: Final = b"\r\naof_current_size:"
+_LOADED_KEY: Final = b"\r\nrdb_last_load_keys_loaded:"
+_PERSISTENCE_SECTION: Final = 4096  # bytes, at most
 _KEYSPACE: Final = b"# Keyspace\r\n"
 _RUN_ID_KEY: Final = b"run_id:"
 _RUN_ID_SIZE: Final = 40
@@ -79,7 +82,7 @@ def info(text: bytes, max_replicas: int = MAX_REPLICAS) -> InfoReading:
                 unusable[_shown_replica(value)] = None
             elif len(replicas) < max_replicas:
                 replicas[address] = _lag_ms(value)
-    reading = _reading(fields, replicas, _run_id(text), _keys(text), _uptime_ms(text), _loading(text))
+    reading = _reading(fields, replicas, text)
     return replace(reading, unusable=tuple(unusable)[:MAX_UNUSABLE]) if unusable else reading
 
 
@@ -113,21 +116,15 @@ _OF_REPLICAS: Final = _OF_ALL | {
 _ROLES: Final = {b"master": Role.MASTER, b"slave": Role.REPLICA}
 
 
-def _reading(
-    fields: dict[bytes, bytes],
-    replicas: dict[Address, int],
-    run_id: str | None,
-    keys: int | None,
-    uptime_ms: int | None,
-    loading: bool | None,
-) -> InfoReading:
+def _reading(fields: dict[bytes, bytes], replicas: dict[Address, int], text: bytes) -> InfoReading:
     status = fields.get(b"master_link_status")
     announced = _number(fields.get(b"replica_announced"))
     state = fields.get(b"master_failover_state")
     host = fields.get(b"master_host")
     until = _number(fields.get(b"second_repl_offset"))
+    persistence = text.find(_LOADING_KEY)
     return InfoReading(
-        run_id=run_id,
+        run_id=_run_id(text),
         role=_ROLES.get(fields.get(b"role", b"")),
         replicas=tuple(replicas),
         heard_ago_ms=tuple(replicas.values()) if any(replicas.values()) else (),
@@ -143,15 +140,19 @@ def _reading(
         replid=_history(fields.get(b"master_replid", b"")),
         replid2=_history(fields.get(b"master_replid2", b"")),
         replid2_until=-1 if until is None else until,
-        keys=keys,
-        uptime_ms=uptime_ms,
-        loading=loading,
+        keys=_keys(text),
+        uptime_ms=_uptime_ms(text),
+        loading=None if persistence < 0 else text.startswith(b"1", persistence + len(_LOADING_KEY)),
+        aof_bytes=_persisted(text, persistence, _AOF_KEY),
+        loaded_keys=_persisted(text, persistence, _LOADED_KEY),
     )
 
 
-def _loading(text: bytes) -> bool | None:
-    at = text.find(_LOADING_KEY)
-    return None if at < 0 else text.startswith(b"1", at + len(_LOADING_KEY))
+def _persisted(text: bytes, section: int, key: bytes) -> int | None:
+    """A number in ``# Persistence``, whose first line is at `section`."""
+    at = -1 if section < 0 else text.find(key, section, section + _PERSISTENCE_SECTION)
+    found = None if at < 0 else _COUNT.match(text, at + len(key))
+    return None if found is None else int(found[0])
 
 
 def _uptime_ms(text: bytes) -> int | None:

@@ -137,9 +137,24 @@ def about_data(master: MasterSnapshot, servers: Sequence[Server]) -> Iterator[Fi
                 about=str(server.address),
                 code="no-persistence",
                 text="The master writes nothing to its disk. If it restarts before a failover, it is empty, and its "
-                "replicas copy that",
-                hint="Set appendonly yes or save there, or do not let it restart by itself",
+                "replicas may copy that before a sentinel can stop them",
+                hint="Set appendonly yes or save there, or start it with trio-sentinel serve",
             )
+    if len(servers) > 1 and (hasty := [str(one.address) for one in reached if _syncs_immediately(one)]):
+        yield Finding(
+            level="warning",
+            about=master.name,
+            code="no-sync-delay",
+            text=f"A full resynchronisation starts without delay on {', '.join(hasty)}. If the master restarts with "
+            "older data, its replicas can copy that before a sentinel has promoted one of them",
+            hint="Set repl-diskless-sync yes and repl-diskless-sync-delay 5, or start the servers with trio-sentinel "
+            "serve",
+        )
+
+
+def _syncs_immediately(server: Server) -> bool:
+    config = server.config or {}
+    return config.get("repl-diskless-sync") == "no" or config.get("repl-diskless-sync-delay") == "0"
 
 
 def about_masterauth(

@@ -45,6 +45,8 @@ ASKED: Final = (
     "min-slaves-to-write",
     "save",
     "appendonly",
+    "repl-diskless-sync",
+    "repl-diskless-sync-delay",
 )
 HELLOS_S: Final = 2.5
 """Each sentinel says hello every two seconds."""

@@ -207,7 +207,10 @@ def replicas(s: Situation, master: Master) -> list[Departure[Address]]:
         elif listed.isdisjoint(s.state.address_keys(address)):  # else the master has a connection to it
             kept_ms = (MASTER_REPLACED_MS, NEVER_MS) if _was_master(observed, replica) else (REPLACED_MS, LOST_MS)
             heard_at_ms, since_ms = observed.command.lost_at_ms or 0, replica.s_down_since_ms or 0
-            gone.append(_Place(address, observed.came_at_ms, heard_at_ms, since_ms, kept_ms))
+            # The first master is known from the file, a moment before the replicas that it has had all along.
+            first = replica.was_master and observed.came_at_ms is None
+            came_at_ms = s.observations.masters[master.name].since_ms if first else observed.came_at_ms
+            gone.append(_Place(address, came_at_ms, heard_at_ms, since_ms, kept_ms))
     return _departures(gone, here)
 
 

@@ -10,7 +10,7 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from trio_sentinel.model import belonging, candidacy, rollback
+from trio_sentinel.model import belonging, candidacy, restarts
 from trio_sentinel.model.events import (
     Abort,
     ConfigEpochAdopted,
@@ -30,7 +30,7 @@ from trio_sentinel.model.events import (
     WritersPaused,
 )
 from trio_sentinel.model.observations import lag_bytes
-from trio_sentinel.model.ranking import SOON_BYTES, Ranking, has_the_only_data, is_ready_soon, rank
+from trio_sentinel.model.ranking import SOON_BYTES, Ranking, awaited, has_the_only_data, is_ready_soon, rank
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import (
     Failover,
@@ -71,7 +71,7 @@ DEMOTION_MS = 1000
 """How long such a master may take to become a replica, and the candidate to show that it has everything."""
 GAVE_UP_MS = 1000
 """A master whose INFO shows no handover this long after the order has refused it or given up."""
-EXCHANGED = "is another process now, without the data that it was chosen for"
+EXCHANGED = "is another process now, and may lack the data that it was chosen for"
 
 
 def check(s: Situation, master: Master) -> Iterator[Event]:
@@ -126,7 +126,7 @@ def _nothing(s: Situation, master: Master, failover: Failover, phase: Phase) -> 
 def wanted_info_since_ms(s: Situation, master: Master, failover: Failover) -> Millis:
     """From when on an INFO is recent enough to choose by: once the master is down, offsets no longer move. One that was
     started again with older data counts as down, and replicas copy it."""
-    if master.s_down and master.s_down_since_ms is not None and not rollback.is_back(s, master):
+    if master.s_down and master.s_down_since_ms is not None and not restarts.is_back(s, master):
         return min(master.s_down_since_ms, failover.phase_since_ms)
     return failover.phase_since_ms
 
@@ -171,17 +171,25 @@ def _select(s: Situation, master: Master, failover: Failover, phase: SelectingRe
         if waited or not any(_was_lost_just_now(s, master, replica) for replica in master.replicas.values()):
             yield from _without_replica(s, master, failover, ranking)
         return
-    if failover.mode is FailoverMode.AUTOMATIC and rollback.is_back(s, master):
-        if not rollback.has_lost_writes(s, master, ranking.best):  # it has copied the master, which is as good
-            yield _abort(s, master, Abort.NO_GOOD_REPLICA)
-            return
+    if failover.mode is FailoverMode.AUTOMATIC and (why := _why_not_yet(s, master, ranking.best)):
+        yield _abort(s, master, Abort.NO_GOOD_REPLICA, why)
+        return
     yield ReplicaSelected(
         subject=s.state.subject_of_replica(master, ranking.best),
         address=ranking.best,
         not_chosen=tuple((address, reason.text) for address, reason in ranking.not_chosen.items()),
         lag_bytes=lag_bytes(s.server(master), s.server(master, ranking.best)),
+        preferred=None if moved else ranking.preferred,
         at_ms=s.now_ms,
     )
+
+
+def _why_not_yet(s: Situation, master: Master, best: Address) -> str:
+    """Why the best replica is not promoted automatically, by what its newest INFO shows; empty if it is."""
+    if restarts.is_back(s, master) and not restarts.is_ahead(s, master, master.replicas[best]):
+        return f"{best} has no more than the restarted master"
+    better = awaited(s, master)
+    return "" if better is None else f"{better[0]} may have more data than {best}, and may be back in a moment"
 
 
 def _without_replica(s: Situation, master: Master, failover: Failover, ranking: Ranking) -> Iterator[Event]:
@@ -512,7 +520,9 @@ def unpause_writers(s: Situation, master: Master) -> Iterator[Event]:
 def switch(s: Situation, master: Master, new: Address, config_epoch: int, *, by: Subject | None) -> MasterSwitched:
     """The switch to `new`: the old master joins the replicas, the new one leaves them (protocol/failover.md 4)."""
     state = s.state
-    replicas = [address for address in master.replicas if not state.same_address(address, new)]
+    replicas = [
+        one.address for one in master.replicas.values() if not (one.upstream or state.same_address(one.address, new))
+    ]
     if not state.names_same_server(master.address, new):
         replicas.append(master.address)
     old = master.address if by is None else master.current_address

@@ -6,10 +6,10 @@ from collections.abc import Iterator
 
 from msgspec.structs import replace
 
-from trio_sentinel.model import crash, rollback
+from trio_sentinel.model import crash, positions, restarts
 from trio_sentinel.model.events import CameBack, Event, WentDown
-from trio_sentinel.model.observations import NEVER_MS, LinkObservation, is_login_error
-from trio_sentinel.model.reasons import Code, length
+from trio_sentinel.model.observations import NEVER_MS, LinkObservation, ServerObservation, is_login_error
+from trio_sentinel.model.reasons import HINTS, Code, length
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master, Peer, Replica
 from trio_sentinel.model.values import Address, Millis, Role, RunId, Subject
@@ -71,13 +71,15 @@ def doubts(s: Situation, master: Master) -> Iterator[tuple[Code, Millis, Millis]
     unknown = observed.command.open and not observed.identified  # the right server may be there again
     if observed.foreign and (master.s_down or not unknown):
         yield Code.FOREIGN_MASTER, observed.foreign_since_ms, master.settings.down_after_ms
-    if master.role is Role.REPLICA:
+    if master.role is Role.REPLICA and not positions.copies_outside_server(s, master):
         wrong_role_ms = master.settings.down_after_ms + UNTOLD_PERIODS * s.state.timing.publish_period_ms
         if observed.restarted_at_ms is not None and master.role_since_ms <= observed.restarted_at_ms:
             wrong_role_ms = RESTARTED_MS  # its first configuration makes it a replica, and nobody is the master
         yield Code.MASTER_IS_REPLICA, master.role_since_ms, wrong_role_ms
-    if (former := observed.former) is not None and rollback.replica_with_lost_writes(s, master) is not None:
-        yield Code.MASTER_LOST_DATA, former.at_ms, 0
+    if observed.restart is not None and restarts.successor(s, master) is not None:
+        yield Code.MASTER_LOST_DATA, observed.restart.seen_at_ms, 0
+    if observed.loading and (since_ms := restarts.loading_since_ms(s, master)) is not None:
+        yield Code.LOADING, since_ms, master.settings.down_after_ms
     if master.rebooting_since_ms is not None:
         yield Code.MASTER_REBOOTED, master.rebooting_since_ms, master.settings.reboot_down_after_ms
 
@@ -110,7 +112,9 @@ def _why_down(s: Situation, master: Master) -> str:
     if Code.MASTER_IS_REPLICA in found:
         return "it says that it is a replica"
     if Code.MASTER_LOST_DATA in found:
-        return "it was started again without writes that a replica has"
+        return "it restarted, and cannot prove that it has the writes that a replica has"
+    if Code.LOADING in found:
+        return "it is still loading its data, and an in-sync replica can take over"
     return "it was started again and does not answer yet" if Code.MASTER_REBOOTED in found else ""
 
 
@@ -120,16 +124,26 @@ def check(s: Situation, master: Master) -> Iterator[Event]:
     if (down := _is_down(s, master, _master_down(s, master))) != master.s_down:
         event = _changed(s, state.subject_of_master(master), master.address, None, down=down)
         if isinstance(event, WentDown):
-            event = replace(event, why=_why_down(s, master), failing_ms=failing_ms(s, master))
+            restarted = any(code in (Code.MASTER_LOST_DATA, Code.LOADING) for code, _, _ in doubts(s, master))
+            hint = HINTS[Code.MASTER_LOST_DATA].format(master=master.name) if restarted else ""
+            event = replace(event, why=_why_down(s, master), hint=hint, failing_ms=failing_ms(s, master))
         yield event
     for replica in master.replicas.values():
-        silent = _silent(s, s.server(master, replica.address), down_after_ms, was_down=replica.s_down)
-        if (down := _is_down(s, replica, silent)) != replica.s_down:
+        observed = s.server(master, replica.address)
+        silent = _silent(s, observed, down_after_ms, was_down=replica.s_down)
+        if (down := _is_down(s, replica, silent) or _may_be_foreign(s, replica, observed)) != replica.s_down:
             yield _changed(s, state.subject_of_replica(master, replica.address), replica.address, None, down=down)
     for peer in master.peers.values():
         silent = _silent(s, s.peer(peer.run_id), down_after_ms, was_down=peer.s_down)
         if (down := _is_down(s, peer, silent)) != peer.s_down:
             yield _changed(s, state.subject_of_peer(master, peer.run_id, peer.address), None, peer.run_id, down=down)
+
+
+def _may_be_foreign(s: Situation, replica: Replica, observed: ServerObservation) -> bool:
+    """Clients read from replicas that are not down. So a foreign server is down, and a server that is back stays down
+    for the moment until its INFO shows whose it is."""
+    asked = observed.polling.in_flight and s.now_ms - (observed.polling.sent_at_ms or 0) < ANSWER_MS
+    return replica.upstream or bool(observed.foreign) or (replica.s_down and asked and not observed.identified)
 
 
 def _is_down(s: Situation, known: Master | Replica | Peer, silent: bool) -> bool:

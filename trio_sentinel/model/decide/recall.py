@@ -9,8 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from trio_sentinel.model.events import Event, HistoryFound, PeerFound, ReplicaFound
-from trio_sentinel.model.histories import MAX_HISTORIES
+from trio_sentinel.model.events import Event, PeerFound, ReplicaFound
 from trio_sentinel.model.in_force import forgets_replica, forgets_sentinel
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master
@@ -23,9 +22,6 @@ def check(s: Situation, master: Master) -> Iterator[Event]:
     before = timer.forgotten
     if before is None or not (master.s_down or master.role is Role.REPLICA):
         return
-    histories = tuple(timer.kin.histories)[-MAX_HISTORIES:]
-    if histories and not master.histories:  # by these the replicas are recognised after a restart
-        yield HistoryFound(subject=s.state.subject_of_master(master), histories=histories)
     for address in before.replicas:
         known = (master.address, *master.replicas)
         if any(s.state.same_address(address, one) for one in known) or forgets_replica(s, master, address):

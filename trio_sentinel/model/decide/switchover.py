@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 
 from trio_sentinel.model.events import Event
-from trio_sentinel.model.in_force import drain_of, over
+from trio_sentinel.model.in_force import drain_of, over, pause_of
 from trio_sentinel.model.inputs import SwitchoverAsked
 from trio_sentinel.model.ranking import Ranking, is_ready_soon, rank
 from trio_sentinel.model.reasons import Code, Reason, because, length
@@ -17,7 +17,7 @@ from trio_sentinel.model.refusals import Refusal, Refused
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.standing import StandingOrder
 from trio_sentinel.model.state import FailoverMode, Master, Switchover
-from trio_sentinel.model.values import MAX_EPOCH, Address, Millis
+from trio_sentinel.model.values import MAX_EPOCH, Address, Millis, Origin
 
 Start = Callable[[Situation, Master, FailoverMode, Switchover], Iterator[Event]]
 
@@ -61,6 +61,32 @@ def leave(s: Situation, master: Master, start: Start) -> Iterator[Event]:
         yield from start(s, master, FailoverMode.COORDINATED, order)
 
 
+def honour_priority(s: Situation, master: Master, start: Start) -> Iterator[Event]:
+    """After a failover that passed over the preferred replica for its replication lag, hand over to it. It is tried
+    once, when that replica follows the new master, and not during a pause."""
+    to = _preferred(s, master)
+    if to is None or s.now_ms - s.observations.masters[master.name].followed_at_ms < TWICE_MS or pause_of(s, master):
+        return
+    observed = s.server(master, to)
+    if (
+        observed.master_link_up
+        and s.follows(observed, master.address)
+        and next(in_the_way(s, master, to), None) is None
+    ):
+        origin = Origin(name=f"the sentinel {s.state.my_id[:8]}", reason="its replica-priority is better")
+        order = Switchover(to=to, until_ms=s.now_ms + LEAVE_MS, origin=origin)
+        yield from start(s, master, FailoverMode.COORDINATED, order)
+
+
+def _preferred(s: Situation, master: Master) -> Address | None:
+    """The replica to hand over to, for `failover-timeout` after this sentinel's failover."""
+    timer = s.observations.masters[master.name]
+    if timer.preferred is None or s.now_ms - timer.followed_at_ms > master.settings.failover_timeout_ms + TWICE_MS:
+        return None
+    promoted, preferred = timer.preferred
+    return preferred if promoted == master.address and preferred in master.replicas else None
+
+
 def _is_mine(s: Situation, master: Master, order: StandingOrder) -> bool:
     """Whether this sentinel carries out an order: the one that got it does, or else the first of those that know it."""
     peers = s.observations.peers
@@ -79,6 +105,8 @@ def return_when_back(s: Situation, master: Master) -> Iterator[Event]:
 
 def due(s: Situation, master: Master) -> Iterator[Millis]:
     """When to look again whether a master can leave its machine, or a machine is back."""
+    if master.failover is None and _preferred(s, master) is not None:
+        yield s.now_ms + LEAVE_LOOK_MS
     if s.state.standing and master.failover is None:
         if any(drain_of(s, address) is not None for address in (master.address, *master.replicas)):
             yield s.now_ms + LEAVE_LOOK_MS

@@ -9,14 +9,13 @@ from collections.abc import Callable, Iterator
 
 from msgspec.structs import replace
 
-from trio_sentinel.model import belonging, trust
+from trio_sentinel.model import belonging, positions, restarts, trust
 from trio_sentinel.model.candidacy import stands
 from trio_sentinel.model.events import (
     Abort,
     ConfigEpochAdopted,
     Event,
     FailoverAborted,
-    HistoryFound,
     MasterSwitched,
     PeerAddressSpread,
     PeerEvicted,
@@ -24,17 +23,17 @@ from trio_sentinel.model.events import (
     PeerMoved,
     RebootOver,
     ReplicaConverted,
+    ReplicaForgotten,
     ReplicaFound,
     ReplicaRepointed,
     RoleReported,
     ServerIdentified,
     ServerRebooted,
 )
-from trio_sentinel.model.histories import MAX_HISTORIES, goes_on_from, has_just_restarted, is_older
 from trio_sentinel.model.hosts import fault_of
 from trio_sentinel.model.in_force import forgets_replica, forgets_sentinel, over
+from trio_sentinel.model.ledger import ancestry
 from trio_sentinel.model.observations import ServerObservation
-from trio_sentinel.model.ranking import follows_another
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import (
     Failover,
@@ -85,7 +84,6 @@ def hear_info(s: Situation, master: Master, replica: Replica | None, reading: In
         yield _identity(s, master, replica, reading.run_id)
     if replica is None and belonging.is_ours(s.server(master)):
         yield from _new_replicas(s, master, reading)
-        yield from _new_history(s, master, reading)
     if reading.role is not None and reading.role is not server.role:
         yield RoleReported(
             subject=subject_of(s, master, replica), address=server.address, role=reading.role, at_ms=s.now_ms
@@ -110,7 +108,7 @@ def _new_replicas(s: Situation, master: Master, reading: InfoReading) -> Iterato
         if count >= MAX_REPLICAS:
             return
         places = s.state.address_keys(address)
-        if usable(s, address) and known.isdisjoint(places):
+        if address.port and usable(s, address) and known.isdisjoint(places):  # port 0: it only fetches a backup
             if (forgotten := forgets_replica(s, master, address)) is not None:
                 heard_ago_ms = reading.heard_ago_ms[number] if reading.heard_ago_ms else 0
                 heard_at_ms = s.server(master).info_asked_at_ms - heard_ago_ms
@@ -123,20 +121,12 @@ def _new_replicas(s: Situation, master: Master, reading: InfoReading) -> Iterato
             yield ReplicaFound(subject=subject, address=address, at_ms=s.now_ms)
 
 
-def _new_history(s: Situation, master: Master, reading: InfoReading) -> Iterator[Event]:
-    if reading.replid in master.histories or reading.replid is None:
-        return  # nearly always
-    if reading.role is Role.MASTER and not s.server(master).loading:
-        before = [one for one in s.observations.masters[master.name].kin.histories if one != reading.replid]
-        histories = (*before[1 - MAX_HISTORIES :], reading.replid)
-        yield HistoryFound(subject=s.state.subject_of_master(master), histories=histories)
-
-
 def follow_replica(s: Situation, master: Master, reading: InfoReading, switch: Switch) -> Iterator[Event]:
     """The configured master has been a replica for as long as it is watched: somebody wrote an old file back, or the
-    address of a replica. Then the master that it follows is meant, unless something speaks against it. One that was the
-    master before is followed only where so many sentinels have done so that the others cannot elect a leader: they were
-    started later, and would not agree that the master is down.
+    address of a replica, or it is the target of a migration. The replication link alone does not make the other server
+    ours: a file, the journal or a peer must name it, or it must have been promoted over a server that has no replicas
+    of its own. One that was the master before is left only where so many sentinels have done so that the others cannot
+    elect a leader: they were started later, and would not agree that the master is down.
 
     The epoch stays, so one under which another address may have been told needs a witness: a sentinel that names this
     master under the same epoch. Any higher one comes with a hello, or with the next election.
@@ -157,7 +147,8 @@ def follow_replica(s: Situation, master: Master, reading: InfoReading, switch: S
     if s.state.same_address(new, master.address) or _has_other_data(s, master, reading):
         return
     known = next((one for one in master.replicas.values() if s.state.same_address(one.address, new)), None)
-    if known is not None and known.role is Role.REPLICA and s.server(master, known.address).info_at_ms is not None:
+    heard = known is not None and not known.upstream and s.server(master, known.address).info_at_ms is not None
+    if known is not None and heard and known.role is Role.REPLICA:
         return  # nobody is the master: all sentinels must call the same server down, so that one is promoted
     opinions = (s.opinion(master, run_id).known_hello for run_id in master.peers)
     told = (hello for hello in opinions if hello is not None and hello.config_epoch == master.config_epoch)
@@ -165,8 +156,27 @@ def follow_replica(s: Situation, master: Master, reading: InfoReading, switch: S
     needed = 0 if master.config_epoch == 0 else 1
     if observed.was_leading:
         needed = max(needed, master.voters - master.votes_needed + 1)  # after a RESET no peers are known
-    if witnesses >= needed:
+    if witnesses < needed:
+        return
+    if witnesses or observed.was_master or (known is not None and _is_successor(s, master, known)):
         yield replace(switch(s, master, new, master.config_epoch, None), follows=True)
+    elif known is None and not master.replicas and timer.outside != new:
+        yield ReplicaFound(subject=s.state.subject_of_replica(master, new), address=new, at_ms=s.now_ms, upstream=True)
+
+
+def _is_successor(s: Situation, master: Master, known: Replica) -> bool:
+    """Whether the server that the configured master replicates from belongs to this deployment: the file names it, or
+    it was promoted, as in a failover that the file does not know of. The source of a migration was not."""
+    return not known.upstream or s.server(master, known.address).replid2 is not None
+
+
+def check_upstream(s: Situation, master: Master) -> Iterator[Event]:
+    """Stop watching the server that the configured master replicates from, once it is known to be no successor."""
+    for known in [one for one in master.replicas.values() if one.upstream]:
+        followed = master.role is Role.REPLICA and s.follows(s.server(master), known.address)
+        if not followed or (s.server(master, known.address).told_by and not _is_successor(s, master, known)):
+            subject = s.state.subject_of_replica(master, known.address)
+            yield ReplicaForgotten(subject=subject, address=known.address, why="nothing shows that it belongs here")
 
 
 def _has_other_data(s: Situation, master: Master, reading: InfoReading) -> bool:
@@ -184,13 +194,15 @@ def correct(s: Situation, master: Master, replica: Replica, reading: InfoReading
     hello comes within it.
     """
     observed, failover = s.server(master, replica.address), master.failover
-    is_elsewhere = follows_another(s, master, observed)
+    is_elsewhere = positions.follows_another(s, master, observed)
     if reading.role is not Role.MASTER and not (is_elsewhere or observed.handing_over):
         return  # nearly always
     if (failover is not None and failover.promoted == replica.address) or not s.sane(master):
         return
     if not belonging.may_follow(s, master, replica.address, master.address):
         return
+    if restarts.is_on_trial(s, master) and restarts.is_ahead(s, master, replica):
+        return  # it may have the only copy of what the master has lost
     if s.same_server(replica, master):
         return  # the master under another name: it must not be ordered to follow itself
     if observed.corrected_at_ms is not None and s.now_ms - observed.corrected_at_ms < observed.correction_gap_ms:
@@ -233,43 +245,24 @@ def _follows_a_replica(s: Situation, master: Master, observed: ServerObservation
 
 def _was_replaced(s: Situation, master: Master, replica: Replica, observed: ServerObservation) -> bool:
     """Whether a server that says it is a master is one that was replaced, and takes writes that will be lost: it froze
-    or was cut off, or was started again. Then the current master has a newer history, or its process is a new one;
+    or was cut off, or was started again. Then it writes an older entry of the ledger, or its process is a new one;
     and a majority of sentinels still names the current master, so nobody has just promoted this one.
 
-    It may have been promoted again if there is an epoch above that of the configuration, if its data go on from those
-    of the current master, or if the same process has begun a history since the switch. Then the majority must have said
-    so two seconds after it was seen as a master, since its leader may need this long to save the promotion."""
+    It may have been promoted again if there is an epoch above that of the configuration, or if its data go on from
+    those of the current master. Then the majority must have said so two seconds after it was seen as a master, since
+    its leader may need this long to save the promotion."""
     if max(master.leader_epoch, s.observations.masters[master.name].vote_refused_epoch) > master.config_epoch:
         return False
-    if _is_back_with_less(s, s.server(master), observed):
-        return False
-    since_ms, period_ms = observed.restarted_at_ms, s.state.timing.publish_period_ms
-    if _has_older_history(s, master, observed):
+    since_ms, period_ms, entries = observed.restarted_at_ms, s.state.timing.publish_period_ms, master.ledger.replids
+    if observed.replid in entries[:-1]:
         since_ms = s.now_ms - 3 * period_ms
-    if since_ms is None:
+    if since_ms is None or observed.point is None:
         return False
-    timer, mine = s.observations.masters[master.name], s.server(master).replid
-    began = observed.restarted_at_ms is None and observed.replid_since_ms > timer.followed_at_ms
-    goes_on = goes_on_from(timer.kin, observed.replid or "", mine or "")
-    if began or goes_on or s.state.current_epoch > master.config_epoch:
+    if master.ledger.newest in ancestry(s.lineage(master).forks, observed.point) or (
+        s.state.current_epoch > master.config_epoch
+    ):
         since_ms = max(since_ms, replica.role_since_ms + period_ms)
     return _name_it(s, master, since_ms) > master.voters // 2
-
-
-def _is_back_with_less(s: Situation, master: ServerObservation, other: ServerObservation) -> bool:
-    """Whether the master was started again just now, and has fewer keys than another server. It may be replaced yet."""
-    return has_just_restarted(master, s.now_ms) and (master.keys or 0) < (other.keys or 0)
-
-
-def _has_older_history(s: Situation, master: Master, observed: ServerObservation) -> bool:
-    """Whether a server writes a history that was known here before that of the current master."""
-    mine = s.server(master)
-    if has_just_restarted(mine, s.now_ms) and observed.replid != mine.replid2:
-        return False  # its restart began the new history, perhaps after somebody promoted the other server
-    kin = s.observations.masters[master.name].kin
-    if observed.replid not in kin.histories and not goes_on_from(kin, mine.replid or "", observed.replid or ""):
-        return False  # it may only have answered first, when this sentinel was started
-    return is_older(kin, mine.replid, observed.replid)
 
 
 def _is_claimed(s: Situation, master: Master, replica: Replica) -> bool:
@@ -411,7 +404,7 @@ def _newer_configuration(s: Situation, master: Master, hello: Hello, switch: Swi
         yield ConfigEpochAdopted(subject=s.state.subject_of_master(master), epoch=hello.config_epoch)
         return
     by = s.state.subject_of_peer(master, hello.run_id, Address(hello.host, hello.port))
-    only_in_file = master.config_epoch == 0 and not s.observations.masters[master.name].kin.from_file
+    only_in_file = master.config_epoch == 0 and not s.observations.masters[master.name].lineage.from_file
     only_in_file = only_in_file and not any(_has_named(s, master, run_id) for run_id in master.peers)
     yield replace(switch(s, master, new, hello.config_epoch, by), only_in_file=only_in_file)
 

@@ -194,7 +194,7 @@ def is_left_paused(s: Situation, master: Master, observed: ServerObservation) ->
 
 def _is_first(s: Situation, observed: ServerObservation) -> bool:
     """Whether this is the master, and nobody was known before it. Then whoever answers there is believed."""
-    known = s.observations.masters[observed.master].kin.histories or s.state.masters[observed.master].peers
+    known = s.observations.masters[observed.master].lineage.histories or s.state.masters[observed.master].peers
     return observed.is_master and not known
 
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from trio_sentinel.model import belonging, crash, links, names, pace
+from trio_sentinel.model import belonging, crash, links, names, pace, positions, restarts
 from trio_sentinel.model import inputs as i
 from trio_sentinel.model.decide import (
     failover,
@@ -13,12 +13,11 @@ from trio_sentinel.model.effects import (
     TryLogin,
     TryOrders,
 )
-from trio_sentinel.model.histories import ROLLBACK_MS, has_just_restarted, note_origin
 from trio_sentinel.model.observations import (
     NEVER_MS,
-    Former,
     ServerObservation,
 )
+from trio_sentinel.model.ranking import WAIT_MS
 from trio_sentinel.model.situation import NO_MASTERS, Situation
 from trio_sentinel.model.state import (
     Master,
@@ -32,7 +31,6 @@ from trio_sentinel.model.values import (
     InfoReading,
     Millis,
     Role,
-    is_ip,
 )
 
 FAST_INFO_MS = 1000
@@ -100,8 +98,8 @@ def _info_due_ms(s: Situation, master: Master, observed: ServerObservation) -> M
         return sent_at_ms + FAST_INFO_MS  # after an error no more than one a second
     if not observed.identified and sent_at_ms < (observed.command.opened_at_ms or 0):
         return s.now_ms  # somebody else may have the address now
-    former = None if observed.is_master else s.server(master).former
-    if former is not None and sent_at_ms < former.at_ms:
+    restart = None if observed.is_master else s.server(master).restart
+    if restart is not None and sent_at_ms <= restart.seen_at_ms and observed.info_at_ms < restart.seen_at_ms:
         return s.now_ms  # before it copies what the master has now
     down_since_ms = master.s_down_since_ms
     if master.s_down and not observed.is_master and down_since_ms is not None and sent_at_ms < down_since_ms:
@@ -129,7 +127,7 @@ def _info_period_ms(s: Situation, master: Master, observed: ServerObservation) -
         return min(max((observed.info_at_ms - eager_since_ms) // 10, least_ms), FAST_INFO_MS)
     if master.o_down or master.s_down or master.failover is not None or observed.master_link_down_ms != 0:
         return min(FAST_INFO_MS, info_period_ms)
-    if has_just_restarted(s.server(master), s.now_ms):
+    if (restart := s.server(master).restart) is not None and s.now_ms - restart.seen_at_ms <= WAIT_MS:
         return min(FAST_INFO_MS, info_period_ms)
     replica = None if observed.is_master else master.replicas[observed.address]
     if replica is not None and replica.role is Role.MASTER and not s.same_server(replica, master):
@@ -187,6 +185,8 @@ def answered(s: Situation, heard: i.InfoHeard) -> tuple[str, ...] | None:
     observed.info_at_ms = s.now_ms
     _note_link(s, master, observed, reading)
     _note_restart(s, observed, reading)
+    if reading.loading is not None:
+        observed.set_loading(reading.loading, s.now_ms)
     belonging.note_info(s, master, observed, reading)
     observed.started_at_ms = None if reading.uptime_ms is None else s.now_ms - reading.uptime_ms
     if observed.is_master and (reading.unusable or any(one not in master.replicas for one in reading.replicas)):
@@ -195,19 +195,17 @@ def answered(s: Situation, heard: i.InfoHeard) -> tuple[str, ...] | None:
         links.allow(observed, "info")
     observed.info_text, observed.listed = heard.text, reading.replicas
     _note_replication(s, observed, reading)
-    if reading.loading is not None:
-        observed.loading = reading.loading
-    if observed.is_master and reading.role is Role.MASTER and not observed.loading:
-        observed.wrote_at_ms = s.now_ms
-        s.observations.masters[master.name].forgotten = None
-    _note_data(s, observed, reading)
+    if not observed.loading:  # a server that loads its file has no replication ID yet
+        _note_data(s, master, observed, reading)
     at_master = s.server(master)
-    if has_just_restarted(at_master, s.now_ms):
-        return (master.name,)  # it may have lost writes that this server has
+    if at_master.restart is not None or at_master.loading:
+        return (master.name,)  # this server may have to replace it
     if at_master.refused_since_ms is not None:
         return (master.name,)  # this server may have lost its link to it, too
     if observed.is_master and observed.foreign:
         return (master.name,)  # from now on its time runs, or goes on over a new connection
+    if not observed.is_master and master.replicas[observed.address].s_down != bool(observed.foreign):
+        return (master.name,)  # a foreign server counts as down
     return waiting
 
 
@@ -242,23 +240,18 @@ def _note_replication(s: Situation, observed: ServerObservation, reading: InfoRe
         observed.paused_at_offset = reading.written_offset
 
 
-def _note_data(s: Situation, observed: ServerObservation, reading: InfoReading) -> None:
-    """Which history its data have, and how many keys."""
-    observed.has_copied = reading.role is Role.REPLICA and (observed.has_copied or reading.master_link_up is True)
-    was_master = observed.is_master and observed.was_leading and reading.role is Role.REPLICA
-    kin = s.observations.masters[observed.master].kin
-    if not observed.loading:  # a server that loads its file has a name for no history yet
-        note_origin(kin, observed, reading)
-        observed.keys = reading.keys
-    if not (observed.loading or (was_master and observed.has_copied)):
-        # A master that somebody made a replica may have copied other data: what it had as the master is looked for.
-        if observed.replid not in (None, reading.replid):
-            observed.replid_since_ms = s.now_ms
-        observed.replid, observed.replid2, observed.told_by = reading.replid, reading.replid2, reading.run_id
-        observed.replid2_until = reading.replid2_until
-        observed.told_as_master = reading.role is Role.MASTER
-        if observed.is_master and observed.told_as_master and not observed.foreign:
-            kin.led = observed.replid
+def _note_data(s: Situation, master: Master, observed: ServerObservation, reading: InfoReading) -> None:
+    """Which data a server has that has finished loading."""
+    observed.replid, observed.replid2, observed.told_by = reading.replid, reading.replid2, reading.run_id
+    observed.keys, before = reading.keys, observed.data
+    if observed.foreign:
+        return
+    positions.note_data(s, master, observed, reading)
+    if observed.is_master and reading.role is Role.MASTER:
+        restarts.note_master(s, master, observed, before)
+        s.observations.masters[master.name].forgotten = None
+        if observed.restart is None:
+            observed.wrote_at_ms = s.now_ms
 
 
 def _charge(s: Situation, observed: ServerObservation, size: int) -> None:
@@ -285,35 +278,13 @@ def _note_link(s: Situation, master: Master, observed: ServerObservation, readin
 
 
 def _note_restart(s: Situation, observed: ServerObservation, reading: InfoReading) -> None:
-    """A master that was started again may have lost data, and its replicas copy them soon: they are asked at once what
-    they have."""
+    """Note that another process answers than before."""
     if reading.run_id is not None and observed.process not in (None, reading.run_id):
-        observed.reborn_at_ms, observed.before_replid = s.now_ms, observed.replid
+        observed.reborn_at_ms = observed.restarted_at_ms = s.now_ms
         if observed.started_at_ms is not None:
             observed.before_ran_ms = observed.process_at_ms - observed.started_at_ms
     if reading.role is Role.REPLICA and not observed.is_master:
         observed.restarted_at_ms = None  # if it is a master later, somebody has promoted it
-        return
-    if reading.run_id is None or observed.process in (None, reading.run_id):
-        return
-    before, observed.former = observed.former, None
-    observed.restarted_at_ms = s.now_ms
-    led = observed.is_master and observed.told_as_master and not _was_another(s, observed)
-    if led and reading.role is Role.MASTER and observed.replid not in (None, reading.replid):
-        again = before is not None and s.now_ms - before.at_ms <= ROLLBACK_MS  # nobody has followed it since
-        note_lost_data(s, observed, before.replid if before is not None and again else observed.replid or "")
-
-
-def _was_another(s: Situation, observed: ServerObservation) -> bool:
-    """Whether the last process under a host name is known at another address: then the name had led astray."""
-    others = (one for one in s.observations.masters[observed.master].servers.values() if one is not observed)
-    return not is_ip(observed.address.host) and any(one.process == observed.process for one in others)
-
-
-def note_lost_data(s: Situation, observed: ServerObservation, replid: str) -> None:
-    """Note that a master may have less now than its history `replid` had, and ask its replicas at once."""
-    observed.former = Former(replid, s.now_ms)
-    s.due_sooner += s.observations.masters[observed.master].servers.values()
 
 
 def _note_unusable_replicas(s: Situation, master: Master, reading: InfoReading) -> None:

@@ -15,7 +15,6 @@ from trio_sentinel.model.observations import (
     ServerObservation,
     is_login_error,
 )
-from trio_sentinel.model.probes import info
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.values import (
     Millis,
@@ -111,10 +110,8 @@ def answered(s: Situation, heard: i.PingAnswered) -> tuple[str, ...] | None:
         observed.complaint = "" if well else heard.text
     concerned = note_answer(s, observed, well=well)
     if isinstance(observed, ServerObservation) and observed.loading is not (heard.text[:7] == "LOADING"):
-        observed.loading = not observed.loading
+        observed.set_loading(not observed.loading, s.now_ms)
         observed.polling.make_due()  # what it has loaded is known at once
-        if observed.former is not None and not observed.loading:
-            info.note_lost_data(s, observed, observed.former.replid)
         return (observed.master,)
     return concerned
 

@@ -29,6 +29,8 @@ LOADING_SHARE = 5
 """Loading a full copy takes a fifth of the time that its transfer took."""
 MOST_UNSAVED = 50
 """How many writes `Node.restart` can take back."""
+REWRITE_WRITES, KEY_BYTES = 1000, 20
+"""An append-only file is rewritten after this many writes, and then has this many bytes for each key."""
 
 
 class Condition(enum.Enum):
@@ -122,7 +124,11 @@ class Node:
     touched_at_ms: int = 0
     """When a fault or an operator last concerned this server."""
     history: list[tuple[int, Address | None]] = Factory(list)
+    loaded_keys: int = 0
+    """How many keys the dump had that it loaded at its start, or the snapshot in its append-only file."""
     _load: Load | None = None
+    _rewritten: tuple[int, int] = (0, 0)
+    """As in `Dump`."""
     _pinged_at_ms: int = Factory(lambda self: self.world.now_ms, takes_self=True)
     _backlog_used_at_ms: int = Factory(lambda self: self.world.now_ms, takes_self=True)
     _earlier: deque[Dump] = Factory(lambda: deque(maxlen=MOST_UNSAVED))
@@ -213,6 +219,8 @@ class Node:
         if not idle:
             self._earlier.append(self._dump())
         self.data, self.stream.offset = progress
+        if self.offset - self._rewritten[0] >= REWRITE_WRITES:
+            self._rewrite_aof()
         for feed in self.feeds.values():
             feed.send(progress, idle=idle)
 
@@ -333,6 +341,8 @@ class Node:
         if start.full:
             self._earlier.clear()
         self.data = start.data
+        if start.full:
+            self._rewrite_aof()
         self.stream.resync(start.replid, start.repl_offset, full=start.full)
         for feed in self.feeds.values():
             feed.send(Progress(start.data, start.repl_offset))
@@ -378,7 +388,16 @@ class Node:
     def _dump(self) -> Dump:
         stream = self.stream
         placed = stream.has_backlog if self.master is None else stream.resumable
-        return Dump(self.data, (stream.replid, stream.offset) if placed else None)
+        return Dump(self.data, (stream.replid, stream.offset) if placed else None, self._rewritten)
+
+    @property
+    def aof_bytes(self) -> int | None:
+        """``aof_current_size``; None without an append-only file."""
+        offset, length = self._rewritten
+        return length + (self.offset - offset) * WRITE_BYTES if self.disk.mode is Persistence.AOF else None
+
+    def _rewrite_aof(self) -> None:
+        self._rewritten = self.offset, self.data.keys * KEY_BYTES
 
     def save(self) -> None:
         """SAVE, or an fsync of the append-only file. A server that loads does neither."""
@@ -483,6 +502,10 @@ class Node:
     def _read_file(self) -> None:
         file, self.stream = self.disk.file, self._new_stream()
         self._earlier.clear()
+        self._rewritten = (0, 0) if file is None else file.rewritten
+        self.loaded_keys = 0 if file is None else file.data.keys
+        if self.disk.mode is Persistence.AOF:
+            self.loaded_keys = self._rewritten[1] // KEY_BYTES
         if file is None:
             self.data = Dataset.empty(self._new_branch())
             return

@@ -28,6 +28,8 @@ class Dump(NamedTuple):
     data: Dataset
     position: tuple[str, int] | None = None
     """The replication ID and offset, if the server had them when it saved."""
+    rewritten: tuple[int, int] = (0, 0)
+    """Of an append-only file: the number of the last write at its last rewrite, and its length then."""
 
 
 @define(eq=False)
@@ -43,7 +45,7 @@ class Disk:
 
     def put(self, dump: Dump) -> None:
         """Replace the file. An append-only file has no replication position."""
-        self.file = Dump(dump.data) if self.mode is Persistence.AOF else dump
+        self.file = dump._replace(position=None) if self.mode is Persistence.AOF else dump
 
     def is_due(self, now_ms: int) -> bool:
         """Whether it is time for the next dump or fsync."""

@@ -33,24 +33,30 @@ class Shown(NamedTuple):
     """``slave_repl_offset``"""
     keys: int
     loading: bool
+    aof_bytes: int | None
+    lags_ms: tuple[int, ...]
+    """For how long it had not heard from each of `replicas`."""
 
 
 def look(server: FakeServer) -> Shown:
     """What `server` reports now."""
     now_ms, load = server.world.now_ms, server.load
-    linked = tuple(other.address for other in server.replicas() if other.link_up or other.syncing)
+    linked = [other for other in server.replicas() if other.link_up or other.syncing]
+    lags_ms = [(now_ms - other.master_seen_at_ms) // 1000 * 1000 if other.link_up else 0 for other in linked]
     stream, keys = server.stream, server.data.keys
     if load is not None:
         stream, keys = load.stream, math.ceil(keys * (now_ms - load.began_ms) / load.length_ms)
     return Shown(
         at_ms=now_ms,
-        replicas=linked + server.guests,
+        replicas=(*(other.address for other in linked), *server.guests),
         replid=stream.replid,
         former=stream.former,
         offset=stream.offset,
         replica_offset=stream.offset if stream.resumable else NO_OFFSET,
         keys=keys,
         loading=load is not None,
+        aof_bytes=server.aof_bytes,
+        lags_ms=(*lags_ms, *(0 for _ in server.guests)),
     )
 
 
@@ -65,7 +71,7 @@ def reading(server: FakeServer, shown: Shown) -> InfoReading:
         run_id=server.run_id,
         role=Role.REPLICA if following else Role.MASTER,
         replicas=shown.replicas,
-        heard_ago_ms=(server.world.now_ms - shown.at_ms,) * len(shown.replicas),
+        heard_ago_ms=tuple([server.world.now_ms - shown.at_ms + lag_ms for lag_ms in shown.lags_ms]),
         master_host=None if server.master is None else server.master.host,
         master_port=None if server.master is None else server.master.port,
         master_link_up=server.link_up if following else None,
@@ -79,6 +85,8 @@ def reading(server: FakeServer, shown: Shown) -> InfoReading:
         replid2=None if shown.former is None else shown.former[0],
         replid2_until=-1 if shown.former is None else shown.former[1] + 1,
         keys=shown.keys,
+        aof_bytes=shown.aof_bytes,
+        loaded_keys=server.loaded_keys,
         loading=server.loading,
         uptime_ms=(server.world.now_ms - server.started_at_ms) // 1000 * 1000,
     )

@@ -32,6 +32,8 @@ def info_text(server: FakeServer) -> bytes:
         "",
         "# Persistence",
         f"loading:{int(bool(reading.loading))}",
+        f"rdb_last_load_keys_loaded:{reading.loaded_keys or 0}",
+        *([] if reading.aof_bytes is None else [f"aof_current_size:{reading.aof_bytes}"]),
         "",
         "# Replication",
         *_replication(reading, offset, syncing=server.syncing),

@@ -19,6 +19,7 @@ from trio_sentinel.sim.old_fields import OldFields
 
 CAME_BACK = "came back later"
 """The remark on a loss that waiting longer would have prevented."""
+DIVERGED = "lacked other writes, so either choice loses some"
 
 
 class LossClass(enum.Enum):
@@ -168,8 +169,16 @@ def _by_promotion(record: Record, write: Accepted, winner: Tenure) -> Verdict | 
         return Verdict(kind=LossClass.REPLACED_MASTER, at_ms=moment.at_ms, cause=cause, winner=promoted.address)
     cause = f"{promoted.origin.value} promoted a server that lacked it"
     if holders := moment.reachable_holders(write):
-        return _avoidable(moment, cause, promoted.address, holders)
+        more = (DIVERGED,) if _either_choice_loses(record, moment, promoted.address, holders) else ()
+        return _avoidable(moment, cause, promoted.address, holders, more)
     return _unavoidable(record, write, moment, cause, promoted.address)
+
+
+def _either_choice_loses(record: Record, moment: Moment, promoted: Address, holders: Sequence[ServerState]) -> bool:
+    """Whether each of `holders` lacks an acknowledged write that the promoted server has."""
+    winner = moment.servers.get(promoted)
+    kept = [write for write in record.writes if write.acknowledged and winner is not None and winner.has(write)]
+    return all(not all(map(holder.has, kept)) for holder in holders)
 
 
 def _by_overwrite(record: Record, write: Accepted, overwrite: Overwrite) -> Verdict:

@@ -140,6 +140,7 @@ class Availability:
             and not (server.old and server.paused)  # it answers nobody then
             and server.priority != 0
             and server.offset > 0
+            and (server.data.keys > 0 or not any(one.data.keys for one in self.cluster.servers.values()))
             and not any(is_drained(one.engine.state, address, one.clock_ms()) for one in deciding)
             and all(_knows(one, name, address) for one in deciding)
             and all(one.cut_off_ms(name, address) <= CUT_OFF_MS for one in deciding)

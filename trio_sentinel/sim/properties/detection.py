@@ -28,6 +28,11 @@ def _went_down(history: History, sentinel: SimSentinel, replayed: ReplayedSentin
         if (why := _answers_in_vain(history, sentinel, master)) is not None:
             abstain(26, why)
             return
+    elif event.address is not None and event.run_id is None:
+        observed = sentinel.engine.observations.servers.get((master.name, event.address))
+        if observed is not None and observed.foreign:
+            abstain(26, "the replica looks like a server of another deployment")
+            return
     link = PeerLink(event.run_id) if event.run_id is not None else master.link(event.address)
     heard_ms = sentinel.pongs.get(link)
     if heard_ms is not None:
@@ -43,8 +48,10 @@ def _answers_in_vain(history: History, sentinel: SimSentinel, master: Master) ->
     server = cluster.servers.get(place)
     if master.role is Role.REPLICA:
         return "the master reports that it is a replica"
-    if master.rebooting_since_ms is not None or (server is not None and server.runs and server.life > 1):
+    if master.rebooting_since_ms is not None or (server is not None and server.life > 1):
         return "the master was restarted, and may have lost data"
+    if server is not None and server.loading:
+        return "the master is loading"
     if (not is_ip(master.address.host) and place != master.address) or _is_elsewhere(sentinel, master):
         return "the name of the master has resolved to another server"
     if sentinel.engine.observations.servers[master.name, master.address].foreign:

@@ -23,7 +23,7 @@ from trio_sentinel.wire import commands, resp, standing
 from trio_sentinel.wire import lexer as conf_lexer
 from trio_sentinel.wire.acl import file as acl_file
 from trio_sentinel.wire.acl import later
-from trio_sentinel.wire.conf import directives, histories
+from trio_sentinel.wire.conf import directives, ledger
 from trio_sentinel.wire.conf.directives import BadValue, Directives
 from trio_sentinel.wire.conf.hints import BAD_DIRECTIVE, FORMS, hint_for
 from trio_sentinel.wire.conf.secrets import shown_line
@@ -118,7 +118,7 @@ def load_configuration(
         path=path,
         directives=loading.known,
         snapshot=replace(
-            snapshot, masters=histories.with_histories(snapshot.masters, lines), orders=standing.in_lines(lines)
+            snapshot, masters=ledger.with_ledgers(snapshot.masters, lines), orders=standing.in_lines(lines)
         ),
         warnings=(*loading.warnings, *statements.warnings),
         included_values=loading.kept_included(),

@@ -17,6 +17,7 @@ from typing import TypeVar
 
 from msgspec.structs import replace
 
+from trio_sentinel.model.ledger import Ledger
 from trio_sentinel.model.settings import GlobalSettings, MasterSettings
 from trio_sentinel.model.snapshot import MasterSnapshot, Snapshot
 from trio_sentinel.wire.conf.directives import Directives
@@ -96,5 +97,5 @@ def _master(before: MasterSnapshot | None, now: MasterSnapshot, state: MasterSna
         return merged
     # Replicas of another deployment must not be ordered to follow the new master: they would lose their data.
     if now.address not in learnt.replicas:
-        return replace(merged, address=now.address, replicas=(), histories=())
+        return replace(merged, address=now.address, replicas=(), histories=(), ledger=Ledger())
     return replace(merged, address=now.address, replicas=tuple(each for each in learnt.replicas if each != now.address))

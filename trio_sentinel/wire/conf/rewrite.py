@@ -22,7 +22,7 @@ from trio_sentinel.model.values import Address, is_ip
 from trio_sentinel.wire import lexer as conf_lexer
 from trio_sentinel.wire import standing
 from trio_sentinel.wire.acl.file import default_user, line_words
-from trio_sentinel.wire.conf import directives, histories
+from trio_sentinel.wire.conf import directives, ledger
 from trio_sentinel.wire.conf.directives import INT_MAX, Directives
 from trio_sentinel.wire.conf.load import Configuration
 from trio_sentinel.wire.conf.statements import GLOBAL_WORDS, MASTER_WORDS
@@ -38,7 +38,6 @@ TAKEN_OVER: Final = b"# taken over into this file: "
 _ALWAYS: Final = frozenset({"port", "protected-mode", "dir"})
 """Always written, because a data server has other defaults."""
 _ALIASES: Final = {"known-slave": "known-replica", **ALIASES}
-_HISTORIES: Final = "replication ids"
 _WRITTEN: Final = tuple((directive, option.field, option.default) for directive, option in OPTIONS.items())
 
 Resolved = Callable[[str], "str | None"]
@@ -155,9 +154,9 @@ def _read_page(old: bytes, configuration: Configuration) -> _Page:
         line = raw.strip(conf_lexer.TRIMMED)
         if line.startswith(standing.COMMENT):
             continue
-        if line.startswith(histories.COMMENT):
-            if (known := histories.read(line)) is not None:
-                page.offer(line, Key(_HISTORIES, known.master))
+        if line.startswith(ledger.COMMENTS):
+            if (known := ledger.read(line)) is not None:
+                page.offer(line, Key(known.kind, known.master, known.item))
             continue
         if not line or line.startswith(b"#"):
             page.keep(line)
@@ -358,5 +357,5 @@ def master_lines(master: MasterSnapshot) -> Iterator[Line]:
         yield line("known-sentinel", where, run_id)
     for old, new in settings.renamed_commands:
         yield line("rename-command", quoted(old) + b" " + quoted(new), old.lower())
-    if (known := histories.line(master)) is not None:
-        yield Line(Key(_HISTORIES, master.name), known)
+    for kind, item, content in ledger.lines(master):
+        yield Line(Key(kind, master.name, item), content)

@@ -8,7 +8,7 @@ from tests.model.given import MASTER, NAME, P1, P2, R1, R2, Given, given, master
 from trio_sentinel.model import effects as fx
 from trio_sentinel.model import events as e
 from trio_sentinel.model import inputs as i
-from trio_sentinel.model.histories import ROLLBACK_MS
+from trio_sentinel.model.ranking import WAIT_MS
 from trio_sentinel.model.settings import GlobalSettings
 from trio_sentinel.model.values import Address
 
@@ -33,13 +33,15 @@ def restarted(*, replica: dict[str, object] | None = None, **now: object) -> Giv
     [
         {},  # without any file
         {"replid2": "old", "replid2_until": 900, "keys": 39},  # with an old one
-        {"keys": 20},  # with an old one, in which no history stands
+        {"keys": 40},  # with an old one that has no replication ID, and as many keys
+        {"keys": 9000},
     ],
 )
 def test_a_master_that_lost_writes_in_a_restart_is_replaced_before_its_replicas_copy_it(now: dict[str, object]) -> None:
     kit = restarted(**now)
     down = next(event for event in kit.log if isinstance(event, e.WentDown))
     assert "writes that a replica has" in down.why
+    assert "trio-sentinel pause mymaster" in down.hint
     assert any(isinstance(event, e.PromotionSent) for event in kit.log)
 
 
@@ -47,8 +49,7 @@ def test_a_master_that_lost_writes_in_a_restart_is_replaced_before_its_replicas_
     "now",
     [
         {"replid2": "old", "replid2_until": 1001, "keys": 40},  # stopped in order
-        {"keys": 40},  # with an append-only file, which tells no history
-        {"keys": 31},  # what had expired was not loaded
+        {"replid2": "old", "replid2_until": 1001, "keys": 3},  # what had expired was not loaded
         {"keys": 0, "loading": True},  # not all is loaded yet
     ],
 )
@@ -68,7 +69,7 @@ def test_a_replica_that_was_started_again_before_its_promotion_has_lost_nothing_
     kit.hello(P1, epoch=5, config_epoch=5, master=R1)
     kit.wait(1000)
     assert kit.engine.observations.servers[NAME, R1].replid == "new"
-    assert kit.engine.observations.servers[NAME, R1].former is None
+    assert kit.engine.observations.servers[NAME, R1].restart is None
 
 
 def test_what_a_replica_still_has_later_does_not_count_any_more() -> None:
@@ -76,7 +77,7 @@ def test_what_a_replica_still_has_later_does_not_count_any_more() -> None:
     kit = given()
     kit.info(MASTER, master_info(run_id=OLD, replid="old", keys=40))
     kit.info(MASTER, master_info(run_id=NEW, replid="new", keys=0))
-    kit.wait(ROLLBACK_MS + 2000)
+    kit.wait(WAIT_MS + 2000)
     kit.agree()
     assert not kit.info(R1, replica_info(replid="old", keys=40)).has(e.WentDown)
     assert not kit.wait(5000).has(e.WentDown)
@@ -308,10 +309,10 @@ def test_who_has_also_what_the_master_wrote_after_its_restart_is_better() -> Non
 def test_a_replica_that_has_data_from_before_a_restart_is_not_better_for_ever() -> None:
     kit = given()
     kit.info(MASTER, master_info(run_id=OLD, replid="old", keys=40))
+    kit.servers[R1].info = None
     kit.info(MASTER, master_info(run_id=NEW, replid="new", keys=40))
-    kit.info(R1, replica_info(replid="old", keys=40, repl_offset=1000, master_link_up=False, master_link_down_ms=1000))
     kit.info(R2, replica_info(replid="new", keys=900, repl_offset=900_000))
-    kit.wait(ROLLBACK_MS + 15_000)
+    kit.wait(WAIT_MS + 15_000)
     kit.agree()
     assert not any(isinstance(event, e.WentDown) for event in kit.log)
     kit.servers[R1].info = replica_info(replid="old", keys=40, master_link_up=False, master_link_down_ms=31_000)
@@ -330,5 +331,5 @@ def test_a_name_that_led_to_another_server_for_a_while_is_no_restart_of_the_mast
     kit.info(named, old)
     kit.info(R1, old)
     kit.info(R2, replica_info(named, replid="old", repl_offset=2000, keys=50))
-    kit.info(named, master_info(run_id=NEW, replid="new", replid2="old", replid2_until=1001, keys=40))
+    kit.info(named, master_info(run_id=NEW, replid="new", replid2="old", replid2_until=1001, keys=40, uptime_ms=60_000))
     assert not kit.wait(1500).has(e.WentDown)

@@ -1,0 +1,100 @@
+"""What enters the ledger: each replication ID that the master writes, and which replicas are out of sync."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Final
+
+from trio_sentinel.model import belonging, positions, restarts
+from trio_sentinel.model.events import Event, HistoryFound, InSyncChanged
+from trio_sentinel.model.in_force import pause_of
+from trio_sentinel.model.ledger import Point, ancestry
+from trio_sentinel.model.observations import NEVER_SYNCED_MS, ServerObservation
+from trio_sentinel.model.situation import Situation
+from trio_sentinel.model.state import Master, ReconfiguringReplicas
+from trio_sentinel.model.values import Address, Epoch, InfoReading, Role
+
+MAX_LAG_MS: Final = 5000
+"""A replica acknowledges once a second. One that the master has not heard for longer than this is out of sync."""
+
+
+def hear_info(s: Situation, master: Master, observed: ServerObservation, reading: InfoReading) -> Iterator[Event]:
+    """What the INFO of one server means for the ledger. The observations are up to date already."""
+    running, at_master = master.failover, s.server(master)
+    if observed.data is None or observed.replid is None or observed.loading or not belonging.is_ours(observed):
+        return
+    if running is not None and running.promoted is not None:
+        if isinstance(running.phase, ReconfiguringReplicas) and running.promoted == observed.address:
+            if observed.data.as_master and not belonging.was_exchanged(
+                s, master, observed.address, running.phase_since_ms
+            ):
+                yield from _enter(s, master, observed.data.point, running.epoch)
+    elif at_master.restart is not None and at_master.data is not None:
+        if not restarts.is_unproven(s, master):
+            yield from _enter(s, master, at_master.data.point, master.config_epoch, _what_is_lost(s, master))
+    elif observed.is_master and observed.data.as_master:
+        yield from _enter(s, master, observed.data.point, master.config_epoch)
+        yield from _record_replicas(s, master, observed.data.point, reading)
+    elif not observed.is_master and _reveals_the_master(s, master, observed):
+        yield from _enter(s, master, observed.data.point, master.config_epoch)
+
+
+def _enter(s: Situation, master: Master, point: Point, epoch: Epoch, warning: str = "") -> Iterator[Event]:
+    entries = master.ledger.entries
+    if not entries or entries[-1].replid != point.replid or entries[-1].epoch != epoch:
+        ledger = master.ledger.with_entry(point, epoch, s.lineage(master).forks)
+        subject = s.state.subject_of_master(master)
+        yield HistoryFound(subject=subject, histories=ledger.replids, ledger=ledger, warning=warning)
+
+
+def _reveals_the_master(s: Situation, master: Master, observed: ServerObservation) -> bool:
+    """Whether a replica shows a replication ID that the master has not reported itself: it got that ID over its link to
+    a master that is down for this sentinel, or an operator has made the master follow it."""
+    at_master, ledger, data = s.server(master), master.ledger, observed.data
+    answers = at_master.command.open and s.now_ms - at_master.last_ok_at_ms <= master.settings.down_after_ms
+    if ((answers or not master.s_down) and master.role is Role.MASTER) or data is None:
+        return False  # nearly always
+    if ledger.newest is not None and observed.replid in ancestry(s.lineage(master).forks, Point(ledger.newest, 0)):
+        return False
+    if master.role is Role.REPLICA:
+        return data.as_master and at_master.master_link_up and s.follows(at_master, observed.address)
+    if data.as_master or data.empty or observed.replid in ledger.replids or not s.follows(observed, master.address):
+        return False
+    if not ledger.entries or ledger.entries[-1].epoch < master.config_epoch:  # an entry is known to be missing
+        return observed.master_link_down_ms != NEVER_SYNCED_MS
+    return positions.kept_its_link(s, master, observed)
+
+
+def _record_replicas(s: Situation, master: Master, head: Point, reading: InfoReading) -> Iterator[Event]:
+    """A replica is in sync if the master hears from it, and it does not report a broken link itself."""
+    lags = reading.heard_ago_ms or (0,) * len(reading.replicas)
+    heard = {one for one, lag_ms in zip(reading.replicas, lags, strict=True) if lag_ms <= MAX_LAG_MS}
+    before, now = dict(master.ledger.out_of_sync), dict[Address, Point | None]()
+    if not heard.issuperset(master.replicas):  # by another name, perhaps
+        places = {place for address in heard for place in s.state.address_keys(address)}
+        heard = {one for one in master.replicas if not places.isdisjoint(s.state.address_keys(one))}
+    for address in master.replicas:
+        observed = s.server(master, address)
+        if address not in heard or observed.master_link_down_ms:
+            now[address] = before.get(address, observed.point)
+    if now.keys() != before.keys():
+        yield InSyncChanged(subject=s.state.subject_of_master(master), out_of_sync=tuple(now.items()), head=head.offset)
+
+
+def _what_is_lost(s: Situation, master: Master) -> str:
+    """What operators must know about a restarted master that stays the master; empty if nothing is known to be lost."""
+    observed, timeline = s.server(master), positions.timeline_of(s, master)
+    assert observed.restart is not None and observed.data is not None
+    had = observed.restart.had
+    if not master.ledger.entries or (lost := None if had is None else timeline.missing(observed.data.point, had)) == 0:
+        return ""
+    if observed.data.empty or (lost is None and observed.data.loaded_nothing and observed.data.aof_bytes is None):
+        what = "without any data"
+    elif lost is not None:
+        what = f"without at least {lost} bytes of its replication stream"
+    elif timeline.places(observed.data.point):
+        return ""
+    else:
+        what = "with data of unknown age"
+    why = "failovers are paused" if pause_of(s, master) is not None else "no replica with more could take over"
+    return f"restarted {what}. It stays the master because {why}, and its replicas copy it"
