@@ -163,6 +163,7 @@ def host(
         pings_a_second=PINGS_A_SECOND,
         make_journal=journal_maker(configuration, journal),
         acl_file=ThreadedUserFile(directives, resolving) if directives.aclfile else None,
+        restarts_services=True,
     )
 
 

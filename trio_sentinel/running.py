@@ -84,6 +84,7 @@ class Running:
         self.bridge: Final[Bridge] = parts.bridge
         self.publisher: Final = parts.publisher
         self.journal: Final = parts.journal
+        self.optional_services: Final = parts.service.optional
         self.port: Final = parts.context
         """What the sessions of its clients share: users, rights, limits."""
         self.masters: Final = Masters(parts.bridge)

@@ -90,6 +90,20 @@ def plain_width() -> int | None:
 # ---------------------------------------------------------------- text
 
 
+def printable(text: str) -> str:
+    """`text` with backslash escapes for control characters, invisible ones, and bytes that are not UTF-8."""
+    if text.isprintable():
+        return text
+    return "".join(char if char.isprintable() else _escaped(char) for char in text)
+
+
+def _escaped(char: str) -> str:
+    code = ord(char)
+    if 0xDC80 <= code <= 0xDCFF:  # a byte that is not UTF-8
+        return f"\\x{code - 0xDC00:02x}"
+    return char.encode("unicode_escape").decode("ascii")
+
+
 def counted(number: int, what: str) -> str:
     """A number with what it counts: ``1 run``, ``2,000 runs``."""
     plural = "es" if what.endswith("s") else "s"

@@ -160,6 +160,11 @@ def the_api_server_refuses() -> Given:
     return host_lacks(HostProblemKind.SERVICE, "The Service redis-master cannot be read: 403 Forbidden")
 
 
+@situation(Code.OPTIONAL_SERVICE, "sentinel: An optional service failed and is being restarted: HTTP (KeyError)")
+def the_http_server_raised() -> Given:
+    return host_lacks(HostProblemKind.OPTIONAL_SERVICE, "HTTP (KeyError)")
+
+
 @situation(Code.TILT, "sentinel: The clock jumped or the process stood still, so nothing is decided for a while (TILT)")
 def the_process_stood_still() -> Given:
     kit = given()

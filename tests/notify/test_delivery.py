@@ -115,3 +115,13 @@ async def test_a_receiver_that_never_answers_is_left(monkeypatch: pytest.MonkeyP
         silent.listen(1)
         where = Receiver(name="w", webhook=f"http://127.0.0.1:{silent.getsockname()[1]}/")
         assert await where.send(MESSAGE) == (True, "no answer within 0.5 s")
+
+
+async def test_bytes_that_are_not_utf_8_and_control_characters_are_escaped_as_in_the_status() -> None:
+    notice = Notice(level="info", title="Z\udcfcrich\n", text="Z\udcfcrich\nZürich\x9b\u202e", master="Z\udcfcrich")
+    with receiver() as (port, got):
+        where = Receiver(name="w", webhook=f"http://127.0.0.1:{port}/")
+        assert await where.send(message_of([notice], my_id=MESSAGE.sentinel, at=MESSAGE.at)) == (False, None)
+    sent = json.loads(got[0][1])
+    assert (sent["title"], sent["text"]) == ("Z\\xfcrich\\n", "Z\\xfcrich\nZürich\\x9b\\u202e")
+    assert sent["master"] == "Z\ufffdrich", "as in all other JSON"

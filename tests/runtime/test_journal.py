@@ -28,6 +28,7 @@ from trio_sentinel.runtime import journal as runtime_journal
 from trio_sentinel.runtime.clients.admission import admit
 from trio_sentinel.runtime.clock import TrioClock
 from trio_sentinel.runtime.journal import Journal
+from trio_sentinel.runtime.optional_services import OptionalServices
 from trio_sentinel.wire import documents
 from trio_sentinel.wire.notifications import notifications_of
 
@@ -158,7 +159,12 @@ class Recorder:
 
     def __attrs_post_init__(self) -> None:
         state = SentinelState(my_id=RunId("a" * 40))
-        self.journal = Journal(state, TrioClock(), lambda level, line: self.lines.append(line), lambda: self.store)
+
+        def log(level: object, line: str) -> None:
+            self.lines.append(line)
+
+        services = OptionalServices(log, lambda failed: None, restarts=False)
+        self.journal = Journal(state, TrioClock(), log, lambda: self.store, services)
 
     def hear(self, port: int) -> None:
         event = found_down(port)

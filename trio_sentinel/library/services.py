@@ -28,19 +28,19 @@ async def serving(running: Running, log: Log, extras: Extras) -> AsyncIterator[N
             if extras.http is not None:
                 web = await trio.to_thread.run_sync(importlib.import_module, "trio_sentinel.web")
                 running.http_port = (await stack.enter_async_context(web.serving(running, extras.http, log))).port
-            tasks = []
+            tasks = {}
             if extras.notify is not None:
                 delivery = await trio.to_thread.run_sync(importlib.import_module, "trio_sentinel.notify.delivery")
-                tasks.append(partial(delivery.notify, running, extras.notify, log))
+                tasks["notifications"] = delivery.Notifier(running, extras.notify, log).run
             if extras.kubernetes is not None and extras.kubernetes.services:
                 publishing = await trio.to_thread.run_sync(
                     importlib.import_module, "trio_sentinel.kubernetes.publishing"
                 )
-                tasks.append(partial(publishing.lead_clients, running, extras.kubernetes, log))
+                tasks["Kubernetes"] = partial(publishing.lead_clients, running, extras.kubernetes, log)
             if tasks:
                 nursery = await stack.enter_async_context(trio.open_nursery())
-                for task in tasks:
-                    nursery.start_soon(task, name=task.func.__name__)
+                for name, task in tasks.items():
+                    nursery.start_soon(running.optional_services.run, name, task, name=name)
                 stack.callback(nursery.cancel_scope.cancel)
             with callers_block:
                 yield

@@ -41,7 +41,7 @@ RECENT_MS = 30_000
 """How long it is reported that two sentinels were heard with one id."""
 IN_PASSING = frozenset(
     code.value for code in (Code.SCRIPT, Code.SERVICE, Code.REPLACED, Code.WRONG_PASSWORD, Code.PASSWORD_MISSING)
-)
+) | {Code.OPTIONAL_SERVICE.value}
 """Problems of this sentinel that do not keep it from a failover. A master that refuses its login even causes one."""
 
 

@@ -172,6 +172,8 @@ def host_problem(found: HostProblem) -> Reason:
         return because(Code.SCRIPT, text)
     if found.what is HostProblemKind.SERVICE:
         return because(Code.SERVICE, f"Kubernetes may lead clients to another server than the master. {found.detail}")
+    if found.what is HostProblemKind.OPTIONAL_SERVICE:
+        return because(Code.OPTIONAL_SERVICE, f"An optional service failed and is being restarted: {found.detail}")
     if found.what is HostProblemKind.DISK:
         text = "The disk does not answer, so this Sentinel gives no votes and starts no failover"
         return because(Code.DISK_SILENT, text)

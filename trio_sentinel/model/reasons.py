@@ -25,6 +25,7 @@ class Code(enum.Enum):
     DESCRIPTORS = "descriptors"
     SCRIPT = "script"
     SERVICE = "service"
+    OPTIONAL_SERVICE = "optional-service"
     # What servers and sentinels answer, and where they are
     WRONG_PASSWORD = "wrong-password"
     PASSWORD_MISSING = "password-missing"
@@ -109,6 +110,7 @@ HINTS: Final[dict[Code, str]] = {
     Code.DESCRIPTORS: "Raise the limit of open files (ulimit -n, LimitNOFILE), or lower maxclients",
     Code.SCRIPT: "Restore the script, or set another one with SENTINEL SET",
     Code.SERVICE: "If this lasts, look whether the API server answers, and at the rights of this Sentinel there",
+    Code.OPTIONAL_SERVICE: "Failovers are not affected. The log has the traceback: please report it as a bug",
     Code.WRONG_PASSWORD: "Set the right password: {how}",
     Code.PASSWORD_MISSING: "Set the password: {how}",
     Code.NOT_PERMITTED: "{how}. docs/run.md lists all rights that are needed",

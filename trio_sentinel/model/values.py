@@ -141,6 +141,8 @@ class HostProblemKind(enum.Enum):
     SCRIPT = "script"
     SERVICE = "service"
     """A Kubernetes Service cannot be led to the master."""
+    OPTIONAL_SERVICE = "optional-service"
+    """Notifications, HTTP, Kubernetes, scripts or the journal have raised an exception."""
 
 
 class HostProblem(NamedTuple):

@@ -9,10 +9,10 @@ from __future__ import annotations
 import sys
 from collections.abc import Iterator
 from datetime import UTC, datetime
+from functools import partial
 from pathlib import Path
 from typing import Final
 
-import msgspec
 import trio
 from attrs import frozen
 
@@ -22,6 +22,7 @@ from trio_sentinel.notify.messages import Message, message_of
 from trio_sentinel.notify.notices import Notices
 from trio_sentinel.running import Running
 from trio_sentinel.wire.conf.extras import Notify
+from trio_sentinel.wire.documents import as_json
 
 SEND: Final = str(Path(__file__).with_name("send.py"))
 SEND_S: Final = 30.0
@@ -57,7 +58,7 @@ class Receiver:
             # -P: nothing is imported from the working directory, which may be /tmp
             done = await trio.run_process(
                 [sys.executable, "-P", SEND],
-                stdin=msgspec.json.encode(order),
+                stdin=as_json(order),
                 capture_stdout=True,
                 capture_stderr=True,
                 check=False,
@@ -77,37 +78,41 @@ def receivers_of(settings: Notify) -> Iterator[Receiver]:
         yield Receiver(name=f"url {number} ({service})" if is_url else f"url {number}", url=url)
 
 
-async def notify(sentinel: Running, settings: Notify, log: Log) -> None:
-    """Tell people what `settings` ask for, until cancelled."""
-    async with trio.open_nursery() as nursery:
-        queues = []
-        for receiver in receivers_of(settings):
-            put, get = trio.open_memory_channel[Message](MAX_QUEUED)
-            queues.append((receiver, put))
-            nursery.start_soon(_deliver, receiver, get, log, name=f"messages to {receiver.name}")
-        notices = Notices(sentinel.id, settings.events, sentinel.report, lambda: sentinel.own_report().address)
-        nursery.start_soon(_read, sentinel, notices, name="messages")
+class Notifier:
+    """Sends the notifications that `settings` ask for. What is unread or queued survives a restart of `run`."""
+
+    def __init__(self, sentinel: Running, settings: Notify, log: Log) -> None:
+        self._sentinel = sentinel
+        self._log = log
+        self._queues = {one: trio.open_memory_channel[Message](MAX_QUEUED) for one in receivers_of(settings)}
+        self._notices = Notices(sentinel.id, settings.events, sentinel.report, lambda: sentinel.own_report().address)
+        self._last_read = sentinel.journal.last_id
+
+    async def run(self) -> None:
+        """Until cancelled. Each receiver is a service of its own, so that its exception costs no other a message."""
+        async with trio.open_nursery() as nursery:
+            for receiver, (_, get) in self._queues.items():
+                name, deliver = f"notifications to {receiver.name}", partial(_deliver, receiver, get, self._log)
+                nursery.start_soon(self._sentinel.optional_services.run, name, deliver, name=name)
+            nursery.start_soon(self._read, name="messages")
+            while True:
+                await trio.sleep(LOOK_S)
+                if notices := self._notices.take(trio.current_time()):
+                    self._enqueue(message_of(notices, my_id=self._sentinel.id, at=datetime.now(UTC)))
+                    await trio.sleep(QUIET_S - LOOK_S)
+
+    def _enqueue(self, message: Message) -> None:
+        for receiver, (put, _) in self._queues.items():
+            try:
+                put.send_nowait(message)
+            except trio.WouldBlock:
+                self._log(Level.WARNING, f"Too many messages wait for {receiver.name}. Not sent: {message.title}")
+
+    async def _read(self) -> None:
         while True:
-            await trio.sleep(LOOK_S)
-            told = notices.take(trio.current_time())
-            if not told:
-                continue
-            message = message_of(told, my_id=sentinel.id, at=datetime.now(UTC))
-            for receiver, put in queues:
-                try:
-                    put.send_nowait(message)
-                except trio.WouldBlock:
-                    log(Level.WARNING, f"Too many messages wait for {receiver.name}. Not sent: {message.title}")
-            await trio.sleep(QUIET_S - LOOK_S)
-
-
-async def _read(sentinel: Running, notices: Notices) -> None:
-    last = None
-    while True:
-        entries = await sentinel.journal.wait_entries(last)
-        for entry in entries:
-            notices.read(entry, trio.current_time())
-        last = entries[-1].id
+            for entry in await self._sentinel.journal.wait_entries(self._last_read):
+                self._last_read = entry.id  # first, so that an entry that raises is not read again
+                self._notices.read(entry, trio.current_time())
 
 
 async def _deliver(receiver: Receiver, messages: trio.MemoryReceiveChannel[Message], log: Log) -> None:

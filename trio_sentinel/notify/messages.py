@@ -6,11 +6,12 @@ from collections.abc import Iterator, Sequence
 from datetime import datetime
 from typing import Final, Literal, TypeAlias
 
-from attrs import asdict, frozen
+from attrs import asdict, evolve, frozen
 
 from trio_sentinel.model.reasons import Code, length
 from trio_sentinel.reports.history import FailoverRecord, JournalEntry
 from trio_sentinel.reports.status import MasterReport
+from trio_sentinel.terminal import printable
 
 MessageLevel: TypeAlias = Literal["info", "warning", "failure"]
 URGENCY: Final[tuple[MessageLevel, ...]] = ("failure", "warning", "info")
@@ -50,6 +51,7 @@ def message_of(notices: Sequence[Notice], *, my_id: str, at: datetime) -> Messag
         title = f"{worst.title}, and {len(notices) - 1} more"
         told = Notice(level=worst.level, title=title, text="\n".join(lines))
     known = f"{my_id[:12]}-{int(at.timestamp() * 1000)}"  # another one after a restart, too
+    told = evolve(told, title=printable(told.title), text="\n".join(map(printable, told.text.split("\n"))))
     return Message(id=known, at=at, sentinel=my_id, **asdict(told, recurse=False))
 
 

@@ -36,9 +36,18 @@ class HostChecks:
     _found: tuple[HostProblem, ...] = ()
     _reported: dict[HostProblemKind, str] = Factory(dict)
     """What others have found, which this task does not look at."""
+    _is_serving: bool = False
+    """Some optional services start before the model, and stop after it."""
 
     async def serve(self) -> None:
         """Check at once and then every `CHECK_S`, until cancelled."""
+        self._is_serving = True
+        try:
+            await self._check_forever()
+        finally:
+            self._is_serving = False
+
+    async def _check_forever(self) -> None:
         while True:
             of_saves = await self._saves.check()
             problems = [HostProblem(HostProblemKind.SCRIPT, path) for path in sorted(await self._unusable_scripts())]
@@ -59,7 +68,8 @@ class HostChecks:
             del self._reported[what]
         else:
             self._reported[what] = detail
-        self._tell()
+        if self._is_serving:
+            self._tell()
 
     def _tell(self) -> None:
         self._model.hear(HostChecked((*self._found, *(HostProblem(*one) for one in self._reported.items()))))

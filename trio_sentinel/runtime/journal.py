@@ -28,8 +28,11 @@ from trio_sentinel.model.values import Address, Level
 from trio_sentinel.reports.failovers import FailoverReader, interrupted
 from trio_sentinel.reports.history import FailoverRecord, HistoryReport, JournalEntry
 from trio_sentinel.reports.journal import entry_of
+from trio_sentinel.runtime.optional_services import OptionalServices
 from trio_sentinel.wire.notifications import Notifications
 
+JOURNAL: Final = "journal"
+"""The name of this optional service."""
 RECENT: Final = 8192
 """How many entries are kept in memory, and as many records of failovers."""
 MAX_LIMIT: Final = 1000
@@ -75,8 +78,14 @@ class Journal:
     """What happened, newest last. Without a store only what happened since the start."""
 
     def __init__(
-        self, state: SentinelState, clock: Clock, log: Log, make_store: Callable[[], JournalStore] | None
+        self,
+        state: SentinelState,
+        clock: Clock,
+        log: Log,
+        make_store: Callable[[], JournalStore] | None,
+        services: OptionalServices,
     ) -> None:
+        self._services = services
         self._state = state
         self._clock = clock
         self._log = log
@@ -145,9 +154,7 @@ class Journal:
         """Write what is new and answer `ask`, until cancelled."""
         async with trio.open_nursery() as self._tasks:
             task_status.started()
-            if self._make_store is not None:
-                await self._write_all()
-            await trio.sleep_forever()
+            await self._services.run(JOURNAL, trio.sleep_forever if self._make_store is None else self._write_all)
 
     async def _write_all(self) -> None:
         """What is unsaved at the end is saved on the way out."""
@@ -160,9 +167,11 @@ class Journal:
                     await trio.sleep(RETRY_S)
                     self._unsaved.value = True
         finally:
+            self._unsaved.value = True  # for a restart after an exception
             with trio.move_on_after(LAST_WRITE_S, shield=True) as end:
                 await self._save()
                 if self._store is not None:
+                    self._is_open = False
                     await self._in_thread(self._store.close)
             if end.cancelled_caught and self._store is not None:
                 # The disk is slow: the file is closed when the thread that still writes has ended.
@@ -253,6 +262,11 @@ class Journal:
 
     # ------------------------------------------------------------ reading
 
+    @property
+    def last_id(self) -> int:
+        """Later entries have greater ids."""
+        return self._last.value
+
     def last_failover(self, master: str) -> FailoverRecord | None:
         """The last failover of a master since the start, or one that was interrupted by it."""
         return self._latest.get(master)
@@ -297,14 +311,18 @@ class Journal:
 
         problem = self._problem
         if problem is None:
+            problem = SILENT
             with trio.move_on_after(READ_S):
-                if self._is_open or await self._save():
-                    try:
+                try:
+                    if self._is_open or await self._save():
                         return await self._in_thread(partial(compose, self._store, None))
-                    except OSError:
-                        self._is_open = False
-                        self._unsaved.value = True
-            problem = self._problem or SILENT
+                except OSError:
+                    self._is_open = False
+                    self._unsaved.value = True
+                except Exception as error:
+                    self._services.fail(JOURNAL, error)
+                    problem = f"reading it raised {type(error).__name__}"
+            problem = self._problem or problem
         await trio.lowlevel.checkpoint()
         return compose(None, problem)
 

@@ -25,6 +25,8 @@ from trio_sentinel.model.values import Level
 from trio_sentinel.wire.answers import PendingScript
 from trio_sentinel.wire.notifications import Notification, notification
 
+SCRIPTS: Final = "scripts"
+"""The name of this optional service."""
 MAX_QUEUED: Final = 256
 MAX_RUNNING: Final = 16
 MAX_RUNS: Final = 10
@@ -116,6 +118,7 @@ class ScriptRunner:
 
     async def serve(self, tell: Tell, *, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED) -> None:
         """Run the scripts in the queue until cancelled. `tell` gets the notifications about them."""
+        self._jobs = [job for job in self._jobs if not job.running]  # abandoned when an exception ended the last call
         async with trio.open_nursery() as nursery:
             task_status.started()
             while True:

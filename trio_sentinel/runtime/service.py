@@ -11,6 +11,7 @@ from __future__ import annotations
 
 from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager
+from functools import partial
 from typing import Final
 
 import trio
@@ -26,8 +27,9 @@ from trio_sentinel.runtime.host_checks import HostChecks
 from trio_sentinel.runtime.journal import Journal
 from trio_sentinel.runtime.links.manager import LinkManager
 from trio_sentinel.runtime.links.supervisor import Supervisor
+from trio_sentinel.runtime.optional_services import OptionalServices
 from trio_sentinel.runtime.publisher import EventPublisher
-from trio_sentinel.runtime.scripts import ScriptRunner
+from trio_sentinel.runtime.scripts import SCRIPTS, ScriptRunner
 from trio_sentinel.runtime.sockets.reactor import Reactor
 
 SWEEP_S: Final = 1 / SWEEPS_PER_SECOND
@@ -38,6 +40,7 @@ class Service:
     """The tasks of one sentinel; `assembly.assemble` makes it."""
 
     links: LinkManager
+    optional: OptionalServices
     _engine: Engine
     _bridge: Bridge
     _publisher: EventPublisher
@@ -59,7 +62,8 @@ class Service:
         async with self._reactors_closed(), _nursery() as outer:
             outer.start_soon(self._config_writer.serve, name="config_writer")
             await outer.start(self._journal.serve, name="journal")
-            await outer.start(self._scripts.serve, self._publisher.tell, name="scripts")
+            run_scripts = partial(self._scripts.serve, self._publisher.tell)
+            await outer.start(self.optional.run, SCRIPTS, run_scripts, name="scripts")
             async with _nursery() as client_tasks:
                 await client_tasks.start(self._client_reactor.run, name="client reactor")
                 client_tasks.start_soon(self._sweep, name="sweeper")

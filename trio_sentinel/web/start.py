@@ -7,9 +7,12 @@ already works. Connections wait until then.
 from __future__ import annotations
 
 import re
+import socket
+import ssl
 import sys
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager
+from functools import partial
 from importlib.metadata import version
 from importlib.util import find_spec
 from typing import Final
@@ -28,6 +31,8 @@ from trio_sentinel.web.sockets import listen
 from trio_sentinel.web.threads import Loop, SentinelSide, ServerThread
 from trio_sentinel.wire.conf.extras import Http
 
+HTTP: Final = "HTTP"
+"""The name of this optional service."""
 PACKAGES: Final = ("anycorn", "prometheus_client", "starlette")
 """Each is imported under the name by which it is installed."""
 LEAST_ANYIO: Final = (4, 10)
@@ -81,7 +86,7 @@ async def serving(sentinel: Running, http: Http, log: Log = lambda level, text: 
         where = f"{http.listen} (http.listen in sentinel.toml)"
         raise StartupError(f"Cannot listen on {where}: {error.strerror}") from error
     listening = Listening(host, listener.getsockname()[1])
-    port_of_clients, loop = sentinel.port, Loop()
+    port_of_clients, loop = sentinel.port, Loop(guard=partial(sentinel.optional_services.guarded, HTTP))
     access = Access(
         port_of_clients.acl,
         {command.name.encode(): command for command in port_of_clients.commands.values()},
@@ -89,15 +94,35 @@ async def serving(sentinel: Running, http: Http, log: Log = lambda level, text: 
         hosts=frozenset(name.lower() for name in http.hosts),
         note_failed_login=lambda name, client: loop.call(_note_failed_login, port_of_clients, name, client),
     )
-    with as_raised() as callers_block:
+    tls = (lambda: sentinel.server_tls) if http.tls else None
+    with listener, as_raised() as callers_block:
         async with trio.open_nursery() as nursery:
-            side = SentinelSide(sentinel, nursery, log)
-            thread = ServerThread(side, listener, access, (lambda: sentinel.server_tls) if http.tls else None)
-            thread.start()
+            serve = partial(_serve, sentinel, loop, listener, access, tls, log)
+            nursery.start_soon(sentinel.optional_services.run, HTTP, serve, name=HTTP)
             log(Level.NOTICE, f"{'HTTPS' if http.tls else 'HTTP'}: listening on {host}:{listening.port}")
             with callers_block:
                 yield listening
-            thread.stop()
-            with trio.CancelScope(shield=True, deadline=trio.current_time() + STOP_S):
-                await side.thread_ended.wait()
             nursery.cancel_scope.cancel()
+
+
+async def _serve(
+    sentinel: Running,
+    loop: Loop,
+    listener: socket.socket,
+    access: Access,
+    tls: Callable[[], ssl.SSLContext | None] | None,
+    log: Log,
+) -> None:
+    """Run one thread of the server until cancelled, and raise the exception that ends it. The thread closes only its
+    own copy of `listener`, so the port stays ours until the restart."""
+    async with trio.open_nursery() as nursery:
+        side = SentinelSide(sentinel, loop, nursery, log)
+        thread = ServerThread(side, listener.dup(), access, tls)
+        thread.start()
+        try:
+            await side.thread_ended.wait()
+        finally:
+            thread.stop()
+            with trio.move_on_after(STOP_S, shield=True):
+                await side.thread_ended.wait()
+        raise thread.error or RuntimeError("the thread of the HTTP server has ended")

@@ -29,7 +29,6 @@ T = TypeVar("T")
 
 ASKING: Final = 4
 """At most this many requests ask for the history at once; the others wait."""
-AGAIN_S: Final = 1.0
 MAX_REPORTED: Final = 100
 """At most this many different bugs are logged: clients may cause them."""
 
@@ -39,39 +38,32 @@ class Loop:
     """An event loop, as another thread sees it."""
 
     token: trio.lowlevel.TrioToken = field(factory=trio.lowlevel.current_trio_token)
+    guard: Callable[[Callable[..., None]], Callable[..., None]] = lambda function: function
+    """Wraps what is called there. Without it, an exception in such a call ends that loop."""
 
-    def call(self, function: Callable[..., object], *arguments: Any) -> None:
+    def call(self, function: Callable[..., None], *arguments: Any) -> None:
         """Call `function` there soon, unless that loop has ended."""
         with suppress(trio.RunFinishedError):
-            self.token.run_sync_soon(function, *arguments)
+            self.token.run_sync_soon(self.guard(function), *arguments)
 
 
 class SentinelSide:
     """The loop that monitors: tasks that tell the server what it asks for. `nursery` is theirs.
 
-    An error in one of them is reported in the log and to the request, and never reaches the sentinel.
+    An exception in the answer to one request goes to that request. Any other restarts the HTTP service.
     """
 
-    def __init__(self, sentinel: Running, nursery: trio.Nursery, log: Log) -> None:
+    def __init__(self, sentinel: Running, loop: Loop, nursery: trio.Nursery, log: Log) -> None:
         self.sentinel: Final = sentinel
-        self.loop: Final = Loop()
+        self.loop: Final = loop
         self.thread_ended: Final = trio.Event()
         self._nursery = nursery
         self._log = log
         self._reported: set[str] = set()
 
-    def keep(self, task: Callable[[], Awaitable[None]]) -> None:
-        """Run an endless task there, again after an error. Called from the thread of the server."""
-
-        async def run() -> None:
-            while True:
-                try:
-                    await task()
-                except Exception as error:
-                    self.report_bug(error)
-                    await trio.sleep(AGAIN_S)
-
-        self.loop.call(self._start, run)
+    def start(self, task: Callable[[], Awaitable[None]]) -> None:
+        """Run a task there. Called from the thread of the server."""
+        self.loop.call(self._start, task)
 
     def _start(self, task: Callable[[], Awaitable[None]]) -> None:
         if not self._nursery.cancel_scope.cancel_called:
@@ -90,7 +82,7 @@ class SentinelSide:
                 failed.append(error)
             own_loop.call(answered.set)
 
-        self.loop.call(self._start, run)
+        self.start(run)
         with trio.move_on_after(PATIENCE_S):
             await answered.wait()
             if failed:
@@ -103,11 +95,7 @@ class SentinelSide:
         text = f"A bug in the HTTP port, which goes on: {error!r}"
         if text not in self._reported and len(self._reported) < MAX_REPORTED:
             self._reported.add(text)
-            self.warn(text)
-
-    def warn(self, text: str) -> None:
-        """Say it in the log. May be called from both threads."""
-        self.loop.call(self._log, Level.WARNING, text)
+            self.loop.call(self._log, Level.WARNING, text)
 
 
 def server_class() -> type[Server]:
@@ -137,6 +125,8 @@ class ServerThread:
         self._lock = threading.Lock()
         self._stop: Callable[[], None] | None = None
         self._stopping = False
+        self.error: Exception | None = None
+        """What has ended the thread."""
 
     def start(self) -> None:
         """Begin to serve; returns at once."""
@@ -154,10 +144,8 @@ class ServerThread:
     def _run(self) -> None:
         try:
             trio.run(self._serve)
-        except StartupError as error:
-            self._side.warn(str(error))
         except Exception as error:
-            self._side.report_bug(error)
+            self.error = error
         finally:
             self._listener.close()
             self._side.loop.call(self._side.thread_ended.set)
@@ -204,8 +192,8 @@ class ServerThread:
             server.stopping.set()
             entries.end()
 
-        side.keep(collector.run)
-        side.keep(lambda: follow(sentinel, lambda news: loop.call(receive, news)))
+        side.start(collector.run)
+        side.start(lambda: follow(sentinel, lambda news: loop.call(receive, news)))
         with self._lock:
             if self._stopping:
                 return

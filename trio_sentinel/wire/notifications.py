@@ -157,6 +157,8 @@ def _host_problem_over(event: e.HostProblemOver) -> Notifications:
         text = f"The script {event.problem.detail} can be executed again, or is not needed any more"
     elif event.problem.what is HostProblemKind.SERVICE:
         text = "Kubernetes leads clients to the master again"
+    elif event.problem.what is HostProblemKind.OPTIONAL_SERVICE:
+        text = "All optional services work again"
     elif event.problem.what is HostProblemKind.DISK:
         text = "The disk answers again"
     elif event.problem.what is HostProblemKind.REPLACED:

@@ -13,6 +13,7 @@ from rich.table import Table
 from rich.text import Text
 
 from trio_sentinel.model.reasons import Reason
+from trio_sentinel.terminal import printable
 
 PIPE_WIDTH: Final = 160
 """The width where no terminal is: an address is never broken there."""
@@ -32,16 +33,7 @@ def safe(text: object) -> str:
     shown = str(text)
     if len(shown) > LONGEST:
         shown = shown[: LONGEST - 3] + "..."
-    if shown.isprintable():
-        return shown
-    return "".join(char if char.isprintable() else _escaped(char) for char in shown)
-
-
-def _escaped(char: str) -> str:
-    code = ord(char)
-    if 0xDC80 <= code <= 0xDCFF:  # a byte that is no UTF-8
-        return f"\\x{code - 0xDC00:02x}"
-    return char.encode("unicode_escape").decode("ascii")
+    return printable(shown)
 
 
 def say(text: object, style: str = "") -> Text:
