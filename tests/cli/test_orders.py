@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 from collections.abc import Iterator, Sequence
 from typing import Any
 
@@ -15,6 +16,7 @@ from trio_sentinel.cli.client.connection import Connection, NoAnswer
 from trio_sentinel.model.reasons import Reason
 from trio_sentinel.model.values import Address
 from trio_sentinel.testing import LocalDeployment
+from trio_sentinel.wire.requests import MAX_REASON
 
 pytestmark = pytest.mark.real
 
@@ -32,6 +34,46 @@ def run(capsys: pytest.CaptureFixture[str], *words: str) -> tuple[int, Any]:
 
 def at(deployment: LocalDeployment, number: int) -> str:
     return str(deployment.sentinels[number])
+
+
+@pytest.mark.parametrize(
+    "words",
+    [
+        ("pause", "", "--for", "1h"),
+        ("resume", ""),
+        ("drain", ""),
+        ("return", ""),
+        ("forget", "mymaster", ""),
+        ("switchover", "mymaster", "--to", ""),
+        ("rescue", ""),
+    ],
+    ids=lambda words: words[0],
+)
+def test_an_unset_variable_is_refused(
+    words: tuple[str, ...], deployment: LocalDeployment, capsys: pytest.CaptureFixture[str]
+) -> None:
+    with pytest.raises(SystemExit, match="3"):
+        main([*words, at(deployment, 0)])
+    assert "is empty" in capsys.readouterr().err
+
+
+@pytest.mark.parametrize("options", [("--for", "31d"), ("--for", "1h", "--reason", "\N{ROCKET}" * MAX_REASON)])
+def test_the_plan_refuses_what_the_command_refuses(
+    options: tuple[str, ...], deployment: LocalDeployment, capsys: pytest.CaptureFixture[str]
+) -> None:
+    words = ["pause", "mymaster", at(deployment, 0), *options]
+    planned = main([*words, "--plan"]), capsys.readouterr()
+    assert planned == (main(words), capsys.readouterr())
+    assert planned[0] == 3
+
+
+def test_a_long_pause_names_its_last_day_and_has_its_reason_on_one_line(
+    deployment: LocalDeployment, capsys: pytest.CaptureFixture[str]
+) -> None:
+    _, done = run(capsys, "pause", "mymaster", at(deployment, 0), "--for", "2d", "--reason", "new\nkernel\n")
+    run(capsys, "resume", "mymaster", at(deployment, 0))
+    assert re.search(r"until \d{4}-\d\d-\d\d \d\d:\d\d:\d\d UTC", done["text"])
+    assert done["orders"][0]["origin"]["reason"] == "new kernel"
 
 
 def test_a_pause_holds_everywhere_until_it_is_ended_anywhere(

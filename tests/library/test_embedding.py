@@ -15,6 +15,7 @@ import trio
 from trio_sentinel import (
     ANY_PORT,
     Address,
+    CommandRefused,
     Monitor,
     Sentinel,
     SentinelConfig,
@@ -211,3 +212,11 @@ async def test_only_trouble_is_a_warning_in_the_log(tmp_path: Path, caplog: pyte
     found = {record.getMessage().split(" ")[0]: record.levelname for record in caplog.records}
     assert found["+monitor"] == "INFO"
     assert found["+sdown"] == "WARNING"
+
+
+async def test_the_library_reads_a_name_and_a_reason_as_the_commands_do(tmp_path: Path) -> None:
+    async with open_sentinel(config(tmp_path)) as sentinel:
+        with pytest.raises(CommandRefused, match="name of the master is empty"):
+            await sentinel.pause("", 60)
+        await sentinel.pause("orders", 60, reason="new\nkernel\n")
+        assert [one.origin.reason for one in sentinel.standing_orders] == ["new kernel"]

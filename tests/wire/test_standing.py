@@ -132,7 +132,8 @@ def test_a_reason_is_the_only_option() -> None:
         return standing_requests.resume((b"SENTINEL", b"RESUME", b"m", *words))[1]
 
     assert reason() == ""
+    assert reason(b"REASON", b"new\r\nkernel\tnow\n") == "new kernel now"
     assert reason(b"reason", b"new kernel") == "new kernel"
-    for words in ((b"REASON",), (b"WHY", b"x"), (b"REASON", b"x" * (MAX_REASON + 1)), (b"REASON", b"a\nb")):
+    for words in ((b"REASON",), (b"WHY", b"x"), (b"REASON", b"x" * (MAX_REASON + 1)), (b"REASON", b"a\x1bb")):
         with pytest.raises(CommandRefused):
             reason(*words)

@@ -121,6 +121,7 @@ async def _foresee(given: argparse.Namespace, where: Where, login: Access) -> in
     from trio_sentinel.reports.standing import DrainPlan
     from trio_sentinel.wire import documents
 
+    await ordering.check(where, login, "DRAIN", given.machine, reason=given.reason)
     async with open_connection(where, login) as connection:
         plan = documents.read(DrainPlan, await ordering.ask(connection, "DRAIN", given.machine, "PLAN"))
     others = await ordering.foresee(await look([where], login, others=False), login, OF_STOCK)

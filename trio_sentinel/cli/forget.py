@@ -47,16 +47,18 @@ async def _forget(given: argparse.Namespace, wheres: Sequence[Where], login: Acc
 
     where = await ordering.reach(wheres, login)
     of_stock = f"They keep it in their lists. There: SENTINEL RESET {given.name}"
+    words = ("FORGET", given.name, given.member, "EVERYWHERE")
     if given.plan:
         report = await look([where], login, master=given.name, others=False)
         if not _may_be_forgotten(report, given.member):
             text = f"{given.member} is no replica or sentinel of {given.name} that is down"
             raise NoAnswer(where, Reason(code="not-down", text=text, hint=f"See: trio-sentinel status {where}"))
+        await ordering.check(where, login, *words, reason=given.reason)
         text = f"{given.name}: {given.member} would be forgotten until it is back"
         problems = await ordering.foresee(report, login, of_stock)
         return ordering.show(given, ordering.Ordered(plan=True, text=text, problems=problems))
     async with open_connection(where, login) as connection:
-        text = await ordering.order(connection, "FORGET", given.name, given.member, "EVERYWHERE", reason=given.reason)
+        text = await ordering.order(connection, *words, reason=given.reason)
         known = await ordering.wait_until_known(connection, text)
     if known is None:
         text = f"{given.member} answers one of the other sentinels, so nobody forgets it"

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Final
 
 from trio_sentinel.adapters.system import NAME
 from trio_sentinel.cli.client import access
-from trio_sentinel.wire.standing_requests import length_ms
+from trio_sentinel.wire.standing_requests import ALL, length_ms
 
 if TYPE_CHECKING:
     from trio_sentinel.cli.client.access import Access, Where
@@ -62,6 +62,8 @@ def resume(words: Sequence[str]) -> int:
 def _run(command: str, words: Sequence[str]) -> int:
     parser = make_parser(command)
     given = parser.read(words)
+    if given.name == ALL:
+        given.all, given.name = True, None
     if given.all and given.name is not None:
         if not access.is_where(given.name):
             parser.error(f"Either {given.name} or --all")
@@ -78,19 +80,23 @@ async def _pause(given: argparse.Namespace, wheres: Sequence[Where], login: Acce
     from trio_sentinel.cli.client.run import under_way
 
     where = await ordering.reach(wheres, login)
+    words = ("PAUSE", ALL if given.name is None else given.name, given.length)
     if given.plan:
+        await ordering.check(where, login, *words, reason=given.reason)
         text = f"{_masters(given)} would be paused for {given.length}: no sentinel would replace a master by itself"
         report = await look([where], login, master=given.name, others=False)
         problems = await ordering.foresee(report, login, OF_STOCK, binds=True)
         return ordering.show(given, ordering.Ordered(plan=True, text=text, problems=problems))
     async with open_connection(where, login) as connection:
         with under_way(where, f"See whether it is paused: {NAME} status"):
-            text = await ordering.order(connection, "PAUSE", given.name or "*", given.length, reason=given.reason)
+            text = await ordering.order(connection, *words, reason=given.reason)
             known = await ordering.wait_until_known(connection, text)
     if known is None:
         return ordering.show(given, ordering.Ordered(text="Somebody has ended the pause already"))
-    until = datetime.now(UTC) + (known.until - known.given_at)  # the clock there may be wrong
-    text = f"{_masters(given)} paused until {until:%H:%M:%S} UTC: no sentinel replaces a master by itself"
+    now = datetime.now(UTC)
+    until = now + (known.until - known.given_at)  # the clock there may be wrong
+    day = "" if until.date() == now.date() else f"{until:%Y-%m-%d} "
+    text = f"{_masters(given)} paused until {day}{until:%H:%M:%S} UTC: no sentinel replaces a master by itself"
     problems = await ordering.problems_of(known, login, OF_STOCK)
     return ordering.show(given, ordering.Ordered(text=text, orders=(known,), problems=problems))
 
@@ -110,7 +116,7 @@ async def _resume(given: argparse.Namespace, wheres: Sequence[Where], login: Acc
             left = [one for one in pauses if one.master is None and one not in found]
         else:
             for one in found:
-                await ordering.order(connection, "RESUME", one.master or "*", reason=given.reason)
+                await ordering.order(connection, "RESUME", one.master or ALL, reason=given.reason)
             text = f"{_masters(given)} no longer paused: a dead master is replaced again"
             left = [one for one in await ordering.ask_orders(connection) if one.kind == "pause"]
             left = [one for one in left if given.name is None or one.master in (None, given.name)]

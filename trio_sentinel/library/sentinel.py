@@ -27,7 +27,6 @@ from trio_sentinel.model.inputs import (
     SwitchoverAsked,
 )
 from trio_sentinel.model.settings import GlobalSettings
-from trio_sentinel.model.standing import Pause
 from trio_sentinel.model.values import Address, Origin, is_ip
 from trio_sentinel.model.views import MasterView, PeerView, QuorumView, ReplicaView
 from trio_sentinel.reports.history import HistoryReport, JournalEntry
@@ -280,7 +279,7 @@ class Sentinel:
                 another one.
         """
         ms = requests.checked_time(to_ms(within))
-        return await self._move(SwitchoverAsked(0, name, to, ms, _origin(reason, "SWITCHOVER")))
+        return await self._move(SwitchoverAsked(0, name, to, ms, _origin(reason)))
 
     async def _move(self, asked: SwitchoverAsked) -> SwitchoverReport:
         try:
@@ -300,7 +299,7 @@ class Sentinel:
     async def rescue(self, name: str, *, reason: str = "") -> SwitchoverReport:
         """Make the replica with the best data the master where the sentinels may promote none (``SENTINEL RESCUE``).
         Data may be lost: `plan_rescue` shows what. It raises as `switchover` does."""
-        return await self._move(SwitchoverAsked(0, name, None, to_ms(10.0), _origin(reason, "RESCUE"), rescue=True))
+        return await self._move(SwitchoverAsked(0, name, None, to_ms(10.0), _origin(reason), rescue=True))
 
     def plan_rescue(self, name: str) -> SwitchoverReport:
         """What `rescue` would do now, and what would be lost; or why it would be refused."""
@@ -312,14 +311,14 @@ class Sentinel:
         and to vote, and `failover` still works. Returns when the other sentinels that are up know it, or after three
         seconds; then `OrderReport.others` says which ones do not. None: somebody has ended it meanwhile.
         """
-        what, wall_ms = Pause(master=name), self._running.bridge.wall_ms()
-        await self._running.ask(standing_requests.given(what, to_ms(seconds), _origin(reason, "PAUSE"), wall_ms))
+        what, wall_ms = standing_requests.pause_of(name), self._running.bridge.wall_ms()
+        await self._running.ask(standing_requests.given(what, to_ms(seconds), _origin(reason), wall_ms))
         return await self._until_known(str(what))
 
     async def resume(self, name: str | None, *, reason: str = "") -> None:
         """End a pause. A dead master is replaced again."""
-        what, wall_ms = Pause(master=name), self._running.bridge.wall_ms()
-        await self._running.ask(standing_requests.taken_back(what, _origin(reason, "RESUME"), wall_ms))
+        what, wall_ms = standing_requests.pause_of(name), self._running.bridge.wall_ms()
+        await self._running.ask(standing_requests.taken_back(what, _origin(reason), wall_ms))
 
     async def forget(self, name: str, member: str, *, reason: str = "") -> OrderReport | None:
         """Make all sentinels forget a replica or sentinel of a master that is gone for good. `member` is its address,
@@ -330,7 +329,7 @@ class Sentinel:
         if name not in bridge.state.masters:
             raise requests.refuse(requests.NO_SUCH_MASTER)
         what = standing_requests.member_of(bridge.state.masters[name], bridge.state.standing, member)
-        length_ms, origin = standing_requests.FORGOTTEN_MS, _origin(reason, "FORGET")
+        length_ms, origin = standing_requests.FORGOTTEN_MS, _origin(reason)
         await self._running.ask(standing_requests.given(what, length_ms, origin, bridge.wall_ms()))
         return await self._until_known(str(what))
 
@@ -341,7 +340,7 @@ class Sentinel:
         missing.
         """
         what, length_ms = standing_requests.machine(machine), standing_requests.DRAINED_MS
-        origin = _origin(reason, "DRAIN")
+        origin = _origin(reason)
         while True:
             wall_ms = self._running.bridge.wall_ms()
             try:
@@ -356,7 +355,7 @@ class Sentinel:
     async def end_drain(self, machine: str, *, reason: str = "") -> None:
         """The machine does not stop after all, or is ready again."""
         what, wall_ms = standing_requests.machine(machine), self._running.bridge.wall_ms()
-        await self._running.ask(standing_requests.taken_back(what, _origin(reason, "RETURN"), wall_ms))
+        await self._running.ask(standing_requests.taken_back(what, _origin(reason), wall_ms))
 
     @property
     def standing_orders(self) -> tuple[OrderReport, ...]:
@@ -428,9 +427,8 @@ class Sentinel:
         return certificates is not None and await certificates.reload()
 
 
-def _origin(reason: str, command: str) -> Origin:
+def _origin(reason: str) -> Origin:
     """The program gives an order. Raises CommandRefused for a reason that cannot be told."""
-    requests.refuse_control((reason,), 2, command)
     return Origin(reason=requests.checked_reason(reason))
 
 

@@ -151,7 +151,7 @@ sentinel|debug data:block?*(parameter value)
 sentinel|drain machine reason:string=? milliseconds:integer=TIMEOUT? plan=?
 sentinel|explain primary-name
 sentinel|failover primary-name coordinated=?@9.0.0
-sentinel|forget primary-name member* everywhere=? reason:string=?
+sentinel|forget primary-name member* everywhere=? reason:string=? plan=?
 sentinel|get-master-addr-by-name primary-name
 sentinel|get-primary-addr-by-name primary-name
 sentinel|history primary-name? id:integer=AFTER? count:integer=LIMIT?
@@ -160,7 +160,7 @@ sentinel|is-master-down-by-addr ip port:integer current-epoch:integer runid
 sentinel|is-primary-down-by-addr ip port:integer current-epoch:integer runid
 sentinel|master primary-name
 sentinel|monitor name ip port:integer quorum:integer
-sentinel|pause primary-name length reason:string=?
+sentinel|pause primary-name length reason:string=? plan=?
 sentinel|primary primary-name
 sentinel|remove primary-name
 sentinel|replicas primary-name

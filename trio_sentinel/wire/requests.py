@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Iterable, Mapping
+from itertools import pairwise
 from typing import Any, Final, TypeAlias
 
 from msgspec import Struct
@@ -45,6 +46,7 @@ LOGLEVELS: Final[dict[str, Level | None]] = {
 """The words of ``loglevel``, each with the lowest level that is written."""
 
 _CONTROL = re.compile(r"[\x00-\x1f\x7f]")
+_BREAKS = re.compile(r"[\t\n\v\f\r]")
 
 MASK: Final = "******"
 """Shown instead of a password."""
@@ -71,6 +73,15 @@ def decoded(argv: Argv, first: int, command: str) -> tuple[str, ...]:
     """The words of a request from number `first` on, without control characters."""
     words = tuple([decode(word) for word in argv[first:]])
     refuse_control(words, first, command)
+    return words
+
+
+def decoded_with_reason(argv: Argv, first: int, command: str) -> tuple[str, ...]:
+    """The same for a command that takes REASON. Its text is left to `checked_reason`."""
+    words = tuple([decode(word) for word in argv[first:]])
+    refuse_control(
+        ["" if before.lower() == "reason" else word for before, word in pairwise(("", *words))], first, command
+    )
     return words
 
 
@@ -211,7 +222,7 @@ def move_options(argv: Argv, command: str, forms: tuple[str, ...], timeout_ms: i
     """The options from the fourth word on, in any order. `forms` are those that `command` takes besides PLAN, and
     `timeout_ms` is its time without TIMEOUT."""
     taken = {"plan", *(form.split()[0].lower() for form in forms)}
-    words, wanted = list(decoded(argv, 3, command)), MoveOptions(timeout_ms=timeout_ms)
+    words, wanted = list(decoded_with_reason(argv, 3, command)), MoveOptions(timeout_ms=timeout_ms)
     while words:
         option = words[0].lower()
         match option if option in taken else None, words[1:]:
@@ -245,7 +256,10 @@ def checked_time(ms: int) -> int:
 
 
 def checked_reason(text: str) -> str:
-    """Why somebody gives an order."""
+    """Why somebody gives an order, on one line: line breaks and tabs become spaces."""
+    text = " ".join(filter(None, _BREAKS.split(text)))
+    if _CONTROL.search(text):
+        raise refuse("REASON must not contain control characters")
     if len(text) > MAX_REASON:
         raise refuse(f"REASON has more than {MAX_REASON} characters")
     return text

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from typing import Final
 
 from trio_sentinel.model.decide.standing import MAX_NAMED
@@ -19,7 +19,7 @@ from trio_sentinel.wire.requests import (
     MoveOptions,
     checked_port,
     checked_reason,
-    decoded,
+    decoded_with_reason,
     move_options,
     refuse,
 )
@@ -41,9 +41,17 @@ def length_ms(word: str) -> Millis | None:
     return None if found is None else int(found[1]) * UNITS[found[2]] * 1000
 
 
+def without_plan(argv: Argv, first: int) -> tuple[Argv, bool]:
+    """A request without its option PLAN, and whether it had one. Options begin at the word number `first`."""
+    for place in (first, first + 2):  # before or after REASON text
+        if place < len(argv) and argv[place].lower() == b"plan":
+            return (*argv[:place], *argv[place + 1 :]), True
+    return argv, False
+
+
 def pause(argv: Argv) -> tuple[What, Millis, str]:
     """PAUSE name|* length [REASON text]: what is wanted, for how long, and why."""
-    words = decoded(argv, 2, "PAUSE")
+    words = decoded_with_reason(argv, 2, "PAUSE")
     lasts_ms = length_ms(words[1])
     if lasts_ms is None:
         raise refuse("Write for how long: 1800, 30m or 2h")
@@ -52,26 +60,26 @@ def pause(argv: Argv) -> tuple[What, Millis, str]:
 
 def resume(argv: Argv) -> tuple[What, str]:
     """RESUME name|* [REASON text]."""
-    words = decoded(argv, 2, "RESUME")
+    words = decoded_with_reason(argv, 2, "RESUME")
     return _master_or_all(words[0]), _reason(words[1:], "RESUME")
 
 
 def forget(argv: Argv) -> tuple[str, str]:
     """FORGET name id|host:port EVERYWHERE [REASON text]: who, and why."""
-    words = decoded(argv, 2, "FORGET")
+    words = decoded_with_reason(argv, 2, "FORGET")
     return words[1], _reason(words[3:], "FORGET EVERYWHERE")
 
 
 def drain(argv: Argv) -> tuple[Drain, MoveOptions]:
     """DRAIN host|host:port [REASON text] [TIMEOUT ms] [PLAN]. The answer waits until the machine may stop, at most for
     the timeout."""
-    what = machine(decoded(argv, 2, "DRAIN")[0])
+    what = machine(decoded_with_reason(argv, 2, "DRAIN")[0])
     return what, move_options(argv, "DRAIN", ("REASON text", "TIMEOUT ms"), 0)
 
 
 def return_(argv: Argv) -> tuple[Drain, str]:
     """RETURN host|host:port [REASON text]: where, and why."""
-    words = decoded(argv, 2, "RETURN")
+    words = decoded_with_reason(argv, 2, "RETURN")
     return machine(words[0]), _reason(words[1:], "RETURN")
 
 
@@ -109,7 +117,9 @@ def member_of(master: Master, known: Iterable[What], word: str) -> Forget:
     raise refuse(Refusal.NOT_KNOWN.value.partition(" ")[2] + others)
 
 
-def given(what: What, lasts_ms: Millis, origin: Origin, wall_ms: Millis, *, wait_ms: Millis = 0) -> MakeRequest:
+def given(
+    what: What, lasts_ms: Millis, origin: Origin, wall_ms: Millis, *, wait_ms: Millis = 0
+) -> Callable[[int], StandingOrderAsked]:
     """The request for an order. Raises CommandRefused when its texts are too long to be kept."""
     _require_room(what, origin)
     return lambda request: StandingOrderAsked(
@@ -138,8 +148,15 @@ def _require_room(what: What, origin: Origin) -> None:
         raise refuse("The order is too long for a line of the configuration file: shorten the reason")
 
 
+def pause_of(name: str | None) -> Pause:
+    """None: of all masters. Raises CommandRefused for an empty name, which is usually an unset variable."""
+    if name == "":
+        raise refuse("The name of the master is empty")
+    return Pause(master=name)
+
+
 def _master_or_all(word: str) -> Pause:
-    return Pause(master=None if word == ALL else word)
+    return pause_of(None if word == ALL else word)
 
 
 def _reason(options: Sequence[str], command: str) -> str:

@@ -83,3 +83,23 @@ def test_the_master_itself_is_not_forgotten() -> None:
     assert (
         port.client().say(b"SENTINEL FORGET mymaster " + at + b" EVERYWHERE\r\n").startswith(b"-ERR This is the master")
     )
+
+
+def test_an_empty_name_is_refused() -> None:
+    port = ClientPort()
+    for command in (b'PAUSE "" 1h', b'RESUME ""'):
+        assert port.client().say(b"SENTINEL %b\r\n" % command) == b"-ERR The name of the master is empty\r\n"
+    for command in (b'DRAIN ""', b'RETURN ""', b'FORGET "" 10.0.0.2:6379 EVERYWHERE', b'FORGET mymaster "" EVERYWHERE'):
+        assert port.client().say(b"SENTINEL %b\r\n" % command).startswith(b"-ERR")
+    assert not port.model.asked
+
+
+def test_a_plan_gets_the_answer_of_the_command_and_changes_nothing() -> None:
+    port = ClientPort()
+    client = port.client()
+    for options in (("PLAN",), ("plan", "REASON", "plan"), ("REASON", "plan", "PLAN")):
+        assert client.read("SENTINEL", "PAUSE", "*", "30d", *options) == "pause all masters"
+    assert client.say(b"SENTINEL PAUSE * 31d PLAN\r\n").startswith(b"-ERR A standing order holds for")
+    assert not port.model.asked
+    client.read("SENTINEL", "PAUSE", "*", "1h", "REASON", "plan")
+    assert len(port.model.asked) == 1

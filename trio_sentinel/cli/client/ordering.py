@@ -66,6 +66,16 @@ async def order(connection: Connection, *words: str, reason: str, wait_s: float 
     return str(await ask(connection, *words, *(("REASON", reason) if reason else ()), wait_s=wait_s))
 
 
+async def check(where: Where, login: Access, *words: str, reason: str) -> None:
+    """Raises NoAnswer if the sentinel would refuse this command. Changes nothing."""
+    try:
+        async with open_connection(where, login) as connection:
+            await order(connection, *words, "PLAN", reason=reason)
+    except NoAnswer as error:
+        if "option 'PLAN'" not in error.reason.text:  # an older sentinel, which cannot check it
+            raise
+
+
 async def ask(connection: Connection, *words: str, wait_s: float = 0) -> Any:
     """What a sentinel answers. Raises NoAnswer with its error."""
     reply = await connection.ask_and_wait(("SENTINEL", *words), wait_s + connection.timeout_s)

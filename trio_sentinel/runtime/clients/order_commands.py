@@ -4,7 +4,9 @@ from __future__ import annotations
 
 from typing import Final
 
+from trio_sentinel.model.decide.standing import give
 from trio_sentinel.model.effects import Answer, AnswerOpinion
+from trio_sentinel.model.explain import situation_at
 from trio_sentinel.model.refusals import Refusal, Refused
 from trio_sentinel.model.standing import What
 from trio_sentinel.model.values import Millis
@@ -19,9 +21,10 @@ from trio_sentinel.wire.resp import Argv, decode
 
 
 def pause(session: Session, argv: Argv) -> Reply:
-    """PAUSE name|* length [REASON text]."""
+    """PAUSE name|* length [REASON text] [PLAN]."""
+    argv, plan = standing_requests.without_plan(argv, 4)
     what, length_ms, reason = standing_requests.pause(argv)
-    return _give(session, what, length_ms, reason)
+    return _give(session, what, length_ms, reason, plan=plan)
 
 
 def resume(session: Session, argv: Argv) -> Reply:
@@ -31,17 +34,19 @@ def resume(session: Session, argv: Argv) -> Reply:
 
 
 def forget(session: Session, argv: Argv) -> Reply:
-    """FORGET name id|host:port EVERYWHERE [REASON text]."""
+    """FORGET name id|host:port EVERYWHERE [REASON text] [PLAN]."""
+    argv, plan = standing_requests.without_plan(argv, 5)
     state = session.context.model.state
     word, reason = standing_requests.forget(argv)
     what = standing_requests.member_of(state.masters[decode(argv[2])], state.standing, word)
-    return _give(session, what, standing_requests.FORGOTTEN_MS, reason)
+    return _give(session, what, standing_requests.FORGOTTEN_MS, reason, plan=plan)
 
 
 def drain(session: Session, argv: Argv) -> Reply:
     """DRAIN host|host:port [REASON text] [TIMEOUT ms] [PLAN]. With a time, it is answered when the machine may stop."""
     what, wanted = standing_requests.drain(argv)
     if wanted.plan:
+        _give(session, what, standing_requests.DRAINED_MS, wanted.reason, plan=True)
         model = session.context.model
         found = plan_of_drain(model.state, model.observations, model.now_ms(), what)
         if isinstance(found, Refusal | Refused):
@@ -55,10 +60,18 @@ def return_(session: Session, argv: Argv) -> Reply:
     return _take_back(session, *standing_requests.return_(argv))
 
 
-def _give(session: Session, what: What, length_ms: Millis, reason: str, *, wait_ms: Millis = 0) -> Reply:
-    """The reply is what the order is called, as ORDERS shows it."""
-    wall_ms = session.context.model.wall_ms()
-    make = standing_requests.given(what, length_ms, origin_of(session, reason), wall_ms, wait_ms=wait_ms)
+def _give(
+    session: Session, what: What, length_ms: Millis, reason: str, *, wait_ms: Millis = 0, plan: bool = False
+) -> Reply:
+    """The reply is what the order is called, as ORDERS shows it. With `plan` the answer is the same, and nothing
+    changes."""
+    model = session.context.model
+    make = standing_requests.given(what, length_ms, origin_of(session, reason), model.wall_ms(), wait_ms=wait_ms)
+    if plan:
+        found = give(situation_at(model.state, model.observations, model.now_ms()), make(0))
+        if isinstance(found, Refusal | Refused):
+            raise refuse(found.value.partition(" ")[2])
+        return resp.bulk(str(what))
     return session.ask(make, lambda answer: _named(what, answer))
 
 
