@@ -309,9 +309,6 @@ async def run_sentinel(
             async with parts.service.run(parts.start):
                 for sock in listeners.without_tls:
                     parts.listen(sock)
-                if listeners.early is not None:
-                    for client, remote in listeners.early.take():
-                        parts.admit(client, remote)
                 if contexts is not None:
                     running.certificates = certificates = _serve_tls(running, parts, start, contexts.server)
                     if directives.tls_auto_reload_interval:

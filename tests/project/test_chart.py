@@ -120,3 +120,12 @@ def test_the_image_is_made_of_what_exists() -> None:
     copied = [path for line in re.findall(r"^COPY (?!--from)(.+)", text, re.MULTILINE) for path in line.split()[:-1]]
     assert copied
     assert [path for path in copied if not (ROOT / path).exists()] == []
+
+
+def test_a_sentinel_may_take_minutes_to_start() -> None:
+    """PING is answered only when the program has loaded, which is slow under a CPU limit."""
+    sets = [one["spec"]["template"]["spec"] for one in manifest() if one["kind"] == "StatefulSet"]
+    (sentinel,) = (one for pod in sets for one in pod["containers"] if "exec" in one["livenessProbe"])
+    probe = sentinel["startupProbe"]
+    assert probe["exec"] == sentinel["livenessProbe"]["exec"]
+    assert probe["periodSeconds"] * probe["failureThreshold"] >= 300

@@ -65,20 +65,18 @@ def test_the_pure_part_brings_no_trio_with_it() -> None:
 FIRST_ANSWERS: Final = """
 import os, socket, sys, threading, time
 port = int(sys.argv.pop())
-is_alive = threading.Event()
+is_open = threading.Event()
 
 class Trio:
     def find_spec(name, *others):
-        if name == "trio" and not is_alive.wait(60):
+        if name == "trio" and not is_open.wait(60):
             os._exit(1)
 
 def ask():
     while True:
         try:
             with socket.create_connection(("127.0.0.1", port), 60) as client:
-                client.sendall(b"PING\\r\\n")
-                assert client.recv(100) == b"+PONG\\r\\n"
-                is_alive.set()
+                is_open.set()
                 client.sendall(b"SENTINEL MYID\\r\\n")
                 assert client.recv(100).startswith(b"$40")
                 print(*sys.modules, flush=True)

@@ -20,7 +20,6 @@ from typing import Any, Final
 from msgspec import Struct
 from msgspec.structs import replace
 
-from trio_sentinel.adapters.early_clients import EarlyClients
 from trio_sentinel.adapters.system import NO_LISTENER
 from trio_sentinel.errors import StartupError
 from trio_sentinel.wire.conf.directives import Directives
@@ -58,17 +57,11 @@ class Listeners(Struct, frozen=True, kw_only=True):
     tls: tuple[socket.socket, ...]
     unix: socket.socket | None
     warnings: tuple[str, ...]
-    early: EarlyClients | None = None
-    """The clients that connected before the sentinel runs, if somebody answers them."""
 
     @property
     def without_tls(self) -> tuple[socket.socket, ...]:
         """The plain ones and the unix socket."""
         return self.plain if self.unix is None else (*self.plain, self.unix)
-
-    def answer(self, ping: bytes) -> Listeners:
-        """Answer `ping` to each PING from now on, until the sentinel runs."""
-        return replace(self, early=EarlyClients(self.without_tls, ping))
 
     def close(self) -> None:
         """Close all of them (only if no reactor has taken them over)."""

@@ -43,8 +43,7 @@ END_LIMIT_S: Final = 8.0
 LAST_WORDS_S: Final = 1.0
 SWITCH_S: Final = 0.0005
 """How long one thread may go on when another one wants to run. With Python's default, which is ten times as long, the
-loop that monitors would wait for the thread of the HTTP port, a thread that saves a vote for that loop, and an early
-client for the imports."""
+loop that monitors would wait for the thread of the HTTP port, and a thread that saves a vote for that loop."""
 DEFAULT_PID_FILE: Final = f"/var/run/{NAME}.pid"
 
 
@@ -96,7 +95,6 @@ def _links_of(configuration: Configuration) -> int:
 def _start(configuration: Configuration, extras: Extras, proofs: PeerProofs | None, path: str, log: Log) -> int:
     """Prepare the process in the order of redis-sentinel, then serve. Raises StartupError."""
     from trio_sentinel.adapters import disk
-    from trio_sentinel.adapters.early_clients import answer_to_ping
     from trio_sentinel.adapters.network import open_listeners
 
     directives = configuration.directives
@@ -120,11 +118,8 @@ def _start(configuration: Configuration, extras: Extras, proofs: PeerProofs | No
     try:
         _prepare_process(directives, path, log)
         disk.refuse_unsaved_votes(configuration.path)
-        answer = answer_to_ping(directives)
         sys.setswitchinterval(SWITCH_S)
         listeners = open_listeners(directives)
-        if answer is not None:  # most of a start is still to come: the imports
-            listeners = listeners.answer(answer)
         job = Job(
             configuration=configuration,
             extras=extras,

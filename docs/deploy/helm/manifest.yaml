@@ -301,9 +301,14 @@ spec:
           readinessProbe:
             tcpSocket: {port: sentinel}
             periodSeconds: 2
+          # Five minutes for a start under a low CPU limit.
+          startupProbe:
+            exec: {command: [trio-sentinel, ping]}
+            periodSeconds: 2
+            timeoutSeconds: 10
+            failureThreshold: 150
           livenessProbe:
             exec: {command: [trio-sentinel, ping]}
-            initialDelaySeconds: 10
             periodSeconds: 30
             timeoutSeconds: 5
           resources:
