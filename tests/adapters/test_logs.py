@@ -193,3 +193,14 @@ def test_syslog_takes_only_the_text(monkeypatch: pytest.MonkeyPatch, tmp_path: P
         ("mine", syslog.LOG_PID | syslog.LOG_NDELAY, syslog.LOG_LOCAL3),
         (syslog.LOG_INFO, "+role-change ?\\x00"),
     ]
+
+
+@pytest.mark.parametrize("layout", ["legacy", "logfmt", "json"])
+def test_nothing_in_a_line_controls_the_terminal_or_the_viewer(layout: str) -> None:
+    text = "Zürich \x7f\x9b\x85\u2028\u202e\U000e0001"
+    line = Log(LogOptions(layout=layout)).render(Level.NOTICE, text)
+    assert line[:-1].isprintable() and "Zürich" in line
+    if layout == "json":
+        assert json.loads(line)["message"] == text
+    else:
+        assert r"\x7f\x9b\x85\u2028\u202e" in line

@@ -220,3 +220,11 @@ async def test_the_library_reads_a_name_and_a_reason_as_the_commands_do(tmp_path
             await sentinel.pause("", 60)
         await sentinel.pause("orders", 60, reason="new\nkernel\n")
         assert [one.origin.reason for one in sentinel.standing_orders] == ["new kernel"]
+
+
+async def test_control_characters_are_escaped_in_the_log(tmp_path: Path, caplog: pytest.LogCaptureFixture) -> None:
+    caplog.set_level(logging.INFO)
+    async with open_sentinel(config(tmp_path)) as sentinel:
+        await sentinel.pause("orders", 60, reason="a\x9b\u202eb")
+    assert r"a\x9b\u202eb" in caplog.text
+    assert all(message.isprintable() for message in caplog.messages)

@@ -2,7 +2,10 @@
 
 from __future__ import annotations
 
+import email
+import email.policy
 import json
+import socketserver
 import threading
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -125,3 +128,28 @@ async def test_bytes_that_are_not_utf_8_and_control_characters_are_escaped_as_in
     sent = json.loads(got[0][1])
     assert (sent["title"], sent["text"]) == ("Z\\xfcrich\\n", "Z\\xfcrich\nZürich\\x9b\\u202e")
     assert sent["master"] == "Z\ufffdrich", "as in all other JSON"
+
+
+async def test_a_mail_shows_the_text_as_it_was_written() -> None:
+    mails: list[bytes] = []
+
+    class Smtp(socketserver.StreamRequestHandler):
+        def handle(self) -> None:
+            self.wfile.write(b"220 here\r\n")
+            for line in self.rfile:
+                if line.upper().startswith(b"DATA"):
+                    self.wfile.write(b"354 go on\r\n")
+                    mails.append(b"".join(iter(lambda: self.rfile.readline() or b".\r\n", b".\r\n")))
+                self.wfile.write(b"221 bye\r\n" if line.upper().startswith(b"QUIT") else b"250 ok\r\n")
+
+    notice = Notice(level="info", title="a <b> & c", text='by <ops@example.com>\n<a href="x">log in</a> & more')
+    with socketserver.TCPServer(("127.0.0.1", 0), Smtp) as smtp:
+        threading.Thread(target=smtp.handle_request, daemon=True).start()
+        url = f"mailto://127.0.0.1:{smtp.server_address[1]}?from=sentinel@example.com&to=oncall@example.com"
+        message = message_of([notice], my_id=MESSAGE.sentinel, at=MESSAGE.at)
+        assert await Receiver(name="mail", url=url).send(message) == (False, None)
+    mail = email.message_from_bytes(mails[0], policy=email.policy.default)
+    parts = {one.get_content_type(): one.get_content() for one in mail.walk() if not one.is_multipart()}
+    assert mail["subject"] == notice.title
+    assert parts["text/plain"].splitlines() == notice.text.splitlines()
+    assert "<a" not in parts.get("text/html", ""), "some versions of Apprise add this part"

@@ -24,6 +24,7 @@ from typing import Final
 from msgspec import Struct
 
 from trio_sentinel.model.values import Level
+from trio_sentinel.terminal import printable
 from trio_sentinel.wire.requests import LOGLEVELS
 
 _MARKS: Final = {Level.DEBUG: ".", Level.VERBOSE: "-", Level.NOTICE: "*", Level.WARNING: "#"}
@@ -35,7 +36,8 @@ _PRIORITIES: Final = {
     Level.WARNING: syslog.LOG_WARNING,
 }
 _MONTHS: Final = ("Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec")
-_CONTROL: Final = re.compile(r"[\x00-\x08\x0a-\x1f\x7f]")
+_ESCAPABLE: Final = re.compile("[^\t -~\ud800-\udc7f\udca0-\udfff]")
+"""Tabs stay. Surrogates are left to `_bytes`, except the bytes that are control characters in Latin-1."""
 _ATOMIC: Final = 4096  # a writable pipe accepts this much without blocking (PIPE_BUF)
 
 
@@ -67,12 +69,19 @@ def stamp(kind: str, wall_s: float) -> str:
 
 
 def _escaped(found: re.Match[str]) -> str:
-    return f"\\x{ord(found[0]):02x}"
+    return f"\\x{ord(found[0]):02x}" if found[0] < " " else printable(found[0])
+
+
+def _escaped_in_json(found: re.Match[str]) -> str:
+    import json  # loaded by `Log.__post_init__`
+
+    return found[0] if found[0].isprintable() else json.dumps(found[0])[1:-1]
 
 
 def _one_line(text: str) -> str:
-    """`text` with control characters escaped, so that a name from outside cannot add a line to the log."""
-    return _CONTROL.sub(_escaped, text) if _CONTROL.search(text) else text
+    """`text` with control and invisible characters escaped, so that a name from outside cannot add a line to the log,
+    or change how a terminal shows one."""
+    return _ESCAPABLE.sub(_escaped, text)
 
 
 def _bytes(text: str) -> bytes:
@@ -146,7 +155,7 @@ class Log(Struct, eq=False):
 
             head = {"pid": pid, "role": "sentinel", "timestamp": at, "level": _WORDS[level], "message": text}
             line = json.dumps({**head, **fields}, separators=(",", ":"), ensure_ascii=False)
-            return _bytes(line).decode("utf-8", "replace") + "\n"
+            return _ESCAPABLE.sub(_escaped_in_json, _bytes(line).decode("utf-8", "replace")) + "\n"
         if self.options.layout == "logfmt":
             clean = _one_line(text.replace('"', "'").replace("\r", " ").replace("\n", " "))
             return f'pid={pid} role=sentinel timestamp="{at}" level={_WORDS[level]} message="{clean}"\n'

@@ -9,6 +9,7 @@ from typing import Any, Final
 from attrs import define
 
 from trio_sentinel.model.values import Level
+from trio_sentinel.terminal import printable
 
 LEVELS: Final = {
     Level.DEBUG: logging.DEBUG,
@@ -30,7 +31,7 @@ class LoggerLog:
     structured: bool = True
 
     def __call__(self, level: Level, text: str, /) -> None:
-        self.logger.log(LEVELS[level], "%s", text)
+        self.logger.log(LEVELS[level], "%s", printable(text))
 
     def set_level(self, word: str) -> None:
         """CONFIG GET then shows what CONFIG SET has set."""
@@ -41,4 +42,4 @@ class LoggerLog:
         number, event = LEVELS[level], fields.get("event")
         if event is not None and event not in TROUBLE and not event.startswith("-failover-abort"):
             number = min(number, logging.INFO)
-        self.logger.log(number, "%s", text, extra={"sentinel": fields})
+        self.logger.log(number, "%s", printable(text), extra={"sentinel": fields})

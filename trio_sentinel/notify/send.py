@@ -80,7 +80,13 @@ def by_apprise(url: str, message: dict[str, Any]) -> None:
     receiver = apprise.Apprise()
     if not receiver.add(url):
         fail(NEVER, "Apprise does not understand this URL")
-    if not receiver.notify(title=message["title"], body=message["text"], notify_type=message["level"]):
+    # Without body_format the text goes out unescaped where a service takes HTML, as mail does.
+    if not receiver.notify(
+        title=message["title"],
+        body=message["text"],
+        body_format=apprise.NotifyFormat.TEXT,
+        notify_type=message["level"],
+    ):
         fail(AGAIN, "Apprise could not deliver it")
 
 
