@@ -15,6 +15,7 @@ import pytest
 
 from trio_sentinel.adapters import disk
 from trio_sentinel.adapters.disk import SaveError, SaveMethod, save_file
+from trio_sentinel.errors import StartupError
 
 
 def mode(path: Path) -> int:
@@ -340,3 +341,15 @@ def test_a_device_is_never_replaced_by_a_file(save: Callable[[str], SaveMethod],
             save(path)
     assert stat.S_ISCHR(Path("/dev/null").stat().st_mode)
     assert stat.S_ISFIFO(pipe.stat().st_mode)
+
+
+def test_a_huge_file_is_refused_with_its_name_and_size(tmp_path: Path) -> None:
+    dump, conf = tmp_path / "dump.rdb", tmp_path / "sentinel.conf"
+    dump.touch()
+    os.truncate(dump, 40_000_000)
+    conf.write_text(f"include {dump}\n")
+    for path in (dump, conf):
+        with pytest.raises(StartupError, match=r"dump\.rdb.*It has 40,000,000 bytes, more than the limit of 32 MiB"):
+            disk.load_file(str(path))
+    with pytest.raises(StartupError, match="It has more than the limit"):
+        disk.read_configuration("/dev/zero")
