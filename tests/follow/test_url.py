@@ -1,5 +1,7 @@
 """What a URL says to `follow_master`, and to pools."""
 
+import itertools
+import re
 import ssl
 
 import pytest
@@ -77,3 +79,31 @@ def test_a_pool_may_read_from_replicas() -> None:
 def test_passwords_stay_out_of_logs() -> None:
     shown = url.without_password("sentinel://me:secret@10.0.0.1:1,10.0.0.2:2/orders?sentinel_password=word&timeout=2")
     assert shown == "sentinel://me:**@10.0.0.1:1,10.0.0.2:2/orders?sentinel_password=**&timeout=2"
+
+
+@pytest.mark.parametrize("place", ["me:{}@10.0.0.1/orders", "me:{}@10.0.0.1/1", "10.0.0.1/orders?sentinel_password={}"])
+def test_no_part_of_a_password_is_ever_shown(place: str) -> None:
+    """With any two special characters in it, a password is read whole, or refused with the way to write it."""
+    for first, second in itertools.product(["", *"/?#&@[]:=,; "], repeat=2):
+        password = f"Top{first}Very{second}Secret"
+        address = f"sentinel://{place.format(password)}"
+        shown = url.without_password(address)
+        try:
+            told = settings(url.reading(address)[0])
+            assert password in (told.server_login.password, told.sentinel_login.password)
+        except ValueError as error:
+            shown += str(error)
+            assert "%2F" in shown, address
+        assert not re.search("Top|Very|Secret", shown), address
+
+
+def test_a_login_without_a_host_is_not_quoted() -> None:
+    with pytest.raises(ValueError, match="HOST or HOST:PORT") as raised:
+        follow_master("sentinel://me:secret/orders")
+    assert "secret" not in str(raised.value)
+
+
+@pytest.mark.parametrize("between", [",", ";", ", ", " "])
+def test_a_list_of_hosts_is_read_as_people_write_it(between: str) -> None:
+    told = settings(f"sentinel://127.0.0.1{between}[::1]/my@master")
+    assert (told.sentinels, told.name) == ((Address("127.0.0.1", 26379), Address("::1", 26379)), "my@master")

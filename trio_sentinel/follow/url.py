@@ -6,9 +6,12 @@ sentinel://user:password@10.0.0.1,10.0.0.2:26380/mymaster
 from __future__ import annotations
 
 import math
+import re
 import ssl
-from typing import Any, Final
-from urllib.parse import parse_qsl, unquote, urlencode, urlsplit, urlunsplit
+from typing import Any, Final, NamedTuple
+from urllib.parse import parse_qsl, unquote, urlencode
+
+from trio_sentinel.model.values import Address
 
 SCHEMES: Final = {"sentinel": False, "sentinels": True}
 """Whether everything is encrypted."""
@@ -16,6 +19,10 @@ NUMBERS: Final = frozenset({"timeout", "ask_every", "answer_timeout"})
 TEXTS: Final = frozenset({"sentinel_user", "sentinel_password"})
 FILES: Final = frozenset({"ssl_ca_certs", "ssl_certfile", "ssl_keyfile", "ssl_check_hostname"})
 SHAPE: Final = "sentinel://[USER:PASSWORD@]HOST[:PORT][,HOST...]/NAME[/DB][?OPTION=VALUE&...]"
+READING: Final = ("replicas", "max_lag", "or_master")
+"""The options of pools that read from replicas."""
+ESCAPES: Final = "write %2F for /, %3F for ?, %23 for #, %26 for & and %40 for @"
+_URL: Final = re.compile(r"([\w+.-]*)://([^/?]*)([^?]*)(?:\?(.*))?")
 
 
 def is_url(text: str) -> bool:
@@ -23,16 +30,50 @@ def is_url(text: str) -> bool:
     return "://" in text
 
 
+class _Parts(NamedTuple):
+    """A URL, split in the same way on each version of Python: `urlsplit` takes a list of hosts for one host."""
+
+    scheme: str
+    authority: str
+    path: str
+    options: dict[str, str]
+
+    def text(self) -> str:
+        query = urlencode(self.options, safe="*/")
+        return f"{self.scheme}://{self.authority}{self.path}{'?' if query else ''}{query}"
+
+
+def _split(url: str) -> _Parts:
+    """Raises ValueError where an unescaped character may have cut a password, so that no other error can quote the
+    pieces."""
+    found = _URL.fullmatch(re.sub("[\t\r\n]", "", url).lstrip())
+    if found is None:
+        raise ValueError(f"this is no URL: write {SHAPE}")
+    scheme, authority, path, query = found.groups("")
+    options = dict(parse_qsl(query, keep_blank_values=True))
+    others = {name: value for name, value in options.items() if name not in TEXTS | FILES}
+    cuts_login = re.search("@.*/", path.removesuffix("/")) or any("@" in "".join(pair) for pair in others.items())
+    cuts_option = "sentinel_password" in options and others.keys() - NUMBERS - set(READING)
+    if "#" in url or cuts_login or cuts_option:
+        raise ValueError(f"the URL has a special character in a password, or an unknown option: {ESCAPES}")
+    return _Parts(scheme.lower(), authority, path, options)
+
+
 def read(url: str) -> dict[str, Any]:
-    """The arguments of `follow_master`, and `db`. Raises ValueError; its text has no password."""
-    parts = urlsplit(url)
+    """The arguments of `follow_master`, and `db`. Raises ValueError; its text has no part of a password."""
+    parts = _split(url)
     if parts.scheme not in SCHEMES:
         raise ValueError(f"a URL that begins with {parts.scheme}:// names no sentinels: write {SHAPE}")
-    login, _, hosts = parts.netloc.rpartition("@")
+    login, _, hosts = parts.authority.rpartition("@")
+    sentinels = re.findall(r"[^,;\s]+", hosts)
     user, _, password = login.partition(":")
     name, _, db = parts.path.removeprefix("/").removesuffix("/").partition("/")
     wrong = (
-        ("names no sentinel", not hosts),
+        ("names no sentinel", not sentinels),
+        (  # not quoted: it may be USER:PASSWORD
+            "has something else than HOST or HOST:PORT for a sentinel",
+            not login and any(Address.read(one, 0) is None for one in sentinels),
+        ),
         ("names no master", not name),
         (
             "has something else than the number of a database after the name of the master",
@@ -44,12 +85,12 @@ def read(url: str) -> dict[str, Any]:
             raise ValueError(f"the URL {problem}: write {SHAPE}")
     found: dict[str, Any] = {
         "name": unquote(name),
-        "sentinels": [host for host in hosts.split(",") if host],
+        "sentinels": sentinels,
         "user": unquote(user) or None,
         "password": unquote(password) or None,
         "db": int(db) if db else None,
     }
-    options = dict(parse_qsl(parts.query, keep_blank_values=True))
+    options = parts.options
     files = {name: options.pop(name) for name in tuple(options) if name in FILES}
     for option, value in options.items():
         if option in TEXTS:
@@ -69,31 +110,33 @@ def read(url: str) -> dict[str, Any]:
 def reading(url: str) -> tuple[str, tuple[float, bool] | None]:
     """The URL without the options that tell whether a pool reads from replicas; and the greatest lag, and whether the
     master will do. None for a pool that writes."""
-    parts = urlsplit(url)
-    options = dict(parse_qsl(parts.query, keep_blank_values=True))
-    words = {name: options.pop(name) for name in ("replicas", "max_lag", "or_master") if name in options}
-    rest = urlunsplit(parts._replace(query=urlencode(options)))
+    parts = _split(url)
+    words = {name: parts.options.pop(name) for name in READING if name in parts.options}
     if not words:
         return url, None
     if not _truth("replicas", words.get("replicas", "no")):
         raise ValueError("max_lag and or_master in the URL need replicas=yes")
-    return rest, (_number("max_lag", words.get("max_lag", "10")), _truth("or_master", words.get("or_master", "no")))
+    return parts.text(), (
+        _number("max_lag", words.get("max_lag", "10")),
+        _truth("or_master", words.get("or_master", "no")),
+    )
 
 
 def without_password(url: str, mask: str = "**") -> str:
     """For people."""
-    parts = urlsplit(url)
-    login, at, hosts = parts.netloc.rpartition("@")
+    try:
+        parts = _split(url)
+    except ValueError:
+        return mask
+    login, at, hosts = parts.authority.rpartition("@")
     user, colon, _ = login.partition(":")
-    query = [(name, mask if "password" in name else value) for name, value in parse_qsl(parts.query)]
-    return urlunsplit(
-        parts._replace(netloc=user + colon + (mask if colon else "") + at + hosts, query=urlencode(query, safe="*/"))
-    )
+    options = {name: mask if "password" in name else value for name, value in parts.options.items()}
+    return parts._replace(authority=user + colon + (mask if colon else "") + at + hosts, options=options).text()
 
 
 def _truth(option: str, value: str) -> bool:
     if value.lower() not in ("yes", "no", "true", "false", "1", "0"):
-        raise ValueError(f"{option} in the URL must be yes or no, not {value!r}")
+        raise ValueError(f"{option} in the URL must be yes or no")
     return value.lower() in ("yes", "true", "1")
 
 
@@ -103,7 +146,7 @@ def _number(option: str, value: str) -> float:
     except ValueError:
         seconds = math.nan
     if math.isnan(seconds):
-        raise ValueError(f"{option} in the URL must be a number of seconds, not {value!r}")
+        raise ValueError(f"{option} in the URL must be a number of seconds")
     return seconds
 
 
