@@ -13,9 +13,9 @@ import threading
 from collections.abc import Coroutine
 from typing import Any, Final
 
-from trio_sentinel.errors import SentinelError
 from trio_sentinel.follow.known import Known, MasterAddress, Told
 from trio_sentinel.follow.lines import Line, connect, read_some, text_of
+from trio_sentinel.follow.loop import Loop
 from trio_sentinel.follow.replicas import Replicas
 from trio_sentinel.follow.rules import Answer, AskRole, AskSentinel, Disconnect, Order
 from trio_sentinel.follow.settings import Login, Settings
@@ -26,19 +26,20 @@ LOGGER: Final = logging.getLogger("trio_sentinel.follow")
 
 
 class Hub:
-    """A thread with an event loop of its own. All methods but `run` and the first one are called there."""
+    """A thread with an event loop of its own. All methods but the first one are called there."""
 
     def __init__(self) -> None:
-        self.loop = asyncio.SelectorEventLoop()
+        self.loop = Loop()
         self.lines: dict[tuple[Address, Login], Line] = {}
         self._feeds: dict[Settings, Feed] = {}
         self._tasks: set[asyncio.Task[None]] = set()
-        threading.Thread(target=self._run, name="follow_master", daemon=True).start()
 
-    def _run(self) -> None:
+    def run(self) -> None:
+        """The whole life of the thread."""
         try:
-            self.loop.run_forever()
-            self.loop.run_until_complete(self._end())
+            with self.loop.entered():
+                self.loop.run_forever()
+                self.loop.run_until_complete(self._end())
         finally:
             self.loop.close()
 
@@ -125,7 +126,8 @@ class Feed:
         rules, address = self.rules, None
         if rules.address is not None:
             address = MasterAddress(*rules.address, epoch=rules.epoch)
-            self._log(address)
+            with self._hub.loop.hidden():  # a log handler may block
+                self._log(address)
         told = Told(
             named=rules.named,
             address=address,
@@ -183,7 +185,7 @@ class Feed:
             problem = None if role == "master" else "it is a replica"
         except TimeoutError:
             problem = f"no answer within {timeout:g} s"
-        except (OSError, SentinelError, ValueError) as error:
+        except Exception as error:
             problem = text_of(error)
         self.rules.role_told(server, problem, self._hub.loop.time())
         self.step()
@@ -221,7 +223,14 @@ def join(known: Known) -> None:
             return
         _followers.add(known)  # first, so that the thread does not end now
         if _hub is None:
+            # Set first: under gevent `start` lets other greenlets run, and a lock from before the patch admits them.
             _hub = Hub()
+            try:
+                threading.Thread(target=_hub.run, name="follow_master", daemon=True).start()
+            except RuntimeError:
+                _hub.loop.close()
+                _hub = None
+                raise
         known.joined = True
         _hub.loop.call_soon_threadsafe(_hub.join, known)
 

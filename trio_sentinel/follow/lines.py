@@ -9,7 +9,6 @@ from collections import deque
 from collections.abc import Callable, Coroutine
 from typing import Any, Protocol
 
-from trio_sentinel.errors import SentinelError
 from trio_sentinel.follow.rules import Answer
 from trio_sentinel.follow.settings import Login, Settings
 from trio_sentinel.follow.talk import SentinelTalk
@@ -93,7 +92,7 @@ class Line:
             self._writer.write(self._unsent)
             while data := await reader.read(BYTES_AT_ONCE):
                 self._hear(data)
-        except (OSError, SentinelError, ValueError) as error:
+        except Exception as error:  # also an unexpected one, which would otherwise look like a timeout
             problem = text_of(error)
         finally:
             if self._writer is not None:

@@ -7,7 +7,6 @@ from collections.abc import Callable, Coroutine, Mapping
 from contextlib import suppress
 from typing import Any, Final
 
-from trio_sentinel.errors import SentinelError
 from trio_sentinel.follow.lag import Lags, Replication, replication_of
 from trio_sentinel.follow.lines import connect, read_some, text_of
 from trio_sentinel.follow.settings import Settings
@@ -73,7 +72,7 @@ class Replicas:
                 problem = "the connection was closed"
             except TimeoutError:
                 problem = f"no answer within {self._settings.answer_timeout:g} s"
-            except (OSError, SentinelError, ValueError) as error:
+            except Exception as error:
                 problem = text_of(error)
             self._problems[server] = problem
             self._lags.lost(server)
