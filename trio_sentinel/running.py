@@ -9,7 +9,7 @@ from __future__ import annotations
 import ssl
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Mapping
 from contextlib import asynccontextmanager
-from typing import Final, TypeVar
+from typing import TYPE_CHECKING, Final, TypeVar
 
 import trio
 from attrs import frozen
@@ -77,6 +77,29 @@ class Masters(Mapping[str, MasterView]):
         return len(self._bridge.state.masters)
 
 
+class AddressValue(AsyncValue[Address]):  # type: ignore[misc]
+    """An `AsyncValue` of an address. trio-util has no ``py.typed``, so mypy sees only the types that stand here."""
+
+    if TYPE_CHECKING:
+        value: Address
+
+        async def wait_value(
+            self, value: Address | Callable[[Address], bool], /, *, held_for: float = 0
+        ) -> Address: ...
+
+        def eventual_values(
+            self, value: Address | Callable[[Address], bool] = ..., /, held_for: float = 0
+        ) -> AsyncIterator[Address]: ...
+
+        async def wait_transition(
+            self, value: Address | Callable[[Address, Address], bool] = ..., /
+        ) -> tuple[Address, Address]: ...
+
+        def transitions(
+            self, value: Address | Callable[[Address, Address], bool] = ..., /
+        ) -> AsyncIterator[tuple[Address, Address]]: ...
+
+
 class Running:
     """One running sentinel. Made by `run_sentinel`."""
 
@@ -105,7 +128,7 @@ class Running:
         self._waits: set[trio.CancelScope] = set()
         self._version = AsyncValue(parts.bridge.version)
         """Changes with each decision."""
-        self._addresses: dict[str, AsyncValue[Address]] = {}
+        self._addresses: dict[str, AddressValue] = {}
         """Only for the masters whose address somebody has asked for."""
 
     # ------------------------------------------------------------ reading
@@ -171,10 +194,10 @@ class Running:
         master = self.bridge.state.masters[name]
         return Address(self.bridge.state.announced_host(master.current_address.host), master.current_address.port)
 
-    def address_value(self, name: str) -> AsyncValue[Address]:
+    def address_value(self, name: str) -> AddressValue:
         """The same as a value that changes with it. Raises KeyError for an unknown master."""
         address = self.address(name)
-        return self._addresses.setdefault(name, AsyncValue(address))
+        return self._addresses.setdefault(name, AddressValue(address))
 
     def locate(self, name: str) -> Location | None:
         """Where the master is, if this sentinel is sure that clients may write there."""

@@ -8,7 +8,6 @@ from typing import Any, TypedDict, TypeVar, Unpack, cast, overload
 
 import trio
 from msgspec.structs import replace
-from trio_util import AsyncValue
 
 from trio_sentinel.adapters import disk
 from trio_sentinel.errors import CommandRefused, FailoverFailed
@@ -34,7 +33,7 @@ from trio_sentinel.reports.rescue import plan_of_rescue
 from trio_sentinel.reports.standing import OrderReport
 from trio_sentinel.reports.status import StatusReport
 from trio_sentinel.reports.switchover import SwitchoverReport, plan_of, report_of_move
-from trio_sentinel.running import Running
+from trio_sentinel.running import AddressValue, Running
 from trio_sentinel.runtime.publisher import EventStream
 from trio_sentinel.wire import requests, standing_requests
 from trio_sentinel.wire.master_options import OPTIONS
@@ -147,7 +146,7 @@ class Sentinel:
 
     # ------------------------------------------------------------ waiting
 
-    def address(self, name: str) -> AsyncValue[Address]:
+    def address(self, name: str) -> AddressValue:
         """Where clients of a master write, as an `AsyncValue` of trio-util, which changes in a failover as soon as the
         promotion is on disk. It can be read, waited for, iterated and transformed:
 

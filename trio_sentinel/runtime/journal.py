@@ -265,7 +265,7 @@ class Journal:
     @property
     def last_id(self) -> int:
         """Later entries have greater ids."""
-        return self._last.value
+        return int(self._last.value)
 
     def last_failover(self, master: str) -> FailoverRecord | None:
         """The last failover of a master since the start, or one that was interrupted by it."""
