@@ -1,8 +1,10 @@
 """The distribution in ``trio_sentinel/follow/`` has all that `follow_master` needs, and needs few packages."""
 
 import os
+import re
 import subprocess
 import sys
+import tarfile
 import tomllib
 import zipfile
 from pathlib import Path
@@ -37,12 +39,32 @@ except ModuleNotFoundError as error:
 """
 
 
-def test_a_program_needs_nothing_of_a_sentinel(tmp_path: Path) -> None:
-    build = "from hatchling.build import build_wheel; import sys; print(build_wheel(sys.argv[1]))"
-    command = [sys.executable, "-P", "-c", build, str(tmp_path)]
-    built = subprocess.run(command, cwd=ROOT / "trio_sentinel" / "follow", capture_output=True, text=True, check=False)
+def build(kind: str, source: Path, into: Path) -> Path:
+    program = f"from hatchling.build import build_{kind}; import sys; print(build_{kind}(sys.argv[1]))"
+    command = [sys.executable, "-P", "-c", program, str(into)]
+    built = subprocess.run(command, cwd=source, capture_output=True, text=True, check=False)
     assert built.returncode == 0, built.stderr
-    with zipfile.ZipFile(tmp_path / built.stdout.split()[-1]) as wheel:
+    return into / built.stdout.split()[-1]
+
+
+def unpacked_sdist(source: Path, into: Path) -> Path:
+    archive = build("sdist", source, into)
+    with tarfile.open(archive) as sdist:
+        sdist.extractall(into, filter="data")
+    return into / archive.name.removesuffix(".tar.gz")
+
+
+def test_the_sdist_of_the_whole_has_what_its_makefile_installs(tmp_path: Path) -> None:
+    wanted = set(re.findall(r"requirements[\w-]*\.lock", (ROOT / "Makefile").read_text()))
+    assert {path.name for path in unpacked_sdist(ROOT, tmp_path).glob("*.lock")} == wanted
+
+
+def test_a_program_needs_nothing_of_a_sentinel(tmp_path: Path) -> None:
+    source = ROOT / "trio_sentinel" / "follow"
+    with zipfile.ZipFile(build("wheel", source, tmp_path)) as wheel:
+        from_checkout = sorted(wheel.namelist())
+    with zipfile.ZipFile(build("wheel", unpacked_sdist(source, tmp_path), tmp_path)) as wheel:
+        assert sorted(wheel.namelist()) == from_checkout
         wheel.extractall(tmp_path / "site")
     with FakeServer() as server, FakeSentinel(server.address) as sentinel:
         command = [sys.executable, "-c", PROGRAM, f"sentinel://{sentinel.address}/orders"]
