@@ -259,7 +259,7 @@ def checked_reason(text: str) -> str:
     """Why somebody gives an order, on one line: line breaks and tabs become spaces."""
     text = " ".join(filter(None, _BREAKS.split(text)))
     if _CONTROL.search(text):
-        raise refuse("REASON must not contain control characters")
+        raise refuse("REASON: control characters are not allowed")
     if len(text) > MAX_REASON:
         raise refuse(f"REASON has more than {MAX_REASON} characters")
     return text

@@ -58,7 +58,7 @@ def test_commands_that_read_the_state() -> None:
     assert client.read("SENTINEL", "PRIMARY", "m1") == flat
     assert client.read("SENTINEL", "REPLICAS", "m1") == []
     assert client.read("SENTINEL", "SENTINELS", "m1") == []
-    assert "PAUSE <primary-name> <length> [REASON <reason>]" in client.read("SENTINEL", "HELP")
+    assert "PAUSE <primary-name> <length> [REASON <reason>] [PLAN]" in client.read("SENTINEL", "HELP")
     assert str(client.read("SENTINEL", "CKQUORUM", "m1")).startswith("NOQUORUM 1 usable")
     client.do("HELLO", "3")
     (described,) = client.read("SENTINEL", "MASTERS")
