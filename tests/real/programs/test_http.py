@@ -100,6 +100,13 @@ def test_the_terminal_and_http_tell_the_same(lab: Lab) -> None:
     sentinels = [sentinel, lab.sentinel(Kind.OURS, Monitor(master.port), start=False)]
     lab.start(*sentinels)
     lab.wait_acquainted(sentinels, replicas=1)
+
+    def all_agree() -> bool:
+        """The first hello only introduces a peer. What it names is known from the second."""
+        with urllib.request.urlopen(f"http://{LOOPBACK}:{http_port}/api/v1/masters/{MASTER}") as answer:
+            return all(one["agrees"] for one in json.load(answer)["sentinels"])
+
+    lab.wait_until(all_agree, "the other sentinel has named the master")
     for one in sentinels:
         one.set_pace(publish_period=3_600_000)  # each hello is data that the replica has a little later
 
