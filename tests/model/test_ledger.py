@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from itertools import pairwise
+
 import pytest
 from msgspec.structs import replace
 
@@ -68,7 +70,7 @@ def test_a_replica_that_has_taken_the_new_id_before_it_reached_the_fork_is_behin
         note_fork(forks, NEW, OLD, second_repl_offset)
     timeline = Timeline([OLD, NEW], forks)
     ascending = [Point("unknown", 9000), Point(NEW, 880), Point(OLD, 900), Point(OLD, 2000), Point(NEW, 901)]
-    assert sorted(ascending[::-1], key=timeline.position) == ascending
+    assert all(timeline.position(less) < timeline.position(more) for less, more in pairwise(ascending))
     assert timeline.missing(Point(NEW, 950), Point(OLD, 2000)) == 1100
     assert timeline.missing(Point(NEW, 950), Point("unknown", 1)) is None
 
