@@ -107,3 +107,7 @@ def test_a_login_without_a_host_is_not_quoted() -> None:
 def test_a_list_of_hosts_is_read_as_people_write_it(between: str) -> None:
     told = settings(f"sentinel://127.0.0.1{between}[::1]/my@master")
     assert (told.sentinels, told.name) == ((Address("127.0.0.1", 26379), Address("::1", 26379)), "my@master")
+
+
+def test_a_database_may_follow_a_name_with_an_at_sign() -> None:
+    assert url.read("sentinel://:secret@10.0.0.1/my@master/3")["name"] == "my@master"

@@ -52,7 +52,8 @@ def _split(url: str) -> _Parts:
     scheme, authority, path, query = found.groups("")
     options = dict(parse_qsl(query, keep_blank_values=True))
     others = {name: value for name, value in options.items() if name not in TEXTS | FILES}
-    cuts_login = re.search("@.*/", path.removesuffix("/")) or any("@" in "".join(pair) for pair in others.items())
+    name = re.sub(r"(?<=.)/\d+$", "", path.removesuffix("/"))  # it may have an @, and a database may follow
+    cuts_login = re.search("@.*/", name) or any("@" in "".join(pair) for pair in others.items())
     cuts_option = "sentinel_password" in options and others.keys() - NUMBERS - set(READING)
     if "#" in url or cuts_login or cuts_option:
         raise ValueError(f"the URL has a special character in a password, or an unknown option: {ESCAPES}")

@@ -5,7 +5,7 @@ from __future__ import annotations
 from tests.sim.properties.defects.planting import Defect, Patch
 from trio_sentinel.model import belonging, names, watched
 from trio_sentinel.model.decide import topology
-from trio_sentinel.model.observations import Kin
+from trio_sentinel.model.observations import Lineage
 
 GIVEN_AWAY = (("address of others", 10), ("kill server", 1))
 UNSEEN = (("address of others, unseen", 10),)
@@ -27,7 +27,7 @@ def _any_master_there_is_the_promoted_one(patch: Patch) -> None:
 
 def _the_file_has_no_histories(patch: Patch) -> None:
     """As in stock: after a restart, who answers at the address of the master is the master."""
-    patch.setattr(watched, "Kin", lambda histories, **doubts: Kin())
+    patch.setattr(watched, "Lineage", lambda **known: Lineage())
 
 
 def _a_name_is_an_identity(patch: Patch) -> None:

@@ -54,11 +54,13 @@ def _filter_forgotten(code: Code) -> Callable[[Patch], None]:
 def _worst_replica(patch: Patch) -> None:
     """The replica with the smallest offset is chosen."""
 
-    def planted(observed: Any, run_id: str | None, offset: int | None = None) -> Any:
-        offset = observed.repl_offset if offset is None else offset
-        return False, observed.priority, 0, offset, run_id is None, run_id or ""
+    rank_of = ranking._rank_of
 
-    patch.setattr(ranking, "sort_key", planted)
+    def planted(*arguments: Any) -> ranking.Rank:
+        found = rank_of(*arguments)
+        return found._replace(position=(-found.offset,))
+
+    patch.setattr(ranking, "_rank_of", planted)
 
 
 def _role_ignored(patch: Patch) -> None:
@@ -67,7 +69,7 @@ def _role_ignored(patch: Patch) -> None:
 
     def planted(s: Situation, master: Master, **more: bool) -> ranking.Ranking:
         found = rank(s, master, **more)
-        masters = [address for address, why in found.not_chosen.items() if why.code == Code.SAYS_MASTER.value]
+        masters = [one for one, why in found.not_chosen.items() if why.code == Code.SAYS_MASTER.value]
         return ranking.Ranking(masters[0], {}, {}) if masters else found
 
     patch.setattr(ranking, "rank", planted)

@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterator
 from typing import Any
 
 from tests.sim.properties.defects.planting import AVOIDABLE_LOSS, LOST_WRITES, SPLIT_BRAIN, Defect, Patch
-from trio_sentinel.model import candidacy, ranking, rollback
+from trio_sentinel.model import candidacy, ranking, restarts
 from trio_sentinel.model import events as e
 from trio_sentinel.model.decide import conflicts, failover, topology
 from trio_sentinel.model.reasons import Code, Reason, because
@@ -56,12 +56,18 @@ def leader_waits_for_a_dead_master(patch: Patch) -> None:
 
 def _longest_offset_wins(patch: Patch) -> None:
     """Whatever history it belongs to."""
-    patch.setattr(ranking, "_fitness", lambda *_: (ranking.Fitness.UP_TO_DATE, 0))
+    rank_of = ranking._rank_of
+
+    def planted(*arguments: Any) -> ranking.Rank:
+        found = rank_of(*arguments)
+        return found._replace(position=(found.offset,))
+
+    patch.setattr(ranking, "_rank_of", planted)
 
 
 def _empty_replica(patch: Patch) -> None:
     """A replica that waits for its first copy is promoted."""
-    patch.setattr(ranking, "lacks_data", lambda *_: False)
+    patch.setattr(ranking, "_lacks_data", lambda *_: False)
 
 
 def _last_replica_is_refused(patch: Patch) -> None:
@@ -85,7 +91,7 @@ def _two_masters_under_one_epoch(patch: Patch) -> None:
 
 def restart_goes_unnoticed(patch: Patch) -> None:
     """A master that is back in time is the master, whatever it has lost."""
-    patch.setattr(rollback, "replica_with_lost_writes", lambda s, master: None)
+    patch.setattr(restarts, "successor", lambda s, master: None)
 
 
 def old_master_is_left_alone(patch: Patch) -> None:
