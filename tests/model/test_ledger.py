@@ -166,11 +166,12 @@ def test_during_a_pause_a_master_keeps_older_data_and_the_log_says_so() -> None:
             request=n, what=Pause(master=NAME), length_ms=60_000, origin=Origin(), wall_ms=kit.wall_ms
         )
     )
+    kit.servers[R1].info = replace(kit.servers[R1].info, repl_offset=1300)  # written since the last INFO
     restarts(kit, MASTER, replid=NEW, replid2=OLD, replid2_until=401, written_offset=400)
     kit.wait(120_000)
     assert not [event for event in kit.log if isinstance(event, e.WentDown)]
     (warning,) = warnings(kit)
-    assert "without at least 600 bytes" in warning
+    assert "without at least 900 bytes" in warning
     assert "failovers are paused" in warning
 
 

@@ -63,6 +63,13 @@ def is_unproven(s: Situation, master: Master) -> bool:
     return any(not is_compared(s, master, one) or is_ahead(s, master, one) for one in master.replicas.values())
 
 
+def awaits_replicas(s: Situation, master: Master) -> bool:
+    """Whether replicas are about to report what the restarted master lacks. That is logged even without a trial."""
+    restart = s.server(master).restart
+    recent = restart is not None and s.now_ms - restart.seen_at_ms <= SILENT_MS
+    return recent and not all(is_compared(s, master, one) for one in master.replicas.values())
+
+
 def is_compared(s: Situation, master: Master, replica: Replica) -> bool:
     """Whether a replica has reported its data since the restart of the master."""
     restart, observed = s.server(master).restart, s.server(master, replica.address)

@@ -30,7 +30,7 @@ def hear_info(s: Situation, master: Master, observed: ServerObservation, reading
             ):
                 yield from _enter(s, master, observed.data.point, running.epoch)
     elif at_master.restart is not None and at_master.data is not None:
-        if not restarts.is_unproven(s, master):
+        if not restarts.is_unproven(s, master) and not restarts.awaits_replicas(s, master):
             yield from _enter(s, master, at_master.data.point, master.config_epoch, _what_is_lost(s, master))
     elif observed.is_master and observed.data.as_master:
         yield from _enter(s, master, observed.data.point, master.config_epoch)
@@ -85,8 +85,11 @@ def _what_is_lost(s: Situation, master: Master) -> str:
     """What operators must know about a restarted master that stays the master; empty if nothing is known to be lost."""
     observed, timeline = s.server(master), positions.timeline_of(s, master)
     assert observed.restart is not None and observed.data is not None
-    had = observed.restart.had
-    if not master.ledger.entries or (lost := None if had is None else timeline.missing(observed.data.point, had)) == 0:
+    ahead = (s.server(master, one.address) for one in master.replicas.values() if restarts.is_ahead(s, master, one))
+    known = (observed.restart.had, *(one.point for one in ahead))
+    gaps = (timeline.missing(observed.data.point, point) for point in known if point is not None)
+    lost = max((gap for gap in gaps if gap is not None), default=None)
+    if not master.ledger.entries or lost == 0:
         return ""
     if observed.data.empty or (lost is None and observed.data.loaded_nothing and observed.data.aof_bytes is None):
         what = "without any data"
