@@ -96,6 +96,17 @@ def test_what_would_stop_writes_or_lose_data() -> None:
     assert codes(advice.about_data(MM, (evolve(MASTER, config=CONFIG | {"save": ""}), *GOOD[1:]))) == ["no-persistence"]
 
 
+@pytest.mark.parametrize("setting", [{"repl-diskless-sync-delay": "0"}, {"repl-diskless-sync": "no"}])
+def test_a_resynchronisation_without_delay_is_a_warning_on_any_server(setting: dict[str, str]) -> None:
+    (found,) = advice.about_data(MM, (MASTER, evolve(REPLICA, config=CONFIG | setting)))
+    assert (found.level, found.code, str(B) in found.text, "serve" in found.hint) == (
+        "warning",
+        "no-sync-delay",
+        True,
+        True,
+    )
+
+
 def test_a_masterauth_that_another_server_refuses() -> None:
     found = list(advice.about_masterauth(MM, GOOD, {(C, (None, "pw")): "wrong"}))
     assert [finding.about for finding in found] == [str(A), str(B)]

@@ -1,6 +1,7 @@
 """What an earlier version has stored is understood: its identity, what was set while it ran, and its journal."""
 
 import shutil
+import time
 from pathlib import Path
 
 import pytest
@@ -33,3 +34,23 @@ async def test_a_file_that_was_rewritten(stored: Path, tmp_path: Path, monkeypat
     async with open_sentinel(tmp_path / "sentinel.conf") as sentinel:
         assert sentinel.id == "5cf85dd8b144c6c54e1d5dc63689d1afe917db09"
         assert sentinel.masters["orders"].quorum == 4
+
+
+async def test_replication_ids_and_a_pause_of_format_2(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Written after a switchover and ``SENTINEL PAUSE``. Only the end of the pause is changed here."""
+    monkeypatch.setattr(journal_file, "DAY_MS", 10**12)
+    monkeypatch.chdir(tmp_path)
+    shutil.copytree(Path(__file__).with_name("format-2"), tmp_path, dirs_exist_ok=True)
+    path = tmp_path / "sentinel.conf"
+    old = path.read_text(encoding="utf-8").replace('dir "/"', f'dir "{tmp_path}"')
+    old = old.replace("1798272952560", str(round(time.time() + 3000) * 1000))
+    path.write_text(old, encoding="utf-8")
+    async with open_sentinel(path) as sentinel:
+        assert sentinel.id == "4f7c63a4cdc32dc826b352560cc12596ac6d3369"
+        assert sentinel.masters["orders"].config_epoch == 1
+        told = [entry.event for entry in (await sentinel.history()).entries]
+    assert "+switch-master" in told
+    new = path.read_text(encoding="utf-8")
+    (ids,) = (line for line in old.splitlines() if "replication ids" in line)
+    assert ids in new.splitlines()
+    assert '"reason":"new switch, café"},"over":false' in new

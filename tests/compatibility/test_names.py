@@ -11,6 +11,7 @@ RECORDS = sorted(Path(__file__).parent.glob("names-*.txt"))
 CALLED_BY_US = {
     "trio_sentinel.BlockingMaster.after_fork",
     "trio_sentinel.FollowedMaster.run",
+    "trio_sentinel.reports.status.Master",  # the model's own class, which that module imports
 }
 """Public by their names only."""
 
@@ -41,5 +42,5 @@ def test_every_name_takes_what_it_took(path: Path) -> None:
     """A name that is replaced stays, and warns: see ``trio_sentinel/deprecated.py``."""
     old, new = read(path.read_text().splitlines()), read(list(record.lines()))
     gone = sorted(old.keys() - new.keys() - CALLED_BY_US)
-    changed = {name: problem(words, new[name]) for name, words in old.items() if name in new}
+    changed = {name: problem(words, new[name]) for name, words in old.items() if name in new.keys() - CALLED_BY_US}
     assert (gone, {name: told for name, told in changed.items() if told}) == ([], {})

@@ -85,6 +85,12 @@ def test_keys_are_counted_in_all_databases(section: bytes, keys: int | None) -> 
     assert readings.info(MASTER + b"\r\n" + section).keys == keys
 
 
+def test_the_files_of_a_server_are_read() -> None:
+    section = b"\r\n# Persistence\r\nloading:0\r\nasync_loading:1\r\nrdb_last_load_keys_loaded:7\r\n"
+    without, found = readings.info(MASTER + section), readings.info(MASTER + section + b"aof_current_size:912\r\n")
+    assert (without.loading, without.loaded_keys, without.aof_bytes, found.aof_bytes) == (False, 7, None, 912)
+
+
 def test_the_history_of_a_promoted_replica_is_read() -> None:
     old, new = "a" * 40, "b" * 40
     text = f"# Replication\r\nrole:master\r\nmaster_replid:{new}\r\nmaster_replid2:{old}\r\nsecond_repl_offset:15\r\n"

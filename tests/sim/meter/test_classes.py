@@ -7,7 +7,7 @@ import pytest
 
 from trio_sentinel.sim.fast.cluster import FakeServer, simple_cluster
 from trio_sentinel.sim.fast.server import Condition
-from trio_sentinel.sim.meter.losses import CAME_BACK, LossClass, Verdict
+from trio_sentinel.sim.meter.losses import CAME_BACK, DIVERGED, LossClass, Verdict
 from trio_sentinel.sim.meter.records import Origin
 from trio_sentinel.sim.search.options import Options
 from trio_sentinel.sim.search.report import Report, fill
@@ -133,6 +133,15 @@ def test_the_promotion_of_a_replica_that_lacks_it_is_avoidable(scene: Scene) -> 
     verdict = scene.verdict()
     assert (verdict.at_ms, verdict.winner, verdict.holders) == (promoted_ms, scene.one.address, (scene.other.address,))
     assert verdict.explanation == "a failover promoted a server that lacked it"
+
+
+def test_a_choice_between_diverged_servers_is_noted_and_excuses_nothing(scene: Scene) -> None:
+    scene.cut_replication(scene.one, scene.other)
+    scene.restart(scene.master, empty=True)
+    scene.write(scene.master, 2)
+    scene.fail_over(scene.one, scene.other)
+    assert scene.lost() == [(AVOIDABLE, 2)]
+    assert DIVERGED in scene.verdict().remarks
 
 
 def test_dead_sentinels_do_not_count_for_the_majority(scene: Scene) -> None:
