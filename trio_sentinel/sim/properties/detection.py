@@ -48,7 +48,9 @@ def _answers_in_vain(history: History, sentinel: SimSentinel, master: Master) ->
     server = cluster.servers.get(place)
     if master.role is Role.REPLICA:
         return "the master reports that it is a replica"
-    if master.rebooting_since_ms is not None or (server is not None and server.life > 1):
+    just_ms = cluster.world.now_ms - 1000  # it may have died again while the INFO of a replica was in flight
+    restarted = server is not None and server.life > 1 and (server.runs or server.touched_at_ms > just_ms)
+    if master.rebooting_since_ms is not None or restarted:
         return "the master was restarted, and may have lost data"
     if server is not None and server.loading:
         return "the master is loading"
