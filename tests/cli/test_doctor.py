@@ -98,7 +98,7 @@ def test_what_would_stop_writes_or_lose_data() -> None:
 
 @pytest.mark.parametrize("setting", [{"repl-diskless-sync-delay": "0"}, {"repl-diskless-sync": "no"}])
 def test_a_resynchronisation_without_delay_is_a_warning_on_any_server(setting: dict[str, str]) -> None:
-    (found,) = advice.about_data(MM, (MASTER, evolve(REPLICA, config=CONFIG | setting)))
+    (found,) = advice.about_data(MM, (MASTER, evolve(REPLICA, config=CONFIG | setting), GOOD[2]))
     assert (found.level, found.code, str(B) in found.text, "serve" in found.hint) == (
         "warning",
         "no-sync-delay",

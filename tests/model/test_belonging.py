@@ -624,7 +624,9 @@ def with_append_only_files() -> Given:
 @pytest.mark.parametrize(
     ("gone_ms", "aof_bytes", "ours"),
     [
-        (0, 200, True),
+        (0, 200, False),
+        (0, 5600, True),
+        (0, 900_000, False),
         (60_000, 5000, True),
         (60_000, 5600, True),
         (60_000, 5601, False),
@@ -633,9 +635,30 @@ def with_append_only_files() -> Given:
     ],
 )
 def test_replica_that_restarts_as_a_master_is_recognised_by_its_append_only_file(gone_ms, aof_bytes, ours) -> None:
-    """It is back within moments, or its file has grown by no more than the master has sent."""
+    """Its file has grown by no more than the master has sent."""
     kit = with_append_only_files()
     replaced(kit, R1, stranger(aof_bytes=aof_bytes), gone_ms=gone_ms)
+    assert (fx.Repoint in orders(kit, R1)) is ours
+
+
+def test_a_foreign_append_only_file_stays_foreign_whatever_happens_later() -> None:
+    kit = with_append_only_files()
+    kit.info(MASTER, replace(kit.servers[MASTER].info, replicas=(R2,)))
+    replaced(kit, R1, stranger(aof_bytes=900_000), gone_ms=0)
+    kit.info(MASTER, replace(kit.servers[MASTER].info, written_offset=10**7))
+    kit.wait(11_000)
+    kit.master_down()
+    kit.lose(R1)
+    kit.find(R1)
+    kit.wait(11_000)
+    assert kit.engine.observations.servers[NAME, R1].foreign
+
+
+@pytest.mark.parametrize(("gone_ms", "ours"), [(0, True), (60_000, False)])
+def test_replica_whose_file_was_being_rewritten_must_be_back_within_moments(gone_ms: int, ours: bool) -> None:
+    kit = with_append_only_files()
+    kit.info(R1, replace(kit.servers[R1].info, aof_rewriting=True))
+    replaced(kit, R1, stranger(aof_bytes=200), gone_ms=gone_ms)
     assert (fx.Repoint in orders(kit, R1)) is ours
 
 

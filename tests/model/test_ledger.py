@@ -126,8 +126,20 @@ def test_the_length_of_its_append_only_file_proves_what_a_master_has(aof_bytes: 
     kit = deployment(aof_bytes=700)
     kit.wait(4000)
     for address in (R1, R2):
-        reports(kit, address, repl_offset=101_000, **NO_LINK)
+        reports(kit, address, repl_offset=101_000, aof_bytes=100_700, **NO_LINK)
     restarts(kit, MASTER, replid=NEW, written_offset=0, aof_bytes=aof_bytes)
+    assert (promoted(kit), kit.master.ledger.newest) == (([], NEW) if stays else ([R1], OLD))
+
+
+@pytest.mark.parametrize(("aof_bytes", "stays"), [(20_700, True), (10_000, False)])
+def test_published_messages_are_no_lost_writes(aof_bytes: int, stays: bool) -> None:
+    """Of the 100,000 bytes that the replicas have received, 20,000 are in their append-only files."""
+    kit = deployment(aof_bytes=700)
+    kit.wait(4000)
+    for address in (R1, R2):
+        reports(kit, address, repl_offset=101_000, aof_bytes=20_700, **NO_LINK)
+    restarts(kit, MASTER, replid=NEW, written_offset=0, aof_bytes=aof_bytes)
+    kit.wait(3000)
     assert (promoted(kit), kit.master.ledger.newest) == (([], NEW) if stays else ([R1], OLD))
 
 
@@ -222,6 +234,20 @@ def test_in_a_cold_start_the_wait_runs_from_the_start_of_the_replica() -> None:
     restarts(kit, MASTER, replid=NEW, replid2=OLD, replid2_until=3001, written_offset=3000)
     kit.wait(2 * WAIT_MS)
     assert (promoted(kit), kit.master.s_down, kit.master.ledger.newest) == ([], False, NEW)
+
+
+def test_the_wait_for_a_master_that_refused_our_password_begins_when_it_stops() -> None:
+    kit = deployment(replicas=1)
+    restarts(kit, R1, **RESTARTED)
+    reports(kit, R1, uptime_ms=None)
+    kit.servers[MASTER].pong = "NOAUTH Authentication required."
+    kit.hear(i.AccessDenied(kit.master.link(), "WRONGPASS invalid username-password pair"))
+    kit.wait(10 * WAIT_MS)
+    kit.lose(MASTER)
+    kit.wait(WAIT_MS - 1000)
+    assert not promoted(kit)
+    kit.wait(3000)
+    assert promoted(kit) == [R1]
 
 
 def test_an_in_sync_replica_does_not_wait_for_one_that_is_not_known_to_have_more() -> None:

@@ -95,8 +95,10 @@ def test_a_dead_master_that_is_paused_is_told_at_once() -> None:
 
 
 def test_a_master_that_loads_its_data_for_long_is_told() -> None:
-    """It answers, so it does not count as down."""
+    """It answers, and no replica can take over, so it does not count as down."""
     cluster = simple_cluster(1, down_after_ms=2000)
+    for server in cluster.servers.values():
+        server.priority = 0
     cluster.world.run_for(10_000)
     cluster.servers[MASTER].restart(cluster.new_id(), loading_ms=120_000)
     cluster.world.run_for(40_000)

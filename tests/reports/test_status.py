@@ -24,6 +24,7 @@ def told(cluster: Cluster) -> list[MasterReport]:
 
 def test_the_failover_that_was_foretold_happens() -> None:
     cluster = simple_cluster(1, down_after_ms=2000)
+    list(cluster.servers.values())[-1].priority = 10  # equal replicas differ by the hellos between two INFOs
     cluster.world.run_for(10_000)
     before = told(cluster)
     assert [report.failover.possible for report in before] == [True] * 3

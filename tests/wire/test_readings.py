@@ -89,6 +89,8 @@ def test_the_files_of_a_server_are_read() -> None:
     section = b"\r\n# Persistence\r\nloading:0\r\nasync_loading:1\r\nrdb_last_load_keys_loaded:7\r\n"
     without, found = readings.info(MASTER + section), readings.info(MASTER + section + b"aof_current_size:912\r\n")
     assert (without.loading, without.loaded_keys, without.aof_bytes, found.aof_bytes) == (False, 7, None, 912)
+    rewritten = readings.info(MASTER + section + b"aof_rewrite_in_progress:1\r\naof_current_size:912\r\n")
+    assert (found.aof_rewriting, rewritten.aof_rewriting) == (False, True)
 
 
 def test_the_history_of_a_promoted_replica_is_read() -> None:

@@ -52,12 +52,19 @@ def _split(url: str) -> _Parts:
     scheme, authority, path, query = found.groups("")
     options = dict(parse_qsl(query, keep_blank_values=True))
     others = {name: value for name, value in options.items() if name not in TEXTS | FILES}
-    name = re.sub(r"(?<=.)/\d+$", "", path.removesuffix("/"))  # it may have an @, and a database may follow
-    cuts_login = re.search("@.*/", name) or any("@" in "".join(pair) for pair in others.items())
+    cuts_login = _has_hosts(authority, path.removesuffix("/")) or any("@" in "".join(pair) for pair in others.items())
     cuts_option = "sentinel_password" in options and others.keys() - NUMBERS - set(READING)
     if "#" in url or cuts_login or cuts_option:
         raise ValueError(f"the URL has a special character in a password, or an unknown option: {ESCAPES}")
     return _Parts(scheme.lower(), authority, path, options)
+
+
+def _has_hosts(authority: str, path: str) -> bool:
+    """Whether a slash in a password has moved the hosts into the path. ``/NAME/DB`` may have an @ in the name."""
+    if (named := re.fullmatch(r"/[^/]*@([^/]*)/\d+", path)) is None:
+        return re.search("@.*/", path) is not None
+    is_address = re.search(r"^[\d.]+$|:\d", named[1])
+    return bool(is_address or re.search(r":[^\]]*[^\d\]]$", authority.rpartition("@")[2]))
 
 
 def read(url: str) -> dict[str, Any]:

@@ -19,6 +19,7 @@ no sentinel of others speaks on it.
 
 from __future__ import annotations
 
+from trio_sentinel.model import positions
 from trio_sentinel.model.inputs import HelloHeard
 from trio_sentinel.model.observations import Claim, Lineage, ServerObservation
 from trio_sentinel.model.reasons import Code, Reason, because, length
@@ -235,9 +236,9 @@ def _why_no_replica_of_ours(
 
 
 def _restarted_in_place(s: Situation, master: Master, observed: ServerObservation, reading: InfoReading) -> bool:
-    """Whether this is our replica, restarted from its append-only file. That leaves no replication ID to go by. But it
-    was back within moments, or its file has grown by no more than the master has sent since."""
-    before, head = observed.data, s.server(master).point
+    """Whether this is our replica, restarted from its append-only file. That leaves no replication ID to go by. But its
+    file has grown by no more than the master had sent. Where that cannot be known, it must be back within moments."""
+    before, head = observed.data, observed.left_at or s.server(master).point
     if before is not None and before.process == reading.run_id:
         return not before.empty  # it was recognised before
     if reading.aof_bytes is None or reading.uptime_ms is None or _ran_before(s, observed, reading):
@@ -245,11 +246,12 @@ def _restarted_in_place(s: Situation, master: Master, observed: ServerObservatio
     started_at_ms = s.now_ms - reading.uptime_ms
     if before is None:  # this sentinel was restarted too, as in a cold start
         return abs(started_at_ms - s.observations.masters[master.name].since_ms) <= STARTED_TOGETHER_MS
-    if before.aof_bytes is None:
-        return False
-    sent = head.offset - before.point.offset if head is not None and head.replid == before.point.replid else 0
-    quick = started_at_ms - (observed.command.lost_at_ms or 0) <= MARGIN_MS
-    return quick or 0 <= reading.aof_bytes - before.aof_bytes <= max(0, sent)
+    grown = positions.file_growth(before, reading.aof_bytes)
+    sent = None if head is None else positions.timeline_of(s, master).missing(before.point, head)
+    if grown is not None and grown <= (sent or 0):
+        return True
+    unbounded = before.aof_rewriting or (grown is not None and observed.left_at is None and master.s_down)
+    return unbounded and started_at_ms - before.at_ms <= s.state.timing.info_period_ms + MARGIN_MS
 
 
 def _leader(reading: InfoReading) -> Address:

@@ -171,7 +171,9 @@ def _in_the_way(s: Situation, master: Master, ranking: Ranking, quorum: QuorumVi
         if rescue.are_all_replicas(s, master):
             text = f"All servers are replicas, and nobody is the master. {text}"
         reason = because(Code.NO_GOOD_REPLICA, text, master=master.name)
-        if rescue.is_needed(s, master):
+        if alive := next((one for one in ranking.refused.values() if one.code == Code.MASTER_ALIVE.value), None):
+            reason = replace(reason, hint=alive.hint)
+        elif rescue.is_needed(s, master):
             hint = f"Put a replica in order, or take the best data that there are: {PLAN_RESCUE} {master.name}"
             reason = replace(reason, hint=hint)
         elif has_the_only_data(s, master):
@@ -348,7 +350,7 @@ def _problems(s: Situation, master: Master, found: QuorumView) -> Iterator[Reaso
         yield because(Code.MASTER_IS_REPLICA, text, how=how)
     if observed.loading and observed.command.open:
         text = "The master has restarted and is loading its data. Nobody can read or write before that is done"
-        hint = f"Wait, or promote a replica now: SENTINEL FAILOVER {master.name}"
+        hint = f"Wait: no replica is known to be in sync. To accept data loss instead: SENTINEL FAILOVER {master.name}"
         if any(code is Code.LOADING for code, _, _ in doubts):
             hint = "An in-sync replica takes over after down-after-milliseconds, unless failovers are paused"
         yield Reason(code=Code.LOADING.value, text=text, hint=hint)

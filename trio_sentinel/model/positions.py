@@ -4,16 +4,20 @@ from __future__ import annotations
 
 from typing import Final
 
+from msgspec.structs import replace
+
 from trio_sentinel.model.ledger import NO_REPLID, Fork, Point, Timeline, ancestry, note_fork
 from trio_sentinel.model.observations import NEVER_SYNCED_MS, Dataset, ServerObservation
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master, Replica
-from trio_sentinel.model.values import InfoReading, Millis, Role
+from trio_sentinel.model.values import Address, InfoReading, Millis, Role
 
 MAX_FORKS: Final = 4096
 """At most this many forks of one master are remembered."""
 LINK_MARGIN_MS: Final = 2000
 """A link that ended with the master may seem this much older than the master's last reply: INFO has whole seconds."""
+MAX_LAG_MS: Final = 5000
+"""A replica acknowledges once a second. One that the master has not heard for longer than this is out of sync."""
 HELLO_BYTES: Final = 165
 """What a hello adds to the replication stream, without the master's name and the two hosts."""
 
@@ -42,8 +46,17 @@ def note_data(s: Situation, master: Master, observed: ServerObservation, reading
         empty=reading.keys == 0,
         loaded_nothing=reading.loaded_keys == 0,
         aof_bytes=reading.aof_bytes,
+        aof_rewriting=reading.aof_rewriting,
         at_ms=s.now_ms,
     )
+    if reading.master_link_up:
+        observed.left_at = None
+    elif observed.is_master and data.as_master and reading.replid == master.ledger.newest:
+        heard = heard_replicas(s, master, reading)
+        for replica in (s.server(master, address) for address in master.replicas):
+            replica.left_at = None if replica.address in heard else replica.left_at or data.point
+    if data.aof_bytes is not None and not observed.is_master:
+        data = replace(data, unfiled=_unfiled(s.server(master), observed.data, data))
     forks, replid = s.lineage(master).forks, reading.replid
     if replid is not None and reading.replid2 is not None:
         note_fork(forks, replid, reading.replid2, reading.replid2_until)
@@ -53,6 +66,30 @@ def note_data(s: Situation, master: Master, observed: ServerObservation, reading
     if len(forks) > MAX_FORKS:
         del forks[next(iter(forks))]
     observed.data = data
+
+
+def file_growth(before: Dataset | None, aof_bytes: int | None) -> int | None:
+    """How much was appended to the append-only file of a dataset; None if it cannot be the same file."""
+    if before is None or before.aof_bytes is None or before.aof_rewriting or aof_bytes is None:
+        return None
+    return aof_bytes - before.aof_bytes if aof_bytes >= before.aof_bytes else None
+
+
+def _unfiled(at_master: ServerObservation, before: Dataset | None, data: Dataset) -> int:
+    grown = file_growth(before, data.aof_bytes)
+    if before is None or grown is None or (before.process, before.point.replid) != (data.process, data.point.replid):
+        return 0
+    last = at_master.data if at_master.restart is None else at_master.restart.had
+    earlier = before.unfiled if last is not None and last.at_ms < before.at_ms else 0
+    return earlier + max(0, data.point.offset - before.point.offset - grown)
+
+
+def has_all_writes(had: Dataset | None, restarted: Dataset, replica: Dataset) -> bool:
+    """Whether the append-only file of a restarted master has grown by as much as that of its replica."""
+    grown = file_growth(had, restarted.aof_bytes)
+    if had is None or grown is None or had.point.replid != replica.point.replid:
+        return False
+    return replica.point.offset - replica.unfiled <= had.point.offset + grown
 
 
 def _unreported_fork(s: Situation, master: Master, observed: ServerObservation, data: Dataset) -> Fork | None:
@@ -75,7 +112,7 @@ def _unreported_fork(s: Situation, master: Master, observed: ServerObservation, 
     if before is None:  # this sentinel was restarted too. A master needs better proof than the ledger's lower bound
         recorded = None if observed.is_master else _recorded_point(master, observed)
         return None if recorded is None else Fork(*recorded, base)
-    if before.aof_bytes is None or (grown := data.aof_bytes - before.aof_bytes) < 0:
+    if (grown := file_growth(before, data.aof_bytes)) is None:
         return None
     if grown and observed.is_master:  # hellos are in the stream, and not in the file
         grown += hello_bytes(s, master, (observed.command.lost_at_ms or s.now_ms) - before.at_ms)
@@ -110,6 +147,16 @@ def is_in_sync(s: Situation, master: Master, replica: Replica) -> bool:
         return reached is not None
     last = at_master.point
     return reached >= (last.offset if last is not None and last.replid == ledger.newest else ledger.head)
+
+
+def heard_replicas(s: Situation, master: Master, reading: InfoReading) -> set[Address]:
+    """The replicas that acknowledge the master's stream, by its INFO."""
+    lags = reading.heard_ago_ms or (0,) * len(reading.replicas)
+    heard = {one for one, lag_ms in zip(reading.replicas, lags, strict=True) if lag_ms <= MAX_LAG_MS}
+    if heard.issuperset(master.replicas):
+        return heard
+    places = {place for address in heard for place in s.state.address_keys(address)}  # by another name, perhaps
+    return {one for one in master.replicas if not places.isdisjoint(s.state.address_keys(one))}
 
 
 def is_recorded_out_of_sync(master: Master, replica: Replica) -> bool:

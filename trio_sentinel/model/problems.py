@@ -69,11 +69,13 @@ def _login_code(error: str) -> Code:
 
 def refusals(observed: LinkObservation, master: Master | None) -> Iterator[Reason]:
     """What the other side of a link refused. `master` is None for a sentinel."""
-    yield from dict.fromkeys(refusal(error, master) for error in observed.denied)
+    wrong_password = any(error.startswith("WRONGPASS") for error in observed.denied)  # NOAUTH follows from it
+    errors = (error for error in observed.denied if not (wrong_password and error.startswith("NOAUTH")))
+    yield from dict.fromkeys(refusal(error, master) for error in errors)
     if not isinstance(observed, ServerObservation) or master is None:
         return
     yield from refused_orders(observed.refused_orders, master)
-    if observed.next_login:
+    if observed.next_login and not observed.refuses_login:
         text = (
             f"It would refuse a new login of this Sentinel, which is still logged in from before: {observed.next_login}"
         )

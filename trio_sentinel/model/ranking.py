@@ -202,7 +202,9 @@ def has_the_only_data(s: Situation, master: Master) -> bool:
 def rank(s: Situation, master: Master, *, ordered: bool = False, rescue: bool = False, moved: bool = False) -> Ranking:
     """Choose among the replicas of `master` as they are known now. `ordered`, `rescue`: an operator wants it. `moved`:
     the master works, and hands over."""
-    timeline, refused, ranks = positions.timeline_of(s, master), dict[Address, Reason](), dict[Address, Rank]()
+    timeline = positions.timeline_of(s, master)
+    refused: dict[Address, Reason] = {}
+    ranks: dict[Address, Rank] = {}
     for replica in master.replicas.values():
         if (reason := disqualified(s, master, replica, ordered=ordered, rescue=rescue)) is not None:
             refused[replica.address] = reason
@@ -263,13 +265,15 @@ def _ran_ms(s: Situation, observed: ServerObservation, most: int) -> Millis:
 def awaited(s: Situation, master: Master) -> tuple[Address, Millis] | None:
     """A server that is away and may have more than the best replica, and until when an automatic failover waits for it.
     The time runs from the failure of the master, or from the start of that replica: in a cold start, the others are
-    usually just behind it."""
-    if not master.s_down or (s.server(master).restart is not None and belonging.is_ours(s.server(master))):
+    usually just behind it. A master that refuses our password has not failed before its last reply."""
+    at_master = s.server(master)
+    if not master.s_down or (at_master.restart is not None and belonging.is_ours(at_master)):
         return None  # while a restarted master serves, its replicas are about to copy it
     ranking = rank(s, master)
     if ranking.best is None:
         return None
-    until_ms = max(master.s_down_since_ms or 0, s.server(master, ranking.best).started_at_ms or 0) + WAIT_MS
+    failed_at_ms = max(master.s_down_since_ms or 0, at_master.last_pong_at_ms if at_master.refuses_login else 0)
+    until_ms = max(failed_at_ms, s.server(master, ranking.best).started_at_ms or 0) + WAIT_MS
     better = next(_may_have_more(s, master, ranking, master.replicas[ranking.best]), None)
     return None if better is None or until_ms <= s.now_ms else (better, until_ms)
 

@@ -35,7 +35,7 @@ def note_master(s: Situation, master: Master, observed: ServerObservation, befor
     serves_since_ms = max(started_at_ms, observed.loading_changed_at_ms)
     empty = data.empty and data.point.replid not in s.lineage(master).forks
     if empty or (s.now_ms - serves_since_ms <= WAIT_MS and not _was_elected(s, master, started_at_ms)):
-        had = pending.had if pending is not None else None if before is None else before.point
+        had = before if pending is None else pending.had
         observed.restart = Restart(s.now_ms, serves_since_ms, had)
         s.due_sooner += s.observations.masters[master.name].servers.values()
 
@@ -88,6 +88,8 @@ def is_ahead(s: Situation, master: Master, replica: Replica) -> bool:
     if lost is None and (mine.empty or its.empty):
         return not its.empty
     if timeline.position(its.point) <= timeline.position(mine.point):
+        return False
+    if not mine.empty and positions.has_all_writes(restart.had, mine, its):
         return False
     if lost is None:
         # The master cannot be placed. A replica that was in sync is better, and so is any if the master had no file.

@@ -253,5 +253,7 @@ class InfoReading(Struct, frozen=True, kw_only=True):
     """Replicas whose addresses nobody could use, as they are written there."""
     aof_bytes: int | None = None
     """The length of its append-only file (`aof_current_size`); None without one."""
+    aof_rewriting: bool = False
+    """Whether that file is about to be replaced, as after a full resynchronisation."""
     loaded_keys: int | None = None
     """How many keys it loaded from its last snapshot (`rdb_last_load_keys_loaded`, since Redis 7.0)."""

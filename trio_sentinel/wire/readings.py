@@ -45,6 +45,7 @@ _OLD_REPLICA: Final = re.compile(rb"([^,=]*),([0-9]{1,5}),")
 _HEADER: Final = b"# Replication\r\n"
 _LOADING_KEY: Final = b"\r\nloading:"
 _AOF_KEY: Final = b"\r\naof_current_size:"
+_REWRITE_KEYS: Final = (b"\r\naof_rewrite_in_progress:", b"\r\naof_rewrite_scheduled:")
 _LOADED_KEY: Final = b"\r\nrdb_last_load_keys_loaded:"
 _PERSISTENCE_SECTION: Final = 4096  # bytes, at most
 _KEYSPACE: Final = b"# Keyspace\r\n"
@@ -123,6 +124,7 @@ def _reading(fields: dict[bytes, bytes], replicas: dict[Address, int], text: byt
     host = fields.get(b"master_host")
     until = _number(fields.get(b"second_repl_offset"))
     persistence = text.find(_LOADING_KEY)
+    aof_bytes = _persisted(text, persistence, _AOF_KEY)
     return InfoReading(
         run_id=_run_id(text),
         role=_ROLES.get(fields.get(b"role", b"")),
@@ -143,7 +145,8 @@ def _reading(fields: dict[bytes, bytes], replicas: dict[Address, int], text: byt
         keys=_keys(text),
         uptime_ms=_uptime_ms(text),
         loading=None if persistence < 0 else text.startswith(b"1", persistence + len(_LOADING_KEY)),
-        aof_bytes=_persisted(text, persistence, _AOF_KEY),
+        aof_bytes=aof_bytes,
+        aof_rewriting=aof_bytes is not None and any(_persisted(text, persistence, key) for key in _REWRITE_KEYS),
         loaded_keys=_persisted(text, persistence, _LOADED_KEY),
     )
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from typing import Final
 
 from trio_sentinel.model import belonging, positions, restarts
 from trio_sentinel.model.events import Event, HistoryFound, InSyncChanged
@@ -12,10 +11,7 @@ from trio_sentinel.model.ledger import Point, ancestry
 from trio_sentinel.model.observations import NEVER_SYNCED_MS, ServerObservation
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master, ReconfiguringReplicas
-from trio_sentinel.model.values import Address, Epoch, InfoReading, Role
-
-MAX_LAG_MS: Final = 5000
-"""A replica acknowledges once a second. One that the master has not heard for longer than this is out of sync."""
+from trio_sentinel.model.values import Epoch, InfoReading, Role
 
 
 def hear_info(s: Situation, master: Master, observed: ServerObservation, reading: InfoReading) -> Iterator[Event]:
@@ -67,16 +63,10 @@ def _reveals_the_master(s: Situation, master: Master, observed: ServerObservatio
 
 def _record_replicas(s: Situation, master: Master, head: Point, reading: InfoReading) -> Iterator[Event]:
     """A replica is in sync if the master hears from it, and it does not report a broken link itself."""
-    lags = reading.heard_ago_ms or (0,) * len(reading.replicas)
-    heard = {one for one, lag_ms in zip(reading.replicas, lags, strict=True) if lag_ms <= MAX_LAG_MS}
-    before, now = dict(master.ledger.out_of_sync), dict[Address, Point | None]()
-    if not heard.issuperset(master.replicas):  # by another name, perhaps
-        places = {place for address in heard for place in s.state.address_keys(address)}
-        heard = {one for one in master.replicas if not places.isdisjoint(s.state.address_keys(one))}
-    for address in master.replicas:
-        observed = s.server(master, address)
-        if address not in heard or observed.master_link_down_ms:
-            now[address] = before.get(address, observed.point)
+    before, heard = dict(master.ledger.out_of_sync), positions.heard_replicas(s, master, reading)
+    replicas = (s.server(master, address) for address in master.replicas)
+    left = (one for one in replicas if one.address not in heard or one.master_link_down_ms)
+    now = {one.address: before.get(one.address, one.point) for one in left}
     if now.keys() != before.keys():
         yield InSyncChanged(subject=s.state.subject_of_master(master), out_of_sync=tuple(now.items()), head=head.offset)
 
@@ -86,8 +76,8 @@ def _what_is_lost(s: Situation, master: Master) -> str:
     observed, timeline = s.server(master), positions.timeline_of(s, master)
     assert observed.restart is not None and observed.data is not None
     ahead = (s.server(master, one.address) for one in master.replicas.values() if restarts.is_ahead(s, master, one))
-    known = (observed.restart.had, *(one.point for one in ahead))
-    gaps = (timeline.missing(observed.data.point, point) for point in known if point is not None)
+    known = (observed.restart.had, *(one.data for one in ahead))
+    gaps = (timeline.missing(observed.data.point, data.point) for data in known if data is not None)
     lost = max((gap for gap in gaps if gap is not None), default=None)
     if not master.ledger.entries or lost == 0:
         return ""
@@ -99,5 +89,5 @@ def _what_is_lost(s: Situation, master: Master) -> str:
         return ""
     else:
         what = "with data of unknown age"
-    why = "failovers are paused" if pause_of(s, master) is not None else "no replica with more could take over"
+    why = "failovers are paused" if pause_of(s, master) is not None else "no replica with more took over in time"
     return f"restarted {what}. It stays the master because {why}, and its replicas copy it"
