@@ -44,7 +44,7 @@ def _the_file_is_right(patch: Patch) -> None:
 DEFECTS: dict[str, Defect] = {
     "whoever has the address of a replica is taken for it": Defect(_whoever_is_there_is_ours, ("37",), GIVEN_AWAY),
     "whoever has the address of the master after a restart is the master": Defect(
-        _the_file_has_no_histories, ("37",), UNSEEN
+        _the_file_has_no_histories, ("37", "26"), UNSEEN
     ),
     "whoever has the address of the chosen replica is the new master": Defect(
         _any_master_there_is_the_promoted_one,
@@ -54,6 +54,6 @@ DEFECTS: dict[str, Defect] = {
     ),
     "who has the name of the master is the master": Defect(_a_name_is_an_identity, ("42",), SHARED, SLOWLY),
     "a replica is the master because the file says so": Defect(
-        _the_file_is_right, ("42", "35", "30"), FIRST_FILES, SLOWLY[1:]
+        _the_file_is_right, ("42", "35", "30", "31"), FIRST_FILES, SLOWLY[1:]
     ),
 }

@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from typing import Any
 
+from msgspec.structs import replace
+
 from tests.sim.properties.defects.planting import AVOIDABLE_LOSS, FAILOVERS, Defect, Patch, without_assertions
 from trio_sentinel.model import belonging, candidacy, engine, evolve, links, ranking, react, replay
 from trio_sentinel.model import effects as fx
@@ -21,7 +23,7 @@ from trio_sentinel.model.state import (
     WaitingForPromotion,
     WaitingForVotes,
 )
-from trio_sentinel.model.values import Address
+from trio_sentinel.model.values import Address, Role
 
 LONG_CUTS = (
     ("sentinels", 1),
@@ -69,8 +71,8 @@ def _role_ignored(patch: Patch) -> None:
 
     def planted(s: Situation, master: Master, **more: bool) -> ranking.Ranking:
         found = rank(s, master, **more)
-        masters = [one for one, why in found.not_chosen.items() if why.code == Code.SAYS_MASTER.value]
-        return ranking.Ranking(masters[0], {}, {}) if masters else found
+        masters = [one for one in found.behind if master.replicas[one].role is Role.MASTER]
+        return replace(found, best=masters[0]) if masters else found
 
     patch.setattr(ranking, "rank", planted)
     patch.setattr(failover, "rank", planted)

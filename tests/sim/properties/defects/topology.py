@@ -8,7 +8,7 @@ from typing import Any
 from tests.sim.properties.defects.planting import CUTS, FAILOVERS, TOPOLOGY, Defect, Patch
 from trio_sentinel.model import events as e
 from trio_sentinel.model import inputs as i
-from trio_sentinel.model import links
+from trio_sentinel.model import links, positions
 from trio_sentinel.model.decide import topology
 from trio_sentinel.model.heard import PERCEIVE
 from trio_sentinel.model.observations import NEVER_MS
@@ -80,7 +80,7 @@ def _repointed_at_once(patch: Patch) -> None:
     def planted(s: Situation, master: Master, replica: Any, reading: Any) -> Iterator[e.Event]:
         promoted = master.failover is not None and master.failover.promoted == replica.address
         if reading.role is Role.REPLICA and s.sane(master) and not promoted:
-            if topology.follows_another(s, master, s.server(master, replica.address)):
+            if positions.follows_another(s, master, s.server(master, replica.address)):
                 subject = s.state.subject_of_replica(master, replica.address)
                 yield e.ReplicaRepointed(subject=subject, address=replica.address)
 

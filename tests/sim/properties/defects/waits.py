@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterator
 from typing import Any
 
 from tests.sim.properties.defects.planting import AVOIDABLE_LOSS, LOST_WRITES, SPLIT_BRAIN, Defect, Patch
-from trio_sentinel.model import candidacy, ranking, restarts
+from trio_sentinel.model import candidacy, positions, ranking, restarts
 from trio_sentinel.model import events as e
 from trio_sentinel.model.decide import conflicts, failover, topology
 from trio_sentinel.model.reasons import Code, Reason, because
@@ -17,6 +17,8 @@ DEATHS = (("kill server", 5), ("power off server", 5), ("crash sentinel", 3), ("
 ZONES = (("zone cut off", 5), ("kill server", 1))
 LASTING = (("failover_timeout_ms", 180_000), ("quiet_ms", 60_000), ("lasting", 0.5), ("faults_ms", 8000))
 LONG_COPIES = (*LASTING, ("resync_ms", (30_000, 60_000)), ("backlog_writes", 0), ("pause_ms", 3000))
+TWO_DEATHS = (("lasting", 1.0), ("faults_ms", 15_000), ("pause_ms", 5000), ("write_ms", 50), ("latency_ms", (40, 60)))
+"""The new master accepts a write before the other replica follows it, so that replica needs a full copy."""
 QUICK_RESTARTS = (("down_after_ms", 5000), ("pause_ms", 10_000))
 FOR_LONG = (("replicas", 3), ("faults_ms", 240_000), ("pause_ms", 30_000), ("write_ms", 1000))
 
@@ -66,8 +68,13 @@ def _longest_offset_wins(patch: Patch) -> None:
 
 
 def _empty_replica(patch: Patch) -> None:
-    """A replica that waits for its first copy is promoted."""
-    patch.setattr(ranking, "_lacks_data", lambda *_: False)
+    """A replica that waits for its first copy counts as complete, and is promoted."""
+    is_in_sync = positions.is_in_sync
+
+    def planted(s: Situation, master: Master, replica: Replica) -> bool:
+        return s.server(master, replica.address).keys == 0 or is_in_sync(s, master, replica)
+
+    patch.setattr(positions, "is_in_sync", planted)
 
 
 def _last_replica_is_refused(patch: Patch) -> None:
@@ -113,7 +120,12 @@ WAITS: dict[str, tuple[Callable[[Patch], None], str]] = {
 """They show when one step of a failover goes wrong: `tests/scopes` finds them in these situations."""
 
 DEFECTS: dict[str, Defect] = {
-    "a long wait after each attempt": Defect(_long_wait_after_each_attempt, ("29", "35"), DEATHS, LASTING),
+    "a long wait after each attempt": Defect(
+        _long_wait_after_each_attempt,
+        ("29", "35"),
+        (("kill server", 5),),
+        (*LASTING, ("quiet_ms", 70_000), ("lasting", 0.4), ("replicas", 1), ("pause_ms", 600), ("down_after_ms", 300)),
+    ),
     "a long wait after a lost election": Defect(
         _long_wait_after_a_lost_election,
         ("29", "35"),
@@ -121,7 +133,10 @@ DEFECTS: dict[str, Defect] = {
         (*LASTING, ("save_ms", (100, 900))),
     ),
     "the last replica is refused for ever": Defect(
-        _last_replica_is_refused, ("29", "35"), (("kill server", 5),), (*LONG_COPIES, ("down_after_ms", 300))
+        _last_replica_is_refused,
+        ("29", "35"),
+        (("kill server", 5),),
+        (*LONG_COPIES, *TWO_DEATHS, ("down_after_ms", 300)),
     ),
     "two masters stay under one epoch": Defect(
         _two_masters_under_one_epoch, ("30", "31", "35"), (("second operator failover", 5), ("partition", 3))
@@ -138,5 +153,11 @@ DEFECTS: dict[str, Defect] = {
         LOST_WRITES,  # mostly in place of a master that is dead for a moment, which is not the class "avoidable"
         (("server loses data", 3), ("freeze server", 5), ("kill server", 5)),
         (("replicas", 1), ("resync_ms", (10_000, 60_000)), ("down_after_ms", 300), ("faults_ms", 15_000)),
+    ),
+    "nobody waits for a server with more data": Defect(
+        lambda patch: patch.setattr(ranking, "_may_have_more", lambda *_: iter(())),
+        LOST_WRITES,
+        (("cold start", 1),),
+        (("down_after_ms", 300), ("pause_ms", 20_000), ("faults_ms", 40_000)),
     ),
 }
