@@ -23,6 +23,7 @@ CODE = [name for name in MODULES if not name.endswith("__main__")]
 
 def test_imports_point_one_way(capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.syspath_prepend(str(ROOT))
+    monkeypatch.setattr("logging.config.dictConfig", lambda config: None)  # it would disable every existing logger
     status = lint_imports(config_filename=str(ROOT / "pyproject.toml"), cache_dir=None)
     assert status == 0, capsys.readouterr().out
 
