@@ -96,6 +96,12 @@ def test_the_source_of_a_migration_is_left_alone(lab: Lab) -> None:
     master = lab.server(replica_of=source)
     replicas = lab.replicas_of(master, 100, 100)
     sentinels = lab.quorum(OURS, Monitor(master.port, down_after_ms=NO_FAILOVER_MS))
+
+    def hellos() -> int:
+        return master.info("commandstats").get("cmdstat_publish", {}).get("calls", 0)
+
+    before = hellos()
+    lab.wait_until(lambda: hellos() >= before + 5 * len(sentinels), "the sentinels have had time to adopt the source")
     master.ask("REPLICAOF", "NO", "ONE")
     write(lab, master, replicas, "new")
     replid = master.info()["master_replid"]
