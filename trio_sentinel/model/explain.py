@@ -12,7 +12,7 @@ from trio_sentinel.model.decide import agreement, conflicts, departures, failove
 from trio_sentinel.model.in_force import pause_of
 from trio_sentinel.model.observations import MOVES_KEPT, NEVER_MS, NEVER_SYNCED_MS, Observations, Opinion, Unusable
 from trio_sentinel.model.problems import locked_out, refusals
-from trio_sentinel.model.ranking import Ranking, awaited, has_the_only_data, rank
+from trio_sentinel.model.ranking import UNPLACED, Ranking, awaited, has_the_only_data, rank
 from trio_sentinel.model.reasons import NO_VOTES, Code, Reason, because, can_vote, hint_about, length, told_of
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import (
@@ -349,8 +349,8 @@ def _problems(s: Situation, master: Master, found: QuorumView) -> Iterator[Reaso
         how = "In a migration, cut over with REPLICAOF NO ONE on the master. Otherwise monitor that address instead"
         yield because(Code.MASTER_IS_REPLICA, text, how=how)
     if observed.loading and observed.command.open:
-        text = "The master has restarted and is loading its data. Nobody can read or write before that is done"
-        hint = f"Wait: no replica is known to be in sync. To accept data loss instead: SENTINEL FAILOVER {master.name}"
+        text = "The master is loading its data. Nobody can read or write before that is done"
+        hint = f"Wait: no promotable replica is in sync. To risk data loss instead: SENTINEL FAILOVER {master.name}"
         if any(code is Code.LOADING for code, _, _ in doubts):
             hint = "An in-sync replica takes over after down-after-milliseconds, unless failovers are paused"
         yield Reason(code=Code.LOADING.value, text=text, hint=hint)
@@ -363,9 +363,8 @@ def _problems(s: Situation, master: Master, found: QuorumView) -> Iterator[Reaso
         for reason in refusals(observed, master):
             yield replace(reason, text=f"The master{reason.text.removeprefix('It')}")
     for replica in master.replicas.values() if master.failover is None else ():
-        if (foreign := belonging.foreign_server(s, master, replica.address)) is not None and s.server(
-            master, replica.address
-        ).command.open:
+        foreign = belonging.foreign_server(s, master, replica.address)
+        if foreign is not None and s.server(master, replica.address).command.open:
             text = f"The server at {shown(s.state, replica.address)}{foreign.text.removeprefix('It')}"
             yield replace(foreign, text=text)
             continue
@@ -514,7 +513,7 @@ def _of_data(s: Situation, master: Master, replica: Replica) -> Iterator[Reason]
     observed = s.server(master, replica.address)
     if master.s_down and master.ledger.entries and observed.keys and not replica.s_down:
         if not positions.timeline_of(s, master).places(observed.point):
-            yield because(Code.UNKNOWN_DATA, "Its position is unknown: nothing connects its data with the master's")
+            yield UNPLACED
 
 
 def _of_replication(s: Situation, master: Master, replica: Replica) -> Iterator[Reason]:

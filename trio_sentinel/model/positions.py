@@ -76,6 +76,8 @@ def file_growth(before: Dataset | None, aof_bytes: int | None) -> int | None:
 
 
 def _unfiled(at_master: ServerObservation, before: Dataset | None, data: Dataset) -> int:
+    """The new `Dataset.unfiled` of a replica. The sum restarts with the interval in which the master last reported, so
+    it covers at least the time that the growth of the master's file is compared over."""
     grown = file_growth(before, data.aof_bytes)
     if before is None or grown is None or (before.process, before.point.replid) != (data.process, data.point.replid):
         return 0

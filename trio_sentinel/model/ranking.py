@@ -25,8 +25,7 @@ from trio_sentinel.model.state import Master, Replica
 from trio_sentinel.model.values import Address, Millis, Role
 
 WAIT_MS = 20_000
-"""How long sentinels wait for a server that may have more data. A failover still ends within `down-after-milliseconds`
-and 30 seconds."""
+"""How long sentinels wait for a server that may have more data."""
 LONG_CUT_OFF_MS = 300_000
 """Only an operator can promote a replica if the master has written for longer without it. This is the limit of Redis
 Sentinel with its default settings; there it is ten times `down-after-milliseconds`."""
@@ -44,6 +43,7 @@ AWAY = frozenset(
     code.value for code in (Code.REPLICA_DOWN, Code.UNCONNECTED, Code.REPLICA_SILENT, Code.LOADING, Code.INFO_TOO_OLD)
 )
 """A replica that is refused for one of these reasons may be back in a moment."""
+UNPLACED = because(Code.UNKNOWN_DATA, "Its position is unknown: nothing connects its data with the master's")
 
 
 class Rank(NamedTuple):
@@ -76,7 +76,7 @@ class Ranking(Struct, frozen=True):
     behind: Mapping[Address, Reason]
     """Why these come after the best one."""
     preferred: Address | None = None
-    """A replica with a better priority than the best one, which was passed over only for its replication lag."""
+    """A replica with a better priority than the best one, which was passed over, usually for its replication lag."""
 
     @property
     def not_chosen(self) -> Mapping[Address, Reason]:
@@ -337,7 +337,7 @@ def _why_less(timeline: Timeline, observed: ServerObservation, best: ServerObser
             return because(Code.NEVER_SYNCED, "It has not synchronised with the master since it was started")
         return because(Code.CUT_OFF, "It is out of sync: the master went on without it")
     if mine is None or its is None or not timeline.places(mine):
-        return because(Code.UNKNOWN_DATA, "Its position is unknown: nothing connects its data with the master's")
+        return UNPLACED
     if timeline.missing(its, mine):
         return because(Code.OTHER_HISTORY, "Its data diverged from the master's at a failover or restart")
     return because(Code.OLDER_DATA, "Its data is older than that of the chosen one")

@@ -142,7 +142,7 @@ HINTS: Final[dict[Code, str]] = {
     Code.FOREIGN_MASTER: "Find out who was given the address of the master. A replica takes its place meanwhile",
     Code.NOT_AGREED: "If the others reach the master, look at the network of this machine",
     Code.PAUSED: "{when}: trio-sentinel resume {name}",
-    Code.AWAITS_DATA: "Start that server. To fail over now and accept the data loss: SENTINEL FAILOVER {master}",
+    Code.AWAITS_DATA: "Start that server. To fail over now and risk data loss: SENTINEL FAILOVER {master}",
     Code.RECENT_ATTEMPT: "Put in order what is named beside this",
     Code.VOTED_FOR_ANOTHER: "Nothing to do: if that sentinel fails, another one takes over",
     Code.STUCK_LEADER: "If its vote is needed and you cannot wait: SENTINEL FAILOVER {master}, at another sentinel",

@@ -57,7 +57,7 @@ def _why_it_waits(name: str, conf: ServerConf, standing: Standing, better: Repli
         text = f"This server is the master and has no data. It waits for {better.address}, which may have some"
         text += f". If that replica is gone for good: trio-sentinel forget {name} {better.address}"
     else:
-        has = "has" if lead is Lead.CERTAIN else "may have"
+        has = "has" if lead is Lead.CERTAIN and better.has_keys else "may have"
         text = f"This server was the master, and waits until it is replaced: {better.address} {has} newer data"
     if standing.paused:
         text += f". Failovers are paused; to allow them: trio-sentinel resume {name}"
