@@ -55,34 +55,34 @@ soak: $(VENV)/.dev-ready
 	@$(BIN)/trio-sentinel simulate --coverage --jobs $(JOBS) $(if $(SEEDS),--seeds $(SEEDS),--seconds $(SECONDS)) $(ARGS)
 
 bench: $(VENV)/.dev-ready
-	@$(BIN)/python -m tests.bench $(ARGS)
+	@$(BIN)/python -m tests.tools.bench $(ARGS)
 
 fuzz: $(VENV)/.dev-ready
-	@$(BIN)/python -m tests.fuzz $(ARGS)
+	@$(BIN)/python -m tests.tools.fuzz $(ARGS)
 
 hosts: $(VENV)/.dev-ready
-	@$(BIN)/python -m tests.hosts $(ARGS)
+	@$(BIN)/python -m tests.lab.hosts $(ARGS)
 
 situations: $(VENV)/.dev-ready
-	@$(BIN)/python -m tests.situations $(ARGS)
+	@$(BIN)/python -m tests.lab.situations $(ARGS)
 
 moves: $(VENV)/.dev-ready
-	@$(BIN)/python -m tests.moves $(or $(ARGS),swap)
+	@$(BIN)/python -m tests.lab.moves $(or $(ARGS),swap)
 
 cluster: $(VENV)/.dev-ready
-	@$(BIN)/python -m tests.cluster $(ARGS)
+	@$(BIN)/python -m tests.lab.cluster $(ARGS)
 
 hostile: $(VENV)/.dev-ready
-	@$(BIN)/python -m tests.hostile $(ARGS)
+	@$(BIN)/python -m tests.lab.hostile $(ARGS)
 
 scopes: $(VENV)/.dev-ready
-	@$(BIN)/python -m tests.scopes --jobs $(JOBS) $(ARGS)
+	@$(BIN)/python -m tests.sim.scopes --jobs $(JOBS) $(ARGS)
 
 pairs: $(VENV)/.dev-ready
-	@$(BIN)/python -m tests.pairs --jobs $(JOBS) $(ARGS)
+	@$(BIN)/python -m tests.sim.pairs --jobs $(JOBS) $(ARGS)
 
 mutants: $(VENV)/.dev-ready
-	@$(BIN)/python -m tests.mutants --jobs $(JOBS) $(ARGS)
+	@$(BIN)/python -m tests.tools.mutants --jobs $(JOBS) $(ARGS)
 
 # Exact versions with their hashes, from the lock files; pyproject.toml has the ranges for users. The stamps make a second
 # run quick; a changed pyproject.toml or lock file installs again.
@@ -110,10 +110,10 @@ lock: | $(BIN)/python
 	@$(UV_COMPILE) --constraint requirements-dev.lock --output-file requirements.lock >/dev/null
 
 fresh:
-	@$(PYTHON) -m tests.fresh --python $(PYTHON) --jobs $(JOBS) $(ARGS)
+	@$(PYTHON) -m tests.tools.fresh --python $(PYTHON) --jobs $(JOBS) $(ARGS)
 
 lowest:
-	@$(PYTHON) -m tests.lowest --python $(PYTHON) --jobs $(JOBS) $(ARGS)
+	@$(PYTHON) -m tests.tools.lowest --python $(PYTHON) --jobs $(JOBS) $(ARGS)
 
 # No half-made environment may look like a whole one: it is removed when a step fails.
 $(BIN)/python:

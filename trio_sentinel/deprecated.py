@@ -1,6 +1,6 @@
 """Old names, which still work and warn. This module is loaded when one of them is used.
 
-A name that is replaced moves here, with a test in tests/compatibility/test_old_names.py.
+A name that is replaced moves here, with a test in tests/real/compatibility/test_old_names.py.
 """
 
 from __future__ import annotations

@@ -41,7 +41,7 @@ OTHERS: Final = {
     "What `Sentinel.status` returns": """
         trio_sentinel.reports.status: StatusReport OwnReport MasterReport FailoverReport ReplicaReport SentinelReport
         StrangerReport
-        trio_sentinel.model.reasons: Reason
+        trio_sentinel.model.diagnosis.reasons: Reason
     """,
     "What `Sentinel.history` returns": """
         trio_sentinel.reports.history: HistoryReport FailoverRecord PhaseTime JournalEntry

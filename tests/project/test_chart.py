@@ -1,4 +1,4 @@
-"""The Helm chart: Helm, the schemas of Kubernetes and our own programs understand what it makes. ``tests/cluster``
+"""The Helm chart: Helm, the schemas of Kubernetes and our own programs understand what it makes. ``tests/lab/cluster``
 installs it."""
 
 from __future__ import annotations

@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 from packaging.requirements import Requirement
 
-from tests.fresh import differences, versions
+from tests.tools.fresh import differences, versions
 
 ROOT = Path(__file__).parents[2]
 LOCKS = {

@@ -10,10 +10,10 @@ from pathlib import Path
 
 import pytest
 
-from tests.parity.masks import ADDITIONS, name_of
-from tests.parity.tables import GUARDED, NAMED, STORIES
-from tests.wire.conf.test_rewrite import GENERAL
-from tests.wire.test_notifications import OWN_CHANNELS, STOCK_CHANNELS
+from tests.real.parity.masks import ADDITIONS, name_of
+from tests.real.parity.tables import GUARDED, NAMED, STORIES
+from tests.unit.wire.conf.test_rewrite import GENERAL
+from tests.unit.wire.test_notifications import OWN_CHANNELS, STOCK_CHANNELS
 from trio_sentinel.adapters import network
 from trio_sentinel.model.decide import topology
 from trio_sentinel.runtime.clients import acl_commands
@@ -32,36 +32,37 @@ ROOT = Path(__file__).resolve().parents[2]
 DIFFERENCES = (ROOT / "docs" / "parity.md").read_text()
 EVENTS = (ROOT / "docs" / "protocol" / "events.md").read_text()
 TOLD = {**STORIES, **GUARDED, **NAMED}
-STORIES_FILE = "tests/parity/tables.py"
+STORIES_FILE = "tests/real/parity/tables.py"
 LINK = re.compile(r'\[test\]\(\.\./(tests/[\w/]+\.py) "([^"]+)"\)')
 """A link to a file with the name of a test in it, or of a story."""
 SCRIPT_EVENTS = set(re.findall(r'"([+-]script-[a-z]+)"', (ROOT / "trio_sentinel/runtime/scripts.py").read_text()))
 
 OWN_COMMANDS = {
-    "sentinel|drain": "runtime/clients/test_order_commands.py: test_a_machine_is_drained_and_returned",
-    "sentinel|explain": "runtime/clients/test_sentinel_commands.py: "
+    "sentinel|drain": "unit/runtime/clients/test_order_commands.py: test_a_machine_is_drained_and_returned",
+    "sentinel|explain": "unit/runtime/clients/test_sentinel_commands.py: "
     "test_explain_answers_the_status_document_of_one_master",
-    "sentinel|forget": "model/test_trust.py: test_a_made_up_sentinel_is_forgotten_on_request",
-    "sentinel|history": "runtime/test_journal.py: test_a_client_reads_the_history_of_one_master",
-    "sentinel|orders": "runtime/clients/test_order_commands.py: test_orders_tell_who_wants_what_until_when",
-    "sentinel|pause": "runtime/clients/test_order_commands.py: test_a_pause_is_saved_before_it_is_answered",
-    "sentinel|prove": "runtime/test_proofs.py: test_two_sentinels_prove_themselves_to_each_other",
-    "sentinel|rescue": "model/test_rescue.py: test_an_operator_can_take_the_best_data_that_there_are",
-    "sentinel|resume": "runtime/clients/test_order_commands.py: test_a_pause_can_be_taken_back",
-    "sentinel|return": "runtime/clients/test_order_commands.py: test_a_machine_is_drained_and_returned",
-    "sentinel|signed": "runtime/test_proofs.py: test_what_is_changed_or_repeated_on_the_way_closes_the_connection",
-    "sentinel|switchover": "runtime/clients/test_sentinel_commands.py: "
+    "sentinel|forget": "unit/model/test_trust.py: test_a_made_up_sentinel_is_forgotten_on_request",
+    "sentinel|history": "unit/runtime/test_journal.py: test_a_client_reads_the_history_of_one_master",
+    "sentinel|orders": "unit/runtime/clients/test_order_commands.py: test_orders_tell_who_wants_what_until_when",
+    "sentinel|pause": "unit/runtime/clients/test_order_commands.py: test_a_pause_is_saved_before_it_is_answered",
+    "sentinel|prove": "unit/runtime/test_proofs.py: test_two_sentinels_prove_themselves_to_each_other",
+    "sentinel|rescue": "unit/model/test_rescue.py: test_an_operator_can_take_the_best_data_that_there_are",
+    "sentinel|resume": "unit/runtime/clients/test_order_commands.py: test_a_pause_can_be_taken_back",
+    "sentinel|return": "unit/runtime/clients/test_order_commands.py: test_a_machine_is_drained_and_returned",
+    "sentinel|signed": "unit/runtime/test_proofs.py: test_what_is_changed_or_repeated_on_the_way_closes_the_connection",
+    "sentinel|switchover": "unit/runtime/clients/test_sentinel_commands.py: "
     "test_switchover_answers_when_it_is_over_with_a_document",
 }
 """Stock has none to compare them with, so no story asks for them."""
 DIRECTIVES = {
-    "acl-pubsub-default": "wire/acl/test_users.py: test_new_users_hear_everything_where_the_configuration_says_so",
+    "acl-pubsub-default": "unit/wire/acl/test_users.py: test_new_users_hear_everything_where_the_configuration_says_so",
     "aclfile": "real/port/test_acl.py: test_an_acl_file_is_saved_and_loaded",
-    "acllog-max-len": "runtime/clients/test_acl_commands.py: test_acl_log_is_bounded_and_merges_recent_entries_only",
-    "bind": "wire/conf/test_rewrite.py: test_what_is_written_is_read_again",
-    "client-output-buffer-limit": "wire/conf/test_load.py: test_buffer_limits_accumulate",
-    "dir": "wire/conf/test_rewrite.py: test_what_is_written_is_read_again",
-    "include": "wire/conf/test_load.py: test_included_files_act_where_they_are_included",
+    "acllog-max-len": "unit/runtime/clients/test_acl_commands.py: "
+    "test_acl_log_is_bounded_and_merges_recent_entries_only",
+    "bind": "unit/wire/conf/test_rewrite.py: test_what_is_written_is_read_again",
+    "client-output-buffer-limit": "unit/wire/conf/test_load.py: test_buffer_limits_accumulate",
+    "dir": "unit/wire/conf/test_rewrite.py: test_what_is_written_is_read_again",
+    "include": "unit/wire/conf/test_load.py: test_included_files_act_where_they_are_included",
     "tls-auth-clients-user": "real/port/test_acl.py: test_a_certificate_logs_its_user_in",
     "user": "real/port/test_acl.py: test_users_go_over_and_come_back_in_sentinel_conf",
 }
@@ -73,7 +74,7 @@ DIRECTIVES_IN_STORIES = {
     "requirepass": "6.1 the password of requirepass",
 }
 STATEMENTS = {
-    "primary-reboot-down-after-period": "wire/conf/test_rewrite.py",
+    "primary-reboot-down-after-period": "unit/wire/conf/test_rewrite.py",
     "sentinel-pass": "real/port/test_acl.py",
     "sentinel-user": "real/port/test_acl.py",
 }
@@ -111,7 +112,7 @@ def test_every_directive_has_a_test() -> None:
 
 @pytest.mark.parametrize("name", sorted({*_GLOBAL, *_OF_MASTER, "monitor"}))
 def test_every_word_after_sentinel_has_a_test(name: str) -> None:
-    assert name in (ROOT / "tests" / STATEMENTS.get(name, "wire/conf/test_load.py")).read_text()
+    assert name in (ROOT / "tests" / STATEMENTS.get(name, "unit/wire/conf/test_load.py")).read_text()
 
 
 def test_the_page_of_events_has_every_event() -> None:
@@ -121,8 +122,8 @@ def test_the_page_of_events_has_every_event() -> None:
 
 
 def test_every_event_of_a_script_has_a_test() -> None:
-    """`tests/wire/test_notifications.py` has a case for every other event."""
-    tests = (ROOT / "tests/runtime/test_scripts.py").read_text()
+    """`tests/unit/wire/test_notifications.py` has a case for every other event."""
+    tests = (ROOT / "tests/unit/runtime/test_scripts.py").read_text()
     assert [name for name in SCRIPT_EVENTS if name not in tests] == []
 
 

@@ -11,7 +11,9 @@ import pytest
 import trio_sentinel
 
 MODEL = Path(trio_sentinel.__path__[0]) / "model"
-LOOKERS = sorted([*(MODEL / "decide").glob("*.py"), *(MODEL / f"{name}.py" for name in ("react", "ranking", "views"))])
+LOOKERS = sorted(
+    [*(MODEL / "decide").glob("*.py"), *(MODEL / f"{name}.py" for name in ("react", "data/ranking", "views"))]
+)
 MUTATORS = {"append", "add", "clear", "discard", "extend", "insert", "pop", "popitem", "remove", "setdefault", "update"}
 
 Function = ast.FunctionDef | ast.AsyncFunctionDef

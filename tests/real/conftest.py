@@ -8,8 +8,8 @@ from typing import Any
 
 import pytest
 
-from tests.real.harness.lab import Kind, Lab, open_lab
-from tests.real.harness.servers import redis7_missing
+from tests.lab.harness.lab import Kind, Lab, open_lab
+from tests.lab.harness.servers import redis7_missing
 
 
 def pytest_configure(config: pytest.Config) -> None:

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 
 import pytest
 
-from tests.real.harness.lab import DataServer, Flavour, Kind, Lab, Monitor, Sentinel
+from tests.lab.harness.lab import DataServer, Flavour, Kind, Lab, Monitor, Sentinel
 
 pytestmark = [pytest.mark.real, pytest.mark.ours_only]
 

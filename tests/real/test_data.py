@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from tests.real.harness.lab import MASTER, DataServer, Flavour, Kind, Lab, Monitor
-from tests.real.harness.sentinels import Sentinel
+from tests.lab.harness.lab import MASTER, DataServer, Flavour, Kind, Lab, Monitor
+from tests.lab.harness.sentinels import Sentinel
 from tests.real.test_replica_choice import fall_behind
 
 pytestmark = [pytest.mark.real, pytest.mark.ours_only]

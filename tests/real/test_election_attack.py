@@ -12,8 +12,8 @@ from contextlib import ExitStack, closing
 
 import pytest
 
-from tests.real.harness.lab import MASTER, Kind, Lab, Monitor, Sentinel, check
-from tests.real.harness.peers import Ask, ScriptedPeer, tell_hello
+from tests.lab.harness.lab import MASTER, Kind, Lab, Monitor, Sentinel, check
+from tests.lab.harness.peers import Ask, ScriptedPeer, tell_hello
 
 pytestmark = pytest.mark.real
 

@@ -7,9 +7,9 @@ from functools import partial
 
 import pytest
 
-from tests.real.harness.lab import LOOPBACK, DataServer, Event, Flavour, Kind, Lab, Monitor, Sentinel, check
-from tests.real.harness.stories import check_one_failover, master_text, replica_text, switch_text
-from tests.real.harness.writer import Writer
+from tests.lab.harness.lab import LOOPBACK, DataServer, Event, Flavour, Kind, Lab, Monitor, Sentinel, check
+from tests.lab.harness.stories import check_one_failover, master_text, replica_text, switch_text
+from tests.lab.harness.writer import Writer
 
 pytestmark = pytest.mark.real
 

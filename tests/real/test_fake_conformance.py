@@ -11,8 +11,8 @@ from typing import Any
 
 import pytest
 
-from tests.real.harness.rigs import FakeRig, Rig, real_rig, shape
-from tests.real.harness.servers import Flavour
+from tests.lab.harness.rigs import FakeRig, Rig, real_rig, shape
+from tests.lab.harness.servers import Flavour
 from trio_sentinel.model.values import Address, Role
 
 pytestmark = pytest.mark.real

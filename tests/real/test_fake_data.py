@@ -25,9 +25,9 @@ from hypothesis.stateful import (
     run_state_machine_as_test,
 )
 
-from tests.real.harness.processes import LOOPBACK
-from tests.real.harness.rigs import HOUR_MS, NAMES, FakeRig, Line, RealRig, Rig, shape
-from tests.real.harness.servers import Flavour
+from tests.lab.harness.processes import LOOPBACK
+from tests.lab.harness.rigs import HOUR_MS, NAMES, FakeRig, Line, RealRig, Rig, shape
+from tests.lab.harness.servers import Flavour
 from trio_sentinel.model.values import Address
 from trio_sentinel.sim.fast.data import Write
 from trio_sentinel.sim.fast.persistence import Persistence

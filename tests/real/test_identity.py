@@ -6,7 +6,7 @@ import time
 
 import pytest
 
-from tests.real.harness.lab import Kind, Lab, Monitor
+from tests.lab.harness.lab import Kind, Lab, Monitor
 
 pytestmark = pytest.mark.real
 

@@ -15,9 +15,9 @@ import trio
 import trustme
 from msgspec.structs import replace
 
-from tests.real.harness.ports import PortClaims
-from tests.real.harness.servers import redis7_binary, valkey_binary
-from tests.runtime.sockets.running import open_reactor
+from tests.lab.harness.ports import PortClaims
+from tests.lab.harness.servers import redis7_binary, valkey_binary
+from tests.unit.runtime.sockets.running import open_reactor
 from trio_sentinel.adapters.tls import make_contexts
 from trio_sentinel.model import effects as fx
 from trio_sentinel.model import inputs

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from tests.real.harness.lab import Kind, Lab, Monitor, Sentinel
-from tests.real.harness.stories import check_one_failover, leader_of, master_text
-from tests.real.harness.writer import Writer
+from tests.lab.harness.lab import Kind, Lab, Monitor, Sentinel
+from tests.lab.harness.stories import check_one_failover, leader_of, master_text
+from tests.lab.harness.writer import Writer
 
 pytestmark = pytest.mark.real
 

@@ -7,8 +7,8 @@ from functools import partial
 
 import pytest
 
-from tests.real.harness.lab import DataServer, Flavour, Kind, Lab, Monitor, Sentinel
-from tests.real.harness.stories import check_one_failover
+from tests.lab.harness.lab import DataServer, Flavour, Kind, Lab, Monitor, Sentinel
+from tests.lab.harness.stories import check_one_failover
 
 pytestmark = pytest.mark.real
 

@@ -13,7 +13,7 @@ import redis
 import valkey
 from coredis.connection import TCPLocation
 
-from tests.real.harness.lab import LOOPBACK, MASTER, Kind, Lab, Monitor, Sentinel
+from tests.lab.harness.lab import LOOPBACK, MASTER, Kind, Lab, Monitor, Sentinel
 
 pytestmark = pytest.mark.real
 

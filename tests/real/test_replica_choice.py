@@ -6,9 +6,9 @@ from functools import partial
 
 import pytest
 
-from tests.real.harness.lab import LOOPBACK, DataServer, Kind, Lab, Monitor
-from tests.real.harness.sentinels import Sentinel
-from tests.real.harness.stories import leader_of, replica_text
+from tests.lab.harness.lab import LOOPBACK, DataServer, Kind, Lab, Monitor
+from tests.lab.harness.sentinels import Sentinel
+from tests.lab.harness.stories import leader_of, replica_text
 
 pytestmark = pytest.mark.real
 

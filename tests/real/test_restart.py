@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from tests.real.harness.lab import LOOPBACK, Kind, Lab, Monitor, Sentinel, check
-from tests.real.harness.stories import check_nothing_was_found, master_text, switch_text
+from tests.lab.harness.lab import LOOPBACK, Kind, Lab, Monitor, Sentinel, check
+from tests.lab.harness.stories import check_nothing_was_found, master_text, switch_text
 
 pytestmark = pytest.mark.real
 

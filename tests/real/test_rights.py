@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from tests.real.harness.lab import MASTER, Kind, Lab, Monitor
-from tests.real.harness.servers import Flavour
+from tests.lab.harness.lab import MASTER, Kind, Lab, Monitor
+from tests.lab.harness.servers import Flavour
 
 pytestmark = pytest.mark.real
 

@@ -11,7 +11,7 @@ import pytest
 import redis
 import trio
 
-from tests.real.harness.lab import LOOPBACK, MASTER, Kind, Lab, Monitor
+from tests.lab.harness.lab import LOOPBACK, MASTER, Kind, Lab, Monitor
 from trio_sentinel import follow_master, open_sentinel
 from trio_sentinel.testing import LocalDeployment
 

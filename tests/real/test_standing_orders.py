@@ -6,7 +6,7 @@ import time
 
 import pytest
 
-from tests.real.harness.lab import Flavour, Kind, Lab, Monitor
+from tests.lab.harness.lab import Flavour, Kind, Lab, Monitor
 
 pytestmark = [pytest.mark.real, pytest.mark.ours_only]
 QUIET_S = 6.0

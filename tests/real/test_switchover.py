@@ -1,4 +1,4 @@
-"""``trio-sentinel switchover`` with real servers: a short part of ``python -m tests.bench.switchovers``."""
+"""``trio-sentinel switchover`` with real servers: a short part of ``python -m tests.tools.bench.switchovers``."""
 
 from __future__ import annotations
 
@@ -9,9 +9,9 @@ from typing import Any
 
 import pytest
 
-from tests.real.harness.lab import Flavour, Kind, Lab, Monitor, Sentinel
-from tests.real.harness.servers import DataServer, redis7_missing
-from tests.real.harness.writer import Writer
+from tests.lab.harness.lab import Flavour, Kind, Lab, Monitor, Sentinel
+from tests.lab.harness.servers import DataServer, redis7_missing
+from tests.lab.harness.writer import Writer
 
 pytestmark = pytest.mark.real
 

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Final
 
 from trio_sentinel.adapters.system import NAME
 from trio_sentinel.cli.client import access
-from trio_sentinel.model.refusals import Refusal
+from trio_sentinel.model.diagnosis.refusals import Refusal
 
 if TYPE_CHECKING:
     from trio_sentinel.cli.client.access import Access, Where

@@ -74,7 +74,7 @@ async def _follow(where: Where, login: Access, output: _Output) -> None:
     import trio
 
     from trio_sentinel.cli.client.connection import NoAnswer, denial, open_connection
-    from trio_sentinel.model.reasons import Reason
+    from trio_sentinel.model.diagnosis.reasons import Reason
     from trio_sentinel.wire.resp3 import ErrorText
 
     lost = False

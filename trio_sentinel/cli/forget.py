@@ -43,7 +43,7 @@ async def _forget(given: argparse.Namespace, wheres: Sequence[Where], login: Acc
     from trio_sentinel.cli.client import ordering
     from trio_sentinel.cli.client.cluster import look
     from trio_sentinel.cli.client.connection import NoAnswer, open_connection
-    from trio_sentinel.model.reasons import Reason
+    from trio_sentinel.model.diagnosis.reasons import Reason
 
     where = await ordering.reach(wheres, login)
     of_stock = f"They keep it in their lists. There: SENTINEL RESET {given.name}"

@@ -8,7 +8,7 @@ from typing import Final
 
 from trio_sentinel.adapters.users import warning_of_password
 from trio_sentinel.model.decide.topology import MAX_PEERS
-from trio_sentinel.model.hosts import fault_of
+from trio_sentinel.model.diagnosis.hosts import fault_of
 from trio_sentinel.model.snapshot import MasterSnapshot
 from trio_sentinel.model.values import is_ip
 from trio_sentinel.wire.conf import Configuration

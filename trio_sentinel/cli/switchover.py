@@ -161,7 +161,7 @@ def _words(given: argparse.Namespace) -> tuple[str, ...]:
 def _read(name: str, reply: Any, connection: Connection) -> SwitchoverReport:
     """The document in a reply, or what an error means. Raises NoAnswer."""
     from trio_sentinel.cli.client.connection import SERVER, NoAnswer, denial
-    from trio_sentinel.model.reasons import Reason
+    from trio_sentinel.model.diagnosis.reasons import Reason
     from trio_sentinel.reports.switchover import SwitchoverReport
     from trio_sentinel.wire import documents
     from trio_sentinel.wire.resp3 import ErrorText

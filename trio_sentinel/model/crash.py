@@ -13,8 +13,8 @@ from __future__ import annotations
 
 from typing import Final
 
+from trio_sentinel.model.data.positions import follows_another
 from trio_sentinel.model.observations import NEVER_MS, ServerObservation
-from trio_sentinel.model.positions import follows_another
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master
 from trio_sentinel.model.values import Millis

@@ -10,9 +10,9 @@ from typing import ClassVar, TypeAlias
 
 from msgspec import Struct
 
+from trio_sentinel.model.diagnosis.refusals import Refusal as Refusal
 from trio_sentinel.model.events import Event
-from trio_sentinel.model.refusals import Refusal as Refusal
-from trio_sentinel.model.standing import StandingOrder
+from trio_sentinel.model.operator.override_kinds import StandingOrder
 from trio_sentinel.model.values import Address, Channel, Epoch, Hello, LinkId, Millis, PeerLink, RunId, ServerLink
 
 # ---------------------------------------------------------------- not audible

@@ -11,10 +11,10 @@ from typing import ClassVar, TypeAlias
 
 from msgspec import Struct
 
-from trio_sentinel.model.ledger import Ledger, Point
+from trio_sentinel.model.data.ledger import Ledger, Point
+from trio_sentinel.model.operator.override_kinds import Known, StandingOrder
 from trio_sentinel.model.settings import ExtraSettings, GlobalSettings, MasterSettings, PeerRules, Timing
 from trio_sentinel.model.snapshot import MasterSnapshot
-from trio_sentinel.model.standing import Known, StandingOrder
 from trio_sentinel.model.state import FailoverMode, Switchover
 from trio_sentinel.model.values import Address, Epoch, HostProblem, Millis, Origin, Role, RunId, Subject
 

@@ -12,20 +12,21 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from trio_sentinel.model import belonging, links, names, trust
 from trio_sentinel.model import inputs as i
+from trio_sentinel.model import links
 from trio_sentinel.model.decide import (
     conflicts,
     topology,
 )
-from trio_sentinel.model.in_force import forgets_sentinel
+from trio_sentinel.model.identity import belonging, names, trust
 from trio_sentinel.model.observations import (
     MOVES_KEPT,
     Stranger,
 )
-from trio_sentinel.model.probes import hellos, info, orders, ping, questions
+from trio_sentinel.model.operator.override_kinds import What
+from trio_sentinel.model.operator.overrides import forgets_sentinel
+from trio_sentinel.model.probes import hellos, info, overrides, ping, questions
 from trio_sentinel.model.situation import NO_MASTERS, Situation
-from trio_sentinel.model.standing import What
 from trio_sentinel.model.state import (
     Master,
 )
@@ -215,7 +216,7 @@ PERCEIVE: dict[type[i.Input], Callable[[Situation, Any], tuple[str, ...] | None]
     i.BadHelloHeard: _bad_hello_heard,
     i.FormerMasters: _former_masters,
     i.OpinionHeard: questions.answered,
-    i.StandingOrdersHeard: orders.answered,
+    i.StandingOrdersHeard: overrides.answered,
     i.TimePassed: _no_masters,
     i.ConfigSaved: _no_masters,
     i.ConfigSaveFailed: _no_masters,

@@ -5,7 +5,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from trio_sentinel.model import crash, names, pace
+from trio_sentinel.model import crash
 from trio_sentinel.model import inputs as i
 from trio_sentinel.model.effects import (
     CloseLink,
@@ -13,6 +13,7 @@ from trio_sentinel.model.effects import (
     OpenLink,
     ResolveName,
 )
+from trio_sentinel.model.identity import names
 from trio_sentinel.model.observations import (
     NEVER_MS,
     OF_TLS,
@@ -30,6 +31,7 @@ from trio_sentinel.model.situation import NO_MASTERS, Situation
 from trio_sentinel.model.state import (
     Master,
 )
+from trio_sentinel.model.timing import pace
 from trio_sentinel.model.values import (
     Channel,
     Millis,
@@ -93,7 +95,7 @@ def dial(
         observed.had_turn = True  # nobody can reach it
         return NEVER_MS
     if not observed.had_turn:
-        s.turns.wait(observed)
+        s.connect_queue.wait(observed)
         return NEVER_MS
     due_ms = _redial_due_ms(s, observed, connection)
     if channel is Channel.COMMAND and isinstance(observed, ServerObservation):
@@ -114,7 +116,7 @@ def opened(s: Situation, heard: i.LinkOpened) -> tuple[str, ...] | None:
     if observed is None:
         return None
     s.due_sooner.append(observed)
-    s.turns.end(observed)
+    s.connect_queue.end(observed)
     if heard.channel is Channel.PUBSUB:
         assert isinstance(observed, ServerObservation)
         connection = observed.pubsub
@@ -187,7 +189,7 @@ def lost(s: Situation, heard: i.LinkLost) -> tuple[str, ...] | None:
         observed.complaint = ""  # it is unreachable, so its last error is out of date
     observed.lose(heard.channel, s.now_ms)
     s.due_sooner.append(observed)
-    s.turns.end(observed)
+    s.connect_queue.end(observed)
     if not was_open:
         if isinstance(observed, ServerObservation) and heard.channel is Channel.COMMAND:
             crash.note_failed_attempt(s, observed, refused=heard.refused)

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from msgspec import Struct
 
-from trio_sentinel.model import restarts
+from trio_sentinel.model.data import restarts
 from trio_sentinel.model.decide import liveness
-from trio_sentinel.model.explain import master_named_by, situation_at
+from trio_sentinel.model.diagnosis.explain import master_named_by, situation_at
+from trio_sentinel.model.diagnosis.reasons import Code
 from trio_sentinel.model.observations import Observations, ServerObservation
-from trio_sentinel.model.reasons import Code
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master, SentinelState
 from trio_sentinel.model.values import Address, Epoch, Millis, Role

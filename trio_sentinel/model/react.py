@@ -9,7 +9,6 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from typing import Any
 
-from trio_sentinel.model import belonging
 from trio_sentinel.model import events as e
 from trio_sentinel.model.effects import (
     Announce,
@@ -23,6 +22,7 @@ from trio_sentinel.model.effects import (
     RunReconfigScript,
     UnpauseWriters,
 )
+from trio_sentinel.model.identity import belonging
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import FailoverMode, Master
 from trio_sentinel.model.values import Address

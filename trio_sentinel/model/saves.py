@@ -17,6 +17,7 @@ from typing import Final
 from msgspec import Struct
 
 from trio_sentinel.model import events as e
+from trio_sentinel.model.diagnosis.refusals import Refusal
 from trio_sentinel.model.effects import (
     Announce,
     Answer,
@@ -32,9 +33,8 @@ from trio_sentinel.model.effects import (
     UnpauseWriters,
 )
 from trio_sentinel.model.observations import Probe, Timer
-from trio_sentinel.model.refusals import Refusal
+from trio_sentinel.model.operator.override_kinds import StandingOrder
 from trio_sentinel.model.situation import Situation
-from trio_sentinel.model.standing import StandingOrder
 from trio_sentinel.model.state import Failover, ReconfiguringReplicas, WaitingForVotes
 from trio_sentinel.model.values import Epoch, LinkId, Millis, ServerLink
 

@@ -7,7 +7,7 @@ from typing import Final
 
 from msgspec import Struct
 
-from trio_sentinel.model.hosts import usable_host
+from trio_sentinel.model.diagnosis.hosts import usable_host
 from trio_sentinel.model.structs import hiding
 from trio_sentinel.model.values import Address, Millis, RunId
 

@@ -19,7 +19,7 @@ from trio_sentinel.model.observations import (
 )
 from trio_sentinel.model.state import Master, Replica, SendingPromotion, SentinelState, WaitingForPromotion
 from trio_sentinel.model.structs import often_set
-from trio_sentinel.model.turns import Turns
+from trio_sentinel.model.timing.connect_queue import ConnectQueue
 from trio_sentinel.model.values import Address, Hello, Millis, Role, RunId, ServerLink
 
 STILL_REPLICA_MS = 2000
@@ -87,7 +87,7 @@ class Situation(Struct, eq=False):
     time_passed: bool = False
     """Whether the current input is TimePassed."""
     pace: Pace = field(default_factory=Pace)
-    turns: Turns = field(default_factory=Turns)
+    connect_queue: ConnectQueue = field(default_factory=ConnectQueue)
     due_sooner: list[Timer] = field(default_factory=list)
     """Timers at which something is due sooner than planned, because of what was heard."""
     urgent: set[str] = field(default_factory=set)

@@ -7,9 +7,9 @@ from __future__ import annotations
 
 from msgspec import Struct
 
-from trio_sentinel.model.ledger import Ledger
+from trio_sentinel.model.data.ledger import Ledger
+from trio_sentinel.model.operator.override_kinds import StandingOrder
 from trio_sentinel.model.settings import GlobalSettings, MasterSettings
-from trio_sentinel.model.standing import StandingOrder
 from trio_sentinel.model.values import Address, Epoch, RunId
 
 

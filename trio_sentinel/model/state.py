@@ -14,9 +14,9 @@ from typing import TypeAlias
 
 from msgspec import Struct, field
 
-from trio_sentinel.model.ledger import Ledger
+from trio_sentinel.model.data.ledger import Ledger
+from trio_sentinel.model.operator.override_kinds import Known, What
 from trio_sentinel.model.settings import ExtraSettings, GlobalSettings, MasterSettings, PeerRules, Timing
-from trio_sentinel.model.standing import Known, What
 from trio_sentinel.model.values import (
     Address,
     Epoch,

@@ -11,9 +11,9 @@ from typing import Literal
 
 from msgspec import Struct
 
+from trio_sentinel.model.diagnosis.problems import problems_of
+from trio_sentinel.model.diagnosis.reasons import Reason, can_vote
 from trio_sentinel.model.observations import LinkObservation, Observations, Opinion, ServerObservation
-from trio_sentinel.model.problems import problems_of
-from trio_sentinel.model.reasons import Reason, can_vote
 from trio_sentinel.model.state import PHASE_WORDS, FailoverMode, Master, Peer, Reconf, Replica, SentinelState
 from trio_sentinel.model.values import Address, Epoch, Millis
 

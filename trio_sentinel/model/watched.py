@@ -8,12 +8,13 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from typing import Any
 
-from trio_sentinel.model import belonging, links, pace
 from trio_sentinel.model import events as e
+from trio_sentinel.model import links
 from trio_sentinel.model.effects import (
     CloseLink,
     Effect,
 )
+from trio_sentinel.model.identity import belonging
 from trio_sentinel.model.observations import (
     Forgotten,
     Lineage,
@@ -28,6 +29,7 @@ from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import (
     Master,
 )
+from trio_sentinel.model.timing import pace
 from trio_sentinel.model.values import (
     Address,
     PeerLink,

@@ -8,7 +8,7 @@ from typing import Final, Literal, TypeAlias
 
 from attrs import asdict, evolve, frozen
 
-from trio_sentinel.model.reasons import Code, length
+from trio_sentinel.model.diagnosis.reasons import Code, length
 from trio_sentinel.reports.history import FailoverRecord, JournalEntry
 from trio_sentinel.reports.status import MasterReport
 from trio_sentinel.terminal import printable

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from trio_sentinel.model.data.ranking import rank
 from trio_sentinel.model.decide import rescue
-from trio_sentinel.model.explain import shown, situation_at
+from trio_sentinel.model.diagnosis.explain import shown, situation_at
 from trio_sentinel.model.observations import Observations, lag_bytes
-from trio_sentinel.model.ranking import rank
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master, SentinelState
 from trio_sentinel.model.values import Address, Millis

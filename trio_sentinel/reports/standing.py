@@ -8,17 +8,17 @@ from datetime import UTC, datetime
 from msgspec import Struct
 from msgspec.structs import replace
 
-from trio_sentinel.model.decide.standing import give
+from trio_sentinel.model.decide.overrides import give
 from trio_sentinel.model.decide.switchover import in_the_way
+from trio_sentinel.model.diagnosis.explain import shown, situation_at
+from trio_sentinel.model.diagnosis.reasons import Code, Reason
+from trio_sentinel.model.diagnosis.refusals import Refusal, Refused
 from trio_sentinel.model.events import StandingOrderTaken
-from trio_sentinel.model.explain import shown, situation_at
-from trio_sentinel.model.in_force import is_on
 from trio_sentinel.model.inputs import StandingOrderAsked
 from trio_sentinel.model.observations import Observations
-from trio_sentinel.model.reasons import Code, Reason
-from trio_sentinel.model.refusals import Refusal, Refused
+from trio_sentinel.model.operator.override_kinds import MAX_LENGTH_MS, Drain, Known, Pause
+from trio_sentinel.model.operator.overrides import is_on
 from trio_sentinel.model.situation import Situation
-from trio_sentinel.model.standing import MAX_LENGTH_MS, Drain, Known, Pause
 from trio_sentinel.model.state import Master, Peer, SentinelState
 from trio_sentinel.model.values import Millis, Origin
 from trio_sentinel.reports.history import Moment

@@ -12,11 +12,12 @@ from typing import Literal, TypeAlias
 
 from msgspec import Struct
 
-from trio_sentinel.model import explain, views
-from trio_sentinel.model.explain import ReplicaOutlook, shown
+from trio_sentinel.model import views
+from trio_sentinel.model.diagnosis import explain
+from trio_sentinel.model.diagnosis.explain import ReplicaOutlook, shown
+from trio_sentinel.model.diagnosis.problems import problems_of
+from trio_sentinel.model.diagnosis.reasons import Code, Reason
 from trio_sentinel.model.observations import Observations, lag_bytes
-from trio_sentinel.model.problems import problems_of
-from trio_sentinel.model.reasons import Code, Reason
 from trio_sentinel.model.state import PHASE_WORDS, Master, Peer, Replica, SentinelState
 from trio_sentinel.model.values import Address, Millis, Role
 from trio_sentinel.reports.history import FailoverRecord

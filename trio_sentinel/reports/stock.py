@@ -10,7 +10,7 @@ from typing import Final
 
 from attrs import frozen
 
-from trio_sentinel.model.ledger import NO_REPLID, Point
+from trio_sentinel.model.data.ledger import NO_REPLID, Point
 from trio_sentinel.model.observations import (
     ChannelObservation,
     Dataset,

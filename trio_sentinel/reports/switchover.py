@@ -6,13 +6,13 @@ from typing import Literal, TypeAlias
 
 from msgspec import Struct
 
-from trio_sentinel.model import explain
+from trio_sentinel.model.data.ranking import rank
 from trio_sentinel.model.decide import switchover
 from trio_sentinel.model.decide.failover import SETTLING_MS, not_ready_yet
+from trio_sentinel.model.diagnosis import explain
+from trio_sentinel.model.diagnosis.reasons import Reason, length
 from trio_sentinel.model.effects import Moved
 from trio_sentinel.model.observations import Observations
-from trio_sentinel.model.ranking import rank
-from trio_sentinel.model.reasons import Reason, length
 from trio_sentinel.model.state import Master, SentinelState
 from trio_sentinel.model.values import Address, Millis
 

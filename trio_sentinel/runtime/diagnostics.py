@@ -11,13 +11,15 @@ from collections.abc import Callable
 from typing import Any, Final
 
 from trio_sentinel.interfaces import Clock, Log
-from trio_sentinel.model import trust
 from trio_sentinel.model.crash import GONE
 from trio_sentinel.model.decide.topology import MAX_REPLICAS
+from trio_sentinel.model.diagnosis.explain import next_attempt_at_ms
+from trio_sentinel.model.diagnosis.hosts import fault_of
+from trio_sentinel.model.diagnosis.problems import refusal, refused_orders
+from trio_sentinel.model.diagnosis.reasons import hint_about
 from trio_sentinel.model.events import AgreedDown, Event, FailoverAborted, MasterRemoved, VoteCast, WentDown
-from trio_sentinel.model.explain import next_attempt_at_ms
 from trio_sentinel.model.heard import MAX_STRANGERS
-from trio_sentinel.model.hosts import fault_of
+from trio_sentinel.model.identity import trust
 from trio_sentinel.model.inputs import (
     AccessDenied,
     BadHelloHeard,
@@ -30,8 +32,6 @@ from trio_sentinel.model.inputs import (
     OrdersTried,
 )
 from trio_sentinel.model.observations import OF_TLS, Observations, is_login_error
-from trio_sentinel.model.problems import refusal, refused_orders
-from trio_sentinel.model.reasons import hint_about
 from trio_sentinel.model.state import SentinelState
 from trio_sentinel.model.values import Address, Channel, InfoReading, Level, LinkId, Millis, PeerLink, Subject, is_ip
 from trio_sentinel.runtime.sockets.dialing import CANNOT_BIND

@@ -12,8 +12,8 @@ import trio
 from attrs import Factory, define
 
 from trio_sentinel.interfaces import Model, Sockets
+from trio_sentinel.model.diagnosis.problems import scripts_of
 from trio_sentinel.model.inputs import HostChecked
-from trio_sentinel.model.problems import scripts_of
 from trio_sentinel.model.values import HostProblem, HostProblemKind
 from trio_sentinel.runtime.config_writer import ConfigWriter
 
@@ -32,7 +32,7 @@ class HostChecks:
     _sockets: Sockets
     _find_unusable: FindUnusable
     _look_ahead: Callable[[], Awaitable[None]] = trio.lowlevel.checkpoint
-    """Called after each check (``forewarnings.py``)."""
+    """Called after each check (``health_warnings.py``)."""
     _found: tuple[HostProblem, ...] = ()
     _reported: dict[HostProblemKind, str] = Factory(dict)
     """What others have found, which this task does not look at."""

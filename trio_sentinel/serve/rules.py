@@ -2,7 +2,8 @@
 
 1. The sentinels say who the master is. Every other server starts as its replica, whatever its own files say.
 2. The server that they name may have less on its disk than a replica has. As a master it would overwrite that replica,
-   so it compares positions as the sentinels do (``model/ledger.py``), and waits until a better replica has taken over.
+   so it compares positions as the sentinels do (``model/data/ledger.py``), and waits until a better replica has taken
+   over.
 """
 
 from __future__ import annotations
@@ -13,7 +14,7 @@ from typing import Final
 
 from attrs import frozen
 
-from trio_sentinel.model.ledger import Fork, Point, Timeline, note_fork
+from trio_sentinel.model.data.ledger import Fork, Point, Timeline, note_fork
 from trio_sentinel.model.values import Address
 from trio_sentinel.serve.saved import Saved
 from trio_sentinel.wire.fields import Fields, address_of, flags_of, number

@@ -16,8 +16,8 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from trio_sentinel.model import events as e
-from trio_sentinel.model.problems import disk_problem, host_problem
-from trio_sentinel.model.reasons import length
+from trio_sentinel.model.diagnosis.problems import disk_problem, host_problem
+from trio_sentinel.model.diagnosis.reasons import length
 from trio_sentinel.model.state import FailoverMode
 from trio_sentinel.model.values import HostProblemKind, Kind, Level, Subject
 

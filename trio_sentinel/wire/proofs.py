@@ -6,7 +6,7 @@
 3. The side that connects says where it wants to be connected, and the other side answers only if it is there. So nobody
    in between can pass the answers of a real sentinel off as its own.
 4. A signed hello may be repeated by anybody, and be old. What may follow from it is the model's matter
-   (``model/trust.py``).
+   (``model/identity/trust.py``).
 """
 
 from __future__ import annotations

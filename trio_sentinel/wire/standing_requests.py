@@ -6,11 +6,11 @@ import re
 from collections.abc import Callable, Iterable, Sequence
 from typing import Final
 
-from trio_sentinel.model.decide.standing import MAX_NAMED
-from trio_sentinel.model.hosts import fault_of
+from trio_sentinel.model.decide.overrides import MAX_NAMED
+from trio_sentinel.model.diagnosis.hosts import fault_of
+from trio_sentinel.model.diagnosis.refusals import Refusal
 from trio_sentinel.model.inputs import StandingOrderAsked, StandingOrderEndAsked
-from trio_sentinel.model.refusals import Refusal
-from trio_sentinel.model.standing import MAX_LENGTH_MS, Drain, Forget, Pause, StandingOrder, What
+from trio_sentinel.model.operator.override_kinds import MAX_LENGTH_MS, Drain, Forget, Pause, StandingOrder, What
 from trio_sentinel.model.state import Master
 from trio_sentinel.model.values import Millis, Origin, RunId, canonical_ip
 from trio_sentinel.wire import standing

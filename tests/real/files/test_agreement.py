@@ -13,9 +13,9 @@ import pytest
 from hypothesis import HealthCheck, assume, given, settings
 from msgspec.structs import replace
 
+from tests.lab.harness.ports import PortClaims
+from tests.lab.harness.servers import redis7_binary, valkey_binary
 from tests.real.files.texts import texts
-from tests.real.harness.ports import PortClaims
-from tests.real.harness.servers import redis7_binary, valkey_binary
 from trio_sentinel.adapters import disk
 from trio_sentinel.errors import ConfigError, StartupError
 from trio_sentinel.model.snapshot import Snapshot

@@ -14,8 +14,8 @@ from typing import Final
 import pytest
 from attrs import frozen
 
-from tests.real.harness.lab import LOOPBACK, MASTER, Kind, Lab, Monitor, Sentinel, check
-from tests.real.harness.processes import answers_ping
+from tests.lab.harness.lab import LOOPBACK, MASTER, Kind, Lab, Monitor, Sentinel, check
+from tests.lab.harness.processes import answers_ping
 
 pytestmark = [pytest.mark.real, pytest.mark.ours_only]
 

@@ -8,7 +8,7 @@ import sys
 
 import pytest
 
-from tests.real.harness.lab import LOOPBACK, Kind, Lab, Monitor, Sentinel
+from tests.lab.harness.lab import LOOPBACK, Kind, Lab, Monitor, Sentinel
 
 pytestmark = [pytest.mark.real, pytest.mark.ours_only]
 

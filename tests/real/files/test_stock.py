@@ -12,10 +12,10 @@ from typing import Final
 import pytest
 from msgspec.structs import replace
 
-from tests.real.harness.ports import PortClaims
-from tests.real.harness.servers import redis7_binary, valkey_binary
-from tests.wire.conf.test_errors import BAD, Bad, Who
-from tests.wire.conf.test_numbers import LOOSE
+from tests.lab.harness.ports import PortClaims
+from tests.lab.harness.servers import redis7_binary, valkey_binary
+from tests.unit.wire.conf.test_errors import BAD, Bad, Who
+from tests.unit.wire.conf.test_numbers import LOOSE
 from trio_sentinel.adapters import disk
 from trio_sentinel.model.settings import GlobalSettings, MasterSettings
 from trio_sentinel.model.snapshot import MasterSnapshot, Snapshot

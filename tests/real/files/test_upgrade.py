@@ -6,8 +6,8 @@ from collections.abc import Sequence
 
 import pytest
 
-from tests.real.harness.lab import DataServer, Kind, Lab, Monitor, Sentinel
-from tests.real.harness.stories import check_nothing_was_found, leader_of, switch_text
+from tests.lab.harness.lab import DataServer, Kind, Lab, Monitor, Sentinel
+from tests.lab.harness.stories import check_nothing_was_found, leader_of, switch_text
 
 pytestmark = pytest.mark.real
 

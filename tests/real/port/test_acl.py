@@ -6,8 +6,8 @@ import pytest
 import redis
 import trustme
 
-from tests.real.harness.lab import Kind, Lab, Monitor
-from tests.real.harness.processes import LOOPBACK
+from tests.lab.harness.lab import Kind, Lab, Monitor
+from tests.lab.harness.processes import LOOPBACK
 
 pytestmark = pytest.mark.real
 

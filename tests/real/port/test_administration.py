@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from tests.real.harness.lab import LOOPBACK, DataServer, Kind, Lab, Monitor, Sentinel
-from tests.real.harness.stories import master_text
+from tests.lab.harness.lab import LOOPBACK, DataServer, Kind, Lab, Monitor, Sentinel
+from tests.lab.harness.stories import master_text
 
 pytestmark = pytest.mark.real
 

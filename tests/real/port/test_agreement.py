@@ -9,8 +9,8 @@ from typing import Any, Final
 import pytest
 import redis
 
+from tests.lab.harness.lab import Kind, Lab, Monitor, Sentinel, check
 from tests.real.files.test_agreement import unordered
-from tests.real.harness.lab import Kind, Lab, Monitor, Sentinel, check
 from trio_sentinel.adapters import disk
 from trio_sentinel.model.snapshot import Snapshot
 

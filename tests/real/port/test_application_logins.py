@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.real.harness.lab import LOOPBACK, MASTER, Kind, Lab, Monitor
+from tests.lab.harness.lab import LOOPBACK, MASTER, Kind, Lab, Monitor
 from trio_sentinel import Address, follow_master
 
 pytestmark = [pytest.mark.real, pytest.mark.ours_only]

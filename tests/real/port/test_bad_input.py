@@ -13,9 +13,9 @@ from pathlib import Path
 import pytest
 import redis
 
-from tests.real.harness.lab import LOOPBACK, MASTER, DataServer, Kind, Lab, Monitor, Sentinel, check
-from tests.real.harness.peers import GarbageServer, ScriptedPeer, publish_on_server, tell_hello
-from tests.real.harness.processes import EXIT_SECONDS
+from tests.lab.harness.lab import LOOPBACK, MASTER, DataServer, Kind, Lab, Monitor, Sentinel, check
+from tests.lab.harness.peers import GarbageServer, ScriptedPeer, publish_on_server, tell_hello
+from tests.lab.harness.processes import EXIT_SECONDS
 
 pytestmark = pytest.mark.real
 

@@ -15,8 +15,8 @@ import redis.sentinel
 import trio
 from coredis.connection import TCPLocation
 
-from tests.real.harness.lab import LOOPBACK, MASTER, DataServer, Kind, Lab, Monitor, Sentinel
-from tests.real.harness.stories import switch_text
+from tests.lab.harness.lab import LOOPBACK, MASTER, DataServer, Kind, Lab, Monitor, Sentinel
+from tests.lab.harness.stories import switch_text
 
 pytestmark = pytest.mark.real
 

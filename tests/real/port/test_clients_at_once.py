@@ -23,10 +23,10 @@ import valkey.asyncio.sentinel
 import valkey.sentinel
 from coredis.connection import TCPLocation
 
-from tests.real.harness.lab import LOOPBACK, MASTER, DataServer, Kind, Lab, Monitor, Sentinel
-from tests.real.harness.logins import LINES, NAMED, PASSWORD, PLAIN
-from tests.real.harness.processes import read_text
-from tests.real.harness.stories import switch_text
+from tests.lab.harness.lab import LOOPBACK, MASTER, DataServer, Kind, Lab, Monitor, Sentinel
+from tests.lab.harness.logins import LINES, NAMED, PASSWORD, PLAIN
+from tests.lab.harness.processes import read_text
+from tests.lab.harness.stories import switch_text
 
 pytestmark = pytest.mark.real
 

@@ -19,10 +19,10 @@ from typing import NamedTuple
 
 import pytest
 
-from tests.real.harness.ports import PortClaims
-from tests.real.harness.processes import LOOPBACK
-from tests.real.harness.sentinels import Kind
-from tests.runtime.clients.port import ClientPort
+from tests.lab.harness.ports import PortClaims
+from tests.lab.harness.processes import LOOPBACK
+from tests.lab.harness.sentinels import Kind
+from tests.unit.runtime.clients.port import ClientPort
 
 pytestmark = pytest.mark.real
 
@@ -374,7 +374,7 @@ GUEST_ROWS: dict[str, bytes] = {
 _ANY_END = "7.0 takes any byte behind a CR, and any two behind a bulk"
 _JOINED = "quoted and bare parts without space between them join in 9"
 _BACKSLASH = "a backslash with one character behind it is an ordinary character in 9"
-_TOLD = "commands and texts of 9; the stories of tests/parity compare each line with 7.0 and name what differs"
+_TOLD = "commands and texts of 9; the stories of tests/real/parity compare each line with 7.0 and name what differs"
 _REFUSED = "9 asks for the password before it looks at the command, and names the protocol version in HELLO"
 FROM_REDIS7: dict[str, str] = {
     **dict.fromkeys(

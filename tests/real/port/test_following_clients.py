@@ -12,10 +12,10 @@ import pytest
 import redis
 import valkey.asyncio
 
-from tests.real.harness.certificates import Certificates
-from tests.real.harness.lab import LOOPBACK, MASTER, Lab
-from tests.real.harness.sentinels import Kind
-from tests.real.harness.servers import redis7_binary
+from tests.lab.harness.certificates import Certificates
+from tests.lab.harness.lab import LOOPBACK, MASTER, Lab
+from tests.lab.harness.sentinels import Kind
+from tests.lab.harness.servers import redis7_binary
 from tests.real.port.test_tls import run_child, tls_only
 from trio_sentinel import NoMaster, follow_master
 from trio_sentinel.follow.start import Following

@@ -8,8 +8,8 @@ from collections.abc import Iterator
 
 import pytest
 
-from tests.real.harness.lab import LOOPBACK, Kind, Lab, Monitor, Sentinel
-from tests.real.harness.processes import open_client
+from tests.lab.harness.lab import LOOPBACK, Kind, Lab, Monitor, Sentinel
+from tests.lab.harness.processes import open_client
 
 pytestmark = [pytest.mark.real, pytest.mark.ours_only]
 

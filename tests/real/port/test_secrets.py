@@ -7,9 +7,9 @@ import sys
 
 import pytest
 
-from tests.real.harness.lab import MASTER, Kind, Lab, Monitor
-from tests.real.harness.processes import EXIT_SECONDS, NO_ANSWER, open_client
-from tests.real.harness.sentinels import REPOSITORY, pairs
+from tests.lab.harness.lab import MASTER, Kind, Lab, Monitor
+from tests.lab.harness.processes import EXIT_SECONDS, NO_ANSWER, open_client
+from tests.lab.harness.sentinels import REPOSITORY, pairs
 
 pytestmark = pytest.mark.real
 

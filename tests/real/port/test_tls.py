@@ -12,11 +12,11 @@ from typing import Any
 import pytest
 import redis
 
-from tests.real.harness.certificates import Certificates
-from tests.real.harness.lab import LOOPBACK, MASTER, Lab
-from tests.real.harness.processes import Child
-from tests.real.harness.sentinels import REPOSITORY, Kind
-from tests.real.harness.servers import redis7_binary
+from tests.lab.harness.certificates import Certificates
+from tests.lab.harness.lab import LOOPBACK, MASTER, Lab
+from tests.lab.harness.processes import Child
+from tests.lab.harness.sentinels import REPOSITORY, Kind
+from tests.lab.harness.servers import redis7_binary
 
 pytestmark = pytest.mark.real
 

@@ -10,7 +10,7 @@ from urllib.parse import urlsplit
 
 import pytest
 
-from tests.real.harness.lab import LIMIT_SECONDS, LOOPBACK, DataServer, Kind, Lab, Monitor, Sentinel
+from tests.lab.harness.lab import LIMIT_SECONDS, LOOPBACK, DataServer, Kind, Lab, Monitor, Sentinel
 
 playwright = pytest.importorskip(
     "playwright.sync_api", reason="left out: Playwright is not installed (pip install '.[dev]')"

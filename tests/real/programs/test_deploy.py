@@ -13,9 +13,9 @@ from typing import Final
 import pytest
 import redis
 
-from tests.real.harness.lab import LOOPBACK, Kind, Lab, Monitor, Sentinel
-from tests.real.harness.processes import Child, open_client
-from tests.real.harness.servers import DataServer
+from tests.lab.harness.lab import LOOPBACK, Kind, Lab, Monitor, Sentinel
+from tests.lab.harness.processes import Child, open_client
+from tests.lab.harness.servers import DataServer
 
 pytestmark = pytest.mark.real
 

@@ -1,4 +1,5 @@
-"""Programs that were written for an earlier version run as they are: those in ``tests/compatibility/programs-*``."""
+"""Programs that were written for an earlier version run as they are: those in
+``tests/real/compatibility/programs-*``."""
 
 import subprocess
 import sys
@@ -6,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.real.harness.lab import LOOPBACK, Lab
+from tests.lab.harness.lab import LOOPBACK, Lab
 from trio_sentinel.testing import LocalDeployment
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]

@@ -9,8 +9,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.real.harness.lab import LOOPBACK, Kind, Lab, Monitor
-from tests.real.harness.processes import Child
+from tests.lab.harness.lab import LOOPBACK, Kind, Lab, Monitor
+from tests.lab.harness.processes import Child
 
 pytestmark = pytest.mark.real
 

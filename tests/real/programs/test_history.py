@@ -8,8 +8,8 @@ from contextlib import closing
 
 import pytest
 
-from tests.notify.test_delivery import receiver
-from tests.real.harness.lab import LOOPBACK, MASTER, Kind, Lab, Monitor
+from tests.lab.harness.lab import LOOPBACK, MASTER, Kind, Lab, Monitor
+from tests.unit.notify.test_delivery import receiver
 from trio_sentinel.reports.history import HistoryReport
 from trio_sentinel.wire import documents
 

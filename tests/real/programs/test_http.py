@@ -15,8 +15,8 @@ from typing import Final
 
 import pytest
 
-from tests.real.harness.lab import LOOPBACK, MASTER, Kind, Lab, Monitor, Sentinel
-from tests.real.harness.processes import NO_ANSWER, Child, open_client
+from tests.lab.harness.lab import LOOPBACK, MASTER, Kind, Lab, Monitor, Sentinel
+from tests.lab.harness.processes import NO_ANSWER, Child, open_client
 
 pytestmark = [pytest.mark.real, pytest.mark.ours_only]
 

@@ -17,8 +17,8 @@ import pytest
 import trio
 from msgspec.structs import replace
 
-from tests.real.harness.lab import LOOPBACK, MASTER, Lab
-from tests.real.harness.ports import PortClaims
+from tests.lab.harness.lab import LOOPBACK, MASTER, Lab
+from tests.lab.harness.ports import PortClaims
 from trio_sentinel import (
     ANY_PORT,
     Address,

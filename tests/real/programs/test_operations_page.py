@@ -18,9 +18,9 @@ import pytest
 import yaml
 from attrs import Factory, define
 
-from tests.real.harness.hosts import Host, hosts_missing, open_hosts
-from tests.real.harness.processes import Child
-from tests.real.harness.servers import Flavour
+from tests.lab.harness.hosts import Host, hosts_missing, open_hosts
+from tests.lab.harness.processes import Child
+from tests.lab.harness.servers import Flavour
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 

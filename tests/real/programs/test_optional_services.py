@@ -13,9 +13,9 @@ import pytest
 import trio
 from msgspec.structs import replace
 
-from tests.kubernetes.mock_api import mock_api
-from tests.notify.test_delivery import receiver
-from tests.real.harness.lab import LOOPBACK, MASTER, Lab
+from tests.lab.harness.lab import LOOPBACK, MASTER, Lab
+from tests.unit.kubernetes.mock_api import mock_api
+from tests.unit.notify.test_delivery import receiver
 from trio_sentinel import ANY_PORT, Address, Monitor, Sentinel, SentinelConfig, open_sentinel
 from trio_sentinel.runtime import journal, optional_services
 from trio_sentinel.wire.conf.extras import Http, Notify

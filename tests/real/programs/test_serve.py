@@ -8,12 +8,12 @@ from pathlib import Path
 
 import pytest
 
-from tests.real.harness.certificates import Certificates
-from tests.real.harness.lab import Flavour, Kind, Lab, Monitor, Sentinel, check
-from tests.real.harness.processes import Child, open_client
-from tests.real.harness.sentinels import REPOSITORY
-from tests.real.harness.served import ServedServer, served_servers, supervised
-from tests.real.harness.writer import Writer
+from tests.lab.harness.certificates import Certificates
+from tests.lab.harness.lab import Flavour, Kind, Lab, Monitor, Sentinel, check
+from tests.lab.harness.processes import Child, open_client
+from tests.lab.harness.sentinels import REPOSITORY
+from tests.lab.harness.served import ServedServer, served_servers, supervised
+from tests.lab.harness.writer import Writer
 
 pytestmark = pytest.mark.real
 

@@ -12,8 +12,8 @@ from typing import Any
 
 import pytest
 
-from tests.real.harness.lab import LOOPBACK, MASTER, Kind, Lab, Monitor, Sentinel, check
-from tests.real.harness.sentinels import REPOSITORY
+from tests.lab.harness.lab import LOOPBACK, MASTER, Kind, Lab, Monitor, Sentinel, check
+from tests.lab.harness.sentinels import REPOSITORY
 
 pytestmark = pytest.mark.real
 

@@ -13,9 +13,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.real.harness.hosts import Host, hosts_missing, open_hosts
-from tests.real.harness.processes import Child
-from tests.real.harness.servers import valkey_binary
+from tests.lab.harness.hosts import Host, hosts_missing, open_hosts
+from tests.lab.harness.processes import Child
+from tests.lab.harness.servers import valkey_binary
 
 pytestmark = pytest.mark.real
 

@@ -17,8 +17,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.real.harness.sentinels import REPOSITORY
-from tests.real.harness.servers import redis7_binary, redis7_missing, valkey_binary
+from tests.lab.harness.sentinels import REPOSITORY
+from tests.lab.harness.servers import redis7_binary, redis7_missing, valkey_binary
 
 VARIABLE = "UPSTREAM_CHECKOUTS"
 CHECKOUTS = [Path(path) for path in os.environ.get(VARIABLE, "").split(os.pathsep) if path]

@@ -7,11 +7,11 @@ from typing import Any
 
 import pytest
 
-from trio_sentinel.model import candidacy
 from trio_sentinel.model import events as e
 from trio_sentinel.model.decide import agreement
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master
+from trio_sentinel.model.timing import candidacy
 from trio_sentinel.model.values import Address, RunId
 from trio_sentinel.sim.fast.cluster import Cluster
 from trio_sentinel.sim.search.options import Options

@@ -17,7 +17,7 @@ from trio_sentinel.model.snapshot import Snapshot
 from trio_sentinel.runtime.clients import session
 from trio_sentinel.runtime.clients.known_answers import KnownAnswer, KnownAnswers
 from trio_sentinel.runtime.config_writer import ConfigWriter
-from trio_sentinel.runtime.links import gathering, link
+from trio_sentinel.runtime.links import hello_batcher, link
 from trio_sentinel.runtime.links.link import CommandConnection
 from trio_sentinel.runtime.links.manager import LinkManager
 from trio_sentinel.runtime.publisher import EventPublisher
@@ -238,7 +238,7 @@ def last_command_is_lost(patch: Patch) -> None:
 def hellos_are_read_too_late(patch: Patch) -> None:
     """Hellos that are read together wait for ten seconds, nobody reads them before the model judges who said them, and
     their connection seems to be dead."""
-    patch.setattr(gathering, "PARTS", 100)
+    patch.setattr(hello_batcher, "PARTS", 100)
     patch.setattr(LinkManager, "read_now", lambda self, link: None)
 
 

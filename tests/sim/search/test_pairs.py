@@ -6,7 +6,7 @@ import math
 
 import pytest
 
-from tests import pairs
+from tests.sim import pairs
 from tests.sim.properties.defects import DEFECTS
 from trio_sentinel.sim.search.faults.injector import FAULT_ACTIONS
 

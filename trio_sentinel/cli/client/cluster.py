@@ -23,7 +23,7 @@ from trio_sentinel.cli.client.connection import (
 )
 from trio_sentinel.cli.client.reach import best_informed, cuts, seen
 from trio_sentinel.errors import ProtocolError
-from trio_sentinel.model.reasons import HINTS, Code, Reason, can_vote
+from trio_sentinel.model.diagnosis.reasons import HINTS, Code, Reason, can_vote
 from trio_sentinel.model.state import votes_needed
 from trio_sentinel.reports.history import FailoverRecord
 from trio_sentinel.reports.status import MasterReport, SentinelReport, StatusReport

@@ -14,8 +14,8 @@ import trio
 from trio_sentinel.adapters.tls import OUT_OF_DATE
 from trio_sentinel.cli.client.access import PASSWORD_VARIABLES, Access, Where
 from trio_sentinel.errors import ProtocolError, SentinelError
+from trio_sentinel.model.diagnosis.reasons import Code, Reason, hint_about
 from trio_sentinel.model.observations import is_turned_away
-from trio_sentinel.model.reasons import Code, Reason, hint_about
 from trio_sentinel.model.values import Address
 from trio_sentinel.wire import resp
 from trio_sentinel.wire.resp3 import INCOMPLETE, MAX_REPLY, ErrorText, ValueReader

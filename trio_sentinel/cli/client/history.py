@@ -20,7 +20,7 @@ from trio_sentinel.cli.client.cluster import (
     unknown_master,
 )
 from trio_sentinel.cli.client.connection import FOUND_SENTINEL, Connection, NoAnswer, denial, open_connection
-from trio_sentinel.model.reasons import Reason
+from trio_sentinel.model.diagnosis.reasons import Reason
 from trio_sentinel.reports.history import HistoryReport
 from trio_sentinel.reports.merged import SentinelHistory
 from trio_sentinel.wire import documents

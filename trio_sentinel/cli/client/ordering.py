@@ -16,7 +16,7 @@ from trio_sentinel.cli.client.connection import Connection, NoAnswer, at_once, d
 from trio_sentinel.cli.client.run import tell
 from trio_sentinel.cli.screens import page
 from trio_sentinel.cli.switchover import who
-from trio_sentinel.model.reasons import Code, Reason
+from trio_sentinel.model.diagnosis.reasons import Code, Reason
 from trio_sentinel.model.state import votes_needed
 from trio_sentinel.reports.standing import OrderReport, OrdersReport
 from trio_sentinel.reports.status import StatusReport

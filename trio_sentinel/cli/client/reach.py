@@ -7,9 +7,9 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from trio_sentinel.model.diagnosis.problems import ON_EACH
+from trio_sentinel.model.diagnosis.reasons import ERROR_HINTS, Code, Reason, told_of
 from trio_sentinel.model.observations import OF_TLS
-from trio_sentinel.model.problems import ON_EACH
-from trio_sentinel.model.reasons import ERROR_HINTS, Code, Reason, told_of
 from trio_sentinel.reports.status import MasterReport
 
 MAX_NAMED: Final = 5

@@ -16,7 +16,7 @@ from trio_sentinel.cli.client import access
 from trio_sentinel.cli.client.access import UNKNOWN, Access, Command, Unusable, Where, complain
 from trio_sentinel.cli.client.connection import NoAnswer
 from trio_sentinel.cli.screens.page import open_console, safe, show
-from trio_sentinel.model.reasons import Reason
+from trio_sentinel.model.diagnosis.reasons import Reason
 from trio_sentinel.wire.documents import as_json
 
 if TYPE_CHECKING:

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Literal, TypeAlias
 
 from attrs import frozen
 
-from trio_sentinel.model.reasons import HINTS, Code, hint_about
+from trio_sentinel.model.diagnosis.reasons import HINTS, Code, hint_about
 from trio_sentinel.model.snapshot import MasterSnapshot
 from trio_sentinel.model.values import Address, Hello, Role, RunId
 

@@ -20,7 +20,7 @@ from trio_sentinel.cli.doctor.sentinels import SILENT, about_itself, ask_peer, f
 from trio_sentinel.cli.doctor.servers import Server, ask_server, hear_hellos, refused_logins
 from trio_sentinel.cli.doctor.trust import Trust
 from trio_sentinel.errors import StartupError
-from trio_sentinel.model.reasons import Reason
+from trio_sentinel.model.diagnosis.reasons import Reason
 from trio_sentinel.model.snapshot import MasterSnapshot
 from trio_sentinel.model.values import Address, Hello, Role, RunId
 

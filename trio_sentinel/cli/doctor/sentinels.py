@@ -18,7 +18,7 @@ from trio_sentinel.cli.client.connection import (
 )
 from trio_sentinel.cli.doctor.advice import Finding
 from trio_sentinel.cli.doctor.trust import Trust
-from trio_sentinel.model.reasons import Code, Reason
+from trio_sentinel.model.diagnosis.reasons import Code, Reason
 from trio_sentinel.model.values import Address, RunId
 from trio_sentinel.wire.conf import Directives
 from trio_sentinel.wire.fields import flags_of

@@ -25,7 +25,7 @@ from trio_sentinel.cli.client.connection import (
     denial,
     open_connection,
 )
-from trio_sentinel.model.reasons import Code, Reason
+from trio_sentinel.model.diagnosis.reasons import Code, Reason
 from trio_sentinel.model.settings import MasterSettings
 from trio_sentinel.model.values import Address, Hello, InfoReading, Role
 from trio_sentinel.wire import readings, resp

@@ -1,4 +1,4 @@
-"""Which sentinels `doctor` believes: the same sentinels as the sentinel of the file (``model/trust.py``)."""
+"""Which sentinels `doctor` believes: the same sentinels as the sentinel of the file (``model/identity/trust.py``)."""
 
 from __future__ import annotations
 
@@ -7,8 +7,8 @@ import secrets
 from attrs import define, field
 
 from trio_sentinel.cli.client.connection import Connection, NoAnswer
-from trio_sentinel.model import trust
-from trio_sentinel.model.reasons import Reason
+from trio_sentinel.model.diagnosis.reasons import Reason
+from trio_sentinel.model.identity import trust
 from trio_sentinel.model.settings import PeerRules
 from trio_sentinel.model.state import SentinelState
 from trio_sentinel.model.values import Address, Hello, Proof, RunId

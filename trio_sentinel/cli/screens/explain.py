@@ -16,7 +16,7 @@ from trio_sentinel.cli.screens import page
 from trio_sentinel.cli.screens.history import failover_lines
 from trio_sentinel.cli.screens.page import BAD, POOR, safe
 from trio_sentinel.cli.screens.status import heading, is_alone, outlook, unproven
-from trio_sentinel.model.reasons import NEEDS, Code, Reason
+from trio_sentinel.model.diagnosis.reasons import NEEDS, Code, Reason
 from trio_sentinel.reports.status import MasterReport
 
 UNREACHED: Final = frozenset(

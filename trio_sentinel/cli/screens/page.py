@@ -12,7 +12,7 @@ from rich.padding import Padding
 from rich.table import Table
 from rich.text import Text
 
-from trio_sentinel.model.reasons import Reason
+from trio_sentinel.model.diagnosis.reasons import Reason
 from trio_sentinel.terminal import printable
 
 PIPE_WIDTH: Final = 160

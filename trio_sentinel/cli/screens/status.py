@@ -17,7 +17,7 @@ from trio_sentinel.cli.client.cluster import AskedSentinel, ClusterReport
 from trio_sentinel.cli.client.reach import LOGIN
 from trio_sentinel.cli.screens import page
 from trio_sentinel.cli.screens.page import BAD, POOR, QUIET, safe, say
-from trio_sentinel.model.reasons import Code, Reason, can_vote, told_of
+from trio_sentinel.model.diagnosis.reasons import Code, Reason, can_vote, told_of
 from trio_sentinel.reports.status import MasterReport, ReplicaReport, SentinelReport
 from trio_sentinel.terminal import counted
 

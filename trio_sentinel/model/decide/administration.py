@@ -10,6 +10,8 @@ from typing import Any, TypeAlias
 
 from msgspec.structs import replace
 
+from trio_sentinel.model.data.ranking import rank
+from trio_sentinel.model.diagnosis.refusals import Refusal
 from trio_sentinel.model.events import (
     CrashPointsSet,
     Event,
@@ -35,8 +37,6 @@ from trio_sentinel.model.inputs import (
     Setting,
     TimingSetAsked,
 )
-from trio_sentinel.model.ranking import rank
-from trio_sentinel.model.refusals import Refusal
 from trio_sentinel.model.settings import MasterSettings
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.snapshot import MasterSnapshot

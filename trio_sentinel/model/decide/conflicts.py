@@ -9,7 +9,7 @@ they are stock sentinels or do not know this one, those who go by the worse one 
 Only where a majority is heard: elsewhere that epoch could be higher than one in which the others elect a leader. After
 a cut not all are heard at once, and few must not decide for many. So all are given the time to speak.
 
-Two more conflicts end by an epoch that nobody was elected for: see `give_way` and `free_leader`.
+Two more conflicts end by an epoch that nobody was elected for: see `adopt_majority_master` and `end_stuck_failover`.
 """
 
 from __future__ import annotations
@@ -66,7 +66,7 @@ def settle(s: Situation, hello: Hello, switch: Switch) -> Iterator[Event]:
         yield switch(s, master, other, epoch, by)
 
 
-def give_way(s: Situation, master: Master, switch: Switch) -> Iterator[Event]:
+def adopt_majority_master(s: Situation, master: Master, switch: Switch) -> Iterator[Event]:
     """Take the next epoch for the server that my master follows, if a majority goes on naming that one under a lower
     epoch. They have replaced my master and then lost their files, so they take me for a stranger, and would never agree
     that it is down."""
@@ -91,7 +91,7 @@ def give_way(s: Situation, master: Master, switch: Switch) -> Iterator[Event]:
         )
 
 
-def free_leader(s: Situation, master: Master, leader: RunId) -> Iterator[Event]:
+def end_stuck_failover(s: Situation, master: Master, leader: RunId) -> Iterator[Event]:
     """Take the next configuration epoch for my master, so that the stock leader that promoted it ends its failover.
 
     If that server goes down before the other replicas follow it, stock never ends that failover (defect Q14). It has

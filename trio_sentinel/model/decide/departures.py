@@ -25,12 +25,12 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from typing import Final, Generic, NamedTuple, TypeVar
 
-from trio_sentinel.model.belonging import is_ours
 from trio_sentinel.model.events import Event, PeerForgotten, ReplicaForgotten
-from trio_sentinel.model.in_force import forgotten, over
+from trio_sentinel.model.identity.belonging import is_ours
 from trio_sentinel.model.observations import NEVER_MS, LinkObservation, ServerObservation
+from trio_sentinel.model.operator.override_kinds import Forget
+from trio_sentinel.model.operator.overrides import forgotten, over
 from trio_sentinel.model.situation import Situation
-from trio_sentinel.model.standing import Forget
 from trio_sentinel.model.state import Master, Peer, Replica
 from trio_sentinel.model.values import Address, Millis, RunId
 

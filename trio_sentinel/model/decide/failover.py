@@ -10,7 +10,8 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from trio_sentinel.model import belonging, candidacy, restarts
+from trio_sentinel.model.data import restarts
+from trio_sentinel.model.data.ranking import SOON_BYTES, Ranking, awaited, has_the_only_data, is_ready_soon, rank
 from trio_sentinel.model.events import (
     Abort,
     ConfigEpochAdopted,
@@ -29,8 +30,8 @@ from trio_sentinel.model.events import (
     Unpause,
     WritersPaused,
 )
+from trio_sentinel.model.identity import belonging
 from trio_sentinel.model.observations import lag_bytes
-from trio_sentinel.model.ranking import SOON_BYTES, Ranking, awaited, has_the_only_data, is_ready_soon, rank
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import (
     Failover,
@@ -46,6 +47,7 @@ from trio_sentinel.model.state import (
     WaitingForPromotion,
     WaitingForVotes,
 )
+from trio_sentinel.model.timing import candidacy
 from trio_sentinel.model.values import Address, InfoReading, Millis, Role, Subject
 
 FRESH_INFO_WAIT_MS = 300

@@ -4,11 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from trio_sentinel.model import belonging, positions, restarts
+from trio_sentinel.model.data import positions, restarts
+from trio_sentinel.model.data.ledger import Point, ancestry
 from trio_sentinel.model.events import Event, HistoryFound, InSyncChanged
-from trio_sentinel.model.in_force import pause_of
-from trio_sentinel.model.ledger import Point, ancestry
+from trio_sentinel.model.identity import belonging
 from trio_sentinel.model.observations import NEVER_SYNCED_MS, ServerObservation
+from trio_sentinel.model.operator.overrides import pause_of
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master, ReconfiguringReplicas
 from trio_sentinel.model.values import Epoch, InfoReading, Role

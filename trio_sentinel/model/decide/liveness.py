@@ -6,10 +6,11 @@ from collections.abc import Iterator
 
 from msgspec.structs import replace
 
-from trio_sentinel.model import crash, positions, restarts
+from trio_sentinel.model import crash
+from trio_sentinel.model.data import positions, restarts
+from trio_sentinel.model.diagnosis.reasons import HINTS, Code, length
 from trio_sentinel.model.events import CameBack, Event, WentDown
 from trio_sentinel.model.observations import NEVER_MS, LinkObservation, ServerObservation, is_login_error
-from trio_sentinel.model.reasons import HINTS, Code, length
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master, Peer, Replica
 from trio_sentinel.model.values import Address, Millis, Role, RunId, Subject

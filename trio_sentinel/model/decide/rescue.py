@@ -11,11 +11,11 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from trio_sentinel.model.data.ranking import has_the_only_data, rank
+from trio_sentinel.model.diagnosis.reasons import Code, Reason, because
+from trio_sentinel.model.diagnosis.refusals import Refusal, Refused
 from trio_sentinel.model.events import Event
 from trio_sentinel.model.inputs import SwitchoverAsked
-from trio_sentinel.model.ranking import has_the_only_data, rank
-from trio_sentinel.model.reasons import Code, Reason, because
-from trio_sentinel.model.refusals import Refusal, Refused
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import FailoverMode, Master, Switchover
 from trio_sentinel.model.values import MAX_EPOCH, Address, Role

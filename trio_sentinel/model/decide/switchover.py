@@ -8,14 +8,14 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 
+from trio_sentinel.model.data.ranking import Ranking, is_ready_soon, rank
+from trio_sentinel.model.diagnosis.reasons import Code, Reason, because, length
+from trio_sentinel.model.diagnosis.refusals import Refusal, Refused
 from trio_sentinel.model.events import Event
-from trio_sentinel.model.in_force import drain_of, over, pause_of
 from trio_sentinel.model.inputs import SwitchoverAsked
-from trio_sentinel.model.ranking import Ranking, is_ready_soon, rank
-from trio_sentinel.model.reasons import Code, Reason, because, length
-from trio_sentinel.model.refusals import Refusal, Refused
+from trio_sentinel.model.operator.override_kinds import StandingOrder
+from trio_sentinel.model.operator.overrides import drain_of, over, pause_of
 from trio_sentinel.model.situation import Situation
-from trio_sentinel.model.standing import StandingOrder
 from trio_sentinel.model.state import FailoverMode, Master, Switchover
 from trio_sentinel.model.values import MAX_EPOCH, Address, Millis, Origin
 

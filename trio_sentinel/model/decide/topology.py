@@ -9,8 +9,9 @@ from collections.abc import Callable, Iterator
 
 from msgspec.structs import replace
 
-from trio_sentinel.model import belonging, positions, restarts, trust
-from trio_sentinel.model.candidacy import stands
+from trio_sentinel.model.data import positions, restarts
+from trio_sentinel.model.data.ledger import ancestry
+from trio_sentinel.model.diagnosis.hosts import fault_of
 from trio_sentinel.model.events import (
     Abort,
     ConfigEpochAdopted,
@@ -30,10 +31,9 @@ from trio_sentinel.model.events import (
     ServerIdentified,
     ServerRebooted,
 )
-from trio_sentinel.model.hosts import fault_of
-from trio_sentinel.model.in_force import forgets_replica, forgets_sentinel, over
-from trio_sentinel.model.ledger import ancestry
+from trio_sentinel.model.identity import belonging, trust
 from trio_sentinel.model.observations import ServerObservation
+from trio_sentinel.model.operator.overrides import forgets_replica, forgets_sentinel, over
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import (
     Failover,
@@ -43,6 +43,7 @@ from trio_sentinel.model.state import (
     UpdatingConfig,
     WaitingForVotes,
 )
+from trio_sentinel.model.timing.candidacy import stands
 from trio_sentinel.model.values import Address, Hello, InfoReading, Millis, Proof, Role, RunId, Subject, is_ip
 
 MAX_REPLICAS = 1024

@@ -9,12 +9,13 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from trio_sentinel.model import inputs as i
-from trio_sentinel.model import links, pace, trust
+from trio_sentinel.model import links
 from trio_sentinel.model.effects import (
     Effect,
     Introduce,
     SayHello,
 )
+from trio_sentinel.model.identity import trust
 from trio_sentinel.model.inputs import HelloHeard
 from trio_sentinel.model.observations import (
     NEVER_MS,
@@ -30,6 +31,7 @@ from trio_sentinel.model.state import (
     ReconfiguringReplicas,
     UpdatingConfig,
 )
+from trio_sentinel.model.timing import pace
 from trio_sentinel.model.values import (
     Address,
     Hello,
@@ -40,7 +42,7 @@ from trio_sentinel.model.values import (
 RETRY_MS = 1000
 """A hello that was refused, or could not be made yet, is tried again after this long."""
 GATHERED_MS = 4000
-"""Hellos on a server may wait this long to be read together (``runtime/links/gathering.py``)."""
+"""Hellos on a server may wait this long to be read together (``runtime/links/hello_batcher.py``)."""
 REMINDER_PERIODS = 5
 """With many masters, another sentinel is directly reminded of a healthy master only once in this many periods, unless
 something has changed. The other one hears the same on the servers all the time."""

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
-from trio_sentinel.model import belonging, crash, links, names, pace, positions, restarts
+from trio_sentinel.model import crash, links
 from trio_sentinel.model import inputs as i
+from trio_sentinel.model.data import positions, restarts
+from trio_sentinel.model.data.ranking import WAIT_MS
 from trio_sentinel.model.decide import (
     failover,
     topology,
@@ -13,11 +15,11 @@ from trio_sentinel.model.effects import (
     TryLogin,
     TryOrders,
 )
+from trio_sentinel.model.identity import belonging, names
 from trio_sentinel.model.observations import (
     NEVER_MS,
     ServerObservation,
 )
-from trio_sentinel.model.ranking import WAIT_MS
 from trio_sentinel.model.situation import NO_MASTERS, Situation
 from trio_sentinel.model.state import (
     Master,
@@ -26,6 +28,7 @@ from trio_sentinel.model.state import (
     SendingPromotion,
     WaitingForPromotion,
 )
+from trio_sentinel.model.timing import pace
 from trio_sentinel.model.values import (
     Address,
     InfoReading,
@@ -172,7 +175,7 @@ def answered(s: Situation, heard: i.InfoHeard) -> tuple[str, ...] | None:
         return None
     links.note_reply(s, observed)
     s.due_sooner.append(observed)
-    s.turns.end(observed)
+    s.connect_queue.end(observed)
     asked_at_ms = observed.polling.sent_at_ms if observed.polling.in_flight else None
     observed.info_asked_at_ms = s.now_ms if asked_at_ms is None else asked_at_ms
     observed.polling.end()

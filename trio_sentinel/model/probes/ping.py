@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from trio_sentinel.model import inputs as i
-from trio_sentinel.model import links, pace
+from trio_sentinel.model import links
 from trio_sentinel.model.effects import (
     Effect,
     KillScript,
@@ -16,6 +16,7 @@ from trio_sentinel.model.observations import (
     is_login_error,
 )
 from trio_sentinel.model.situation import Situation
+from trio_sentinel.model.timing import pace
 from trio_sentinel.model.values import (
     Millis,
     ServerLink,

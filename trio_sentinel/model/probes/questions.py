@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 from trio_sentinel.model import inputs as i
-from trio_sentinel.model import links, trust
+from trio_sentinel.model import links
 from trio_sentinel.model.effects import (
     AskPeer,
     Effect,
 )
+from trio_sentinel.model.identity import trust
 from trio_sentinel.model.observations import (
     NEVER_MS,
     Opinion,

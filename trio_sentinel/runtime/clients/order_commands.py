@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from typing import Final
 
-from trio_sentinel.model.decide.standing import give
+from trio_sentinel.model.decide.overrides import give
+from trio_sentinel.model.diagnosis.explain import situation_at
+from trio_sentinel.model.diagnosis.refusals import Refusal, Refused
 from trio_sentinel.model.effects import Answer, AnswerOpinion
-from trio_sentinel.model.explain import situation_at
-from trio_sentinel.model.refusals import Refusal, Refused
-from trio_sentinel.model.standing import What
+from trio_sentinel.model.operator.override_kinds import What
 from trio_sentinel.model.values import Millis
 from trio_sentinel.reports.standing import OrdersReport, orders_of, plan_of_drain
 from trio_sentinel.runtime.clients.listing import origin_of

@@ -15,7 +15,7 @@ from trio_sentinel.errors import ProtocolError
 from trio_sentinel.interfaces import Model, Transport
 from trio_sentinel.model.values import Address, PeerLink, RunId
 from trio_sentinel.runtime.links.link import CommandConnection, Lost
-from trio_sentinel.runtime.links.waiting_line import WaitingLine
+from trio_sentinel.runtime.links.link_throttle import LinkThrottle
 from trio_sentinel.wire import orders
 from trio_sentinel.wire.orders import Awaited, Expected, Order
 from trio_sentinel.wire.proofs import NONCE, REFUSED, Call, Keys, Signer
@@ -53,7 +53,7 @@ class PeerConnection(CommandConnection):
         model: Model,
         transport: Transport,
         on_lost: Lost,
-        line: WaitingLine,
+        line: LinkThrottle,
         call: Call,
         on_answer: Answered,
     ) -> None:

@@ -14,7 +14,7 @@ import hiredis
 from attrs import Factory, define
 
 from trio_sentinel.model import inputs as i
-from trio_sentinel.model.standing import Drain, Forget, Pause
+from trio_sentinel.model.operator.override_kinds import Drain, Forget, Pause
 from trio_sentinel.model.values import Address
 from trio_sentinel.sim.fast.cluster import Writer
 from trio_sentinel.sim.full.network import Endpoint, StreamNetwork

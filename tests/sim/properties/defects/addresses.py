@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 from tests.sim.properties.defects.planting import Defect, Patch
-from trio_sentinel.model import belonging, names, watched
+from trio_sentinel.model import watched
 from trio_sentinel.model.decide import topology
+from trio_sentinel.model.identity import belonging, names
 from trio_sentinel.model.observations import Lineage
 
 GIVEN_AWAY = (("address of others", 10), ("kill server", 1))

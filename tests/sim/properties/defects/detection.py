@@ -6,14 +6,15 @@ from collections.abc import Iterator
 from typing import Any
 
 from tests.sim.properties.defects.planting import CUTS, Defect, Patch
-from trio_sentinel.model import candidacy, engine, watched
+from trio_sentinel.model import engine, watched
 from trio_sentinel.model import inputs as i
 from trio_sentinel.model.decide import agreement, liveness
+from trio_sentinel.model.diagnosis.reasons import Code
 from trio_sentinel.model.engine import Engine
 from trio_sentinel.model.heard import PERCEIVE
-from trio_sentinel.model.reasons import Code
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master
+from trio_sentinel.model.timing import candidacy
 from trio_sentinel.model.values import Address
 
 

@@ -8,12 +8,14 @@ from typing import Any
 from msgspec.structs import replace
 
 from tests.sim.properties.defects.planting import AVOIDABLE_LOSS, FAILOVERS, Defect, Patch, without_assertions
-from trio_sentinel.model import belonging, candidacy, engine, evolve, links, ranking, react, replay
 from trio_sentinel.model import effects as fx
+from trio_sentinel.model import engine, evolve, links, react, replay
 from trio_sentinel.model import events as e
+from trio_sentinel.model.data import ranking
 from trio_sentinel.model.decide import agreement, failover
+from trio_sentinel.model.diagnosis.reasons import Code, Reason
+from trio_sentinel.model.identity import belonging
 from trio_sentinel.model.observations import NEVER_MS
-from trio_sentinel.model.reasons import Code, Reason
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import (
     Master,
@@ -23,6 +25,7 @@ from trio_sentinel.model.state import (
     WaitingForPromotion,
     WaitingForVotes,
 )
+from trio_sentinel.model.timing import candidacy
 from trio_sentinel.model.values import Address, Role
 
 LONG_CUTS = (

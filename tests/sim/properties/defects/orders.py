@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from tests.sim.properties.defects.planting import FAILOVERS, Defect, Patch
-from trio_sentinel.model import in_force
 from trio_sentinel.model.decide import agreement, departures, topology
+from trio_sentinel.model.operator import overrides
 
 PAUSES = (*FAILOVERS, ("operator pause", 8), ("crash sentinel", 2))
 FORGETTING = (("kill server", 6), ("crash sentinel", 6), ("operator forget", 12))
@@ -19,7 +19,7 @@ def _ignored_pause(patch: Patch) -> None:
 
 def _votes_for_everybody(patch: Patch) -> None:
     """During a pause, candidates that know nothing of it get votes."""
-    patch.setattr(in_force, "keeps_vote_from", lambda s, master, candidate: False)
+    patch.setattr(overrides, "keeps_vote_from", lambda s, master, candidate: False)
 
 
 def _listed_is_alive(patch: Patch) -> None:
@@ -34,7 +34,7 @@ def _silence_is_an_answer(patch: Patch) -> None:
 
 def _promoted_before_the_end(patch: Patch) -> None:
     """A replica is promoted although its machine is about to stop."""
-    patch.setattr(in_force, "drain_of", lambda s, address: None)
+    patch.setattr(overrides, "drain_of", lambda s, address: None)
 
 
 DEFECTS: dict[str, Defect] = {

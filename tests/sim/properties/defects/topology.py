@@ -8,7 +8,8 @@ from typing import Any
 from tests.sim.properties.defects.planting import CUTS, FAILOVERS, TOPOLOGY, Defect, Patch
 from trio_sentinel.model import events as e
 from trio_sentinel.model import inputs as i
-from trio_sentinel.model import links, positions
+from trio_sentinel.model import links
+from trio_sentinel.model.data import positions
 from trio_sentinel.model.decide import topology
 from trio_sentinel.model.heard import PERCEIVE
 from trio_sentinel.model.observations import NEVER_MS

@@ -6,12 +6,13 @@ from collections.abc import Callable, Iterator
 from typing import Any
 
 from tests.sim.properties.defects.planting import AVOIDABLE_LOSS, LOST_WRITES, SPLIT_BRAIN, Defect, Patch
-from trio_sentinel.model import candidacy, positions, ranking, restarts
 from trio_sentinel.model import events as e
+from trio_sentinel.model.data import positions, ranking, restarts
 from trio_sentinel.model.decide import conflicts, failover, topology
-from trio_sentinel.model.reasons import Code, Reason, because
+from trio_sentinel.model.diagnosis.reasons import Code, Reason, because
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master, ReconfiguringReplicas, Replica
+from trio_sentinel.model.timing import candidacy
 
 DEATHS = (("kill server", 5), ("power off server", 5), ("crash sentinel", 3), ("crash sentinel at a point", 5))
 ZONES = (("zone cut off", 5), ("kill server", 1))
@@ -117,7 +118,7 @@ WAITS: dict[str, tuple[Callable[[Patch], None], str]] = {
     "after a lost election": (_long_wait_after_a_lost_election, "machine"),
     "for a dead master": (leader_waits_for_a_dead_master, "master"),
 }
-"""They show when one step of a failover goes wrong: `tests/scopes` finds them in these situations."""
+"""They show when one step of a failover goes wrong: `tests/sim/scopes` finds them in these situations."""
 
 DEFECTS: dict[str, Defect] = {
     "a long wait after each attempt": Defect(

@@ -1,1 +1,0 @@
-"""The fuzzer: what anybody can send, read by every parser, with an oracle for each (``python -m tests.fuzz``)."""

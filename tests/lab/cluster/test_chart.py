@@ -1,0 +1,45 @@
+"""The Helm chart in a real Kubernetes, which starts for this one test and leaves nothing behind.
+``make cluster`` lets more happen to it, and measures."""
+
+from __future__ import annotations
+
+import tempfile
+import time
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+from tests.lab.cluster.cluster import Cluster, Unavailable, open_cluster
+
+pytestmark = [pytest.mark.real, pytest.mark.slow]
+
+PREPARED_S = 240.0
+"""On a machine that needs longer to fetch Kubernetes or to start it, this test would hold up all others."""
+
+
+@pytest.fixture
+def cluster() -> Iterator[Cluster]:
+    with tempfile.TemporaryDirectory(prefix="trio-sentinel-cluster-", dir="/tmp") as place:
+        try:
+            with open_cluster(Path(place), shares=4, within_s=PREPARED_S) as opened:
+                yield opened
+        except Unavailable as why:
+            pytest.skip(f"left out: the Helm chart in a real Kubernetes, because {why}")
+
+
+@pytest.mark.timeout(900)
+def test_no_write_is_lost_while_all_servers_of_the_chart_are_replaced(cluster: Cluster) -> None:
+    # A busy machine must not be taken for a dead master.
+    cluster.install("--set", "minReadySeconds=1,sentinel.downAfterMilliseconds=60000")
+    (found,) = cluster.happen("update-servers")
+    for client in (found["service"], found["sentinels"]):
+        assert client["acknowledged"] > 0
+        assert client["lost"] == 0, found
+    assert found["two_masters_s"] == 0, found
+    assert found["masters"][0] != found["masters"][-1], found
+
+    cluster.run("helm", "uninstall", "shop", "--wait")
+    while "shop" in (left := cluster.run("kubectl", "get", "all,endpointslices,configmaps,roles", "--output", "name")):
+        print(left)
+        time.sleep(1)

@@ -1,0 +1,32 @@
+"""A small part of the search: each of the first steps alone. They are short, so that `make mutants` runs them."""
+
+from __future__ import annotations
+
+import pytest
+
+from tests.sim.properties.defects.waits import WAITS
+from tests.sim.scopes.__main__ import text
+from tests.sim.scopes.search import SITUATIONS, search
+from tests.sim.scopes.steps import Fate
+from trio_sentinel.model import events as e
+
+
+@pytest.mark.parametrize("fate", Fate)
+@pytest.mark.parametrize("situation", SITUATIONS)
+def test_one_step_that_goes_wrong_breaks_nothing(situation: str, fate: Fate) -> None:
+    findings = search(situation, 1, count=16, kinds=(fate,))
+    assert not findings.wrong, text(situation, findings)
+
+
+@pytest.mark.parametrize("wait", WAITS)
+def test_a_long_wait_of_stock_is_found(wait: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    plant, situation = WAITS[wait]
+    plant(monkeypatch)
+    assert search(situation, 1, count=24).wrong
+
+
+def test_a_vote_that_is_told_before_it_is_saved_is_found(monkeypatch: pytest.MonkeyPatch) -> None:
+    for kind in (e.VoteCast, e.EpochRaised):
+        monkeypatch.setattr(kind, "durable", False)
+    findings = search("master", 1, count=1)
+    assert any(one.startswith("property 4:") for one in findings.wrong), text("master", findings)

@@ -1,0 +1,175 @@
+"""What the answers of servers mean for the next failover."""
+
+from __future__ import annotations
+
+import json
+import socket
+import threading
+from collections.abc import Iterable
+from pathlib import Path
+
+import pytest
+import trio
+from attrs import evolve
+from msgspec.structs import replace
+
+from trio_sentinel.cli import main
+from trio_sentinel.cli.client.access import Access
+from trio_sentinel.cli.doctor import advice
+from trio_sentinel.cli.doctor.advice import Finding
+from trio_sentinel.cli.doctor.sentinels import about_itself, is_running
+from trio_sentinel.cli.doctor.servers import ORDERS, Server
+from trio_sentinel.model.diagnosis.reasons import Reason
+from trio_sentinel.model.settings import MasterSettings
+from trio_sentinel.model.snapshot import MasterSnapshot
+from trio_sentinel.model.values import Address, Hello, InfoReading, Role, RunId
+from trio_sentinel.wire.conf import Directives
+from trio_sentinel.wire.orders import promote
+from trio_sentinel.wire.resp import RequestReader
+
+A, B, C = (Address(f"10.0.0.{number}", 6379) for number in (1, 2, 3))
+MM = MasterSnapshot(name="mm", address=A, settings=MasterSettings(quorum=2))
+CONFIG = {"masterauth": "pw", "min-replicas-to-write": "1", "save": "3600 1", "appendonly": "no"}
+MASTER = Server(address=A, refused={}, reading=InfoReading(role=Role.MASTER), config=CONFIG)
+REPLICA = Server(address=B, refused={}, reading=InfoReading(role=Role.REPLICA, master_link_up=True), config=CONFIG)
+GOOD = (MASTER, REPLICA, evolve(REPLICA, address=C))
+
+
+def codes(findings: Iterable[Finding]) -> list[str]:
+    return [finding.code for finding in findings]
+
+
+def test_good_servers_give_no_findings() -> None:
+    assert codes(advice.about_data(MM, GOOD)) == []
+    assert [codes(advice.about_server(MM, server)) for server in GOOD] == [[], [], []]
+    assert codes(advice.about_masterauth(MM, GOOD, {})) == []
+
+
+@pytest.mark.parametrize(
+    ("server", "code"),
+    [
+        (evolve(MASTER, unreachable=Reason(code="wrong-password", text="wrong")), "wrong-password"),
+        (evolve(MASTER, refused={"CONFIG REWRITE": "NOPERM no"}), "not-permitted"),
+        (evolve(MASTER, refused={"SLAVEOF": "ERR unknown command"}), "command-missing"),
+        (evolve(MASTER, config=None), "no-config-get"),
+        (
+            evolve(REPLICA, refused={"PING": "LOADING"}, reading=InfoReading(role=Role.REPLICA, loading=True)),
+            "loading",
+        ),
+        (evolve(REPLICA, reading=InfoReading(role=Role.REPLICA, master_link_up=False)), "link-down"),
+    ],
+)
+def test_what_one_server_lacks(server: Server, code: str) -> None:
+    assert codes(advice.about_server(MM, server)) == [code]
+
+
+def test_all_missing_rights_of_a_server_are_told_with_the_command_that_gives_them() -> None:
+    (told,) = advice.about_server(MM, evolve(MASTER, refused=dict.fromkeys(("CLIENT KILL", "PUBLISH"), "NOPERM no")))
+    assert told.text == "The sentinel may not use CLIENT KILL, PUBLISH, which a failover needs"
+    assert told.hint.endswith("ACL SETUSER default +client|kill +publish &__sentinel__:hello")
+
+
+def test_a_failover_works_without_a_spare_replica() -> None:
+    dead = evolve(REPLICA, unreachable=Reason(code="refused", text="refused"))
+    assert [one.level for one in advice.about_server(MM, dead)] == ["problem"]
+    assert [one.level for one in advice.about_server(MM, dead, is_spare=True)] == ["warning"]
+
+
+def test_a_replica_that_is_monitored_as_the_master_is_named() -> None:
+    assert codes(advice.about_data(replace(MM, address=B), GOOD)) == ["master-is-replica"]
+
+
+def test_every_command_of_a_promotion_is_tried() -> None:
+    reader = RequestReader(1024)
+    reader.feed(promote(None).data)
+    sent = {argv[0].decode() for argv in iter(lambda: reader.next(False), None)}
+    assert sent - {"MULTI", "EXEC", "INFO"} <= {order[0] for order in ORDERS}
+
+
+def test_what_would_stop_writes_or_lose_data() -> None:
+    assert codes(advice.about_data(MM, (MASTER,))) == ["no-replica"]
+    never = [evolve(one, reading=replace(one.reading, priority=0)) for one in GOOD]
+    assert codes(advice.about_data(MM, never)) == ["priority-zero"]
+    assert codes(advice.about_data(MM, (*never[:2], GOOD[2]))) == []
+    assert codes(advice.about_data(MM, GOOD[1:])) == ["no-master", "writes-stop", "writes-stop"]
+    assert codes(advice.about_data(MM, (MASTER, evolve(MASTER, address=B), GOOD[2]))) == ["two-masters"]
+    assert codes(advice.about_data(MM, (evolve(MASTER, config=CONFIG | {"save": ""}), *GOOD[1:]))) == ["no-persistence"]
+
+
+@pytest.mark.parametrize("setting", [{"repl-diskless-sync-delay": "0"}, {"repl-diskless-sync": "no"}])
+def test_a_resynchronisation_without_delay_is_a_warning_on_any_server(setting: dict[str, str]) -> None:
+    (found,) = advice.about_data(MM, (MASTER, evolve(REPLICA, config=CONFIG | setting), GOOD[2]))
+    assert (found.level, found.code, str(B) in found.text, "serve" in found.hint) == (
+        "warning",
+        "no-sync-delay",
+        True,
+        True,
+    )
+
+
+def test_a_masterauth_that_another_server_refuses() -> None:
+    found = list(advice.about_masterauth(MM, GOOD, {(C, (None, "pw")): "wrong"}))
+    assert [finding.about for finding in found] == [str(A), str(B)]
+
+
+def test_copies_of_an_id_are_found() -> None:
+    def hello(host: str, run_id: str) -> Hello:
+        return Hello(
+            host=host,
+            port=26379,
+            run_id=RunId(run_id),
+            current_epoch=1,
+            master="mm",
+            master_host=A.host,
+            master_port=A.port,
+            config_epoch=1,
+        )
+
+    two = [hello("10.0.0.1", "a"), hello("10.0.0.2", "a"), hello("10.0.0.3", "b")]
+    assert codes(advice.about_ids(MM, None, two, running=False)) == ["copied-id"]
+    assert codes(advice.about_ids(MM, RunId("b"), two[1:], running=True)) == []
+    assert codes(advice.about_ids(MM, RunId("b"), two[1:], running=False)) == ["copied-id"]
+
+
+@pytest.mark.parametrize(("refusal", "code"), [("NOAUTH x", "password-missing"), ("NOPERM x", "not-permitted")])
+def test_a_sentinel_that_refuses_the_login_is_no_copy(refusal: str, code: str) -> None:
+    """Otherwise people would be told to remove its identity."""
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+
+        def answer() -> None:
+            client, _ = listener.accept()
+            with client:
+                while client.recv(65536):
+                    client.sendall(f"-{refusal}\r\n".encode())
+
+        threading.Thread(target=answer, daemon=True).start()
+        directives = Directives(port=listener.getsockname()[1], bind=("127.0.0.1",))
+        found = trio.run(is_running, directives, RunId("b"), Access(user=None, password=None, tls=None, timeout_s=9))
+    assert isinstance(found, Reason)
+    (told,) = about_itself(directives, RunId("b"), found)
+    assert (told.code, told.level) == (code, "warning")
+
+
+def test_a_sentinel_that_hangs_or_does_not_run_is_told() -> None:
+    """Its servers and the others may be in order all the same."""
+    access = Access(user=None, password=None, tls=None, timeout_s=0.2)
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        directives = Directives(port=listener.getsockname()[1], bind=("127.0.0.1",))
+        (told,) = about_itself(directives, RunId("b"), trio.run(is_running, directives, RunId("b"), access))
+    assert (told.code, told.level) == ("timeout", "problem")
+    answer = trio.run(is_running, directives, RunId("b"), access)
+    assert [one.code for one in about_itself(directives, RunId("b"), answer)] == ["not-running"]
+    assert [*about_itself(directives, None, answer)] == [], "it never ran"
+
+
+def test_what_concerns_several_masters_is_told_once(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    """They have the same sentinels. Nobody listens on port 1."""
+    lines = [f"sentinel monitor {name} 127.0.0.1 1 1" for name in ("one", "two")]
+    lines += [f"sentinel known-sentinel {name} 127.0.0.1 1 {'a' * 40}" for name in ("one", "two")]
+    (file := tmp_path / "sentinel.conf").write_text("\n".join(lines) + "\n")
+    assert main(["doctor", "--json", str(file)]) == 2
+    found = json.loads(capsys.readouterr().out)["findings"]
+    assert [one["text"] for one in found if one["about"] == "127.0.0.1:1"] == [
+        "Connection refused. This is the master",
+        "This sentinel is not reached from here: Connection refused",
+    ]

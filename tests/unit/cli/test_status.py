@@ -1,0 +1,72 @@
+"""What `trio-sentinel status` says of many masters in one line each, and of a sentinel in TILT."""
+
+from __future__ import annotations
+
+import io
+
+import pytest
+from msgspec.structs import replace
+from rich.console import Console
+
+from trio_sentinel.cli.client.access import CRITICAL
+from trio_sentinel.cli.client.cluster import ClusterReport
+from trio_sentinel.cli.screens.status import SHOWN_WHOLE, status_page, worst
+from trio_sentinel.model.diagnosis.reasons import Code, Reason, because
+from trio_sentinel.reports.status import FailoverReport, MasterReport, OwnReport, ReplicaReport, SentinelReport
+
+WELL = MasterReport(
+    name="one",
+    address="10.0.0.1:6379",
+    state="ok",
+    quorum=2,
+    failover=FailoverReport(possible=True),
+    replicas=(ReplicaReport(address="10.0.0.2:6379", state="ok", link="up", promotable=True),),
+    sentinels=tuple(SentinelReport(id=str(n) * 40, address=f"10.1.0.{n}:26379", state="ok") for n in (1, 2, 3)),
+)
+
+
+def shown(*masters: MasterReport) -> str:
+    report = ClusterReport(sentinel=OwnReport(id="1" * 40), masters=masters)
+    console = Console(file=io.StringIO(), width=200)
+    console.print(status_page(report))
+    assert isinstance(console.file, io.StringIO)
+    return console.file.getvalue()
+
+
+def with_sentinel(reason: Reason) -> MasterReport:
+    first, second, third = WELL.sentinels
+    return replace(WELL, degraded=True, sentinels=(first, second, replace(third, reasons=(reason,))))
+
+
+@pytest.mark.parametrize(
+    ("master", "problem"),
+    [
+        (with_sentinel(because(Code.TILT, "Its clock jumped")), "10.1.0.3:26379: its clock jumped"),
+        (
+            replace(
+                WELL,
+                degraded=True,
+                replicas=(replace(WELL.replicas[0], problems=(because(Code.LINK_DOWN, "It has lost its master"),)),),
+            ),
+            "10.0.0.2:6379: it has lost its master",
+        ),
+        (replace(WELL, degraded=True), "a server or sentinel is missing"),
+    ],
+)
+def test_one_line_says_what_is_wrong_and_where(master: MasterReport, problem: str) -> None:
+    others = [replace(WELL, name=f"other{n}") for n in range(SHOWN_WHOLE)]
+    lines = [line for line in shown(master, *others).splitlines() if "10.0.0.1:6379" in line]
+    assert [line.partition("10.0.0.1:6379")[2].strip() for line in lines] == [problem]
+
+
+@pytest.mark.parametrize(("code", "state"), [(Code.TILT, "TILT"), (Code.DISK, "no votes")])
+def test_a_sentinel_in_tilt_is_not_said_to_give_no_votes(code: Code, state: str) -> None:
+    above, line = [line for line in shown(with_sentinel(because(code, "So it is"))).splitlines() if "10.1.0.3" in line]
+    assert "10.1.0.3:26379: so it is." in above
+    assert state in line
+
+
+def test_a_master_that_loads_its_data_is_no_master_for_its_clients() -> None:
+    loading = replace(WELL, degraded=True, problems=(because(Code.LOADING, "The master loads its data"),))
+    assert "one  10.0.0.1:6379  LOADING" in shown(loading)
+    assert worst(ClusterReport(sentinel=OwnReport(id="1" * 40), masters=(WELL, loading))) == CRITICAL

@@ -1,0 +1,260 @@
+"""A Service leads to the master that has the highest epoch, whatever else happens at the API server."""
+
+from __future__ import annotations
+
+import threading
+from collections.abc import Callable, Iterator
+from pathlib import Path
+from typing import Any
+
+import pytest
+import trio
+import trustme
+from attrs import Factory, define
+from msgspec.structs import replace
+
+from tests.unit.kubernetes.mock_api import MockApi, mock_api
+from trio_sentinel.adapters.kubernetes_api import ApiError
+from trio_sentinel.kubernetes import publishing
+from trio_sentinel.kubernetes.publishing import Outvoted, lead_clients, publish
+from trio_sentinel.model.location import Location
+from trio_sentinel.model.values import Address, HostProblemKind
+
+SERVICE = "redis-master"
+FIRST = Location(
+    name="orders",
+    address=Address("redis-0.redis.shop.svc", 6379),
+    ip="10.1.0.10",
+    run_id="a" * 40,
+    config_epoch=3,
+    agreed=False,
+)
+SECOND = replace(FIRST, address=Address("redis-1.redis.shop.svc", 6379), ip="10.1.0.11", run_id="b" * 40)
+
+
+@pytest.fixture
+def api(tmp_path: Path) -> Iterator[MockApi]:
+    with mock_api(tmp_path, services={"orders": SERVICE}) as api:
+        api.add_service()
+        yield api
+
+
+def lead(api: MockApi, location: Location) -> str | None:
+    return publish(api.settings, SERVICE, location, "me")
+
+
+def test_a_service_leads_to_the_master_and_owns_its_slice(api: MockApi) -> None:
+    assert lead(api, FIRST) == "redis-0.redis.shop.svc:6379 (10.1.0.10), config-epoch 3"
+    slice_ = api.objects["endpointslices", SERVICE]
+    assert (slice_["addressType"], api.leads_to()) == ("IPv4", ["10.1.0.10"])
+    assert slice_["ports"] == [{"name": "redis", "port": 6379, "protocol": "TCP"}]
+    assert slice_["metadata"]["labels"]["kubernetes.io/service-name"] == SERVICE
+    (owner,) = slice_["metadata"]["ownerReferences"]
+    assert owner["uid"] == api.objects["services", SERVICE]["metadata"]["uid"]
+    api.asked.clear()
+    assert lead(api, FIRST) is None
+    assert all(method == "GET" for method, _ in api.asked)
+
+
+def test_a_lower_epoch_never_replaces_a_higher_one(api: MockApi) -> None:
+    lead(api, FIRST)
+    assert lead(api, replace(SECOND, config_epoch=4)) is not None
+    with pytest.raises(Outvoted, match="higher epoch"):
+        lead(api, replace(FIRST, agreed=True))
+    assert api.leads_to() == ["10.1.0.11"]
+
+
+@pytest.mark.parametrize("exists", [False, True])
+def test_a_sentinel_that_is_overtaken_while_it_writes_looks_again(api: MockApi, exists: bool) -> None:
+    if exists:
+        lead(api, replace(FIRST, config_epoch=1))
+    api.before_write = lambda: lead(api, replace(SECOND, config_epoch=4))
+    with pytest.raises(Outvoted, match="higher epoch"):
+        lead(api, FIRST)
+    assert api.leads_to() == ["10.1.0.11"]
+
+
+def test_under_one_epoch_only_a_majority_puts_another_master_in_its_place(api: MockApi) -> None:
+    lead(api, FIRST)
+    with pytest.raises(Outvoted, match="another master under the same epoch"):
+        lead(api, SECOND)
+    assert lead(api, replace(SECOND, agreed=True)) is not None
+
+
+def test_a_master_that_was_started_again_elsewhere_is_followed(api: MockApi) -> None:
+    lead(api, FIRST)
+    assert lead(api, replace(FIRST, ip="10.1.0.99", run_id="c" * 40)) is not None
+    assert api.leads_to() == ["10.1.0.99"]
+
+
+def test_one_process_with_two_addresses_is_not_written_in_turns(api: MockApi) -> None:
+    lead(api, FIRST)
+    assert lead(api, replace(FIRST, ip="fd00::10")) is None
+
+
+def test_the_next_master_may_have_the_other_kind_of_address(api: MockApi) -> None:
+    lead(api, FIRST)
+    assert lead(api, replace(SECOND, ip="fd00::11", config_epoch=4)) is not None
+    assert api.objects["endpointslices", SERVICE]["addressType"] == "IPv6"
+    assert api.leads_to() == ["fd00::11"]
+
+
+def test_a_service_that_was_made_anew_gets_its_own_slice(api: MockApi) -> None:
+    """Otherwise the slice would go with the old one."""
+    lead(api, FIRST)
+    api.add_service(ports=[{"port": 6379}])
+    assert lead(api, FIRST) is not None
+    slice_ = api.objects["endpointslices", SERVICE]
+    assert slice_["ports"] == [{"port": 6379, "protocol": "TCP"}]
+    assert slice_["metadata"]["ownerReferences"][0]["uid"] == api.objects["services", SERVICE]["metadata"]["uid"]
+
+
+def test_the_token_is_read_again_each_time(api: MockApi, tmp_path: Path) -> None:
+    lead(api, FIRST)
+    api.token = "second"
+    with pytest.raises(ApiError, match="401"):
+        lead(api, FIRST)
+    (tmp_path / "token").write_text("second")
+    assert lead(api, FIRST) is None
+
+
+def test_what_is_wrong_is_named(api: MockApi, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    api.refuses = 403
+    with pytest.raises(ApiError, match=r"^The Service redis-master cannot be read: 403 it is refused$"):
+        lead(api, FIRST)
+    api.refuses = 0
+    api.add_service(selector={"app": "redis"})
+    with pytest.raises(ApiError, match="has a selector"):
+        lead(api, FIRST)
+    del api.objects["services", SERVICE]
+    with pytest.raises(ApiError, match="404"):
+        lead(api, FIRST)
+    (tmp_path / "token").unlink()
+    with pytest.raises(ApiError, match=r"service account cannot be used: .*/token: No such file"):
+        lead(api, FIRST)
+    monkeypatch.delenv("KUBERNETES_SERVICE_HOST", raising=False)
+    with pytest.raises(ApiError, match="runs in no pod"):
+        publish(replace(api.settings, api=None), SERVICE, FIRST, "me")
+
+
+@pytest.mark.parametrize("annotations", [{"trio-sentinel/config-epoch": "x"}, ["x"]])
+def test_a_slice_that_somebody_has_spoilt_ends_no_sentinel(api: MockApi, annotations: object) -> None:
+    lead(api, FIRST)
+    api.objects["endpointslices", SERVICE]["metadata"]["annotations"] = annotations
+    with pytest.raises(ApiError, match="has not the usual form"):
+        lead(api, FIRST)
+
+
+def test_a_service_without_ports_is_led_to_the_port_of_the_master(api: MockApi) -> None:
+    api.add_service(ports=None)
+    lead(api, FIRST)
+    assert api.objects["endpointslices", SERVICE]["ports"] == [{"port": 6379, "protocol": "TCP"}]
+
+
+def test_an_unknown_certificate_is_refused(api: MockApi, tmp_path: Path) -> None:
+    trustme.CA().cert_pem.write_to_path(str(tmp_path / "ca.crt"))
+    with pytest.raises(ApiError, match=r"gives no answer: .*certificate verify failed"):
+        lead(api, FIRST)
+    assert api.asked == []
+
+
+# ---------------------------------------------------------------- the task
+
+
+@define(eq=False)
+class FakeSentinel:
+    """As much of a running sentinel as the task uses."""
+
+    id: str = "me"
+    masters: tuple[str, ...] = ("orders",)
+    location: Location | None = None
+    problems: list[str | None] = Factory(list)
+    changed: trio.Event = Factory(trio.Event)
+    looked: int = 0
+
+    def locate(self, name: str) -> Location | None:
+        assert name == "orders"
+        self.looked += 1
+        return self.location
+
+    async def wait_change(self) -> None:
+        await self.changed.wait()
+
+    def move(self, location: Location | None) -> None:
+        self.location = location
+        self.changed.set()
+        self.changed = trio.Event()
+
+    def report_problem(self, what: HostProblemKind, detail: str | None) -> None:
+        assert what is HostProblemKind.SERVICE
+        if [detail] != self.problems[-1:]:
+            self.problems.append(detail)
+
+
+async def until(is_so: Callable[[], Any]) -> None:
+    with trio.fail_after(60):
+        while not is_so():
+            await trio.sleep(0.01)
+
+
+async def test_the_service_follows_the_master(api: MockApi, nursery: trio.Nursery) -> None:
+    sentinel = FakeSentinel()
+    nursery.start_soon(lead_clients, sentinel, api.settings, lambda level, text: None)
+    await until(lambda: sentinel.looked > 2)
+    assert api.asked == []  # nothing is written before the master is found
+    sentinel.move(FIRST)
+    await until(lambda: api.leads_to() == ["10.1.0.10"])
+    sentinel.move(None)
+    sentinel.move(replace(SECOND, config_epoch=4))
+    await until(lambda: api.leads_to() == ["10.1.0.11"])
+    assert sentinel.problems == [None]
+
+
+async def test_the_log_names_a_service_for_a_master_that_nobody_knows(api: MockApi, nursery: trio.Nursery) -> None:
+    said: list[str] = []
+    sentinel = FakeSentinel(masters=())
+    nursery.start_soon(lead_clients, sentinel, api.settings, lambda level, text: said.append(text))
+    await until(lambda: said)
+    assert said == ["The Service redis-master leads nowhere: no master orders is monitored"]
+
+
+async def test_an_api_server_that_hangs_delays_nobody_and_gets_the_newest_master(
+    api: MockApi, nursery: trio.Nursery, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(publishing, "ATTEMPT_S", 0.2)
+    api.hangs = threading.Event()
+    sentinel = FakeSentinel(location=FIRST)
+    nursery.start_soon(lead_clients, sentinel, api.settings, lambda level, text: None)
+    await until(lambda: sentinel.problems)
+    assert "has not answered within 0.2 s" in str(sentinel.problems)
+    monkeypatch.setattr(publishing, "ATTEMPT_S", 60)
+    sentinel.move(replace(SECOND, config_epoch=4))
+    api.hangs.set()
+    await until(lambda: sentinel.problems[-1] is None)
+    assert api.leads_to() == ["10.1.0.11"]
+
+
+async def test_a_master_that_is_found_again_where_it_was_is_published_if_that_had_failed(
+    api: MockApi, nursery: trio.Nursery
+) -> None:
+    api.refuses = 403
+    sentinel = FakeSentinel(location=FIRST)
+    nursery.start_soon(lead_clients, sentinel, api.settings, lambda level, text: None)
+    await until(lambda: sentinel.problems)
+    sentinel.move(None)
+    api.refuses, looked = 0, sentinel.looked
+    await until(lambda: sentinel.looked > looked + 8)  # the next attempt is due, and there is nothing to write
+    sentinel.move(FIRST)
+    await until(lambda: api.leads_to() == ["10.1.0.10"])
+
+
+async def test_a_sentinel_that_is_the_last_to_hear_of_a_failover_has_no_problem(
+    api: MockApi, nursery: trio.Nursery
+) -> None:
+    lead(api, replace(SECOND, config_epoch=4))
+    sentinel = FakeSentinel(location=FIRST)
+    nursery.start_soon(lead_clients, sentinel, api.settings, lambda level, text: None)
+    await until(lambda: len(api.asked) > 5)
+    sentinel.move(replace(SECOND, config_epoch=4))
+    await until(lambda: sentinel.problems)
+    assert sentinel.problems == [None]

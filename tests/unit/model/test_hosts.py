@@ -1,0 +1,43 @@
+"""What is wrong with an announced address."""
+
+from __future__ import annotations
+
+import pytest
+
+from trio_sentinel.model.diagnosis.hosts import fault_of, shown
+
+
+@pytest.mark.parametrize(
+    ("host", "fault"),
+    [
+        ("10.0.0.3", None),
+        ("fd00::1", None),
+        ("redis-1.redis.svc", None),
+        ("3com", None),
+        ("", "it is empty"),
+        (" 10.0.0.3", "it has a space beside the address"),
+        ("0.0.0.0", "it means no machine"),
+        ("::", "it means no machine"),
+        ("$POD_IP", "a variable was not filled in"),
+        ("${POD_IP}", "a variable was not filled in"),
+        ("10.0.0.1:26379", "it contains a port, which has a line of its own"),
+        ("[fd00::1]:26379", "it contains a port, which has a line of its own"),
+        ("10.0.0.300", "it is neither an IP address nor a host name"),
+        ("a host", "it is neither an IP address nor a host name"),
+    ],
+)
+def test_the_fault_is_named(host: str, fault: str | None) -> None:
+    assert fault_of(host) == fault
+
+
+def test_a_name_is_a_fault_only_where_names_are_not_resolved() -> None:
+    assert fault_of("redis-1", names=False) == "it is a host name, and resolve-hostnames is off"
+
+
+def test_what_others_chose_is_printed_safely() -> None:
+    assert [shown(text) for text in ("10.0.0.1", " x", "a\x1b[2J", "x" * 500)] == [
+        "10.0.0.1",
+        "' x'",
+        r"'a\x1b[2J'",
+        "x" * 64,
+    ]

@@ -1,0 +1,276 @@
+"""What the ledger records, and what follows from it: the trial of a restarted master, waiting, and the handover."""
+
+from __future__ import annotations
+
+from itertools import pairwise
+
+import pytest
+from msgspec.structs import replace
+
+from tests.unit.model.given import DOWN_AFTER_MS, MASTER, NAME, R1, R2, Given, given, master_info, replica_info
+from trio_sentinel.model import effects as fx
+from trio_sentinel.model import events as e
+from trio_sentinel.model import inputs as i
+from trio_sentinel.model.data.ledger import Fork, Point, Timeline, note_fork
+from trio_sentinel.model.data.ranking import WAIT_MS
+from trio_sentinel.model.operator.override_kinds import Pause
+from trio_sentinel.model.values import Address, Origin
+
+OLD, NEW = "a" * 40, "b" * 40
+NO_LINK = {"master_link_up": False, "master_link_down_ms": 0}
+RESTARTED = {"master_link_up": False, "master_link_down_ms": -1000, "uptime_ms": 0}
+
+
+def deployment(*, replicas: int = 2, **more: object) -> Given:
+    """All servers are at offset 1000 of OLD. The other sentinels agree with whatever this one finds."""
+    kit, alike = given(replicas=replicas), {"replid": OLD, "keys": 5, **more}
+    kit.info(MASTER, master_info(run_id="0" * 40, replicas=(R1, R2)[:replicas], **alike))
+    for address in kit.master.replicas:
+        kit.info(address, replica_info(run_id=kit.master.replicas[address].run_id, **alike))
+    kit.wait(10_000)
+    kit.agree()
+    return kit
+
+
+def reports(kit: Given, address: Address, **changes: object) -> None:
+    """From now on the INFO of a server has these values."""
+    kit.servers[address].info = replace(kit.servers[address].info, **changes)
+
+
+def restarts(kit: Given, address: Address, **changes: object) -> None:
+    kit.lose(address)
+    reports(kit, address, **({"run_id": f"{kit.now_ms}{address.host}".ljust(40, "0"), "uptime_ms": 0} | changes))
+    kit.find(address)
+
+
+def promoted(kit: Given) -> list[Address]:
+    return [event.address for event in kit.log if isinstance(event, e.PromotionSent)]
+
+
+def warnings(kit: Given) -> list[str]:
+    return [event.warning for event in kit.log if isinstance(event, e.HistoryFound) and event.warning]
+
+
+def falls_behind(kit: Given, address: Address) -> None:
+    """The master and the other replica go on to offset 5000 without it."""
+    reports(kit, address, master_link_up=False, master_link_down_ms=1000)
+    others = tuple(one for one in kit.master.replicas if one != address)
+    reports(kit, MASTER, written_offset=5000, replicas=others)
+    for one in others:
+        reports(kit, one, repl_offset=5000)
+    kit.wait(11_000)
+
+
+# ---------------------------------------------------------------- the order
+
+
+def test_a_replica_that_has_taken_the_new_id_before_it_reached_the_fork_is_behind() -> None:
+    forks: dict[str, Fork] = {}
+    for second_repl_offset in (881, 901, 871):  # as replicas and the master report it
+        note_fork(forks, NEW, OLD, second_repl_offset)
+    timeline = Timeline([OLD, NEW], forks)
+    ascending = [Point("unknown", 9000), Point(NEW, 880), Point(OLD, 900), Point(OLD, 2000), Point(NEW, 901)]
+    assert all(timeline.position(less) < timeline.position(more) for less, more in pairwise(ascending))
+    assert timeline.missing(Point(NEW, 950), Point(OLD, 2000)) == 1100
+    assert timeline.missing(Point(NEW, 950), Point("unknown", 1)) is None
+
+
+# ---------------------------------------------------------------- the record
+
+
+def test_a_healthy_deployment_saves_nothing() -> None:
+    kit = deployment()
+    for offset in range(2000, 12_000, 1000):
+        reports(kit, MASTER, written_offset=offset)
+        assert not kit.wait(10_000).has(fx.SaveConfig)
+
+
+def test_a_replica_that_the_master_goes_on_without_is_recorded_until_it_is_back() -> None:
+    kit = deployment()
+    falls_behind(kit, R2)
+    assert kit.disk.masters[0].ledger.out_of_sync == ((R2, Point(OLD, 1000)),)
+    assert not kit.wait(60_000).has(fx.SaveConfig)
+    reports(kit, R2, master_link_up=True, master_link_down_ms=0)
+    reports(kit, MASTER, replicas=(R1, R2))
+    kit.wait(11_000)
+    assert kit.disk.masters[0].ledger.out_of_sync == ()
+
+
+@pytest.mark.parametrize("sentinel_too", [False, True])
+@pytest.mark.parametrize(("behind", "complete"), [(R1, R2), (R2, R1)])
+def test_after_a_power_failure_the_append_only_file_of_the_in_sync_replica_wins(behind, complete, sentinel_too) -> None:
+    kit = deployment(aof_bytes=700)
+    falls_behind(kit, behind)
+    kit.lose(MASTER)
+    for address in (R1, R2):
+        kit.lose(address)
+        reports(kit, address, run_id=address.host.ljust(40, "9"), replid=address.host, repl_offset=1, **RESTARTED)
+        reports(kit, address, uptime_ms=None)
+        kit.servers[address].reachable = True
+    if sentinel_too:
+        kit.restart()
+    kit.wait(DOWN_AFTER_MS + WAIT_MS + 1000)
+    assert promoted(kit) == [complete]
+
+
+# ---------------------------------------------------------------- a restarted master
+
+
+@pytest.mark.parametrize(
+    ("aof_bytes", "stays"),
+    [(100_700, True), (100_000, True), (50_000, False), (700, False), (200, False)],
+    ids=["complete", "without the hellos", "half of the writes", "none of them", "an older file"],
+)
+def test_the_length_of_its_append_only_file_proves_what_a_master_has(aof_bytes: int, stays: bool) -> None:
+    """The replicas have received 100,000 bytes since its last INFO, when that file had 700."""
+    kit = deployment(aof_bytes=700)
+    kit.wait(4000)
+    for address in (R1, R2):
+        reports(kit, address, repl_offset=101_000, aof_bytes=100_700, **NO_LINK)
+    restarts(kit, MASTER, replid=NEW, written_offset=0, aof_bytes=aof_bytes)
+    assert (promoted(kit), kit.master.ledger.newest) == (([], NEW) if stays else ([R1], OLD))
+
+
+@pytest.mark.parametrize(("aof_bytes", "stays"), [(20_700, True), (10_000, False)])
+def test_published_messages_are_no_lost_writes(aof_bytes: int, stays: bool) -> None:
+    """Of the 100,000 bytes that the replicas have received, 20,000 are in their append-only files."""
+    kit = deployment(aof_bytes=700)
+    kit.wait(4000)
+    for address in (R1, R2):
+        reports(kit, address, repl_offset=101_000, aof_bytes=20_700, **NO_LINK)
+    restarts(kit, MASTER, replid=NEW, written_offset=0, aof_bytes=aof_bytes)
+    kit.wait(3000)
+    assert (promoted(kit), kit.master.ledger.newest) == (([], NEW) if stays else ([R1], OLD))
+
+
+@pytest.mark.parametrize(("written", "stays"), [(1200, False), (900_000, True)])
+def test_a_master_that_has_written_more_than_it_lost_stays(written: int, stays: bool) -> None:
+    kit = deployment(replicas=1)
+    kit.lose(R1)
+    restarts(kit, MASTER, replid=NEW, replid2=OLD, replid2_until=901, written_offset=written)
+    reports(kit, R1, **NO_LINK)
+    kit.find(R1)
+    assert promoted(kit) == ([] if stays else [R1])
+
+
+def test_an_empty_master_is_replaced_however_late_the_data_comes_back() -> None:
+    kit = deployment(replicas=1)
+    kit.lose(R1)
+    restarts(kit, MASTER, replid=NEW, written_offset=0, keys=0, replicas=())
+    kit.wait(10 * WAIT_MS)
+    restarts(kit, R1, **RESTARTED)
+    assert promoted(kit) == [R1]
+
+
+@pytest.mark.parametrize(("loaded_keys", "stays"), [(0, False), (5, True)])
+def test_an_out_of_sync_replica_replaces_an_unknown_master_only_if_that_had_no_file(loaded_keys, stays) -> None:
+    kit = deployment(replicas=1)
+    falls_behind(kit, R1)
+    restarts(kit, MASTER, replid=NEW, written_offset=0, keys=5, loaded_keys=loaded_keys)
+    assert promoted(kit) == ([] if stays else [R1])
+    assert ("with data of unknown age" in "".join(warnings(kit))) is stays
+
+
+def test_during_a_pause_a_master_keeps_older_data_and_the_log_says_so() -> None:
+    kit = deployment()
+    kit.ask(
+        lambda n: i.StandingOrderAsked(
+            request=n, what=Pause(master=NAME), length_ms=60_000, origin=Origin(), wall_ms=kit.wall_ms
+        )
+    )
+    kit.servers[R1].info = replace(kit.servers[R1].info, repl_offset=1300)  # written since the last INFO
+    restarts(kit, MASTER, replid=NEW, replid2=OLD, replid2_until=401, written_offset=400)
+    kit.wait(120_000)
+    assert not [event for event in kit.log if isinstance(event, e.WentDown)]
+    (warning,) = warnings(kit)
+    assert "without at least 900 bytes" in warning
+    assert "failovers are paused" in warning
+
+
+@pytest.mark.parametrize("in_sync", [True, False])
+def test_a_loading_master_is_replaced_after_down_after_by_an_in_sync_replica_only(in_sync: bool) -> None:
+    kit = deployment(replicas=1)
+    reports(kit, R1, **(NO_LINK if in_sync else RESTARTED))
+    kit.servers[MASTER].pong = "LOADING"
+    restarts(kit, MASTER, replid=NEW, loading=True)
+    assert not kit.wait(DOWN_AFTER_MS - 1000).has(e.WentDown)
+    kit.wait(1000 if in_sync else 10 * WAIT_MS)
+    assert promoted(kit) == ([R1] if in_sync else [])
+
+
+# ---------------------------------------------------------------- waiting for a better server
+
+
+def test_an_out_of_sync_replica_waits_for_the_one_in_sync_and_that_one_is_promoted() -> None:
+    kit = deployment()
+    falls_behind(kit, R1)
+    kit.lose(R2)
+    kit.master_down()
+    assert not kit.wait(WAIT_MS - 3000).has(e.FailoverStarted)
+    kit.find(R2)
+    assert promoted(kit) == [R2]
+
+
+def test_the_wait_ends_and_an_operator_need_not_wait() -> None:
+    for forced in (False, True):
+        kit = deployment(replicas=1)
+        falls_behind(kit, R1)
+        kit.master_down()
+        kit.wait(WAIT_MS - 1000)
+        assert not promoted(kit)
+        if forced:
+            kit.failover()
+        kit.wait(500 if forced else 1100)
+        assert promoted(kit) == [R1]
+
+
+def test_in_a_cold_start_the_wait_runs_from_the_start_of_the_replica() -> None:
+    kit = deployment(replicas=1)
+    kit.lose(R1)
+    kit.master_down()
+    kit.wait(10 * WAIT_MS)
+    restarts(kit, R1, **RESTARTED)
+    assert not kit.wait(10_000).has(e.PromotionSent)
+    restarts(kit, MASTER, replid=NEW, replid2=OLD, replid2_until=3001, written_offset=3000)
+    kit.wait(2 * WAIT_MS)
+    assert (promoted(kit), kit.master.s_down, kit.master.ledger.newest) == ([], False, NEW)
+
+
+def test_the_wait_for_a_master_that_refused_our_password_begins_when_it_stops() -> None:
+    kit = deployment(replicas=1)
+    restarts(kit, R1, **RESTARTED)
+    reports(kit, R1, uptime_ms=None)
+    kit.servers[MASTER].pong = "NOAUTH Authentication required."
+    kit.hear(i.AccessDenied(kit.master.link(), "WRONGPASS invalid username-password pair"))
+    kit.wait(10 * WAIT_MS)
+    kit.lose(MASTER)
+    kit.wait(WAIT_MS - 1000)
+    assert not promoted(kit)
+    kit.wait(3000)
+    assert promoted(kit) == [R1]
+
+
+def test_an_in_sync_replica_does_not_wait_for_one_that_is_not_known_to_have_more() -> None:
+    kit = deployment()
+    kit.lose(R1)
+    kit.master_down()
+    kit.wait(500)
+    assert promoted(kit) == [R2]
+
+
+# ---------------------------------------------------------------- replica-priority
+
+
+@pytest.mark.parametrize("lags", [False, True])
+def test_a_preferred_replica_that_lags_gets_the_master_by_a_switchover(lags: bool) -> None:
+    kit = deployment()
+    reports(kit, R2, priority=10, repl_offset=900 if lags else 1000)
+    kit.elected()
+    assert promoted(kit) == [R1 if lags else R2]
+    if lags:
+        kit.info(R1, master_info(run_id=kit.master.replicas[R1].run_id, replid=NEW, replid2=OLD, replid2_until=1001))
+        kit.info(R2, replica_info(R1, run_id=kit.master.replicas[R2].run_id, replid=NEW, priority=10))
+        for script in kit.peers.values():
+            script.says = (False, None, 0)
+        assert kit.wait(3000).one(e.FailoverStarted).order.to == R2
+        assert not kit.wait(120_000).has(e.FailoverStarted), "it is tried once"

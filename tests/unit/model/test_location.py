@@ -1,0 +1,97 @@
+"""A Service leads only to a server that has said itself that it is the master, and of which nothing else is heard."""
+
+from __future__ import annotations
+
+from tests.unit.model.given import MASTER, ME, NAME, P1, P2, R1, R2, Given, given, master_info, replica_info
+from trio_sentinel.model import inputs as i
+from trio_sentinel.model.location import Location, locate
+from trio_sentinel.model.values import Channel, ServerLink
+
+FIRST, SECOND, THIRD = "1" * 40, "2" * 40, "3" * 40
+
+
+def located(kit: Given) -> Location | None:
+    return locate(kit.engine.state, kit.engine.observations, kit.master, kit.now_ms)
+
+
+def identified() -> Given:
+    kit = given()
+    kit.info(MASTER, master_info(run_id=FIRST, replid="old", keys=40))
+    for address in (R1, R2):
+        kit.info(address, replica_info(run_id=SECOND if address == R1 else None, replid="old", keys=40))
+    return kit
+
+
+def test_the_master_is_found_once_its_process_is_known() -> None:
+    assert located(given()) is None
+    found = located(identified())
+    assert found is not None
+    assert (found.ip, found.run_id, found.config_epoch) == (MASTER.host, FIRST, 0)
+
+
+def test_a_server_without_a_connection_is_nowhere_until_it_has_said_again_who_it_is() -> None:
+    kit = identified()
+    kit.servers[MASTER].info = None
+    kit.hear(i.LinkLost(ServerLink(NAME, MASTER), Channel.COMMAND, "closed"))
+    assert located(kit) is None
+    kit.wait(1000)
+    assert kit.engine.observations.servers[NAME, MASTER].command.open
+    assert located(kit) is None
+    kit.info(MASTER, master_info(run_id=FIRST, replid="old", keys=40))
+    assert located(kit) is not None
+
+
+def test_a_master_that_was_started_again_waits_until_its_replicas_have_told_what_they_have() -> None:
+    kit = identified()
+    kit.wait(100)
+    kit.servers[R1].info = kit.servers[R2].info = None
+    kit.info(MASTER, master_info(run_id=THIRD, replid="new", keys=0))
+    assert located(kit) is None
+    kit.info(R2, replica_info(replid="old", keys=0, master_link_up=False))
+    assert located(kit) is None
+    kit.info(R1, replica_info(run_id=SECOND, replid="old", keys=40, master_link_up=False))
+    assert located(kit) is None  # the replica has what it lost, and takes its place
+    kit.info(R1, replica_info(run_id=SECOND, replid="old", keys=0, master_link_up=False))
+    assert located(kit) is not None
+
+
+def test_the_promoted_replica_is_told_with_its_own_epoch() -> None:
+    """Not sooner: another address under the old epoch would be a lie."""
+    kit = given()
+    kit.info(MASTER, master_info(run_id=FIRST))
+    kit.info(R1, replica_info(run_id=SECOND))
+    kit.wait(1)
+    kit.elected()
+    assert located(kit) is None
+    kit.saving = None
+    kit.info(R1, master_info(run_id=SECOND))
+    assert located(kit) is None
+    while kit.asked_to_save:
+        kit.save_answered()
+    found = located(kit)
+    assert found is not None
+    assert (found.address, found.run_id, found.config_epoch) == (R1, SECOND, kit.master.config_epoch)
+    assert found.config_epoch > 0
+
+
+def test_after_the_hello_of_another_sentinel_the_new_master_must_say_so_itself() -> None:
+    kit = identified()
+    kit.servers[R1].info = None
+    kit.hello(P1, epoch=5, config_epoch=5, master=R1)
+    assert located(kit) is None
+    kit.info(R1, replica_info(run_id=SECOND))
+    assert located(kit) is None  # it was read before the promotion
+    kit.info(R1, master_info(run_id=SECOND))
+    found = located(kit)
+    assert found is not None
+    assert (found.ip, found.config_epoch) == (R1.host, 5)
+
+
+def test_it_is_known_whether_most_sentinels_name_the_master() -> None:
+    kit = identified()
+    assert len(kit.master.peers) == 2, ME
+    assert not located(kit).agreed
+    kit.hello(P1, master=R1)
+    assert not located(kit).agreed
+    kit.hello(P2)
+    assert located(kit).agreed

@@ -1,0 +1,211 @@
+"""A sentinel whose file names a replica: somebody wrote the first file back, or copied a wrong address."""
+
+from __future__ import annotations
+
+import pytest
+from msgspec.structs import replace
+
+from tests.unit.model.given import MASTER, NAME, P1, P2, R1, R2, R3, Given, Server, given, master_info, replica_info
+from trio_sentinel.model import effects as fx
+from trio_sentinel.model import events as e
+from trio_sentinel.model import inputs as i
+from trio_sentinel.model.identity.belonging import CLAIM_MS
+from trio_sentinel.model.observations import Claim
+from trio_sentinel.model.values import Hello, ServerLink
+
+PROMOTED = {"run_id": "1" * 40, "replid": "1" * 40, "replid2": "2" * 40, "replid2_until": 500}
+
+
+def old_file(*, config_epoch: int = 0, peers: int = 0) -> Given:
+    """A sentinel that was started with the address of a server that is a replica of R1 now."""
+    kit = given(settled=False, replicas=0, peers=peers, config_epoch=config_epoch, epoch=config_epoch)
+    kit.servers[R1] = Server(info=master_info(replicas=(MASTER,), **PROMOTED))
+    kit.servers[MASTER].info = None
+    kit.wait(5000)
+    return kit
+
+
+FOLLOWS_R1 = replica_info(R1, replid="1" * 40)
+
+
+def test_the_master_of_a_replica_that_the_first_file_names_is_meant() -> None:
+    kit = old_file()
+    kit.engine.observations.servers[NAME, MASTER].was_leading = False
+    kit.info(MASTER, FOLLOWS_R1)
+    switched = kit.wait(1500).one(e.MasterSwitched)
+    assert (switched.old, switched.new, switched.config_epoch) == (MASTER, R1, 0)
+    assert kit.master.replicas.keys() == {MASTER}
+    assert not kit.wait(60_000).has(fx.Repoint)
+
+
+def test_a_master_that_was_made_a_replica_is_not_left_for_that() -> None:
+    """Somebody did that by hand, or a failover of others did: then their hello says so."""
+    kit = given()
+    assert not kit.info(MASTER, replica_info(R1)).has(e.MasterSwitched)
+
+
+def test_it_is_left_where_most_sentinels_name_the_new_master_and_nobody_tells_of_an_epoch() -> None:
+    """They were started after a handover whose leader died. Those that were not could never agree with them."""
+    kit = old_file(peers=2)
+    kit.engine.observations.servers[NAME, MASTER].was_leading = True
+    kit.hello(P1, master=R1)
+    assert not kit.info(MASTER, FOLLOWS_R1).has(e.MasterSwitched)
+    kit.hello(P2, master=R1)
+    assert kit.info(MASTER, FOLLOWS_R1).one(e.MasterSwitched).new == R1
+
+
+def test_it_is_not_left_under_an_epoch_that_others_know_while_no_sentinel_is_known_after_a_reset() -> None:
+    kit = old_file(config_epoch=4)
+    kit.engine.observations.servers[NAME, MASTER].was_leading = True
+    assert not kit.info(MASTER, FOLLOWS_R1).has(e.MasterSwitched)
+
+
+def test_it_is_left_where_the_only_other_sentinel_has_done_so() -> None:
+    """Neither of two can replace a master without the other."""
+    kit = old_file(peers=1)
+    kit.engine.observations.servers[NAME, MASTER].was_leading = True
+    assert not kit.info(MASTER, FOLLOWS_R1).has(e.MasterSwitched)
+    kit.hello(P1, master=R1)
+    assert kit.info(MASTER, FOLLOWS_R1).one(e.MasterSwitched).new == R1
+
+
+@pytest.mark.parametrize(
+    "changes",
+    [
+        {"master_link_up": False},
+        {"master_host": "redis-b"},
+        {"master_port": 0},
+        {"master_host": MASTER.host},
+    ],
+    ids=str,
+)
+def test_a_replica_that_has_no_master_itself_leads_nowhere(changes: dict[str, object]) -> None:
+    kit = old_file()
+    kit.engine.observations.servers[NAME, MASTER].was_leading = False
+    assert not kit.info(MASTER, replace(FOLLOWS_R1, **changes)).has(e.MasterSwitched)
+
+
+def test_a_replica_with_other_data_than_those_that_are_known_is_not_followed() -> None:
+    """The address in the old file belongs to another deployment now."""
+    kit = old_file()
+    kit.engine.observations.servers[NAME, MASTER].was_leading = False
+    kit.info(MASTER, replace(FOLLOWS_R1, master_link_up=False, replicas=(R2,)))
+    kit.servers[R2] = Server(info=replica_info(MASTER, replid="2" * 40))
+    kit.info(R2, replica_info(MASTER, replid="2" * 40))
+    assert not kit.info(MASTER, FOLLOWS_R1).has(e.MasterSwitched)
+
+
+def test_under_an_epoch_that_others_know_the_replica_needs_a_witness() -> None:
+    """Otherwise two addresses would be told under one epoch."""
+    kit = old_file(config_epoch=3, peers=2)
+    kit.engine.observations.servers[NAME, MASTER].was_leading = False
+    assert not kit.info(MASTER, FOLLOWS_R1).has(e.MasterSwitched)
+    kit.hello(P1, epoch=3, config_epoch=3, master=R2)
+    assert not kit.info(MASTER, FOLLOWS_R1).has(e.MasterSwitched)
+    kit.hello(P2, epoch=3, config_epoch=3, master=R1)
+    assert kit.info(MASTER, FOLLOWS_R1).one(e.MasterSwitched).config_epoch == 3
+
+
+def test_the_master_that_the_configured_server_follows_is_never_passed_over() -> None:
+    """All sentinels got an old file back, so nobody tells them of the healthy master. An election finds it."""
+    kit = given(config_epoch=3, epoch=3, replicas=3)
+    kit.agree()
+    kit.info(R1, master_info(replid="1" * 40, replicas=(MASTER, R2, R3)))
+    for address in (R2, R3):
+        kit.info(address, replica_info(R1, replid="1" * 40, repl_offset=10**6))
+    kit.info(MASTER, FOLLOWS_R1)
+    heard = kit.wait(40_000)
+    assert heard.all(e.PromotionSent)[0].address == R1
+
+
+def test_replicas_that_follow_each_other_in_a_ring_end_the_search() -> None:
+    kit = old_file()
+    kit.engine.observations.servers[NAME, MASTER].was_leading = False
+    ring = {MASTER: R1, R1: R2, R2: MASTER}
+    for address, leader in ring.items():
+        kit.servers[address] = Server(info=replica_info(leader, replid="1" * 40))
+    kit.info(MASTER, kit.servers[MASTER].info)
+    assert len(kit.wait(100_000).all(e.MasterSwitched)) < 3
+
+
+def test_the_master_of_others_is_not_followed() -> None:
+    """The address in the old file belongs to a replica of another deployment now, and its sentinels say so there."""
+    kit = old_file()
+    kit.engine.observations.servers[NAME, MASTER].was_leading = False
+    theirs = Hello(
+        host="10.7.0.3",
+        port=26379,
+        run_id=P1,
+        current_epoch=1,
+        master="other",
+        master_host=R1.host,
+        master_port=R1.port,
+        config_epoch=1,
+    )
+    kit.hear(i.HelloHeard(theirs, server=ServerLink(NAME, MASTER)))
+    assert not kit.info(MASTER, FOLLOWS_R1).has(e.MasterSwitched)
+
+
+def test_what_a_sentinel_of_others_said_long_ago_keeps_nobody_from_the_master() -> None:
+    kit = old_file()
+    observed = kit.engine.observations.servers[NAME, MASTER]
+    observed.was_leading, observed.claim = False, Claim(R3, "other", kit.now_ms)
+    assert not kit.info(MASTER, FOLLOWS_R1).has(e.MasterSwitched)
+    assert kit.wait(CLAIM_MS + 10_000).one(e.MasterSwitched).new == R1
+
+
+def test_a_majority_that_has_replaced_my_master_and_lost_its_files_is_followed_under_a_new_epoch() -> None:
+    """They take this sentinel for a stranger, and would never agree that its master is down."""
+    kit = given(config_epoch=3, epoch=3)
+    kit.info(R1, master_info(replid="1" * 40))
+    kit.info(MASTER, FOLLOWS_R1)
+    kit.hello(P1, master=R1)
+    assert not kit.wait(30_000).has(e.MasterSwitched), "it may not have heard of my epoch then"
+    kit.hello(P1, master=R1)
+    switched = kit.info(MASTER, FOLLOWS_R1).one(e.MasterSwitched)
+    assert (switched.new, switched.config_epoch) == (R1, 4)
+
+
+def test_a_master_that_waits_for_its_link_is_left_when_it_has_one() -> None:
+    kit = given(settled=False, replicas=0, quorum=1)
+    kit.servers[MASTER].info = replace(FOLLOWS_R1, master_link_up=False)
+    kit.servers[R1] = Server(info=master_info(**PROMOTED))
+    kit.restart()
+    kit.wait(60_000)
+    kit.info(MASTER, FOLLOWS_R1)
+    assert kit.wait(10_000).one(e.MasterSwitched).new == R1
+
+
+# ---------------------------------------------------------------- migration
+
+
+OLD_SERVICE = R3
+COMMANDS = (fx.Repoint, fx.Promote, fx.SayHello, fx.TryOrders)
+
+
+@pytest.mark.parametrize(
+    ("replicas", "source"),
+    [((R2,), PROMOTED), ((), {"run_id": "1" * 40, "replid": "1" * 40})],
+    ids=["replica", "alone"],
+)
+def test_the_source_of_a_migration_is_not_adopted_however_long_the_copying_takes(replicas, source) -> None:
+    kit = given(settled=False, replicas=0, peers=0, quorum=1)
+    kit.servers[OLD_SERVICE] = Server(info=master_info(replicas=(MASTER,), **source))
+    kit.servers[R2] = Server(info=replica_info(replid="1" * 40))
+    kit.servers[MASTER].info = replica_info(OLD_SERVICE, replid="1" * 40, replicas=replicas)
+    kit.restart()
+    heard = kit.wait(120_000)
+    kit.info(MASTER, master_info(replid="3" * 40, replid2="1" * 40, replid2_until=1001, replicas=replicas))
+    heard.effects += kit.wait(60_000).effects
+    assert not [event for event in kit.log if isinstance(event, e.MasterSwitched | e.WentDown)]
+    assert not [one for one in heard.effects if isinstance(one, COMMANDS) and one.link.address == OLD_SERVICE]
+    assert kit.master.replicas.keys() == set(replicas)
+
+
+def test_the_server_that_is_only_being_checked_is_never_saved_as_a_replica() -> None:
+    """Redis Sentinel would make it one."""
+    kit = old_file()
+    kit.engine.observations.servers[NAME, MASTER].was_leading = False
+    kit.servers[R1].reachable = False
+    assert kit.info(MASTER, FOLLOWS_R1).one(e.ReplicaFound).upstream
+    assert kit.disk.masters[0].replicas == ()

@@ -1,0 +1,158 @@
+"""Who may have newer data than a master that starts again, and who could take its place."""
+
+from __future__ import annotations
+
+import pytest
+from attrs import evolve
+
+from trio_sentinel.model.data.ledger import Point
+from trio_sentinel.model.values import Address
+from trio_sentinel.serve.rules import (
+    Lead,
+    Replica,
+    Standing,
+    can_take_over,
+    lead_of,
+    may_force,
+    replica_of_info,
+    replica_of_sentinel,
+    standing_of,
+)
+from trio_sentinel.serve.saved import Saved
+
+MASTER, OTHER = Address("10.0.0.1", 6379), Address("10.0.0.2", 6379)
+DUMP = Saved()
+"""A file that does not tell from when it is."""
+FOLLOWED = Replica(address=OTHER, unlinked_s=2, point=Point("h", 100), has_keys=True)
+"""It lost its link when the master died."""
+STARTED = Replica(address=OTHER, point=Point("h", 100), has_keys=True)
+"""It was started after the master had died, with the data of its own disk."""
+AWAY = Replica(address=OTHER, answers=False, away_s=600.0)
+
+
+def lead(replica: Replica, saved: Saved = DUMP, *, paused: bool = False) -> Lead:
+    return lead_of(Standing(address=MASTER, silent_s=2.0, paused=paused, replicas=(replica,)), replica, saved)
+
+
+def test_a_replica_that_followed_until_the_end_has_more_than_a_dump_without_a_position() -> None:
+    assert lead(FOLLOWED) is Lead.CERTAIN
+    assert lead(evolve(FOLLOWED, linked=True, unlinked_s=None)) is Lead.CERTAIN, "it has not noticed the end yet"
+
+
+def test_a_replica_that_lost_its_link_long_before_has_less() -> None:
+    assert not lead(evolve(FOLLOWED, unlinked_s=600))
+
+
+def test_after_a_power_failure_of_all_the_master_has_most() -> None:
+    assert not lead(STARTED)
+
+
+@pytest.mark.parametrize(
+    "replica", [STARTED, evolve(STARTED, priority=0), evolve(STARTED, has_keys=False, loading=True), AWAY]
+)
+def test_a_master_without_data_never_overwrites_a_replica_that_has_or_may_have_some(replica: Replica) -> None:
+    assert lead(replica, Saved(any=False)) is Lead.CERTAIN
+
+
+def test_at_the_very_first_start_the_master_does_not_wait() -> None:
+    assert not lead(evolve(STARTED, has_keys=False), Saved(any=False))
+
+
+def test_the_position_in_the_dump_of_the_master_shows_whether_it_has_all() -> None:
+    """As after an orderly stop. After a power failure of all, another server may have the newest dump."""
+    for replica in (FOLLOWED, STARTED, evolve(FOLLOWED, unlinked_s=600)):
+        assert not lead(replica, Saved(history="h", offset=100))
+        assert lead(replica, Saved(history="h", offset=99)) is Lead.CERTAIN
+    assert lead(FOLLOWED, Saved(history="other", offset=200)) is Lead.CERTAIN
+    assert lead(evolve(STARTED, replid2=("older", 51)), Saved(history="older", offset=40)) is Lead.CERTAIN
+
+
+def test_a_master_with_a_dump_waits_a_while_for_a_replica_that_stopped_together_with_it() -> None:
+    assert lead(evolve(AWAY, away_s=3.0)) is Lead.POSSIBLE
+    assert not lead(AWAY)
+
+
+def test_while_failovers_are_paused_a_master_with_a_log_of_its_writes_goes_on() -> None:
+    assert lead(FOLLOWED, Saved(is_log=True)) is Lead.POSSIBLE
+    assert not lead(FOLLOWED, Saved(is_log=True), paused=True)
+    assert lead(FOLLOWED, Saved(any=False, is_log=True), paused=True) is Lead.CERTAIN, "it has lost its disk"
+    assert lead(FOLLOWED, paused=True) is Lead.CERTAIN, "an old dump lacks writes"
+
+
+def test_a_replica_that_sentinels_never_promote_does_not_keep_a_master_with_data_waiting() -> None:
+    assert not lead(evolve(FOLLOWED, priority=0))
+
+
+def test_a_replica_that_is_being_promoted_is_waited_for() -> None:
+    assert lead(Replica(address=OTHER, is_master=True)) is Lead.POSSIBLE
+
+
+def test_no_failover_is_forced_to_a_restarted_replica_while_another_one_is_away() -> None:
+    assert may_force(Standing(address=MASTER, replicas=(STARTED,)), [STARTED])
+    assert not may_force(Standing(address=MASTER, replicas=(STARTED, AWAY)), [STARTED])
+    assert may_force(Standing(address=MASTER, replicas=(FOLLOWED, AWAY)), [FOLLOWED])
+
+
+@pytest.mark.parametrize(
+    ("replica", "can"),
+    [
+        (evolve(FOLLOWED, linked=True), True),
+        (STARTED, True),
+        (evolve(STARTED, answers=False), False),
+        (evolve(FOLLOWED, is_master=True), False),
+        (evolve(FOLLOWED, linked=True, priority=0), False),
+    ],
+)
+def test_who_can_take_over_from_a_master_that_runs(replica: Replica, can: bool) -> None:
+    assert can_take_over(replica) is can
+
+
+def test_stock_sentinels_are_told_only_long_before_they_find_the_master_dead_themselves() -> None:
+    standing = Standing(address=MASTER, silent_s=1.0, down_after_ms=5000, is_stock=True)
+    assert may_force(standing, ())
+    assert may_force(evolve(standing, silent_s=9.0, is_stock=False), ())
+    assert not may_force(evolve(standing, silent_s=3.0), ())
+    assert not may_force(evolve(standing, down_after_ms=1000), ())
+    assert not may_force(evolve(standing, failing_over=True), ())
+    assert not may_force(evolve(standing, paused=True), ())
+
+
+INFO = {
+    "role": "slave",
+    "uptime_in_seconds": "50",
+    "master_link_status": "down",
+    "master_link_down_since_seconds": "3",
+    "slave_repl_offset": "99",
+    "master_replid": "h",
+    "slave_priority": "7",
+    "db0": "keys=1,expires=0",
+}
+
+
+def test_info_of_a_replica() -> None:
+    assert replica_of_info(OTHER, INFO) == Replica(
+        address=OTHER, unlinked_s=3, priority=7, point=Point("h", 99), has_keys=True
+    )
+    assert replica_of_info(OTHER, INFO | {"master_link_status": "up"}).linked
+
+
+@pytest.mark.parametrize("since", ["-1", "1790000000"])
+def test_a_replica_that_never_had_a_link_says_so_in_two_ways(since: str) -> None:
+    """The second one is that of old servers: the seconds since 1970."""
+    assert replica_of_info(OTHER, INFO | {"master_link_down_since_seconds": since}).unlinked_s is None
+
+
+def test_where_a_replica_cannot_be_asked_the_sentinel_tells_what_it_knows() -> None:
+    fields = {"ip": OTHER.host, "port": "6379", "flags": "slave", "master-link-status": "err"}
+    told = replica_of_sentinel(fields | {"master-link-down-time": "4000"})
+    assert told == Replica(address=OTHER, answers=False, unlinked_s=4)
+    assert replica_of_sentinel(fields | {"flags": "s_down,slave,disconnected", "last-ok-ping-reply": "600000"}) == AWAY
+
+
+def test_the_answer_of_a_sentinel() -> None:
+    fields = {"ip": MASTER.host, "port": "6379", "flags": "master,failover_in_progress"}
+    fields |= {"last-ok-ping-reply": "1500", "down-after-milliseconds": "5000"}
+    standing = standing_of(fields, [STARTED])
+    assert standing == Standing(
+        address=MASTER, silent_s=1.5, down_after_ms=5000, failing_over=True, replicas=(STARTED,)
+    )

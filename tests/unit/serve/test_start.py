@@ -1,0 +1,93 @@
+"""What a server starts as, while the sentinels say one thing after the other."""
+
+from __future__ import annotations
+
+import trio
+from attrs import evolve
+from trio.testing import MockClock
+
+from tests.unit.serve.fakes import CONF, FOLLOWER, ME, OTHER, FakeSentinels
+from trio_sentinel.model.values import Address
+from trio_sentinel.serve.rules import Standing
+from trio_sentinel.serve.server_conf import ServerConf
+from trio_sentinel.serve.start import find_master
+
+
+async def found(sentinels: FakeSentinels, timeout_s: float = 60, conf: ServerConf = CONF) -> Address | None:
+    return await find_master(sentinels, conf, timeout_s, sentinels.write)
+
+
+async def test_a_server_follows_the_master_that_the_sentinels_name(autojump_clock: MockClock) -> None:
+    sentinels = FakeSentinels()
+    sentinels.name_master(OTHER)
+    assert await found(sentinels) == OTHER
+
+
+async def test_the_server_that_they_name_is_the_master_where_nobody_has_more(autojump_clock: MockClock) -> None:
+    sentinels = FakeSentinels(now=Standing(address=ME))
+    assert await found(sentinels) is None
+    assert not sentinels.orders
+
+
+async def test_a_master_that_crashed_is_replaced_and_follows(autojump_clock: MockClock) -> None:
+    sentinels = FakeSentinels()
+    async with trio.open_nursery() as nursery:
+
+        async def replace() -> None:
+            await trio.sleep(5)
+            sentinels.name_master(OTHER)
+
+        nursery.start_soon(replace)
+        assert await found(sentinels) == OTHER
+    assert set(sentinels.orders) == {"FAILOVER mymaster"}
+
+
+def with_dump(folder) -> ServerConf:
+    (folder / "dump.rdb").write_bytes(b"REDIS0010")
+    return evolve(CONF, dump=str(folder / "dump.rdb"))
+
+
+async def test_where_no_replica_is_known_to_have_more_the_master_goes_on_in_time(autojump_clock, tmp_path) -> None:
+    sentinels = FakeSentinels(obey=lambda _: "NOGOODSLAVE none")
+    began = trio.current_time()
+    assert await found(sentinels, 60, with_dump(tmp_path)) is None
+    assert 60 <= trio.current_time() - began < 65
+    assert "its own data" in sentinels.log[-1]
+
+
+async def test_a_master_with_less_than_a_replica_waits_for_an_operator(autojump_clock, tmp_path) -> None:
+    conf = evolve(CONF, dump=str(tmp_path / "dump.rdb"))
+    sentinels = FakeSentinels(now=Standing(address=ME, paused=True, replicas=(FOLLOWER,)))
+    with trio.move_on_after(3600) as waiting:
+        await found(sentinels, 60, conf)
+    assert waiting.cancelled_caught
+    (line,) = sentinels.log
+    assert "trio-sentinel resume mymaster" in line
+    assert line.endswith(f"touch {tmp_path}/force-master.signal")
+    (tmp_path / "force-master.signal").touch()
+    assert await found(sentinels, 60, conf) is None
+
+
+async def test_a_replica_that_can_no_longer_be_promoted_keeps_the_master_waiting_no_longer(
+    autojump_clock, tmp_path
+) -> None:
+    sentinels = FakeSentinels()
+
+    def obey(_: str) -> str:
+        sentinels.now = evolve(sentinels.now, replicas=(evolve(FOLLOWER, priority=0),))
+        return ""
+
+    sentinels.obey = obey
+    began = trio.current_time()
+    assert await found(sentinels, conf=with_dump(tmp_path)) is None
+    assert trio.current_time() - began < 5
+
+
+async def test_without_sentinels_a_server_waits_and_says_why(autojump_clock: MockClock) -> None:
+    sentinels = FakeSentinels()
+    sentinels.name_master(None)
+    with trio.move_on_after(600) as waiting:
+        await found(sentinels)
+    assert waiting.cancelled_caught
+    assert 10 < len(sentinels.log) < 30, "not a line each second"
+    assert "not asked yet" in sentinels.log[0]

@@ -1,0 +1,87 @@
+"""Which server has which role, as load balancers ask."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+from tests.unit.web.http import NOBODY, open_port
+from trio_sentinel.reports.status import FailoverReport, InstanceState, MasterReport, ReplicaReport
+from trio_sentinel.web.access import Refused
+from trio_sentinel.web.roles import CHECKS, address_of, size_of
+
+
+def replica(address: str, *, state: InstanceState = "ok", up: bool = True, lag: int | None = 0) -> ReplicaReport:
+    return ReplicaReport(address=address, state=state, link="up" if up else "down", lag_bytes=lag, promotable=True)
+
+
+MASTER = MasterReport(
+    name="m",
+    address="a:1",
+    state="ok",
+    quorum=2,
+    failover=FailoverReport(possible=True),
+    replicas=(
+        replica("b:1", lag=1024),
+        replica("silent:1", state="down"),
+        replica("alone:1", up=False),
+        replica("new:1", lag=None),
+    ),
+)
+
+
+@pytest.mark.parametrize(
+    ("address", "lag", "roles"),
+    [
+        ("a:1", None, {"primary", "read-only"}),
+        ("a:1", 0, {"primary", "read-only"}),
+        ("b:1", None, {"replica", "read-only"}),
+        ("b:1", 1024, {"replica", "read-only"}),
+        ("b:1", 1023, set()),
+        ("new:1", None, {"replica", "read-only"}),
+        ("new:1", 1024, set()),
+        ("silent:1", None, set()),
+        ("alone:1", None, set()),
+        ("stranger:1", None, set()),
+    ],
+)
+def test_a_server_has_the_roles_that_the_sentinel_sees(address: str, lag: int | None, roles: set[str]) -> None:
+    assert {role for role, why_not in CHECKS.items() if why_not(MASTER, address, lag) is None} == roles
+
+
+def test_a_promoted_replica_is_no_replica_any_more() -> None:
+    """From the promotion to the switch it is still among the replicas of the old master."""
+    promoted = MasterReport(
+        name="m", address="b:1", state="failover", quorum=2, failover=MASTER.failover, replicas=MASTER.replicas
+    )
+    assert {role for role, why_not in CHECKS.items() if why_not(promoted, "b:1", None) is None} == {
+        "primary",
+        "read-only",
+    }
+
+
+def test_haproxy_can_tell_the_address_in_its_own_header() -> None:
+    state = "UP; address=10.0.0.1; port=6379; name=master/server1; node=lb; weight=1/1; scur=0/0; qcur=0"
+    assert address_of({}, {"x-haproxy-server-state": state}) == "10.0.0.1:6379"
+    assert address_of({}, {"x-haproxy-server-state": "UP; address=::1; port=6379"}) == "[::1]:6379"
+    assert address_of({"address": "a:1"}, {"x-haproxy-server-state": state}) == "a:1"
+    with pytest.raises(Refused, match=r"\?address=HOST:PORT"):
+        address_of({}, {})
+
+
+def test_a_lag_is_written_as_in_patroni() -> None:
+    assert [size_of(text) for text in ("1", "16kB", "64MB", "1GB")] == [1, 16 << 10, 64 << 20, 1 << 30]
+    with pytest.raises(Refused, match="such as"):
+        size_of("much")
+
+
+async def test_a_check_is_answered_to_get_head_and_options(tmp_path: Path) -> None:
+    async with open_port(tmp_path) as port:
+        for address, status in ((f"127.0.0.1:{NOBODY}", 200), ("127.0.0.1:8", 503)):
+            path = f"/masters/mymaster/primary?address={address}"
+            answers = {method: await port.ask(path, method) for method in ("GET", "HEAD", "OPTIONS")}
+            assert {method: answer.status for method, answer in answers.items()} == dict.fromkeys(answers, status)
+            assert [bool(answer.body) for answer in answers.values()] == [True, False, False]
+        assert (await port.ask("/masters/other/primary?address=a:1")).status == 503
+        assert (await port.ask("/masters/mymaster/primary?address=a:1", "POST")).status == 405

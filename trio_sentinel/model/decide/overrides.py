@@ -1,0 +1,156 @@
+"""Overrides (``model/operator/``) that are set, withdrawn, heard from other sentinels, or expired."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from trio_sentinel.model.diagnosis.reasons import Code, Reason
+from trio_sentinel.model.diagnosis.refusals import Refusal, Refused
+from trio_sentinel.model.events import Event, StandingOrderEnded, StandingOrderExpired, StandingOrderTaken
+from trio_sentinel.model.inputs import StandingOrderAsked, StandingOrderEndAsked, StandingOrdersHeard
+from trio_sentinel.model.operator.override_kinds import (
+    MAX_LENGTH_MS,
+    MAX_ORDERS,
+    MIN_LENGTH_MS,
+    MOST_AHEAD_MS,
+    REMEMBERED_MS,
+    Drain,
+    Forget,
+    Known,
+    StandingOrder,
+    What,
+)
+from trio_sentinel.model.operator.overrides import in_force
+from trio_sentinel.model.situation import Situation
+from trio_sentinel.model.state import Master, Peer, Replica
+from trio_sentinel.model.values import Millis, Origin
+
+MAX_NAMED = 10
+"""At most this many known machines are named to somebody who asks for another one."""
+
+
+def give(s: Situation, asked: StandingOrderAsked) -> tuple[Event, ...] | Refusal | Refused:
+    """An operator gives an order. One about the same thing is replaced."""
+    if (refusal := _refusal(s, asked.what)) is not None:
+        return refusal
+    if not MIN_LENGTH_MS <= asked.length_ms <= MAX_LENGTH_MS:
+        return Refusal.BAD_LENGTH
+    order = _new(s, asked.what, asked.origin, asked.wall_ms, asked.length_ms)
+    events = tuple(_taken(s, order, s.now_ms + asked.length_ms))
+    return events or Refusal.TOO_MANY_ORDERS
+
+
+def _refusal(s: Situation, what: What) -> Refusal | Refused | None:
+    """Why an order would have no sense."""
+    if isinstance(what, Drain) and in_force(s, what) is None:
+        return _nobody_there(s, what)
+    if what.master is None:
+        return None
+    master = s.state.masters.get(what.master)
+    if master is None:
+        return Refusal.NO_SUCH_MASTER
+    if isinstance(what, Forget) and in_force(s, what) is None:
+        member: Replica | Peer | None = None if what.replica is None else master.replicas.get(what.replica)
+        if what.sentinel is not None:
+            member = master.peers.get(what.sentinel)
+        if member is None:
+            return Refusal.NOT_KNOWN
+        if not member.s_down:
+            return Refusal.NOT_DOWN
+        up = 1 + sum(1 for peer in master.peers.values() if not peer.s_down)
+        if what.sentinel is not None and up <= master.voters // 2:
+            return _may_be_cut_off(master, up)
+    return None
+
+
+def _may_be_cut_off(master: Master, up: int) -> Refused:
+    """With fewer sentinels, fewer must vote: a side that is cut off could replace the master alone."""
+    text = f"Only {up} of {master.voters} sentinels are up here, and this side may be the one that is cut off"
+    hint = "If the others are gone for good, start new ones first"
+    return Refused(Reason(code=Code.NO_MAJORITY.value, text=text, hint=hint))
+
+
+def _nobody_there(s: Situation, what: Drain) -> Refused | None:
+    """Why a machine, or one server there, cannot be meant. A misspelt name must not seem to be safe to stop, nor the
+    port of a sentinel."""
+    masters = s.state.masters.values()
+    members = {one for master in masters for one in (master.address, *master.replicas)}
+    if not what.port:
+        members |= {peer.address for master in masters for peer in master.peers.values()}
+    if any(what.port in (0, one.port) and s.state.same_host(one.host, what.host) for one in members):
+        return None
+    known = sorted({str(one) if what.port else one.host for one in members})
+    more = f" and {len(known) - MAX_NAMED} more" if len(known) > MAX_NAMED else ""
+    text = "No server is known there" if what.port else "No server and no other sentinel is known on that machine"
+    hint = f"Known are {', '.join(known[:MAX_NAMED])}{more}" if known else ""
+    return Refused(Reason(code="unknown-machine", text=text, hint=hint))
+
+
+def take_back(s: Situation, asked: StandingOrderEndAsked) -> tuple[Event, ...] | Refusal:
+    """An operator takes an order back. That is known until nobody can have the old order any more."""
+    known = in_force(s, asked.what)
+    if known is None:
+        return Refusal.NOT_ORDERED
+    length_ms = max(REMEMBERED_MS, known.order.until_ms - asked.wall_ms, known.order.length_ms)
+    order = _new(s, asked.what, asked.origin, asked.wall_ms, min(length_ms, MAX_LENGTH_MS), over=True)
+    return tuple(_taken(s, order, s.now_ms + order.length_ms))
+
+
+def _new(
+    s: Situation, what: What, origin: Origin, wall_ms: Millis, length_ms: Millis, *, over: bool = False
+) -> StandingOrder:
+    known = s.state.standing.get(what)
+    return StandingOrder(
+        what=what,
+        given_at_ms=wall_ms if known is None else max(wall_ms, known.order.given_at_ms + 1),
+        by=s.state.my_id,
+        until_ms=wall_ms + length_ms,
+        length_ms=length_ms,
+        origin=origin,
+        over=over,
+    )
+
+
+def hear(s: Situation, heard: StandingOrdersHeard) -> Iterator[Event]:
+    """Take what is news in the orders of another sentinel."""
+    for order, left_ms in news(s, heard):
+        yield from _taken(s, order, s.now_ms + min(left_ms, order.length_ms, MAX_LENGTH_MS))
+
+
+def news(s: Situation, heard: StandingOrdersHeard) -> Iterator[tuple[StandingOrder, Millis]]:
+    """The orders of another sentinel that replace what is known here, and how long they hold. One that ends in this
+    moment is over here already, and would go to and fro."""
+    for order, left_ms in zip(heard.orders, heard.left_ms, strict=True):
+        known = s.state.standing.get(order.what)
+        if known is None or order.rank > known.order.rank:
+            if left_ms >= MIN_LENGTH_MS // 2 and order.given_at_ms <= heard.wall_ms + MOST_AHEAD_MS:
+                yield order, left_ms
+
+
+def _left_ms(order: StandingOrder, wall_ms: Millis) -> Millis:
+    return min(order.until_ms - wall_ms, order.length_ms, MAX_LENGTH_MS)
+
+
+def _taken(s: Situation, order: StandingOrder, ends_at_ms: Millis) -> Iterator[Event]:
+    """Nothing follows if there is no room for it."""
+    standing = s.state.standing
+    if order.what not in standing and len(standing) >= MAX_ORDERS:
+        over = [known for known in standing.values() if known.order.over]
+        if not over:
+            return
+        yield StandingOrderExpired(order=min(over, key=lambda known: known.ends_at_ms).order)
+    known = Known(order, s.now_ms, ends_at_ms)
+    yield StandingOrderEnded(known=known) if order.over else StandingOrderTaken(known=known, at_ms=s.now_ms)
+
+
+def restored(orders: tuple[StandingOrder, ...], wall_ms: Millis | None, now_ms: Millis) -> tuple[Known, ...]:
+    """Those orders of the file that have not ended. Without a wall clock they hold for their whole length."""
+    left = ((order, order.length_ms if wall_ms is None else _left_ms(order, wall_ms)) for order in orders)
+    return tuple(Known(order, now_ms, now_ms + min(left_ms, MAX_LENGTH_MS)) for order, left_ms in left if left_ms > 0)
+
+
+def check_ends(s: Situation) -> Iterator[Event]:
+    """The orders whose end has come."""
+    for known in s.state.standing.values():
+        if known.ends_at_ms <= s.now_ms:
+            yield StandingOrderExpired(order=known.order)

@@ -1,0 +1,1 @@
+"""Why something does not work, or would not: reasons, refusals and the next step."""

@@ -1,0 +1,50 @@
+"""Why the model refuses a request, as a value: the model raises exceptions only for defects of its own."""
+
+from __future__ import annotations
+
+import enum
+from typing import Final
+
+from msgspec import Struct
+
+from trio_sentinel.model.diagnosis.reasons import Code, Reason
+
+
+class Refusal(enum.Enum):
+    """Why a request was refused; the value is the error reply."""
+
+    NO_SUCH_MASTER = "ERR No such master with that name"
+    NO_SUCH_PEER = "ERR No such sentinel is known for that master"
+    DUPLICATE_MASTER = "ERR Duplicate master name."
+    IN_PROGRESS = "INPROG Failover already in progress"
+    NO_GOOD_REPLICA = "NOGOODSLAVE No suitable replica to promote"
+    NO_HANDOVER = "NOGOODPRIMARY Primary does not support FAILOVER command"
+    NO_MORE_EPOCHS = "ERR No epoch is left for another failover"
+    NOT_KNOWN = "ERR No replica and no other sentinel of that master is called so"
+    NOT_DOWN = "ERR It does not count as down, so it would be found again. Stop it first, or wait until it is down"
+    NOT_ORDERED = "ERR There is no such order"
+    TOO_MANY_ORDERS = "ERR Too many standing orders are known. SENTINEL ORDERS lists them"
+    BAD_LENGTH = "ERR A standing order holds for 1 second to 30 days"
+    NOT_SAVED = "ERR Failed to save config file. Check server logs."
+
+
+_WORDS: Final = {
+    Code.FAILOVER_RUNNING.value: "INPROG",
+    Code.NO_MAJORITY.value: "NOQUORUM",
+    Code.NO_GOOD_REPLICA.value: "NOGOODSLAVE",
+    Code.UNKNOWN_REPLICA.value: "NOGOODSLAVE",
+    Code.MASTER_SILENT.value: "NOGOODPRIMARY",
+}
+"""The first word of the error reply, where programs know one for it."""
+
+
+class Refused(Struct, frozen=True):
+    """A refusal with what stands in the way."""
+
+    reason: Reason
+
+    @property
+    def value(self) -> str:
+        """The error reply."""
+        text = f"{_WORDS.get(self.reason.code, 'ERR')} {self.reason.text}"
+        return f"{text}. {self.reason.hint}" if self.reason.hint else text
