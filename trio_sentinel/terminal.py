@@ -131,3 +131,12 @@ def tabulated(header: Sequence[str], rows: Sequence[Sequence[str]]) -> Iterator[
         first, *others = row
         cells = [f"{first:<{widths[0]}}", *(f"{cell:>{widths[n + 1]}}" for n, cell in enumerate(others))]
         yield f"  {'  '.join(cells)}"
+
+
+def print_error(text: str) -> None:
+    """Write to standard error, wrapped between words if that is a terminal."""
+    lines = text.splitlines()
+    if sys.stderr.isatty():
+        width = shutil.get_terminal_size().columns
+        lines = [part for line in lines for part in wrapped(line, width, indent=0)]
+    print(*lines, sep="\n", file=sys.stderr)

@@ -11,8 +11,8 @@ from trio_sentinel.cli.client import access
 from trio_sentinel.model.diagnosis.refusals import Refusal
 
 if TYPE_CHECKING:
-    from trio_sentinel.cli.client.access import Access, Where
-    from trio_sentinel.cli.client.connection import Connection
+    from trio_sentinel.client.access import Access, Where
+    from trio_sentinel.client.connection import Connection
     from trio_sentinel.reports.standing import OrderReport
 
 ABOUT: Final = """\
@@ -66,8 +66,8 @@ def return_(words: Sequence[str]) -> int:
 
 async def _drain(given: argparse.Namespace, wheres: Sequence[Where], login: Access) -> int:
     from trio_sentinel.cli.client import names, ordering
-    from trio_sentinel.cli.client.connection import NoAnswer, open_connection
     from trio_sentinel.cli.client.run import LOST, under_way
+    from trio_sentinel.client.connection import NoAnswer, open_connection
 
     where = await ordering.reach(wheres, login)
     async with open_connection(where, login) as connection:
@@ -100,7 +100,7 @@ async def _order(connection: Connection, given: argparse.Namespace) -> OrderRepo
     """Give the order, and wait until the machine may stop, or the time is over. The order, unless it is over already.
     Raises NoAnswer."""
     from trio_sentinel.cli.client import ordering
-    from trio_sentinel.cli.client.connection import NoAnswer
+    from trio_sentinel.client.connection import NoAnswer
     from trio_sentinel.wire.standing_requests import machine
 
     words = ("DRAIN", given.machine, "TIMEOUT", str(round(given.within * 1000)))
@@ -117,7 +117,7 @@ async def _foresee(given: argparse.Namespace, where: Where, login: Access) -> in
     """Tell what a sentinel would do; the exit status is that of the order itself."""
     from trio_sentinel.cli.client import ordering
     from trio_sentinel.cli.client.cluster import look
-    from trio_sentinel.cli.client.connection import open_connection
+    from trio_sentinel.client.connection import open_connection
     from trio_sentinel.reports.standing import DrainPlan
     from trio_sentinel.wire import documents
 
@@ -132,7 +132,7 @@ async def _foresee(given: argparse.Namespace, where: Where, login: Access) -> in
 
 async def _return(given: argparse.Namespace, wheres: Sequence[Where], login: Access) -> int:
     from trio_sentinel.cli.client import names, ordering
-    from trio_sentinel.cli.client.connection import NoAnswer, open_connection
+    from trio_sentinel.client.connection import NoAnswer, open_connection
 
     async with open_connection(await ordering.reach(wheres, login), login) as connection:
         machine = await names.machine(connection, given.machine)

@@ -12,8 +12,8 @@ from trio_sentinel.cli.client import access
 from trio_sentinel.cli.client.access import GOOD, UNKNOWN
 
 if TYPE_CHECKING:
-    from trio_sentinel.cli.client.access import Access, Where
-    from trio_sentinel.cli.client.connection import Connection
+    from trio_sentinel.client.access import Access, Where
+    from trio_sentinel.client.connection import Connection
     from trio_sentinel.reports.history import JournalEntry
 
 EPILOG: Final = """\
@@ -73,9 +73,9 @@ async def _follow(where: Where, login: Access, output: _Output) -> None:
     """Show what is published, even after the sentinel was restarted."""
     import trio
 
-    from trio_sentinel.cli.client.connection import NoAnswer, denial, open_connection
+    from trio_sentinel.client.connection import NoAnswer, denial, open_connection
     from trio_sentinel.model.diagnosis.reasons import Reason
-    from trio_sentinel.wire.resp3 import ErrorText
+    from trio_sentinel.wire.replies import ErrorText
 
     lost = False
     while True:

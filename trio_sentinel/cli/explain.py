@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Final
 from trio_sentinel.cli.client import access
 
 if TYPE_CHECKING:
-    from trio_sentinel.cli.client.access import Access, Where
+    from trio_sentinel.client.access import Access, Where
 
 EPILOG: Final = """\
 Exit status: 0 a failover would work; 1 something stands in its way, or the next

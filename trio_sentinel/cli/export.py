@@ -96,9 +96,9 @@ def _kept_elsewhere(command: CommandLine) -> str | None:
 
     from trio_sentinel.adapters.state_dir import load_one_file
     from trio_sentinel.adapters.tls import make_contexts
-    from trio_sentinel.cli.client.access import Access
-    from trio_sentinel.cli.client.connection import NoAnswer, open_connection
     from trio_sentinel.cli.doctor.sentinels import own_address
+    from trio_sentinel.client.access import Access
+    from trio_sentinel.client.connection import NoAnswer, open_connection
     from trio_sentinel.wire.fields import info_fields
 
     async def ask() -> str:

@@ -24,7 +24,7 @@ COMMANDS: Final = {
     "rescue": ("trio_sentinel.cli.rescue", "rescue"),
     "resume": ("trio_sentinel.cli.pause", "resume"),
     "return": ("trio_sentinel.cli.drain", "return_"),
-    "serve": ("trio_sentinel.serve.command", "serve"),
+    "serve": ("trio_sentinel.cli.serve", "serve"),
     "simulate": ("trio_sentinel.sim.cli.command", "main"),
     "status": ("trio_sentinel.cli.status", "status"),
     "switchover": ("trio_sentinel.cli.switchover", "switchover"),

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Final
 from trio_sentinel.cli.client import access
 
 if TYPE_CHECKING:
-    from trio_sentinel.cli.client.access import Access, Where
+    from trio_sentinel.client.access import Access, Where
     from trio_sentinel.reports.status import StatusReport
 
 EPILOG: Final = """\
@@ -42,7 +42,7 @@ def forget(words: Sequence[str]) -> int:
 async def _forget(given: argparse.Namespace, wheres: Sequence[Where], login: Access) -> int:
     from trio_sentinel.cli.client import ordering
     from trio_sentinel.cli.client.cluster import look
-    from trio_sentinel.cli.client.connection import NoAnswer, open_connection
+    from trio_sentinel.client.connection import NoAnswer, open_connection
     from trio_sentinel.model.diagnosis.reasons import Reason
 
     where = await ordering.reach(wheres, login)

@@ -12,7 +12,7 @@ from trio_sentinel.cli.client.access import GOOD, UNKNOWN
 from trio_sentinel.wire.standing_requests import length_ms
 
 if TYPE_CHECKING:
-    from trio_sentinel.cli.client.access import Access, Where
+    from trio_sentinel.client.access import Access, Where
 
 EPILOG: Final = """\
 Exit status: 0; 3 when no sentinel could be asked, or none remembers anything.

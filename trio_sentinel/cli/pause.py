@@ -12,7 +12,7 @@ from trio_sentinel.cli.client import access
 from trio_sentinel.wire.standing_requests import ALL, length_ms
 
 if TYPE_CHECKING:
-    from trio_sentinel.cli.client.access import Access, Where
+    from trio_sentinel.client.access import Access, Where
 
 EPILOG: Final = """\
 The sentinels go on to watch, to tell clients where the master is, and to vote.
@@ -76,8 +76,8 @@ def _run(command: str, words: Sequence[str]) -> int:
 async def _pause(given: argparse.Namespace, wheres: Sequence[Where], login: Access) -> int:
     from trio_sentinel.cli.client import ordering
     from trio_sentinel.cli.client.cluster import look
-    from trio_sentinel.cli.client.connection import open_connection
     from trio_sentinel.cli.client.run import under_way
+    from trio_sentinel.client.connection import open_connection
 
     where = await ordering.reach(wheres, login)
     words = ("PAUSE", ALL if given.name is None else given.name, given.length)
@@ -104,7 +104,7 @@ async def _pause(given: argparse.Namespace, wheres: Sequence[Where], login: Acce
 async def _resume(given: argparse.Namespace, wheres: Sequence[Where], login: Access) -> int:
     from trio_sentinel.cli.client import ordering
     from trio_sentinel.cli.client.cluster import require_master
-    from trio_sentinel.cli.client.connection import open_connection
+    from trio_sentinel.client.connection import open_connection
 
     async with open_connection(await ordering.reach(wheres, login), login) as connection:
         if given.name is not None:

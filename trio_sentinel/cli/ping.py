@@ -9,6 +9,7 @@ from collections.abc import Sequence
 from typing import TYPE_CHECKING, Final
 
 from trio_sentinel.cli.client import access
+from trio_sentinel.client.access import Unusable, parse_where
 
 if TYPE_CHECKING:
     import ssl
@@ -42,7 +43,7 @@ def ping(words: Sequence[str]) -> int:
         with _connected(where, access.tls_of(given), given.timeout) as sock:
             sock.sendall(b"PING\r\n")
             answer = _first_line(sock, given.timeout)
-    except access.Unusable as error:
+    except Unusable as error:
         print(error, file=sys.stderr)
         return 1
     except OSError as error:
@@ -74,7 +75,7 @@ def _first_line(sock: socket.socket, timeout_s: float) -> bytes:
 
 def _connected(text: str, tls: ssl.SSLContext | None, timeout_s: float) -> socket.socket:
     """A connection to HOST:PORT, or to a path. Raises OSError or Unusable."""
-    where = access.parse_where(text)
+    where = parse_where(text)
     if isinstance(where, str):
         sock = socket.socket(socket.AF_UNIX)
         sock.settimeout(timeout_s)

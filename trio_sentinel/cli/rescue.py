@@ -10,7 +10,7 @@ from trio_sentinel.adapters.system import NAME
 from trio_sentinel.cli.client import access
 
 if TYPE_CHECKING:
-    from trio_sentinel.cli.client.access import Access, Where
+    from trio_sentinel.client.access import Access, Where
 
 ABOUT: Final = """\
 Make the replica with the best data the master, where the sentinels may promote

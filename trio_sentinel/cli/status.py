@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Final
 from trio_sentinel.cli.client import access
 
 if TYPE_CHECKING:
-    from trio_sentinel.cli.client.access import Access, Where
+    from trio_sentinel.client.access import Access, Where
 
 EPILOG: Final = """\
 Exit status: 0 all is well; 1 the masters work, and the next failure would hurt;

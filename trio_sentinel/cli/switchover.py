@@ -3,22 +3,20 @@
 from __future__ import annotations
 
 import argparse
-import getpass
-import os
 import re
-import socket
 from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING, Any, Final
 
 from trio_sentinel.adapters.system import NAME
 from trio_sentinel.cli.client import access
+from trio_sentinel.client.access import Unusable, parse_where
 from trio_sentinel.model.values import Address
 
 if TYPE_CHECKING:
     from rich.console import RenderableType
 
-    from trio_sentinel.cli.client.access import Access, Where
-    from trio_sentinel.cli.client.connection import Connection
+    from trio_sentinel.client.access import Access, Where
+    from trio_sentinel.client.connection import Connection
     from trio_sentinel.reports.switchover import SwitchoverReport
 
 ABOUT: Final = """\
@@ -90,8 +88,9 @@ async def _order(
     """Give the order to the first sentinel that answers. Raises NoAnswer."""
     import trio
 
-    from trio_sentinel.cli.client.connection import NoAnswer, open_connection
+    from trio_sentinel.cli.client.ordering import who
     from trio_sentinel.cli.client.run import under_way
+    from trio_sentinel.client.connection import NoAnswer, open_connection
 
     for where in wheres:
         ordered = False
@@ -136,7 +135,7 @@ async def _with_names(report: SwitchoverReport, connection: Connection) -> Switc
     from msgspec.structs import replace
 
     from trio_sentinel.cli.client.cluster import require_master
-    from trio_sentinel.cli.client.connection import NoAnswer
+    from trio_sentinel.client.connection import NoAnswer
 
     if any("No such master" in reason.text for reason in report.reasons):
         try:
@@ -149,9 +148,9 @@ async def _with_names(report: SwitchoverReport, connection: Connection) -> Switc
 def _words(given: argparse.Namespace) -> tuple[str, ...]:
     words = ["SENTINEL", "SWITCHOVER", given.name, "TIMEOUT", str(round(given.within * 1000))]
     if given.to is not None:
-        to = access.parse_where(given.to)
+        to = parse_where(given.to)
         if isinstance(to, str) or ":" not in given.to:
-            raise access.Unusable(f"{given.to}: write it as HOST:PORT")
+            raise Unusable(f"{given.to}: write it as HOST:PORT")
         words += ["TO", to.host, str(to.port)]
     if given.reason:
         words += ["REASON", given.reason]
@@ -160,11 +159,11 @@ def _words(given: argparse.Namespace) -> tuple[str, ...]:
 
 def _read(name: str, reply: Any, connection: Connection) -> SwitchoverReport:
     """The document in a reply, or what an error means. Raises NoAnswer."""
-    from trio_sentinel.cli.client.connection import SERVER, NoAnswer, denial
+    from trio_sentinel.client.connection import SERVER, NoAnswer, denial
     from trio_sentinel.model.diagnosis.reasons import Reason
     from trio_sentinel.reports.switchover import SwitchoverReport
     from trio_sentinel.wire import documents
-    from trio_sentinel.wire.resp3 import ErrorText
+    from trio_sentinel.wire.replies import ErrorText
 
     if not isinstance(reply, ErrorText):
         return documents.read(SwitchoverReport, reply)
@@ -180,12 +179,3 @@ def _read(name: str, reply: Any, connection: Connection) -> SwitchoverReport:
         raise NoAnswer(connection.where, Reason(code="stock", text=text, hint=hint))
     reason = Reason(code=code.lower(), text=text)
     return SwitchoverReport(master=name, result="given-up" if code == "GIVENUP" else "refused", reasons=(reason,))
-
-
-def who() -> str:
-    """The person and the machine, as the name of a client: without spaces."""
-    try:
-        user = getpass.getuser()
-    except (KeyError, OSError):  # a container has users without a name
-        user = str(os.getuid())
-    return re.sub(r"[^!-~]", "_", f"{user}@{socket.gethostname()}")

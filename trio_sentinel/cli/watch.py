@@ -16,8 +16,8 @@ if TYPE_CHECKING:
 
     from rich.console import RenderableType
 
-    from trio_sentinel.cli.client.access import Access, Where
     from trio_sentinel.cli.client.cluster import ClusterReport
+    from trio_sentinel.client.access import Access, Where
 
 KEPT = 16
 """This many sentinels are remembered, to be asked when the first ones are gone."""
@@ -33,9 +33,9 @@ async def _watch(given: argparse.Namespace, wheres: Sequence[Where], login: Acce
     import trio
 
     from trio_sentinel.cli.client.cluster import look
-    from trio_sentinel.cli.client.connection import NoAnswer
     from trio_sentinel.cli.client.run import print_json
     from trio_sentinel.cli.screens.status import status_page
+    from trio_sentinel.client.connection import NoAnswer
 
     report: ClusterReport | None = None
     with nullcontext(_ignore) if given.json else _screen(given.plain) as update:
@@ -63,7 +63,7 @@ def _ignore(head: RenderableType, body: RenderableType) -> None:
 
 def _places(wheres: Sequence[Where], report: ClusterReport) -> list[Where]:
     """The sentinels to ask next: first those that answered now, then those that were named, then the others."""
-    from trio_sentinel.cli.client.access import parse_where
+    from trio_sentinel.client.access import parse_where
 
     last = [report.sentinel.address] if report.sentinel.address else []
     silent = {one.address for one in report.asked if not one.answers}

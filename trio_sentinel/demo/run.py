@@ -7,7 +7,7 @@ import time
 
 import trio
 
-from trio_sentinel.cli.client.connection import NoAnswer
+from trio_sentinel.client.connection import NoAnswer
 from trio_sentinel.demo.event_texts import EventDescriber
 from trio_sentinel.demo.options import Options
 from trio_sentinel.demo.processes import LOOPBACK, MASTER_NAME, QUORUM, Child, DemoError, Processes
@@ -15,7 +15,7 @@ from trio_sentinel.demo.screen import Screen
 from trio_sentinel.demo.state import POLL_S, DemoRun, ask
 from trio_sentinel.demo.summary import Outcome, compare, show_summary
 from trio_sentinel.demo.writer import KEY, Writer
-from trio_sentinel.wire.resp3 import as_map
+from trio_sentinel.wire.fields import fields_of
 
 START_LIMIT_S = 30.0
 FAILOVER_LIMIT_S = 60.0
@@ -85,7 +85,7 @@ async def _knows_everybody(run: DemoRun, sentinel: Child) -> None:
     while True:
         try:
             run_id = await ask(sentinel, "SENTINEL", "MYID")
-            reply = as_map(await ask(sentinel, "SENTINEL", "MASTER", MASTER_NAME))
+            reply = fields_of(await ask(sentinel, "SENTINEL", "MASTER", MASTER_NAME))
         except NoAnswer:
             await trio.sleep(POLL_S)
             continue

@@ -15,8 +15,8 @@ import trio
 from attrs import define, field
 from trio_util import AsyncValue
 
-from trio_sentinel.cli.client.access import Access
-from trio_sentinel.cli.client.connection import NoAnswer, open_connection
+from trio_sentinel.client.access import Access
+from trio_sentinel.client.connection import NoAnswer, open_connection
 from trio_sentinel.demo.event_texts import EventDescriber, Importance, PublishedEvent
 from trio_sentinel.demo.options import Options
 from trio_sentinel.demo.processes import LOOPBACK, Child, Processes
@@ -25,7 +25,7 @@ from trio_sentinel.demo.writer import Writer
 from trio_sentinel.model.diagnosis.reasons import Reason
 from trio_sentinel.model.values import Address
 from trio_sentinel.wire.fields import info_fields
-from trio_sentinel.wire.resp3 import ErrorText
+from trio_sentinel.wire.replies import ErrorText
 
 POLL_S = 0.1
 BAR = 30

@@ -7,7 +7,7 @@ from collections import Counter
 import trio
 from attrs import frozen
 
-from trio_sentinel.cli.client.connection import NoAnswer
+from trio_sentinel.client.connection import NoAnswer
 from trio_sentinel.demo.processes import Child
 from trio_sentinel.demo.state import POLL_S, DemoRun, ask
 from trio_sentinel.demo.writer import KEY

@@ -11,8 +11,9 @@ from trio_sentinel.errors import SentinelError
 from trio_sentinel.follow.rules import Answer
 from trio_sentinel.model.values import Address
 from trio_sentinel.wire import resp
-from trio_sentinel.wire.fields import Fields, address_of, number
-from trio_sentinel.wire.resp3 import INCOMPLETE, ErrorText, ValueReader, as_map
+from trio_sentinel.wire.fields import address_of, instances_of, master_address, number
+from trio_sentinel.wire.login import Handshake
+from trio_sentinel.wire.replies import ErrorText, as_map, client_reader
 
 SWITCH: Final = "+switch-master"
 MAX_TEXT: Final = 200
@@ -30,19 +31,28 @@ class Switched:
     old: Address
 
 
-def login(user: str | None, password: str | None) -> bytes:
-    """Begins each connection; it has one reply."""
-    words = [] if password is None else ["AUTH", user or "default", password]
-    return resp.bulks(["HELLO", "3", *words])
+class _Talk:
+    """A connection that begins with a login. Commands may follow `greeting` without waiting for its reply."""
+
+    def __init__(self, user: str | None, password: str | None) -> None:
+        self._login = Handshake(user, password)
+        self._reader = client_reader()
+        self.greeting = resp.bulks(self._login.request)
+
+    def _read(self, data: bytes) -> list[Any]:
+        """The replies that `data` completes, without that to the login."""
+        replies = self._reader.feed(data)
+        if replies and self._login.request:
+            _check(self._login.on_reply(replies.pop(0)))
+        return replies
 
 
-class SentinelTalk:
+class SentinelTalk(_Talk):
     """One connection to a sentinel: it is asked for masters by name, and tells switches without being asked."""
 
     def __init__(self, user: str | None = None, password: str | None = None) -> None:
-        self.greeting = login(user, password) + resp.bulks(["SUBSCRIBE", SWITCH])
-        self._reader = ValueReader()
-        self._greeted = False
+        super().__init__(user, password)
+        self.greeting += resp.bulks(["SUBSCRIBE", SWITCH])
         self._asked: deque[int] = deque()
         """How many replies each question will have."""
         self._replies: list[Any] = []
@@ -63,17 +73,13 @@ class SentinelTalk:
             Refused: the login was refused.
             ProtocolError: this is no sentinel.
         """
-        self._reader.feed(data)
         found: list[Answer | Switched] = []
-        while (value := self._reader.next()) is not INCOMPLETE:
+        for value in self._read(data):
             if isinstance(value, list) and len(value) == 3 and value[0] in ("message", "subscribe"):
                 words = str(value[2]).split(" ")  # name, old host and port, new host and port
                 if value[:2] == ["message", SWITCH] and len(words) == 5:
-                    old = _address({"ip": words[1], "port": words[2]})
+                    old = _usable(master_address(words[1:3]))
                     found += [] if old is None else [Switched(words[0], old)]
-            elif not self._greeted:
-                _check(value)
-                self._greeted = True
             elif self._asked:
                 self._replies.append(value)
                 if len(self._replies) == self._asked[0]:
@@ -83,24 +89,19 @@ class SentinelTalk:
         return found
 
 
-class ServerTalk:
+class ServerTalk(_Talk):
     """One connection to a server, which is asked the same again and again."""
 
     def __init__(self, user: str | None, password: str | None, *words: str) -> None:
-        self.greeting = login(user, password)
+        super().__init__(user, password)
         self.question = resp.bulks(words)
-        self._reader = ValueReader()
-        self._greeted = False
 
     def feed(self, data: bytes) -> Any:
         """The reply, as soon as it came, else None. Raises Refused and ProtocolError, see `SentinelTalk.feed`."""
-        self._reader.feed(data)
-        while (value := self._reader.next()) is not INCOMPLETE:
-            _check(value)
-            if self._greeted:
-                return value
-            self._greeted = True
-        return None
+        replies = self._read(data)
+        for reply in replies:
+            _check(reply)
+        return replies[0] if replies else None
 
 
 def _check(reply: Any) -> None:
@@ -115,11 +116,11 @@ def _answer(my_id: Any, peers: Any, master: Any, address: Any, replicas: Any = N
     if isinstance(master, ErrorText) and master.text.startswith("ERR unknown command"):
         raise Refused("it is no sentinel, but a server")
     run_id = my_id if isinstance(my_id, str) else ""
-    if isinstance(master, ErrorText) or not isinstance(address, list) or len(address) != 2:
+    if isinstance(master, ErrorText) or (named := master_address(address)) is None:
         return Answer(run_id, None)
     return Answer(
         sentinel_id=run_id,
-        address=_address({"ip": str(address[0]), "port": str(address[1])}),
+        address=_usable(named),
         epoch=number(as_map(master), "config-epoch"),
         peers=_peers(peers),
         replicas=_replicas(replicas),
@@ -128,17 +129,14 @@ def _answer(my_id: Any, peers: Any, master: Any, address: Any, replicas: Any = N
 
 
 def _peers(reply: Any) -> dict[str, Address]:
-    described = [as_map(one) for one in reply] if isinstance(reply, list) else []
-    found = {str(one.get("runid") or one.get("name")): _address(one) for one in described}
+    found = {str(one.get("runid") or one.get("name")): _usable(address_of(one)) for one in instances_of(reply)}
     return {run_id: address for run_id, address in found.items() if address is not None}
 
 
 def _replicas(reply: Any) -> tuple[Address, ...]:
-    found = [_address(as_map(one)) for one in reply] if isinstance(reply, list) else []
-    return tuple(address for address in found if address is not None)
+    return tuple(filter(_usable, map(address_of, instances_of(reply))))
 
 
-def _address(fields: Fields) -> Address | None:
-    """An address to which one can connect."""
-    address = address_of(fields)
-    return address if address.host and 0 < address.port < 65536 else None
+def _usable(address: Address | None) -> Address | None:
+    """The address, if one can connect to it."""
+    return address if address is not None and address.host and 0 < address.port < 65536 else None

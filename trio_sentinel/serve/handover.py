@@ -8,7 +8,7 @@ from typing import Final
 import trio
 from trio_util import move_on_when
 
-from trio_sentinel.cli.client.connection import NoAnswer
+from trio_sentinel.client.connection import NoAnswer
 from trio_sentinel.interfaces import Log
 from trio_sentinel.model.values import Level
 from trio_sentinel.serve.machine import is_here

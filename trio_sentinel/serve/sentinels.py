@@ -9,8 +9,8 @@ from typing import Any, Final
 import trio
 from msgspec import ValidationError
 
-from trio_sentinel.cli.client.access import Access
-from trio_sentinel.cli.client.connection import FOUND_SERVER, NoAnswer, at_once, open_connection
+from trio_sentinel.client.access import Access
+from trio_sentinel.client.connection import FOUND_SERVER, NoAnswer, at_once, open_connection
 from trio_sentinel.follow import hub
 from trio_sentinel.follow.known import Known, Told
 from trio_sentinel.follow.settings import Settings
@@ -18,8 +18,8 @@ from trio_sentinel.model.values import Address
 from trio_sentinel.reports.standing import OrdersReport
 from trio_sentinel.serve.rules import Replica, Standing, replica_of_info, replica_of_sentinel, standing_of
 from trio_sentinel.wire import documents
-from trio_sentinel.wire.fields import address_of, flags_of, info_fields
-from trio_sentinel.wire.resp3 import ErrorText, as_map
+from trio_sentinel.wire.fields import Fields, address_of, fields_of, flags_of, info_fields, instances_of, master_address
+from trio_sentinel.wire.replies import ErrorText
 
 MAX_REPLICAS: Final = 16
 """At most this many are asked what they have."""
@@ -55,15 +55,15 @@ class Sentinels:
             answers = await self._ask(sentinel, *(["SENTINEL", *words] for words in questions))
             if answers is None or isinstance(answers[0], ErrorText):
                 continue
-            master, listed = as_map(answers[0]), answers[1] if isinstance(answers[1], list) else []
+            master = fields_of(answers[0])
             if address_of(master) == self.told.named:
-                found = await at_once(self._look_at, map(as_map, listed[:MAX_REPLICAS]))
+                found = await at_once(self._look_at, instances_of(answers[1])[:MAX_REPLICAS])
                 is_stock = isinstance(answers[2], ErrorText)
                 paused = not is_stock and _is_paused(self.name, answers[2])
                 return standing_of(master, found, paused=paused, is_stock=is_stock)
         return None
 
-    async def _look_at(self, fields: dict[str, Any]) -> Replica:
+    async def _look_at(self, fields: Fields) -> Replica:
         """Ask a replica itself: a sentinel knows only what it was some seconds ago. One that the sentinel marks as down
         may be a foreign server, and is not asked."""
         known = replica_of_sentinel(fields)
@@ -102,8 +102,8 @@ class Sentinels:
         """Whom each sentinel names that answers."""
         question = ["SENTINEL", "GET-MASTER-ADDR-BY-NAME", self.name]
         answers = await at_once(lambda sentinel: self._ask(sentinel, question), self._places)
-        named = [answer[0] for answer in answers if answer is not None]
-        return {address_of({"ip": one[0], "port": one[1]}) for one in named if isinstance(one, list) and len(one) == 2}
+        named = [master_address(answer[0]) for answer in answers if answer is not None]
+        return {address for address in named if address is not None}
 
     async def _ask(self, sentinel: Address, *questions: Sequence[str]) -> list[Any] | None:
         try:

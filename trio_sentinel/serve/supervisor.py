@@ -11,8 +11,8 @@ from attrs import frozen
 from trio_util import move_on_when, wait_any
 
 from trio_sentinel.adapters.processes import reap_orphans
-from trio_sentinel.cli.client.access import Access
-from trio_sentinel.cli.client.connection import NoAnswer
+from trio_sentinel.client.access import Access
+from trio_sentinel.client.connection import NoAnswer
 from trio_sentinel.errors import StartupError
 from trio_sentinel.follow.settings import Settings
 from trio_sentinel.interfaces import Log
@@ -32,7 +32,7 @@ from trio_sentinel.serve.machine import (
 from trio_sentinel.serve.sentinels import Sentinels, open_sentinels
 from trio_sentinel.serve.server_conf import ServerConf, with_master
 from trio_sentinel.serve.start import find_master
-from trio_sentinel.wire.resp3 import ErrorText
+from trio_sentinel.wire.replies import ErrorText
 
 STOPS: Final = (signal.SIGTERM, signal.SIGINT)
 PASSED_ON: Final = (signal.SIGHUP, signal.SIGQUIT, signal.SIGUSR1, signal.SIGUSR2)

@@ -1,13 +1,35 @@
-"""The fields with which a sentinel describes an instance: SENTINEL MASTER, REPLICAS and SENTINELS."""
+"""Decodes what clients get from SENTINEL MASTER, MASTERS, REPLICAS, SENTINELS and GET-MASTER-ADDR-BY-NAME, and INFO."""
 
 from __future__ import annotations
 
 from collections.abc import Mapping
 from typing import TypeAlias
 
+from trio_sentinel.errors import ProtocolError
 from trio_sentinel.model.values import Address
+from trio_sentinel.wire.replies import as_map
 
 Fields: TypeAlias = Mapping[str, str]
+
+
+def fields_of(reply: object) -> dict[str, str]:
+    """The description of one instance; empty for an error or any other reply."""
+    try:
+        return {str(name): str(text) for name, text in as_map(reply).items()}
+    except ProtocolError:
+        return {}
+
+
+def instances_of(reply: object) -> tuple[dict[str, str], ...]:
+    """The descriptions in a list; none for an error."""
+    return tuple(map(fields_of, reply)) if isinstance(reply, list) else ()
+
+
+def master_address(reply: object) -> Address | None:
+    """The reply to GET-MASTER-ADDR-BY-NAME; None for an unknown master or an error."""
+    if isinstance(reply, list) and len(reply) == 2:
+        return address_of({"ip": reply[0], "port": reply[1]})
+    return None
 
 
 def number(fields: Fields, name: str, default: int = 0) -> int:

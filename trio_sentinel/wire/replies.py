@@ -1,18 +1,20 @@
-"""RESP2 replies of servers and peers: bytes -> values, in pieces as they come, with a limit for every size.
+"""The parser of replies: bytes -> values, in pieces as they come, with a limit for every size.
 
-Values: a status or bulk string is `bytes`, an error is an `ErrorReply`, an integer `int`, an array `list`, null `None`.
-`ProtocolError` is raised when a server breaks the protocol; its link is closed then.
+A sentinel's links read RESP2 with small limits (`LINK`). A status or bulk string is `bytes`, an error an `ErrorReply`,
+an integer `int`, an array `list`, null `None`. Of a long string only the beginning is kept (`CutString`), so it is no
+reason to close the link, and takes no memory.
 
-Whatever arrives is read once, however it is cut: the work grows with the number of bytes only. Of a long string only
-the beginning is kept (`CutString`), so it is no reason to close the link, and takes no memory.
+Clients read RESP3 as well, with limits for replies that describe thousands of instances (`client_reader`). They get
+`str` and `ErrorText`, and also `float`, `bool` and `dict`. Bytes that are no UTF-8 become surrogates, so that a name
+can be sent back as it came.
 
-hiredis would be faster with big arrays, but it allocates an array before its elements arrive, so ten bytes from a
-broken server could take gigabytes. The replies to a sentinel are small: PONG, one integer, one bulk string.
+Whatever arrives is read once, however it is cut: the work grows with the number of bytes only. hiredis would be faster
+with big arrays, but it allocates an array before its elements arrive, so ten bytes could take gigabytes.
 """
 
 from __future__ import annotations
 
-from typing import Final, TypeAlias, Union
+from typing import Any, Final, TypeAlias, Union
 
 from msgspec import Struct
 
@@ -25,13 +27,48 @@ KEPT_IN_ARRAY: Final = 4 * 1024  # longer than any hello
 MAX_LINE: Final = 64 * 1024
 MAX_ELEMENTS: Final = 64
 MAX_DEPTH: Final = 2
-MAX_ARRAY: Final = 512 * 1024  # bytes kept
+MAX_ARRAY: Final = 512 * 1024
+MAX_REPLY: Final = 256 * 1024 * 1024
+"""Bytes of one reply to a client, which may be the history of a thousand masters."""
+MAX_VALUES: Final = 5_000_000
+"""Elements of all arrays in one reply."""
+
+
+class Limits(Struct, frozen=True, kw_only=True):
+    """What a reader accepts. Anything else is a `ProtocolError`."""
+
+    kinds: bytes
+    """The first bytes of the types."""
+    string: int
+    """Bytes of a string, kept or not."""
+    kept_in_array: int
+    """How many bytes are kept of a string in an array."""
+    array: int
+    """Bytes of an array with all its elements, without those of strings that are not kept."""
+    elements: int
+    depth: int
+
+
+LINK: Final = Limits(
+    kinds=b"+-:$*",
+    string=MAX_BULK,
+    kept_in_array=KEPT_IN_ARRAY,
+    array=MAX_ARRAY,
+    elements=MAX_ELEMENTS,
+    depth=MAX_DEPTH,
+)
 
 
 class ErrorReply(Struct, frozen=True):
     """An error reply, without its dash."""
 
     text: bytes
+
+
+class ErrorText(Struct, frozen=True):
+    """An error reply, decoded."""
+
+    text: str
 
 
 class CutString(bytes):
@@ -43,27 +80,45 @@ class CutString(bytes):
 
 Reply: TypeAlias = Union[bytes, int, ErrorReply, list["Reply"], None]  # noqa: UP007 - a string has no "|"
 
-_LINE_KINDS: Final = b"+-:$*"
 _NOTHING: Final = b""
-_BEGUN: Final[Reply] = []
+_BEGUN: Final = object()
+_TRUTH: Final = {b"t": True, b"f": False}
 
 
 class ReplyReader:
     """Cuts a stream of bytes into replies."""
 
-    __slots__ = ("_arrays", "_held", "_length", "_missing", "_rest", "_text", "idle", "kept")
+    __slots__ = (
+        "_arrays",
+        "_decodes",
+        "_kind",
+        "_length",
+        "_limits",
+        "_missing",
+        "_rest",
+        "_size",
+        "_text",
+        "_values",
+        "idle",
+        "kept",
+    )
 
-    def __init__(self, kept: int = KEPT) -> None:
+    def __init__(self, kept: int = KEPT, limits: Limits = LINK, *, decode: bool = False) -> None:
+        """With `decode`, strings are `str` and errors `ErrorText`."""
         self.kept = kept
         """How many bytes are kept of a string outside an array."""
         self.idle = True
         """Whether there is no unfinished reply."""
+        self._limits = limits
+        self._decodes = decode
         self._rest: bytes | bytearray = _NOTHING  # an unfinished line, or one byte of the end of a string
-        self._length = -1  # of the string that is being read; -1 between two strings
+        self._kind = 0  # of the string that is being read
+        self._length = -1  # of that string; -1 between two strings
         self._missing = 0  # bytes of it that did not come yet, without its line end
         self._text: bytearray | None = None  # what is kept of it
-        self._arrays: list[tuple[list[Reply], int]] | None = None  # unfinished ones and their lengths, outermost first
-        self._held = 0  # bytes kept in them
+        self._arrays: list[tuple[list[Any], int, int]] | None = None  # unfinished ones: elements, length and kind
+        self._size = 0  # bytes of the outermost one before the data that is being read
+        self._values = 0  # elements that it and its inner ones announce
 
     @property
     def skips(self) -> bool:
@@ -84,6 +139,7 @@ class ReplyReader:
             data = bytes(self._rest) + data
             self._rest = _NOTHING
         replies: list[Reply] = []
+        value: Any
         at, size = 0, len(data)
         while at < size:
             if self._length < 0:
@@ -93,19 +149,19 @@ class ReplyReader:
                     self._check_line(self._rest)
                     break
                 kind, text = data[at], data[at + 1 : end]
-                at = end + 2
-                if kind != 0x24 or text == b"-1":  # $
-                    value = self._line(kind, text)
+                if kind != 0x24 or not text.isdigit() or end - at > 20:  # not $ and a length
+                    value = self._line(kind, text, at)
+                    at = end + 2
                     if value is _BEGUN:
                         continue
                 else:
-                    length = _integer(text)
+                    at, length = end + 2, int(text)
                     end = at + length
-                    whole = 0 <= length <= (KEPT_IN_ARRAY if self._arrays else self.kept)
+                    whole = length <= (self._limits.kept_in_array if self._arrays else self.kept)
                     if not whole or data[end : end + 2] != b"\r\n":
-                        self._begin_string(length)
+                        self._begin_string(kind, length)
                         continue
-                    value = data[at:end]
+                    value = data[at:end].decode("utf-8", "surrogateescape") if self._decodes else data[at:end]
                     at = end + 2
             else:
                 at = self._read_string(data, at)
@@ -117,87 +173,118 @@ class ReplyReader:
                 at += 2
                 value = self._end_string()
             while self._arrays:
-                items, length = self._arrays[-1]
+                items, length, kind = self._arrays[-1]
                 items.append(value)
-                if value.__class__ is not int:
-                    self._hold(value)
                 if len(items) < length:
                     break
+                if self._size + at > self._limits.array:
+                    raise ProtocolError("too big an array")
                 self._arrays.pop()
-                value = items
+                value = as_map(items) if kind == 0x25 else items  # %
             else:
                 replies.append(value)
+        if self._arrays:
+            self._size += at
+            if self._size > self._limits.array:
+                raise ProtocolError("too big an array")
         self.idle = not (self._rest or self._arrays) and self._length < 0
         return replies
 
     def _check_line(self, line: bytes | bytearray) -> None:
         """Whether an unfinished line may still become one."""
         self.idle = False
-        if line[0] not in _LINE_KINDS:
+        if line[0] not in self._limits.kinds:
             raise ProtocolError("not a reply")
         if len(line) >= MAX_LINE:
             raise ProtocolError("too long a line")
 
-    def _line(self, kind: int, text: bytes) -> Reply:
-        """The value in a line that is none of a string; `_BEGUN` when it only begins an array."""
+    def _line(self, kind: int, text: bytes, at: int) -> Any:
+        """The value in the line that starts at `at`; `_BEGUN` when it only begins an array or a string."""
         if kind == 0x3A:  # :
             return _integer(text)
         if kind == 0x2B:  # +
-            return text
+            return text.decode("utf-8", "surrogateescape") if self._decodes else text
         if kind == 0x2D:  # -
-            return ErrorReply(text)
-        if text == b"-1" and kind in b"$*":
-            return None
-        if kind == 0x2A:  # *
-            return _BEGUN if self._begin_array(_integer(text)) else []
-        raise ProtocolError("not a reply")
+            return self._error(text)
+        if kind not in self._limits.kinds:
+            raise ProtocolError("not a reply")
+        if kind in b"*%~>":  # array, map, set, push
+            return None if text == b"-1" else self._begin_array(kind, _integer(text), at)
+        if kind in b"$=!":  # bulk string, verbatim string, bulk error
+            return None if text == b"-1" else self._begin_string(kind, _integer(text))
+        return _resp3_scalar(kind, text)
 
-    def _begin_array(self, length: int) -> bool:
-        """Begin to read an array; False when it has no elements."""
-        if self._arrays is None:
-            self._arrays = []
-        if not 0 <= length <= MAX_ELEMENTS or len(self._arrays) >= MAX_DEPTH:
+    def _error(self, text: bytes) -> ErrorReply | ErrorText:
+        return ErrorText(text.decode("utf-8", "surrogateescape")) if self._decodes else ErrorReply(text)
+
+    def _begin_array(self, kind: int, length: int, at: int) -> Any:
+        """`_BEGUN`, or the value if it has no elements."""
+        if not self._arrays:
+            self._arrays, self._size, self._values = [], -at, 0
+        if kind == 0x25:  # %
+            length *= 2
+        self._values += length
+        limits = self._limits
+        if not 0 <= length <= limits.elements or len(self._arrays) >= limits.depth or self._values > MAX_VALUES:
             raise ProtocolError("too big an array")
-        if length:
-            if not self._arrays:
-                self._held = 0
-            self._arrays.append(([], length))
-        return length > 0
+        if not length:
+            return {} if kind == 0x25 else []
+        self._arrays.append(([], length, kind))
+        return _BEGUN
 
-    def _hold(self, value: Reply) -> None:
-        """Count what is kept in an unfinished array."""
-        if isinstance(value, bytes):
-            self._held += len(value)
-        elif isinstance(value, ErrorReply):
-            self._held += len(value.text)
-        if self._held > MAX_ARRAY:
-            raise ProtocolError("too big an array")
-
-    def _begin_string(self, length: int) -> None:
-        if not 0 <= length <= MAX_BULK:
+    def _begin_string(self, kind: int, length: int) -> object:
+        if not 0 <= length <= self._limits.string:
             raise ProtocolError("too long a string")
+        self._kind = kind
         self._length = self._missing = length
+        return _BEGUN
 
     def _read_string(self, data: bytes, at: int) -> int:
         """Keep what is wanted of the string, and return where it ends in `data`."""
         missing = self._missing
         end = min(at + missing, len(data))
-        room = min(self._length, KEPT_IN_ARRAY if self._arrays else self.kept) - (self._length - missing)
-        if room > 0 and end > at:
+        room = (self._limits.kept_in_array if self._arrays else self.kept) - (self._length - missing)
+        kept = max(0, min(room, end - at))
+        if kept:
             if self._text is None:
                 self._text = bytearray()
-            self._text += data[at : min(end, at + room)]
+            self._text += data[at : at + kept]
+        if self._arrays:
+            self._size -= end - at - kept
         self._missing = missing - (end - at)
         return end
 
-    def _end_string(self) -> bytes:
+    def _end_string(self) -> Any:
         text, length = bytes(self._text or b""), self._length
         self._text, self._length = None, -1
-        if len(text) == length:
-            return text
-        cut = CutString(text)
-        cut.size = length
-        return cut
+        if self._kind == 0x21:  # !
+            return self._error(text)
+        if len(text) < length:
+            text = CutString(text)
+            text.size = length
+        if self._kind == 0x3D:  # =, which starts with its format, such as "txt:"
+            text = text[4:]
+        return text.decode("utf-8", "surrogateescape") if self._decodes else text
+
+
+def client_reader(longest: int = MAX_REPLY) -> ReplyReader:
+    """A reader of RESP2 and RESP3 that decodes strings and cuts none. A reply has at most `longest` bytes."""
+    limits = Limits(
+        kinds=b"+-:$*%~>_#,(=!", string=longest, kept_in_array=longest, array=longest, elements=MAX_VALUES, depth=16
+    )
+    return ReplyReader(longest, limits, decode=True)
+
+
+def as_map(value: object) -> dict[str, Any]:
+    """A map, which is a flat list in RESP2. Raises ProtocolError for anything else."""
+    if isinstance(value, dict):
+        return value
+    if not isinstance(value, list) or len(value) % 2:
+        raise ProtocolError("not a map")
+    try:
+        return dict(zip(value[::2], value[1::2], strict=True))
+    except TypeError:
+        raise ProtocolError("a map without names") from None
 
 
 def _integer(digits: bytes) -> int:
@@ -205,3 +292,13 @@ def _integer(digits: bytes) -> int:
     if not magnitude.isdigit() or len(magnitude) > 19:
         raise ProtocolError("not a number")
     return int(digits)
+
+
+def _resp3_scalar(kind: int, text: bytes) -> bool | int | float | None:
+    """Null, a boolean, a big number or a double."""
+    if kind == 0x5F:  # _
+        return None
+    try:
+        return _TRUTH[text] if kind == 0x23 else int(text[:100]) if kind == 0x28 else float(text[:100])  # #, (
+    except (KeyError, ValueError):
+        raise ProtocolError("not a reply") from None

@@ -20,7 +20,7 @@ from trio_sentinel.errors import ConfigError, ProtocolError, StartupError
 from trio_sentinel.model.effects import SayHello
 from trio_sentinel.model.values import MAX_EPOCH, Address, Hello, RunId, ServerLink
 from trio_sentinel.runtime.clients.session import PAUSE_READING_ABOVE, SHARE_S, Session
-from trio_sentinel.wire import glob, orders, readings, replies, resp, resp3
+from trio_sentinel.wire import glob, orders, readings, replies, resp
 from trio_sentinel.wire import lexer as conf_lexer
 from trio_sentinel.wire.acl import file as acl_file
 from trio_sentinel.wire.acl.selector import Selector
@@ -99,21 +99,20 @@ def _replies(chunks: Iterator[bytes]) -> tuple[list[replies.Reply], str | None]:
 
 def client_replies(data: bytes) -> None:
     """Replies for the commands that ask sentinels: the same however they are cut."""
-    whole, cut = _values(iter((data,))), _values(pieces(data))
-    assert whole == cut, "cutting changes what is read"
+    found, accepted = _values(pieces(data))
+    assert (_values(iter((data,)))[1] == len(data)) == (accepted == len(data)), "cutting changes the verdict"
+    assert _values(iter((data[:accepted],))) == (found, accepted), "cutting changes what is read"
 
 
-def _values(chunks: Iterator[bytes]) -> tuple[str, bool]:
-    reader = resp3.ValueReader()
+def _values(chunks: Iterator[bytes]) -> tuple[str, int]:
+    """The replies, and how many bytes came before the piece that breaks the protocol."""
+    reader, accepted = replies.client_reader(), 0
     found: list[Any] = []
-    try:
+    with contextlib.suppress(ProtocolError):
         for chunk in chunks:
-            reader.feed(chunk)
-            while (value := reader.next()) is not resp3.INCOMPLETE:
-                found.append(value)
-    except ProtocolError:
-        return repr(found), True  # a double may be no number, which equals nothing
-    return repr(found), False
+            found += reader.feed(chunk)
+            accepted += len(chunk)
+    return repr(found), accepted  # a double may be no number, which equals nothing
 
 
 _ERROR: Final = "an error"  # the texts are not compared: hiredis decodes them in its own way

@@ -14,12 +14,13 @@ import pytest
 from msgspec.structs import replace
 
 from trio_sentinel.cli import main, switchover
-from trio_sentinel.cli.client.access import PASSWORD_VARIABLES, Unusable, complain, parse_where
-from trio_sentinel.cli.client.connection import Connection
+from trio_sentinel.client.access import PASSWORD_VARIABLES, Unusable, parse_where
+from trio_sentinel.client.connection import Connection
 from trio_sentinel.model.diagnosis.reasons import Reason
 from trio_sentinel.model.values import Address
 from trio_sentinel.reports.history import HistoryReport, JournalEntry
 from trio_sentinel.reports.status import FailoverReport, MasterReport, OwnReport, SentinelReport, StatusReport
+from trio_sentinel.terminal import print_error
 from trio_sentinel.wire import documents, resp
 from trio_sentinel.wire.resp import RequestReader
 
@@ -126,7 +127,7 @@ def test_no_word_of_a_refusal_is_broken_on_a_terminal(
 ) -> None:
     monkeypatch.setenv("COLUMNS", "20")
     monkeypatch.setattr("sys.stderr.isatty", lambda: True)
-    complain("This side may be the one that is cut off\nStart new ones")
+    print_error("This side may be the one that is cut off\nStart new ones")
     assert capsys.readouterr().err.splitlines() == ["This side may be the one", "that is cut off", "Start new ones"]
 
 

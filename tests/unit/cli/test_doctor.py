@@ -14,11 +14,11 @@ from attrs import evolve
 from msgspec.structs import replace
 
 from trio_sentinel.cli import main
-from trio_sentinel.cli.client.access import Access
 from trio_sentinel.cli.doctor import advice
 from trio_sentinel.cli.doctor.advice import Finding
 from trio_sentinel.cli.doctor.sentinels import about_itself, is_running
 from trio_sentinel.cli.doctor.servers import ORDERS, Server
+from trio_sentinel.client.access import Access
 from trio_sentinel.model.diagnosis.reasons import Reason
 from trio_sentinel.model.settings import MasterSettings
 from trio_sentinel.model.snapshot import MasterSnapshot

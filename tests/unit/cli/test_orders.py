@@ -12,7 +12,7 @@ import trio
 
 from trio_sentinel.cli import main, switchover
 from trio_sentinel.cli.client import names, ordering
-from trio_sentinel.cli.client.connection import Connection, NoAnswer
+from trio_sentinel.client.connection import Connection, NoAnswer
 from trio_sentinel.model.diagnosis.reasons import Reason
 from trio_sentinel.model.values import Address
 from trio_sentinel.testing import LocalDeployment

@@ -18,8 +18,11 @@ from trio_sentinel.wire.replies import (
     MAX_LINE,
     CutString,
     ErrorReply,
+    ErrorText,
     Reply,
     ReplyReader,
+    as_map,
+    client_reader,
 )
 
 line = st.binary(max_size=20).filter(lambda text: b"\r" not in text and b"\n" not in text)
@@ -145,6 +148,7 @@ def test_an_array_has_at_most_64_elements() -> None:
     [
         b"HTTP/1.1 400 Bad Request\r\n",
         b"!",
+        b"%0\r\n",  # links speak RESP2
         b":12a\r\n",
         b":\r\n",
         b":99999999999999999999\r\n",
@@ -161,3 +165,78 @@ def test_an_array_has_at_most_64_elements() -> None:
 def test_broken_rules_are_noticed_at_once(data: bytes) -> None:
     with pytest.raises(ProtocolError):
         ReplyReader().feed(data)
+
+
+def test_the_limit_of_an_array_counts_only_what_is_kept_of_it() -> None:
+    stream = (b"*1\r\n:1\r\n" * 70_000) + b"*2\r\n" + encoded(b"x" * MAX_ARRAY) * 2
+    for size in (16384, len(stream)):
+        reader = ReplyReader()
+        got = [reply for at in range(0, len(stream), size) for reply in reader.feed(stream[at : at + size])]
+        assert got[-2:] == [[1], [b"x" * KEPT_IN_ARRAY] * 2]
+
+
+# ---------------------------------------------------------------- as clients read them
+
+REPLY = (
+    b"%4\r\n$4\r\nname\r\n=6\r\ntxt:mm\r\n+list\r\n*3\r\n:1\r\n_\r\n#t\r\n"
+    b"$3\r\nset\r\n~1\r\n,1.5\r\n+empty\r\n*0\r\n-ERR no\r\n$-1\r\n"
+)
+VALUES: list[object] = [{"name": "mm", "list": [1, None, True], "set": [1.5], "empty": []}, ErrorText("ERR no"), None]
+
+
+@pytest.mark.parametrize("chunk", [1, 2, 7, 1000])
+def test_replies_may_come_in_any_pieces(chunk: int) -> None:
+    reader, found = client_reader(), []
+    for at in range(0, len(REPLY), chunk):
+        found += reader.feed(REPLY[at : at + chunk])
+    assert found == VALUES
+
+
+@pytest.mark.parametrize(
+    "data",
+    [
+        b"HTTP/1.1 400 Bad Request\r\n",
+        b"x",
+        b"\r\n",
+        b":one\r\n",
+        b"*99999999999\r\n",
+        b"*9000000\r\n",
+        b"$999999999\r\n",
+        b"*1\r\n" * 100,
+        b"%1\r\n*1\r\n:1\r\n:1\r\n",  # a list as a name
+        b"+" + b"x" * MAX_LINE,
+    ],
+)
+def test_what_is_no_reply_or_too_much_is_refused(data: bytes) -> None:
+    with pytest.raises(ProtocolError):
+        client_reader().feed(data)
+
+
+def test_a_map_is_a_flat_list_in_resp2() -> None:
+    assert as_map(["a", "1", "b", "2"]) == as_map({"a": "1", "b": "2"}) == {"a": "1", "b": "2"}
+    with pytest.raises(ProtocolError):
+        as_map(["a"])
+
+
+@pytest.mark.parametrize("size", [1, 10_000])
+@pytest.mark.parametrize("element", [b":1\r\n", b"_\r\n", b"$2\r\nxy\r\n", b"*1\r\n*0\r\n"])
+def test_a_client_limits_the_bytes_of_each_reply(element: bytes, size: int) -> None:
+    reply = b"*100\r\n" + element * 100
+
+    def read(longest: int) -> list[Reply]:
+        reader, stream = client_reader(longest), reply * 3
+        return [one for at in range(0, len(stream), size) for one in reader.feed(stream[at : at + size])]
+
+    assert len(read(len(reply))) == 3
+    with pytest.raises(ProtocolError):
+        read(len(reply) - 1)
+
+
+def test_a_client_limits_the_values_of_all_arrays_in_a_reply() -> None:
+    with pytest.raises(ProtocolError):
+        client_reader().feed(b"*3000000\r\n" * 2)
+
+
+def test_a_client_reads_bulk_errors_big_numbers_and_any_bytes() -> None:
+    found = client_reader().feed(b"!3\r\nERR\r\n(" + b"9" * 30 + b"\r\n$1\r\n\xff\r\n%0\r\n")
+    assert found == [ErrorText("ERR"), 10**30 - 1, "\udcff", {}]

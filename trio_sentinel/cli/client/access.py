@@ -1,30 +1,25 @@
-"""Which sentinel to ask, and how to log in there: the options that all commands share. Needs no Trio."""
+"""The options and exit statuses that all commands share. Needs no Trio."""
 
 from __future__ import annotations
 
 import argparse
 import os
-import shutil
 import sys
 from collections.abc import Awaitable, Callable, Mapping, Sequence
+from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Final, NoReturn, TypeAlias
 
-from msgspec import Struct
-
 from trio_sentinel.adapters.system import NAME
-from trio_sentinel.errors import CommandRefused, SentinelError
-from trio_sentinel.model.structs import hiding
-from trio_sentinel.model.values import Address, is_ip
-from trio_sentinel.terminal import wrapped
+from trio_sentinel.client.access import PASSWORD_VARIABLES, TIMEOUT_S, Access, Unusable, Where, parse_where
+from trio_sentinel.errors import CommandRefused
+from trio_sentinel.terminal import print_error
 
 if TYPE_CHECKING:
     import ssl  # slow to import
 
-PORT: Final = 26379
-USUAL: Final = Address("127.0.0.1", PORT)
-TIMEOUT_S: Final = 3.0
-PASSWORD_VARIABLES: Final = ("TRIO_SENTINEL_PASSWORD", "REDISCLI_AUTH")
+USUAL: Final = parse_where("")
+"""The sentinel on this machine."""
 USER_VARIABLE: Final = "TRIO_SENTINEL_USER"
 MAX_PASSWORD: Final = 64 * 1024
 NEVER_EMPTY: Final = {
@@ -38,37 +33,6 @@ NEVER_EMPTY: Final = {
 
 GOOD, WARNING, CRITICAL, UNKNOWN = range(4)
 """Exit statuses, as monitoring systems know them from their plugins."""
-
-Where: TypeAlias = Address | str
-"""A TCP address, or the path of a unix socket."""
-
-
-class Unusable(SentinelError):
-    """What was typed cannot be used; the text says what to write instead."""
-
-
-class Access(Struct, frozen=True, kw_only=True):
-    """How to connect and log in."""
-
-    user: str | None = None
-    password: str | None = None
-    tls: ssl.SSLContext | None = None
-    timeout_s: float = TIMEOUT_S
-
-    __repr__ = hiding("password")
-
-
-def parse_where(text: str) -> Where:
-    """``HOST:PORT``, ``HOST``, ``PORT``, ``[IPv6]:PORT``, or the path of a unix socket. Raises Unusable."""
-    if "/" in text:
-        return text
-    port = text.removeprefix(":")
-    address = Address.read(f"{USUAL.host}:{port}" if port.isdecimal() else text or USUAL.host, PORT)
-    if is_ip(text) and address is not None and not is_ip(address.host):
-        return Address(text, PORT)  # what seemed to be a port is a part of an IPv6 address
-    if address is None or address.port == 0:
-        raise Unusable(f"{text}: write it as HOST:PORT")
-    return address
 
 
 def is_where(word: str) -> bool:
@@ -197,16 +161,17 @@ def tls_of(given: argparse.Namespace) -> ssl.SSLContext | None:
 
 def ask(command: Command, given: argparse.Namespace, *, endless: bool = False) -> int:
     """Run it for the sentinels that were named; the exit status. People end an `endless` one with Ctrl-C."""
-    from trio_sentinel.cli.client.run import run
+    from trio_sentinel.cli.client.run import refuse, run
+    from trio_sentinel.cli.screens.page import safe
+    from trio_sentinel.client.connection import NoAnswer
 
-    return run(command, given, endless=endless)
-
-
-def complain(text: object) -> int:
-    """Tell why nothing could be asked; the exit status for it."""
-    lines = str(text).splitlines()
-    if sys.stderr.isatty():
-        width = shutil.get_terminal_size().columns
-        lines = [part for line in lines for part in wrapped(line, width, indent=0)]
-    print(*lines, sep="\n", file=sys.stderr)
+    try:
+        wheres = [parse_where(place) for place in given.where] or [USUAL]
+        return run(partial(command, given, wheres, access_of(given)), endless=endless)
+    except Unusable as error:
+        print_error(safe(error))
+    except NoAnswer as error:
+        refuse(error, as_json=given.json)
+    except BrokenPipeError:  # the reader of the output has seen enough
+        os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
     return UNKNOWN

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
-from typing import Any, Final
+from typing import Final
 
 import attrs
 import msgspec
@@ -11,8 +11,9 @@ from attrs import Factory, frozen
 from msgspec.structs import replace
 
 from trio_sentinel.adapters.system import NAME
-from trio_sentinel.cli.client.access import Access, Unusable, Where, parse_where
-from trio_sentinel.cli.client.connection import (
+from trio_sentinel.cli.client.reach import best_informed, cuts, seen
+from trio_sentinel.client.access import Access, Unusable, Where, parse_where
+from trio_sentinel.client.connection import (
     FOUND_SENTINEL,
     SERVER,
     Connection,
@@ -21,16 +22,14 @@ from trio_sentinel.cli.client.connection import (
     denial,
     open_connection,
 )
-from trio_sentinel.cli.client.reach import best_informed, cuts, seen
-from trio_sentinel.errors import ProtocolError
 from trio_sentinel.model.diagnosis.reasons import HINTS, Code, Reason, can_vote
 from trio_sentinel.model.state import votes_needed
 from trio_sentinel.reports.history import FailoverRecord
 from trio_sentinel.reports.status import MasterReport, SentinelReport, StatusReport
 from trio_sentinel.reports.stock import Told, status_of_stock
 from trio_sentinel.wire import documents
-from trio_sentinel.wire.fields import address_of, info_fields
-from trio_sentinel.wire.resp3 import ErrorText, as_map
+from trio_sentinel.wire.fields import address_of, info_fields, instances_of, master_address
+from trio_sentinel.wire.replies import ErrorText
 
 MAX_ASKED: Final = 64
 """Other sentinels that are asked; few deployments have more than seven."""
@@ -187,7 +186,7 @@ async def _told_by_stock(connection: Connection, masters: Sequence[Mapping[str, 
     peers = await connection.ask_all([("SENTINEL", "SENTINELS", name) for name in names])
     facts = info_fields(await connection.ask("INFO", "sentinel"))
     told = [
-        Told(master=master, replicas=as_text_maps(mine), peers=as_text_maps(others))
+        Told(master=master, replicas=instances_of(mine), peers=instances_of(others))
         for master, mine, others in zip(masters, replicas, peers, strict=True)
     ]
     report = status_of_stock(my_id, told, tilt=facts.get("sentinel_tilt") == "1")
@@ -202,22 +201,9 @@ async def ask_masters(connection: Connection) -> tuple[dict[str, str], ...]:
     """SENTINEL MASTERS. Raises NoAnswer, also for a server that is no sentinel."""
     reply = await connection.ask("SENTINEL", "MASTERS")
     if isinstance(reply, list):
-        return as_text_maps(reply)
+        return instances_of(reply)
     reason = denial(reply) if isinstance(reply, ErrorText) else None
     raise NoAnswer(connection.where, reason or SERVER)
-
-
-def as_text_maps(reply: Any) -> tuple[dict[str, str], ...]:
-    """The descriptions in a list; none for an error."""
-    return tuple(map(as_text_map, reply)) if isinstance(reply, list) else ()
-
-
-def as_text_map(value: Any) -> dict[str, str]:
-    """The description of an instance; empty if it is none."""
-    try:
-        return {str(name): str(text) for name, text in as_map(value).items()}
-    except ProtocolError:
-        return {}
 
 
 # ---------------------------------------------------------------- the others
@@ -269,8 +255,8 @@ async def _ask_briefly(where: Where, access: Access, run_id: str | None) -> _Ans
             changing = [one.get("name", "") for one in masters if "failover_in_progress" in one.get("flags", "")]
             for name in changing:  # clients get the new address before the description changes
                 reply = await connection.ask("SENTINEL", "GET-MASTER-ADDR-BY-NAME", name)
-                if isinstance(reply, list) and len(reply) == 2:
-                    named[name] = str(address_of({"ip": reply[0], "port": reply[1]}))
+                if (address := master_address(reply)) is not None:
+                    named[name] = str(address)
             reports = await _ask_reports(connection, masters)
             problems = tuple(_problems(where, info_fields(await connection.ask("INFO", "sentinel"))))
     except NoAnswer as error:

@@ -10,22 +10,21 @@ import msgspec
 import trio
 from attrs import evolve, frozen
 
-from trio_sentinel.cli.client.access import Access, Where, parse_where
 from trio_sentinel.cli.client.cluster import (
     MAX_ASKED,
     UNPROVEN,
-    as_text_maps,
     ask_masters,
     explained,
     unknown_master,
 )
-from trio_sentinel.cli.client.connection import FOUND_SENTINEL, Connection, NoAnswer, denial, open_connection
+from trio_sentinel.client.access import Access, Where, parse_where
+from trio_sentinel.client.connection import FOUND_SENTINEL, Connection, NoAnswer, denial, open_connection
 from trio_sentinel.model.diagnosis.reasons import Reason
 from trio_sentinel.reports.history import HistoryReport
 from trio_sentinel.reports.merged import SentinelHistory
 from trio_sentinel.wire import documents
-from trio_sentinel.wire.fields import address_of, flags_of
-from trio_sentinel.wire.resp3 import ErrorText
+from trio_sentinel.wire.fields import address_of, flags_of, instances_of
+from trio_sentinel.wire.replies import ErrorText
 
 KEEPS_NONE = Reason(
     code="no-history",
@@ -127,6 +126,6 @@ async def _find_others(where: Where, access: Access, master: str | None) -> dict
         names = [one.get("name", "") for one in await ask_masters(connection)]
         wanted = [name for name in names if master in (None, name)]
         replies = await connection.ask_all([("SENTINEL", "SENTINELS", name) for name in wanted])
-    peers = (peer for reply in replies for peer in as_text_maps(reply))
+    peers = (peer for reply in replies for peer in instances_of(reply))
     found = {str(address_of(peer)): not {"unproven", "disconnected"} <= flags_of(peer) for peer in peers}
     return dict(islice(found.items(), MAX_ASKED))

@@ -6,7 +6,7 @@ import trio
 
 from trio_sentinel.adapters.lookup import ask_system_for_all
 from trio_sentinel.cli.client import ordering
-from trio_sentinel.cli.client.connection import Connection, NoAnswer
+from trio_sentinel.client.connection import Connection, NoAnswer
 from trio_sentinel.model.values import Address, is_ip, is_loopback
 
 

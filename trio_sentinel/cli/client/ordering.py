@@ -3,6 +3,10 @@
 from __future__ import annotations
 
 import argparse
+import getpass
+import os
+import re
+import socket
 from collections.abc import Collection, Sequence
 from typing import Any, Final
 
@@ -10,18 +14,18 @@ import trio
 from msgspec import Struct, ValidationError
 from rich.console import RenderableType
 
-from trio_sentinel.cli.client.access import GOOD, WARNING, Access, Where, parse_where
+from trio_sentinel.cli.client.access import GOOD, WARNING
 from trio_sentinel.cli.client.cluster import require_master
-from trio_sentinel.cli.client.connection import Connection, NoAnswer, at_once, denial, open_connection
 from trio_sentinel.cli.client.run import tell
 from trio_sentinel.cli.screens import page
-from trio_sentinel.cli.switchover import who
+from trio_sentinel.client.access import Access, Where, parse_where
+from trio_sentinel.client.connection import Connection, NoAnswer, at_once, denial, open_connection
 from trio_sentinel.model.diagnosis.reasons import Code, Reason
 from trio_sentinel.model.state import votes_needed
 from trio_sentinel.reports.standing import OrderReport, OrdersReport
 from trio_sentinel.reports.status import StatusReport
 from trio_sentinel.wire import documents
-from trio_sentinel.wire.resp3 import ErrorText
+from trio_sentinel.wire.replies import ErrorText
 
 STOCK: Final = "stock-sentinel"
 NOT_BINDING: Final = "not-binding"
@@ -187,3 +191,12 @@ def show(given: argparse.Namespace, done: Ordered) -> int:
         parts.append(page.reasons(done.problems))
     tell(given, done, lambda: page.pages(parts))
     return WARNING if any(one.code == NOT_BINDING for one in done.problems) else GOOD
+
+
+def who() -> str:
+    """The person and the machine, as the name of a client: without spaces."""
+    try:
+        user = getpass.getuser()
+    except (KeyError, OSError):  # a container has users without a name
+        user = str(os.getuid())
+    return re.sub(r"[^!-~]", "_", f"{user}@{socket.gethostname()}")

@@ -1,22 +1,21 @@
-"""Runs a command that asks sentinels, and turns what goes wrong into a text and an exit status."""
+"""Runs a command that asks sentinels, and prints its result or its error."""
 
 from __future__ import annotations
 
 import argparse
-import os
 import signal
 import sys
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Awaitable, Callable, Iterator
 from contextlib import contextmanager
 from typing import TYPE_CHECKING, Any
 
 import trio
 
-from trio_sentinel.cli.client import access
-from trio_sentinel.cli.client.access import UNKNOWN, Access, Command, Unusable, Where, complain
-from trio_sentinel.cli.client.connection import NoAnswer
 from trio_sentinel.cli.screens.page import open_console, safe, show
+from trio_sentinel.client.access import Where
+from trio_sentinel.client.connection import NoAnswer
 from trio_sentinel.model.diagnosis.reasons import Reason
+from trio_sentinel.terminal import print_error
 from trio_sentinel.wire.documents import as_json
 
 if TYPE_CHECKING:
@@ -26,21 +25,10 @@ LOST = "lost"
 """The code of the reason when a sentinel got an order and did not answer."""
 
 
-def run(command: Command, given: argparse.Namespace, *, endless: bool) -> int:
-    """Run it for the sentinels that were named, by default the one on this machine; the exit status."""
+def run(command: Callable[[], Awaitable[int]], *, endless: bool) -> int:
+    """Run it on Trio; its exit status. An `endless` one is ended by a signal."""
     try:
-        wheres = [access.parse_where(place) for place in given.where] or [access.USUAL]
-        login = access.access_of(given)
-        if endless:
-            return trio.run(_until_signal, command, given, wheres, login)
-        return trio.run(command, given, wheres, login)
-    except Unusable as error:
-        return complain(safe(error))
-    except NoAnswer as error:
-        return refuse(error, as_json=given.json)
-    except BrokenPipeError:  # the reader of the output has seen enough
-        os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
-        return UNKNOWN
+        return trio.run(_until_signal, command) if endless else trio.run(command)
     except BaseExceptionGroup as group:  # Ctrl-C comes in any task
         if group.subgroup(KeyboardInterrupt) is None:
             raise
@@ -53,7 +41,7 @@ def under_way(where: Where, hint: str) -> Iterator[None]:
     try:
         yield
     except KeyboardInterrupt:
-        complain(hint)
+        print_error(hint)
         raise
     except NoAnswer as error:
         if error.reason.code not in ("closed", "network", "timeout"):
@@ -62,13 +50,13 @@ def under_way(where: Where, hint: str) -> Iterator[None]:
         raise NoAnswer(where, Reason(code=LOST, text=text, hint=hint)) from None
 
 
-def refuse(error: NoAnswer, *, as_json: bool) -> int:
+def refuse(error: NoAnswer, *, as_json: bool) -> None:
     """Tell why nobody could be asked."""
     reason = error.reason
     if as_json:
         print_json({"error": {"address": str(error.where), "code": reason.code, "text": reason.text}})
     text = safe(f"{error.where}: {reason.text}")
-    return complain(f"{text}\n{safe(reason.hint)}" if reason.hint else text)
+    print_error(f"{text}\n{safe(reason.hint)}" if reason.hint else text)
 
 
 def tell(given: argparse.Namespace, document: Any, page: Callable[[], RenderableType]) -> None:
@@ -86,7 +74,7 @@ def print_json(document: Any) -> None:
     sys.stdout.buffer.flush()
 
 
-async def _until_signal(command: Command, given: argparse.Namespace, wheres: Sequence[Where], login: Access) -> int:
+async def _until_signal(command: Callable[[], Awaitable[int]]) -> int:
     """Ctrl-C cancels the command, and is no failure."""
     status, refused = 0, None
 
@@ -98,7 +86,7 @@ async def _until_signal(command: Command, given: argparse.Namespace, wheres: Seq
     async with trio.open_nursery() as nursery:
         nursery.start_soon(listen, nursery.cancel_scope)
         try:
-            status = await command(given, wheres, login)
+            status = await command()
         except NoAnswer as error:
             refused = error
         nursery.cancel_scope.cancel()

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Final
 from trio_sentinel.cli.client import access
 from trio_sentinel.cli.client.access import CRITICAL, GOOD, UNKNOWN, WARNING
 from trio_sentinel.cli.doctor.advice import Finding
+from trio_sentinel.client.access import TIMEOUT_S
 
 if TYPE_CHECKING:
     from rich.console import RenderableType
@@ -33,7 +34,7 @@ def make_parser() -> access.Parser:
     """The options of ``doctor``."""
     parser = access.make_parser("doctor", ABOUT, epilog=EPILOG)
     parser.add_argument("file", metavar="FILE", help="a sentinel.conf")
-    parser.add_argument("--timeout", metavar="S", type=access.seconds, default=access.TIMEOUT_S, help="for each answer")
+    parser.add_argument("--timeout", metavar="S", type=access.seconds, default=TIMEOUT_S, help="for each answer")
     access.add_output(parser)
     return parser
 

@@ -11,14 +11,14 @@ from msgspec.structs import replace
 
 from trio_sentinel.adapters.tls import make_contexts
 from trio_sentinel.cli.check import Checked
-from trio_sentinel.cli.client.access import Access
 from trio_sentinel.cli.client.cluster import MAX_ASKED
-from trio_sentinel.cli.client.connection import at_once
 from trio_sentinel.cli.doctor import advice
 from trio_sentinel.cli.doctor.advice import Finding
 from trio_sentinel.cli.doctor.sentinels import SILENT, about_itself, ask_peer, foreign_servers, is_running
 from trio_sentinel.cli.doctor.servers import Server, ask_server, hear_hellos, refused_logins
 from trio_sentinel.cli.doctor.trust import Trust
+from trio_sentinel.client.access import Access
+from trio_sentinel.client.connection import at_once
 from trio_sentinel.errors import StartupError
 from trio_sentinel.model.diagnosis.reasons import Reason
 from trio_sentinel.model.snapshot import MasterSnapshot

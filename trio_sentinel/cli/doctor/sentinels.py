@@ -7,22 +7,22 @@ from functools import partial
 from typing import Final
 
 from trio_sentinel.adapters import system
-from trio_sentinel.cli.client.access import Access
-from trio_sentinel.cli.client.cluster import as_text_maps, explained
-from trio_sentinel.cli.client.connection import (
+from trio_sentinel.cli.client.cluster import explained
+from trio_sentinel.cli.doctor.advice import Finding
+from trio_sentinel.cli.doctor.trust import Trust
+from trio_sentinel.client.access import Access
+from trio_sentinel.client.connection import (
     FOUND_SERVER,
     WRONG_LOGIN,
     NoAnswer,
     denial,
     open_connection,
 )
-from trio_sentinel.cli.doctor.advice import Finding
-from trio_sentinel.cli.doctor.trust import Trust
 from trio_sentinel.model.diagnosis.reasons import Code, Reason
 from trio_sentinel.model.values import Address, RunId
 from trio_sentinel.wire.conf import Directives
-from trio_sentinel.wire.fields import flags_of
-from trio_sentinel.wire.resp3 import ErrorText
+from trio_sentinel.wire.fields import flags_of, instances_of
+from trio_sentinel.wire.replies import ErrorText
 
 SILENT: Final = "timeout"
 NOT_RUNNING: Final = "not-running"
@@ -99,7 +99,7 @@ async def ask_peer(
         text = f"This sentinel does not tell which others watch {name}: {reply.text}"
         return Finding(level="warning", about=about, code="no-answer", text=text)
     if running:
-        mine = next((one for one in as_text_maps(reply) if one.get("runid") == my_id), None)
+        mine = next((one for one in instances_of(reply) if one.get("runid") == my_id), None)
         if mine is None:
             text = "It does not know the sentinel of this file, which runs"
             hint = "Sentinels find each other through the master: does each of them reach the same one?"

@@ -14,9 +14,8 @@ import trio
 from attrs import frozen
 from msgspec.structs import replace
 
-from trio_sentinel.cli.client.access import Access
-from trio_sentinel.cli.client.cluster import as_text_map
-from trio_sentinel.cli.client.connection import (
+from trio_sentinel.client.access import Access
+from trio_sentinel.client.connection import (
     FOUND_SERVER,
     WRONG_LOGIN,
     Connection,
@@ -29,8 +28,9 @@ from trio_sentinel.model.diagnosis.reasons import Code, Reason
 from trio_sentinel.model.settings import MasterSettings
 from trio_sentinel.model.values import Address, Hello, InfoReading, Role
 from trio_sentinel.wire import readings, resp
+from trio_sentinel.wire.fields import fields_of
 from trio_sentinel.wire.orders import HELLO_CHANNEL, TRIED
-from trio_sentinel.wire.resp3 import ErrorText
+from trio_sentinel.wire.replies import ErrorText
 
 Login: TypeAlias = tuple[str | None, str | None]
 """User and password."""
@@ -118,7 +118,7 @@ async def _ask_config(connection: Connection, settings: MasterSettings) -> dict[
         reply = await connection.ask(settings.renamed("CONFIG"), "GET", name)
         if isinstance(reply, ErrorText):
             return None
-        found |= as_text_map(reply)
+        found |= fields_of(reply)
     return found
 
 

@@ -6,7 +6,7 @@ import secrets
 
 from attrs import define, field
 
-from trio_sentinel.cli.client.connection import Connection, NoAnswer
+from trio_sentinel.client.connection import Connection, NoAnswer
 from trio_sentinel.model.diagnosis.reasons import Reason
 from trio_sentinel.model.identity import trust
 from trio_sentinel.model.settings import PeerRules

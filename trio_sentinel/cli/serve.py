@@ -9,6 +9,7 @@ from typing import Final
 
 from trio_sentinel.adapters.system import NAME
 from trio_sentinel.cli.client import access
+from trio_sentinel.client.access import Access, Unusable
 from trio_sentinel.follow.start import settings_of
 from trio_sentinel.serve import server_conf
 from trio_sentinel.serve.machine import read_files
@@ -76,7 +77,7 @@ def serve(words: Sequence[str]) -> int:
     conf = server_conf.read(command, read_files)
     try:
         plan = _plan(given, command, conf)
-    except (access.Unusable, ValueError) as error:
+    except (Unusable, ValueError) as error:
         parser.error(str(error))
     return _run(plan)
 
@@ -116,14 +117,14 @@ def _plan(given: argparse.Namespace, command: Sequence[str], conf: ServerConf) -
     )
 
 
-def _access_to_servers(conf: ServerConf) -> access.Access:
+def _access_to_servers(conf: ServerConf) -> Access:
     """How the servers of a master log in with each other. Raises Unusable."""
     tls = None
     if conf.uses_tls:
         authorities, certificate, key = (name or None for name in conf.tls_files)
         given = argparse.Namespace(tls=True, cacert=authorities, cert=certificate, key=key)
         tls = access.tls_of(given)
-    return access.Access(
+    return Access(
         user=conf.masteruser or None,
         password=conf.masterauth or conf.requirepass or None,
         tls=tls,

@@ -7,8 +7,8 @@ import ssl
 import pytest
 import trio
 
-from trio_sentinel.cli.client.access import Access
-from trio_sentinel.cli.client.connection import Connection, NoAnswer, reason_of
+from trio_sentinel.client.access import Access
+from trio_sentinel.client.connection import Connection, NoAnswer, reason_of
 from trio_sentinel.model.values import Address
 from trio_sentinel.runtime.sockets.tls import reason_of_tls
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 import socket
 import ssl
+from collections import deque
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Sequence
 from contextlib import asynccontextmanager
 from typing import Any, Final, TypeVar
@@ -12,13 +13,14 @@ from typing import Any, Final, TypeVar
 import trio
 
 from trio_sentinel.adapters.tls import OUT_OF_DATE
-from trio_sentinel.cli.client.access import PASSWORD_VARIABLES, Access, Where
+from trio_sentinel.client.access import PASSWORD_VARIABLES, Access, Where
 from trio_sentinel.errors import ProtocolError, SentinelError
 from trio_sentinel.model.diagnosis.reasons import Code, Reason, hint_about
 from trio_sentinel.model.observations import is_turned_away
 from trio_sentinel.model.values import Address
 from trio_sentinel.wire import resp
-from trio_sentinel.wire.resp3 import INCOMPLETE, MAX_REPLY, ErrorText, ValueReader
+from trio_sentinel.wire.login import Handshake
+from trio_sentinel.wire.replies import MAX_REPLY, ErrorText, client_reader
 
 T = TypeVar("T")
 R = TypeVar("R")
@@ -53,7 +55,8 @@ class Connection:
         self.timeout_s = access.timeout_s
         self._stream = stream
         self._scope = scope
-        self._reader = ValueReader(longest)
+        self._reader = client_reader(longest)
+        self._replies: deque[Any] = deque()
 
     async def ask(self, *words: str) -> Any:
         """One command and its reply, which may be an ErrorText. Raises NoAnswer."""
@@ -99,7 +102,7 @@ class Connection:
     async def hear(self, timeout_s: float = float("inf")) -> Any:
         """The next reply or message. Raises NoAnswer."""
         try:
-            while (value := self._reader.next()) is INCOMPLETE:
+            while not self._replies:
                 data = None
                 with trio.move_on_after(timeout_s):
                     data = await self._stream.receive_some(CHUNK)
@@ -107,12 +110,12 @@ class Connection:
                     raise NoAnswer(self.where, _silent(self.where, timeout_s))
                 if not data:
                     raise NoAnswer(self.where, CLOSED)
-                self._reader.feed(bytes(data))
+                self._replies += self._reader.feed(bytes(data))
         except ProtocolError:
             raise NoAnswer(self.where, NOT_RESP) from None
         except (trio.BrokenResourceError, trio.ClosedResourceError, OSError) as error:
             raise NoAnswer(self.where, reason_of(error)) from None
-        return value
+        return self._replies.popleft()
 
 
 @asynccontextmanager
@@ -173,21 +176,14 @@ async def _connect(where: Where, access: Access) -> trio.abc.Stream:
 
 
 async def _log_in(connection: Connection, access: Access, resp3: bool) -> None:
-    password = access.password
-    login = [] if password is None else ["AUTH", access.user or "default", password]
-    reply = await connection.ask("HELLO", "3", *login) if resp3 else ErrorText("")
-    if isinstance(reply, ErrorText) and denial(reply) is None:  # an old program, or HELLO is not allowed
-        words = [password] if access.user is None else [access.user, password]
-        reply = None if password is None else await connection.ask("AUTH", *[word or "" for word in words])
-    if isinstance(reply, ErrorText) and NO_PASSWORD_THERE.search(reply.text) is None:
-        found = denial(reply) or Reason(code="refused-login", text=reply.text)
-        raise NoAnswer(connection.where, found)
+    login = Handshake(access.user, access.password, resp3=resp3, falls_back=lambda error: denial(error) is None)
+    while login.request:
+        if (error := login.on_reply(await connection.ask(*login.request))) is not None:
+            raise NoAnswer(connection.where, denial(error) or Reason(code="refused-login", text=error.text))
 
 
 # ---------------------------------------------------------------- reasons
 
-NO_PASSWORD_THERE: Final = re.compile("without any password configured|no password is set")
-"""The other side lets everybody in, so a password does no harm."""
 CLOSED: Final = Reason(
     code="closed",
     text="The connection was closed without an answer",
