@@ -83,7 +83,10 @@ if not TYPE_CHECKING:  # a type checker must not take a misspelt name for one th
                     text = f"{name} is in the package trio-sentinel, and only trio-sentinel-client is installed here"
                     raise ModuleNotFoundError(text, name=error.name) from None
         if name in ("Level", "WatcherTooSlow", "bulletins_of"):
-            return importlib.import_module("trio_sentinel.deprecated").name(name)
+            from trio_sentinel import deprecated
+
+            home, new = deprecated.name(name)
+            return getattr(importlib.import_module(home), new)
         raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
 
     def __dir__():

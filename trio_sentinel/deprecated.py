@@ -1,21 +1,15 @@
-"""Old names, which still work and warn. This module is loaded when one of them is used.
+"""Old names, which still work and warn. This module imports nothing of the package, so every layer may use it.
 
 A name that is replaced moves here, with a test in tests/real/compatibility/test_old_names.py.
 """
 
 from __future__ import annotations
 
-import importlib
 import warnings
-from collections.abc import Callable
 from functools import partial
-from typing import Any, Final
+from typing import Any, Final, TypeVar
 
-from trio_sentinel.adapters.network import Listeners
-from trio_sentinel.model.inputs import Request
-from trio_sentinel.model.settings import GlobalSettings
-from trio_sentinel.model.values import Level
-from trio_sentinel.wire import requests, resp
+T = TypeVar("T")
 
 NAMES: Final = {
     "Level": ("trio_sentinel.model.values", "Level"),
@@ -68,18 +62,18 @@ def warn(old: str, new: str) -> None:
     warnings.warn(f"{old} is an old name: use {new}", DeprecationWarning, stacklevel=4)
 
 
-def name(old: str) -> Any:
-    """A name of the package. Raises KeyError."""
+def name(old: str) -> tuple[str, str]:
+    """For a name of the package: its module, and its name there. Raises KeyError."""
     home, new = NAMES[old]
     warn(f"trio_sentinel.{old}", f"{home}.{new}" if new == old else f"trio_sentinel.{new}")
-    return getattr(importlib.import_module(home), new)
+    return home, new
 
 
-def sim_name(old: str) -> Any:
-    """A name of trio_sentinel.sim. Raises KeyError."""
+def sim_name(old: str) -> str:
+    """The new name in trio_sentinel.sim. Raises KeyError."""
     new = SIM_NAMES[old]
     warn(f"trio_sentinel.sim.{old}", f"trio_sentinel.sim.{new}")
-    return getattr(importlib.import_module("trio_sentinel.sim"), new)
+    return new
 
 
 def _field(renamed: dict[str, dict[str, str]], one: object, old: str) -> Any:
@@ -92,33 +86,37 @@ def _field(renamed: dict[str, dict[str, str]], one: object, old: str) -> Any:
     return getattr(one, new)
 
 
-sim_field: Final = partial(_field, SIM_FIELDS)
 event_field: Final = partial(_field, EVENT_FIELDS)
 
 
-def log(write: Callable[[Level, str], None]) -> Callable[[Level, str], None]:
+class OldFields:
+    """A result of the simulator, whose renamed fields still work."""
+
+    __slots__ = ()
+
+    def __getattr__(self, name: str) -> Any:
+        return _field(SIM_FIELDS, self, name)
+
+
+def log(write: T) -> T:
     """A function that gets each line of the log with its level."""
     warn("open_sentinel(log=...)", "logger, which takes a logging.Logger")
     return write
 
 
-def listeners(given: Listeners) -> Listeners:
+def listeners(given: T) -> T:
     """Sockets that listen already where the configuration says."""
     warn("open_sentinel(listeners=...)", "port and bind in the configuration")
     return given
 
 
-def setting(master: str, words: tuple[str, ...], scripts: requests.ScriptRules) -> Callable[[int], Request]:
-    """``Sentinel.set("orders", "quorum", "3")``: the words of SENTINEL SET."""
+def setting(master: str, words: tuple[str, ...]) -> tuple[str, ...]:
+    """``Sentinel.set("orders", "quorum", "3")`` as the words of SENTINEL SET."""
     warn("Sentinel.set(name, option, value)", 'keywords: set("orders", quorum=3)')
-    return requests.settings_change(_argv("SENTINEL", "SET", master, *words), scripts)
+    return "SENTINEL", "SET", master, *words
 
 
-def global_setting(words: tuple[str, ...], settings: GlobalSettings) -> requests.GlobalsChange:
-    """``Sentinel.configure("announce-port", "7000")``: the words of SENTINEL CONFIG SET."""
+def global_setting(words: tuple[str, ...]) -> tuple[str, ...]:
+    """``Sentinel.configure("announce-port", "7000")`` as the words of SENTINEL CONFIG SET."""
     warn("Sentinel.configure(parameter, value)", "keywords: configure(announce_port=7000)")
-    return requests.globals_change(_argv("SENTINEL", "CONFIG", "SET", *words), settings)
-
-
-def _argv(*words: str) -> resp.Argv:
-    return tuple([resp.encode(word) for word in words])
+    return "SENTINEL", "CONFIG", "SET", *words

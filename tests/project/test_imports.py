@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import graphlib
 import importlib
 import inspect
 import pkgutil
@@ -11,6 +12,7 @@ from pathlib import Path
 from typing import Final
 
 import attrs
+import grimp
 import pytest
 from importlinter.cli import lint_imports
 
@@ -26,6 +28,36 @@ def test_imports_point_one_way(capsys: pytest.CaptureFixture[str], monkeypatch: 
     monkeypatch.setattr("logging.config.dictConfig", lambda config: None)  # it would disable every existing logger
     status = lint_imports(config_filename=str(ROOT / "pyproject.toml"), cache_dir=None)
     assert status == 0, capsys.readouterr().out
+
+
+TYPES_ONLY: Final = {
+    "runtime.clients.session": "the registry and the client slots hold the sessions, which call them",
+    "runtime.links.link": "the hello batcher holds the connections that register with it",
+    "runtime.sockets.reactor": "transports and dialers register with the reactor that creates them",
+    "sim.fast.cluster": "simulated processes and checkers inspect the cluster that owns them",
+    "sim.fast.node": "replication is a part of a node, and calls it",
+    "sim.fast.sentinel": "a sentinel's saver and the checkers inspect the sentinel that calls them",
+    "sim.fast.server": "the INFO reply is built from the server that asks for it",
+    "sim.fast.stock_sentinel": "the checker of stock sentinels inspects the sentinel that calls it",
+    "sim.full.cluster": "daemons and their clients inspect the cluster that owns them",
+    "sim.full.sentinel": "a daemon's disk, host and clients call the daemon that owns them",
+    "sim.search.options": "the options validate fault names, and the faults read the options",
+    "sim.stock.engine": "the stock sentinel's rules are functions of the engine that calls them",
+}
+"""Modules that may close a cycle when they are imported under TYPE_CHECKING, and why."""
+
+
+def test_there_is_no_import_cycle() -> None:
+    """Imports inside functions count, too. The error names the modules of the cycle."""
+    everything = grimp.build_graph("trio_sentinel", cache_dir=None)
+    at_run_time = grimp.build_graph("trio_sentinel", cache_dir=None, exclude_type_checking_imports=True)
+    excused = {f"trio_sentinel.{name}" for name in TYPES_ONLY}
+    imports = {
+        module: (everything.find_modules_directly_imported_by(module) - excused)
+        | at_run_time.find_modules_directly_imported_by(module)
+        for module in everything.modules
+    }
+    graphlib.TopologicalSorter(imports).prepare()
 
 
 @pytest.mark.parametrize("name", CODE)

@@ -37,6 +37,7 @@ from trio_sentinel.running import AddressValue, Running
 from trio_sentinel.runtime.publisher import EventStream
 from trio_sentinel.wire import requests, standing_requests
 from trio_sentinel.wire.master_options import OPTIONS
+from trio_sentinel.wire.resp import encode
 
 SPREAD_S = 3.0
 """How long `pause` waits for the other sentinels. Stock ones never say that they know an order."""
@@ -398,7 +399,8 @@ class Sentinel:
         if old:
             from trio_sentinel import deprecated
 
-            await self._running.ask(deprecated.setting(name, old, scripts))
+            argv = tuple(map(encode, deprecated.setting(name, old)))
+            await self._running.ask(requests.settings_change(argv, scripts))
             return
         options = requests.settings_of(_in_ms(settings), scripts)
         await self._running.ask(lambda number: SetAsked(number, name, options))
@@ -410,7 +412,7 @@ class Sentinel:
         if old:
             from trio_sentinel import deprecated
 
-            change = deprecated.global_setting(old, self.settings)
+            change = requests.globals_change(tuple(map(encode, deprecated.global_setting(old))), self.settings)
         if change.loglevel is not None:
             self._running.port.set_loglevel(change.loglevel)
         await self._running.ask(lambda number: GlobalsSetAsked(number, change.settings))

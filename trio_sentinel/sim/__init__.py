@@ -22,9 +22,10 @@ A name is imported when it is used for the first time, because pytest loads a pl
 
 from __future__ import annotations
 
-import contextlib
 import importlib
 from typing import TYPE_CHECKING, Any
+
+from trio_sentinel import deprecated
 
 if TYPE_CHECKING:
     from trio_sentinel.sim.cli.timelines import timeline as timeline
@@ -80,9 +81,8 @@ def __getattr__(name: str) -> Any:
     for module, names in _MODULES.items():
         if name in names.split():
             return getattr(importlib.import_module(f"trio_sentinel.sim.{module}"), name)
-    if not name.startswith("_"):
-        with contextlib.suppress(KeyError):
-            return importlib.import_module("trio_sentinel.deprecated").sim_name(name)
+    if name in deprecated.SIM_NAMES:
+        return __getattr__(deprecated.sim_name(name))
     raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
 
 

@@ -10,12 +10,12 @@ from collections.abc import Callable, Iterator
 
 from attrs import Factory, define, frozen
 
+from trio_sentinel.deprecated import OldFields
 from trio_sentinel.model import inputs as i
 from trio_sentinel.model.timing.pace import PINGS_A_SECOND
 from trio_sentinel.model.values import Address
 from trio_sentinel.sim.fast.cluster import Cluster, FakeServer, SimSentinel, Writer
 from trio_sentinel.sim.fast.world import World
-from trio_sentinel.sim.old_fields import OldFields
 from trio_sentinel.sim.plan import Plan
 
 SETTLE_MS = 15_000

@@ -13,9 +13,9 @@ from collections.abc import Callable, Iterator, Sequence
 
 from attrs import frozen
 
+from trio_sentinel.deprecated import OldFields
 from trio_sentinel.model.values import Address
 from trio_sentinel.sim.meter.records import Accepted, Moment, Origin, Overwrite, Record, ServerState, Tenure
-from trio_sentinel.sim.old_fields import OldFields
 
 CAME_BACK = "came back later"
 """The remark on a loss that waiting longer would have prevented."""

@@ -12,10 +12,10 @@ from pathlib import Path
 
 from attrs import Factory, define
 
+from trio_sentinel.deprecated import OldFields
 from trio_sentinel.model.values import Address
 from trio_sentinel.sim.fast.cluster import Cluster, RecordedEvent
 from trio_sentinel.sim.meter.losses import Loss, LossClass
-from trio_sentinel.sim.old_fields import OldFields
 from trio_sentinel.sim.properties.broken import Broken, Judgements, judging
 from trio_sentinel.sim.search.options import Options
 

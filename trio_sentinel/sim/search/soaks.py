@@ -13,7 +13,7 @@ from typing import TypeAlias
 
 from attrs import Factory, define, evolve, frozen
 
-from trio_sentinel.sim.old_fields import OldFields
+from trio_sentinel.deprecated import OldFields
 from trio_sentinel.sim.search.loss_totals import LossTotals
 from trio_sentinel.sim.search.options import Options, Profile, draw
 from trio_sentinel.sim.search.pool import in_parallel
