@@ -11,7 +11,7 @@ import ssl
 from typing import Any, Final, NamedTuple
 from urllib.parse import parse_qsl, unquote, urlencode
 
-from trio_sentinel.model.values import Address
+from trio_sentinel.model.values import Address, is_ip
 
 SCHEMES: Final = {"sentinel": False, "sentinels": True}
 """Whether everything is encrypted."""
@@ -22,6 +22,7 @@ SHAPE: Final = "sentinel://[USER:PASSWORD@]HOST[:PORT][,HOST...]/NAME[/DB][?OPTI
 READING: Final = ("replicas", "max_lag", "or_master")
 """The options of pools that read from replicas."""
 ESCAPES: Final = "write %2F for /, %3F for ?, %23 for #, %26 for & and %40 for @"
+_HOST: Final = re.compile(r"[^,;\s]+")
 _URL: Final = re.compile(r"([\w+.-]*)://([^/?]*)([^?]*)(?:\?(.*))?")
 
 
@@ -54,17 +55,31 @@ def _split(url: str) -> _Parts:
     others = {name: value for name, value in options.items() if name not in TEXTS | FILES}
     cuts_login = _has_hosts(authority, path.removesuffix("/")) or any("@" in "".join(pair) for pair in others.items())
     cuts_option = "sentinel_password" in options and others.keys() - NUMBERS - set(READING)
-    if "#" in url or cuts_login or cuts_option:
+    without_passwords = authority.rpartition("@")[2] + path + re.sub("(^|&)sentinel_password=[^&]*", "", query)
+    if "#" in without_passwords or cuts_login or cuts_option:
         raise ValueError(f"the URL has a special character in a password, or an unknown option: {ESCAPES}")
     return _Parts(scheme.lower(), authority, path, options)
 
 
 def _has_hosts(authority: str, path: str) -> bool:
     """Whether a slash in a password has moved the hosts into the path. ``/NAME/DB`` may have an @ in the name."""
-    if (named := re.fullmatch(r"/[^/]*@([^/]*)/\d+", path)) is None:
+    if (named := re.fullmatch(r"/([^/]*)@([^/]*)/\d+", path)) is None:
         return re.search("@.*/", path) is not None
-    is_address = re.search(r"^[\d.]+$|:\d", named[1])
+    if ":" not in named[1] and _is_complete(authority):
+        return False
+    is_address = re.search(r"^[\d.]+$|:\d", named[2])
     return bool(is_address or re.search(r":[^\]]*[^\d\]]$", authority.rpartition("@")[2]))
+
+
+def _is_complete(authority: str) -> bool:
+    """Whether this ends with sentinels, and does not look like a user and the start of a password. A single
+    ``HOST:PORT`` does, and so does a login with a bare host name."""
+    login, _, hosts = authority.rpartition("@")
+    found = [Address.read(one, 0) for one in _HOST.findall(hosts)]
+    has_context = bool(login) or len(found) > 1
+    return ":" not in authority or (
+        bool(found) and all(one is not None and (is_ip(one.host) or (one.port and has_context)) for one in found)
+    )
 
 
 def read(url: str) -> dict[str, Any]:
@@ -73,7 +88,7 @@ def read(url: str) -> dict[str, Any]:
     if parts.scheme not in SCHEMES:
         raise ValueError(f"a URL that begins with {parts.scheme}:// names no sentinels: write {SHAPE}")
     login, _, hosts = parts.authority.rpartition("@")
-    sentinels = re.findall(r"[^,;\s]+", hosts)
+    sentinels = _HOST.findall(hosts)
     user, _, password = login.partition(":")
     name, _, db = parts.path.removeprefix("/").removesuffix("/").partition("/")
     wrong = (

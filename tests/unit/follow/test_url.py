@@ -111,3 +111,26 @@ def test_a_list_of_hosts_is_read_as_people_write_it(between: str) -> None:
 
 def test_a_database_may_follow_a_name_with_an_at_sign() -> None:
     assert url.read("sentinel://:secret@10.0.0.1/my@master/3")["name"] == "my@master"
+
+
+@pytest.mark.parametrize("name", ["my@10.0.0.2", "my@db:6379"])
+@pytest.mark.parametrize("hosts", ["one", "one,two", "10.0.0.1:1", "[::1]", "one:1,two:2", ":pw@10.0.0.1", ":pw@one:1"])
+def test_a_database_may_follow_a_name_that_ends_in_an_address(hosts: str, name: str) -> None:
+    found = url.read(f"sentinel://{hosts}/{name}/3")
+    assert (found["name"], found["db"]) == (name, 3)
+
+
+@pytest.mark.parametrize("login", ["me:1234/Secret", "me:Top@Very/Secret", "me:12,Top/Secret", "m/e:Secret"])
+def test_a_name_that_may_be_the_end_of_a_password_is_refused(login: str) -> None:
+    address = f"sentinel://{login}@10.0.0.1/3"
+    with pytest.raises(ValueError, match="%2F"):
+        url.read(address)
+    assert url.without_password(address) == "**"
+
+
+def test_a_hash_sign_is_a_part_of_a_password_and_of_nothing_else() -> None:
+    found = url.read("sentinel://me:a#b@10.0.0.1/orders?sentinel_password=c#d&timeout=2")
+    assert (found["password"], found["sentinel_password"], found["timeout"]) == ("a#b", "c#d", 2)
+    for rest in ("one#two/orders", "one/orders#x", "one/orders?sentinel_user=a#b"):
+        with pytest.raises(ValueError, match="%23"):
+            url.read(f"sentinel://{rest}")
