@@ -1,15 +1,21 @@
-"""What one follower knows of its master. The thread that talks with the sentinels tells it; any thread may read it."""
+"""What one follower knows of its master, and its open connections, which are closed when they lead to the wrong server.
+
+The thread that talks with the sentinels updates it; any thread may read it.
+"""
 
 from __future__ import annotations
 
+import socket
 import threading
-from collections.abc import Callable, Iterator, Mapping
-from contextlib import contextmanager
-from typing import Protocol
+from collections import Counter
+from collections.abc import Callable, Collection, Iterator, Mapping
+from contextlib import contextmanager, suppress
+from functools import partial
+from typing import Any, Protocol
+from weakref import WeakKeyDictionary
 
 from attrs import Factory, evolve, frozen
 
-from trio_sentinel.follow.connections import Connections
 from trio_sentinel.follow.settings import Settings
 from trio_sentinel.model.values import Address
 
@@ -41,6 +47,51 @@ class Told:
     """How many seconds each replica is behind that can be read."""
     replica_problems: str = "not asked yet"
     """Why others cannot."""
+
+
+class Connections:
+    """Which connections lead where. Any thread may use it."""
+
+    def __init__(self) -> None:
+        self._lock = threading.Lock()
+        self._open: WeakKeyDictionary[Any, tuple[Address, Callable[[], object]]] = WeakKeyDictionary()
+        self._allowed: Collection[Address] = ()
+
+    def add(self, connection: Any, address: Address, link: Any) -> bool:
+        """Remember to shut down the socket `link` when `connection` leads to the wrong server, of which only a weak
+        reference is kept. False if it does already."""
+        with self._lock:
+            if address not in self._allowed:
+                return False
+            self._open[connection] = address, partial(shut_down, link)
+            return True
+
+    def counts(self) -> Counter[Address]:
+        """How many lead to each server."""
+        with self._lock:
+            return Counter(where for where, _ in self._open.values())
+
+    def keep_only(self, allowed: Collection[Address]) -> None:
+        """Close all that lead elsewhere."""
+        with self._lock:
+            if allowed == self._allowed:
+                return
+            self._allowed = allowed
+            old = [(connection, close) for connection, (where, close) in self._open.items() if where not in allowed]
+            for connection, _ in old:
+                del self._open[connection]
+        for _, close in old:
+            close()
+
+
+def shut_down(link: Any) -> None:
+    """End a connection at the socket. This wakes readers and writers in any thread, which closing does not."""
+    with suppress(OSError):
+        if isinstance(link, socket.socket):
+            # Not the method of a TLS socket: it would let a thread that writes go on without encryption for a moment.
+            socket.socket.shutdown(link, socket.SHUT_RDWR)
+        else:
+            link.shutdown(socket.SHUT_RDWR)
 
 
 class Pool(Protocol):

@@ -7,8 +7,7 @@ from typing import Final
 
 from trio_sentinel.errors import SentinelError
 from trio_sentinel.follow import hub
-from trio_sentinel.follow.connections import Connections
-from trio_sentinel.follow.known import Known, MasterAddress, Told
+from trio_sentinel.follow.known import Connections, Known, MasterAddress, Told
 from trio_sentinel.follow.settings import NoMaster, NoReplica, Settings
 from trio_sentinel.model.values import Address
 

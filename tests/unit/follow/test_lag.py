@@ -2,7 +2,7 @@
 
 import pytest
 
-from trio_sentinel.follow.lag import Lags, Replication, replication_of
+from trio_sentinel.follow.replicas import Lags, Replication, replication_of
 from trio_sentinel.model.values import Address
 
 FIRST, SECOND = Address("10.0.0.2", 6379), Address("10.0.0.3", 6379)
