@@ -102,7 +102,8 @@ class Farm:
 
     def _kill(self, count: int) -> None:
         for fake in [self.fakes[host] for host in self.masters[:count]]:
-            del self.listening[fake.listener.fileno()]
+            if self.listening.pop(fake.listener.fileno(), None) is None:
+                continue  # killed before
             self.poll.unregister(fake.listener)
             fake.listener.close()
             for link in list(fake.links.values()):
