@@ -1,6 +1,6 @@
 """``/metrics`` in the text format of Prometheus.
 
-1. Families of one line for each master are written by `Text`: with a thousand masters, prometheus_client would take
+1. Families of one line for each master are written by `families`: with a thousand masters, prometheus_client would take
    fifteen times as long. Counters and histograms of the process are objects of prometheus_client.
 2. The names and labels ``redis_*`` are those of redis_exporter for a sentinel, so that its dashboards and alerts work.
 3. Labels are names of masters, addresses, and words from our own tables; their number is bounded by the masters.
@@ -9,7 +9,6 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
-from functools import lru_cache
 from typing import Final, TypeAlias
 
 from prometheus_client import CollectorRegistry, Histogram, generate_latest
@@ -126,101 +125,80 @@ class Counters:
         self._unfinished = {name: seen for name, seen in self._unfinished.items() if name in names}
 
 
-class Text:
-    """Writes the families. Between two scrapes little changes, so each one is kept with what it was written from."""
-
-    def __init__(self, counters: Counters) -> None:
-        self._counters = counters
-        self._kept: dict[str, tuple[Sequence[str], Sequence[Value], bytes]] = {}
-        self._labels: tuple[list[str], list[str], list[str]] = ([], [], [])
-        """The names and addresses of the last scrape, and the labels made from them."""
-
-    def families(
-        self,
-        names: Sequence[str],
-        figures: Sequence[MasterFigures],
-        reports: Sequence[MasterReport],
-        process: ProcessFigures,
-    ) -> Iterator[bytes]:
-        """One by one; `figures` are in the order of `names`."""
-        self._counters.keep(frozenset(names))
-        for name, (kind, about, value) in _PROCESS.items():
-            yield self._family(name, kind, about, [""], [value(process)])
-        results = ['{result="ok"}', '{result="failed"}']
-        saves = [process.saves, process.failed_saves]
-        yield self._family("trio_sentinel_saves_total", "counter", "Saves of sentinel.conf", results, saves)
-        codes = [f'{{code="{code}"}}' for code in process.problems]
-        yield self._family("trio_sentinel_problem", "gauge", "What keeps this sentinel from its part", codes)
-        yield self._family("redis_sentinel_masters", "gauge", "Masters that are monitored", [""], [len(names)])
-        yield from self._of_masters(names, figures)
-        yield from self._of_failovers(names, reports)
-        yield generate_latest(self._counters)
-
-    def _of_masters(self, names: Sequence[str], figures: Sequence[MasterFigures]) -> Iterator[bytes]:
-        labels = self._labels_of(list(names), [it.address for it in figures])
-        status = [f'{label[:-1]},master_status="{it.status}"}}' for label, it in zip(labels, figures, strict=True)]
-        answers_now = [int(it.status == "ok") for it in figures]
-        yield self._family("redis_sentinel_master_status", "gauge", "1 while the master answers", status, answers_now)
-        for name, (about, value) in _PER_MASTER.items():
-            yield self._family(name, "gauge", about, labels, [value(it) for it in figures])
-        quorums = [_quorum(it.election) for it in figures]
-        told = [f'{{master_name="{_escaped(name)}",{text}' for name, (text, _) in zip(names, quorums, strict=True)]
-        able = [reached for _, reached in quorums]
-        yield self._family("redis_sentinel_master_ckquorum_status", "gauge", "1 while CKQUORUM answers OK", told, able)
-        known = [(label, it.round_trip_ms) for label, it in zip(labels, figures, strict=True)]
-        pinged = [label for label, ms in known if ms is not None]
-        times = [ms / 1000 for _, ms in known if ms is not None]
-        about = "How long the last answer to PING took"
-        yield self._family("trio_sentinel_master_ping_seconds", "gauge", about, pinged, times)
-
-    def _labels_of(self, names: list[str], addresses: list[str]) -> list[str]:
-        if self._labels[:2] != (names, addresses):
-            labels = [
-                f'{{master_name="{_escaped(name)}",master_address="{_escaped(address)}"}}'
-                for name, address in zip(names, addresses, strict=True)
-            ]
-            self._labels = names, addresses, labels
-        return self._labels[2]
-
-    def _of_failovers(self, names: Sequence[str], reports: Sequence[MasterReport]) -> Iterator[bytes]:
-        """Masters that were added or removed since the last reports come with the next ones."""
-        ends = [(name, result) for name in names for result in RESULTS]
-        labels = [f'{{master_name="{_escaped(name)}",result="{result}"}}' for name, result in ends]
-        counts = [self._counters.failovers(name, result) for name, result in ends]
-        about = "Failovers that this sentinel saw end"
-        yield self._family("trio_sentinel_failovers_total", "counter", about, labels, counts)
-        labels = [f'{{master_name="{_escaped(report.name)}"}}' for report in reports]
-        possible = [int(report.failover.possible) for report in reports]
-        about = "Whether a failover would work now"
-        yield self._family("trio_sentinel_failover_possible", "gauge", about, labels, possible)
-        obstacles = [
-            f'{label[:-1]},code="{_escaped(code)}"}}'
-            for label, report in zip(labels, reports, strict=True)
-            for code in dict.fromkeys([reason.code for reason in report.failover.reasons])
-        ]
-        about = "A reason that stands in the way of one"
-        yield self._family("trio_sentinel_failover_obstacle", "gauge", about, obstacles)
-        lags = [(label, lag) for label, it in zip(labels, reports, strict=True) if (lag := _lag(it)) is not None]
-        about = "What would be lost if the master failed now"
-        with_lag, sizes = [label for label, _ in lags], [lag for _, lag in lags]
-        yield self._family("trio_sentinel_failover_lag_bytes", "gauge", about, with_lag, sizes)
-
-    def _family(
-        self, name: str, kind: str, about: str, labels: Sequence[str], values: Sequence[Value] | None = None
-    ) -> bytes:
-        """All lines of one family. Without `values` all are 1."""
-        if values is None:
-            values = [1] * len(labels)
-        kept = self._kept.get(name)
-        if kept is not None and kept[0] == labels and kept[1] == values:
-            return kept[2]
-        lines = [f"{name}{label} {value}\n" for label, value in zip(labels, values, strict=True)]
-        text = f"# HELP {name} {about}\n# TYPE {name} {kind}\n{''.join(lines)}".encode()
-        self._kept[name] = labels, values, text
-        return text
+def families(
+    counters: Counters,
+    figures: Mapping[str, MasterFigures],
+    reports: Sequence[MasterReport],
+    process: ProcessFigures,
+) -> Iterator[bytes]:
+    """The text of each metric family. `figures` are by master name."""
+    counters.keep(figures)
+    for name, (kind, about, value) in _PROCESS.items():
+        yield _family(name, kind, about, [""], [value(process)])
+    results = ['{result="ok"}', '{result="failed"}']
+    saves = [process.saves, process.failed_saves]
+    yield _family("trio_sentinel_saves_total", "counter", "Saves of sentinel.conf", results, saves)
+    codes = [f'{{code="{code}"}}' for code in process.problems]
+    yield _family("trio_sentinel_problem", "gauge", "What keeps this sentinel from its part", codes)
+    yield _family("redis_sentinel_masters", "gauge", "Masters that are monitored", [""], [len(figures)])
+    yield from _of_masters(list(figures), list(figures.values()))
+    yield from _of_failovers(counters, figures, reports)
+    yield generate_latest(counters)
 
 
-@lru_cache(maxsize=1024)
+def _of_masters(names: Sequence[str], figures: Sequence[MasterFigures]) -> Iterator[bytes]:
+    labels = [
+        f'{{master_name="{_escaped(name)}",master_address="{_escaped(it.address)}"}}'
+        for name, it in zip(names, figures, strict=True)
+    ]
+    status = [f'{label[:-1]},master_status="{it.status}"}}' for label, it in zip(labels, figures, strict=True)]
+    answers_now = [int(it.status == "ok") for it in figures]
+    yield _family("redis_sentinel_master_status", "gauge", "1 while the master answers", status, answers_now)
+    for name, (about, value) in _PER_MASTER.items():
+        yield _family(name, "gauge", about, labels, [value(it) for it in figures])
+    quorums = [_quorum(it.election) for it in figures]
+    told = [f'{{master_name="{_escaped(name)}",{text}' for name, (text, _) in zip(names, quorums, strict=True)]
+    able = [reached for _, reached in quorums]
+    yield _family("redis_sentinel_master_ckquorum_status", "gauge", "1 while CKQUORUM answers OK", told, able)
+    known = [(label, it.round_trip_ms) for label, it in zip(labels, figures, strict=True)]
+    pinged = [label for label, ms in known if ms is not None]
+    times = [ms / 1000 for _, ms in known if ms is not None]
+    about = "How long the last answer to PING took"
+    yield _family("trio_sentinel_master_ping_seconds", "gauge", about, pinged, times)
+
+
+def _of_failovers(counters: Counters, names: Iterable[str], reports: Sequence[MasterReport]) -> Iterator[bytes]:
+    """Masters that were added or removed since the last reports come with the next ones."""
+    ends = [(name, result) for name in names for result in RESULTS]
+    labels = [f'{{master_name="{_escaped(name)}",result="{result}"}}' for name, result in ends]
+    counts = [counters.failovers(name, result) for name, result in ends]
+    about = "Failovers that this sentinel saw end"
+    yield _family("trio_sentinel_failovers_total", "counter", about, labels, counts)
+    labels = [f'{{master_name="{_escaped(report.name)}"}}' for report in reports]
+    possible = [int(report.failover.possible) for report in reports]
+    about = "Whether a failover would work now"
+    yield _family("trio_sentinel_failover_possible", "gauge", about, labels, possible)
+    obstacles = [
+        f'{label[:-1]},code="{_escaped(code)}"}}'
+        for label, report in zip(labels, reports, strict=True)
+        for code in dict.fromkeys([reason.code for reason in report.failover.reasons])
+    ]
+    about = "A reason that stands in the way of one"
+    yield _family("trio_sentinel_failover_obstacle", "gauge", about, obstacles)
+    lags = [(label, lag) for label, it in zip(labels, reports, strict=True) if (lag := _lag(it)) is not None]
+    about = "What would be lost if the master failed now"
+    with_lag, sizes = [label for label, _ in lags], [lag for _, lag in lags]
+    yield _family("trio_sentinel_failover_lag_bytes", "gauge", about, with_lag, sizes)
+
+
+def _family(name: str, kind: str, about: str, labels: Sequence[str], values: Sequence[Value] | None = None) -> bytes:
+    """All lines of one family. Without `values` all are 1."""
+    if values is None:
+        values = [1] * len(labels)
+    lines = [f"{name}{label} {value}\n" for label, value in zip(labels, values, strict=True)]
+    return f"# HELP {name} {about}\n# TYPE {name} {kind}\n{''.join(lines)}".encode()
+
+
 def _quorum(election: QuorumView) -> tuple[str, int]:
     """The rest of the labels, and the value."""
     text = answers.quorum(election).decode("utf-8", "replace")

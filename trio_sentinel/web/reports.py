@@ -1,226 +1,168 @@
-"""Brings what the sentinel knows from its event loop to that of the HTTP server.
+"""Fetches reports from the monitoring loop for the HTTP server, which has a thread and a loop of its own.
 
-1. A request computes nothing on the loop that monitors. It asks for reports that are not older than it needs; the
-   `Collector` makes the missing ones in slices, and requests that come meanwhile share them.
-2. Each loop has a thread of its own. What goes from one to the other never changes.
-3. Requests wait as long as reports come: with thousands of masters on a busy machine, all of them take a while. When
-   the loop that monitors is held up, they raise `NoReport`.
+Requests share one cache. What is missing there, or too old, is computed on the monitoring loop in short slices with
+pauses between them. Only immutable values cross from one thread to the other.
 """
 
 from __future__ import annotations
 
 import math
 import time
-from collections.abc import Callable, Iterable, Mapping
-from itertools import islice
-from typing import Any, Final, Literal, TypeAlias
+from collections.abc import Awaitable, Callable, Collection, Iterable, Sequence
+from functools import partial
+from typing import Any, Final, TypeAlias, TypeVar
 
 import trio
 from attrs import define, field, frozen
 from msgspec.structs import replace
-from trio_util import AsyncBool, RepeatedEvent
 
 from trio_sentinel.reports.figures import MasterFigures, ProcessFigures
-from trio_sentinel.reports.status import MasterReport, OwnReport, StatusReport
+from trio_sentinel.reports.history import HistoryReport
+from trio_sentinel.reports.status import MasterReport, StatusReport
 from trio_sentinel.running import Running
 
+T = TypeVar("T")
+Source: TypeAlias = Callable[[str], T | None]
+"""Computes a value for a master, on the monitoring loop. Returns None if the master is not monitored."""
+
+MAX_AGE_S: Final = 1.0
 SLICE_S: Final = 0.002
-"""After this much CPU time, the other tasks on the loop that monitors have their turn."""
+"""After this much CPU time, the other tasks of the monitoring loop run."""
 REST: Final = 4
 """The pause after a slice is this many times as long as the slice: reports take at most a fifth of that loop."""
 PATIENCE_S: Final = 10.0
-"""How long a request waits while no report comes."""
-LONGEST_WAIT_S: Final = 120.0
-"""How long it waits at all: the reports that come may be for others."""
+"""How long a request waits for one slice, or for the history."""
+HISTORY_CALLS: Final = 4
+"""At most this many requests read the history at the same time."""
+OVERVIEW: Final = ""
+"""Takes the place of a master's name in the cache key of the `Overview`."""
 
 
 class NoReport(Exception):
-    """The loop that monitors has not answered in time."""
+    """The monitoring loop has not answered in time."""
 
 
-Kind: TypeAlias = Literal["report", "figures"]
-"""What can be asked about a master: a `MasterReport` with all that is known, or `MasterFigures`, which cost a tenth."""
-Key: TypeAlias = tuple[Kind, str]
+@frozen
+class Overview:
+    """Everything that is not about a single master."""
 
-
-@frozen(kw_only=True)
-class Row:
-    """What was found about one master, and when on the monotonic clock; None if it is not monitored."""
-
-    value: Any
-    at_s: float
-
-
-@frozen(kw_only=True)
-class Delivery:
-    """What one slice of the collector made."""
-
-    frame: StatusReport
-    """The status without its masters."""
+    status: StatusReport
+    """Without its masters."""
     process: ProcessFigures
-    names: tuple[str, ...]
-    """All masters."""
-    rows: Mapping[Key, Row]
-    at_s: float
-
-
-@define(eq=False)
-class Collector:
-    """Makes reports on the loop that monitors."""
-
-    sentinel: Running
-    deliver: Callable[[Delivery], None]
-    _wanted: dict[Key, None] = field(factory=dict, init=False)
-    _asked: AsyncBool = field(factory=AsyncBool, init=False)
-
-    def ask(self, kind: Kind, names: Iterable[str] | None) -> None:
-        """Look at these masters soon; None: at all."""
-        self._wanted.update(dict.fromkeys((kind, name) for name in (self.sentinel.masters if names is None else names)))
-        self._asked.value = True
-
-    async def run(self) -> None:
-        """Until cancelled."""
-        while True:
-            await self._asked.wait_value(True)
-            began_s = time.thread_time()
-            self.deliver(self._slice(began_s + SLICE_S))
-            self._asked.value = bool(self._wanted)
-            await trio.sleep(REST * (time.thread_time() - began_s))
-
-    def _slice(self, until_s: float) -> Delivery:
-        sentinel, at_s = self.sentinel, time.monotonic()
-        look: dict[Kind, Callable[[str], object]] = {"report": sentinel.report, "figures": sentinel.figures}
-        rows: dict[Key, Row] = {}
-        while self._wanted:
-            (kind, name), _ = self._wanted.popitem()
-            rows[kind, name] = Row(value=look[kind](name), at_s=at_s)
-            if time.thread_time() > until_s:
-                break
-        return Delivery(
-            frame=StatusReport(
-                sentinel=sentinel.own_report(),
-                strangers=sentinel.strangers(),
-                standing_orders=sentinel.standing_orders(),
-            ),
-            process=sentinel.process_figures(),
-            names=tuple(sentinel.masters),
-            rows=rows,
-            at_s=at_s,
-        )
+    names: Collection[str]
 
 
 @define(eq=False)
 class Reports:
-    """What the HTTP server knows. Lives on its loop."""
+    """What the HTTP server knows. Lives on its loop. The async methods raise `NoReport`."""
 
-    ask: Callable[[Kind, Iterable[str] | None], None]
-    """Reaches `Collector.ask`."""
-    names: tuple[str, ...] = field(default=(), init=False)
-    _process: ProcessFigures | None = field(default=None, init=False)
-    _frame: StatusReport = field(default=StatusReport(sentinel=OwnReport(id="")), init=False)
-    _heard_at_s: float = field(default=-math.inf, init=False)
-    _rows: dict[Key, Row] = field(factory=dict, init=False)
+    _sentinel: Running
+    _token: trio.lowlevel.TrioToken
+    """That of the monitoring loop."""
+    _cache: dict[Source[Any], dict[str, tuple[float, Any]]] = field(factory=dict, init=False)
+    """By source and master: when the value was computed, and the value."""
     _changed_at_s: dict[str, float] = field(factory=dict, init=False)
-    _news: RepeatedEvent = field(factory=RepeatedEvent, init=False)
+    _names: Collection[str] = field(default=(), init=False)
+    _slicing: trio.StrictFIFOLock = field(factory=trio.StrictFIFOLock, init=False)
+    _next_slice_s: float = field(default=-math.inf, init=False)
+    _history_calls: trio.CapacityLimiter = field(factory=lambda: trio.CapacityLimiter(HISTORY_CALLS), init=False)
 
-    def receive(self, delivery: Delivery) -> None:
-        """Called for each delivery of the collector."""
-        if delivery.names != self.names:
-            self.names = delivery.names
-            kept = frozenset(delivery.names)
-            self._rows = {key: row for key, row in self._rows.items() if key[1] in kept}
-            self._changed_at_s = {name: at_s for name, at_s in self._changed_at_s.items() if name in kept}
-        self._frame, self._process, self._heard_at_s = delivery.frame, delivery.process, delivery.at_s
-        self._rows.update({key: row for key, row in delivery.rows.items() if row.value is not None})
-        self._news.set()
+    def invalidate(self, names: Iterable[str]) -> None:
+        """Something happened to these masters: later requests need new values."""
+        self._changed_at_s.update(dict.fromkeys((OVERVIEW, *names), time.monotonic()))
 
-    def forget(self, names: Iterable[str]) -> None:
-        """Something happened to these masters: what was known is old."""
-        self._changed_at_s.update(dict.fromkeys(names, time.monotonic()))
+    async def overview(self) -> Overview:
+        """Also drops the cached values of masters that were removed."""
+        overview = (await self._get(self._overview, (OVERVIEW,)))[OVERVIEW]
+        if overview.names is not self._names:
+            self._names = overview.names
+            tables: list[dict[str, Any]] = [self._changed_at_s, *self._cache.values()]
+            for table in tables:
+                for name in table.keys() - {OVERVIEW, *overview.names}:
+                    del table[name]
+        return overview
 
-    async def status(self, max_age_s: float = 1.0) -> StatusReport:
-        """All masters. Raises NoReport."""
-        masters = tuple(await self.reports(max_age_s))
-        return replace(self._frame, masters=masters)
+    async def status(self) -> StatusReport:
+        """The status with all masters."""
+        masters = tuple(await self.masters())
+        return replace((await self.overview()).status, masters=masters)
 
     async def status_of(self, name: str) -> StatusReport | None:
-        """The same with only one master; None if it is not monitored. Raises NoReport."""
-        master = await self.master(name)
+        """The status with only one master; None if it is not monitored."""
+        master, status = await self.master(name), (await self.overview()).status
         if master is None:
             return None
-        strangers = tuple(one for one in self._frame.strangers if one.master == name)
-        orders = tuple(one for one in self._frame.standing_orders if one.master in (None, name))
-        return replace(self._frame, masters=(master,), strangers=strangers, standing_orders=orders)
+        strangers = tuple(one for one in status.strangers if one.master == name)
+        orders = tuple(one for one in status.standing_orders if one.master in (None, name))
+        return replace(status, masters=(master,), strangers=strangers, standing_orders=orders)
 
-    async def reports(self, max_age_s: float) -> list[MasterReport]:
-        """The reports on all masters, in the order of `names`. Raises NoReport."""
-        return await self._all("report", max_age_s)
+    async def master(self, name: str) -> MasterReport | None:
+        """The report on one master; None if it is not monitored."""
+        if name not in (await self.overview()).names:
+            return None
+        return (await self._get(self._sentinel.report, (name,))).get(name)
 
-    async def figures(self, max_age_s: float = 1.0) -> list[MasterFigures]:
-        """The figures of all masters, in the order of `names`. Raises NoReport."""
-        return await self._all("figures", max_age_s)
+    async def masters(self, max_age_s: float = MAX_AGE_S) -> list[MasterReport]:
+        """The reports on all masters."""
+        return list((await self._get(self._sentinel.report, (await self.overview()).names, max_age_s)).values())
 
-    async def process(self, max_age_s: float = 1.0) -> ProcessFigures:
-        """The figures that are not of one master. Raises NoReport."""
-        since_s = time.monotonic() - max_age_s
-        await self._until(lambda: self._heard_at_s >= since_s, "figures", ())
-        assert self._process is not None
-        return self._process
+    async def figures(self) -> dict[str, MasterFigures]:
+        """The figures of all masters, by name. They cost a tenth of the reports."""
+        return await self._get(self._sentinel.figures, (await self.overview()).names)
 
-    async def master(self, name: str, max_age_s: float = 1.0) -> MasterReport | None:
-        """One master; None if it is not monitored. Raises NoReport."""
-        now_s = time.monotonic()
-        key: Key = ("report", name)
-
-        def is_known() -> bool:
-            if name in self.names:
-                return self._is_new(key, now_s, max_age_s)
-            return self._heard_at_s >= self._oldest_s(name, now_s, max_age_s)
-
-        await self._until(is_known, "report", (name,))
-        row = self._rows.get(key)
-        return None if row is None else row.value
-
-    async def _all(self, kind: Kind, max_age_s: float) -> list[Any]:
-        now_s = time.monotonic()
-        old = self._old(kind, now_s, max_age_s) if self.names else None
-        await self._until(lambda: self._heard_at_s >= now_s - max_age_s, kind, old)
-        if old := self._old(kind, now_s, max_age_s):
-            await self._until(lambda: not self._old(kind, now_s, max_age_s, at_most=1), kind, old)
-        return [self._rows[kind, name].value for name in self.names]
-
-    def _old(self, kind: Kind, now_s: float, max_age_s: float, at_most: int | None = None) -> list[str]:
-        """Masters about which more must be asked. Most are new enough, and looked at no further."""
-        rows, since_s, changed = self._rows, now_s - max_age_s, self._changed_at_s
-        old = (
-            name
-            for name in self.names
-            if (row := rows.get((kind, name))) is None
-            or row.at_s < since_s
-            or (name in changed and not self._is_new((kind, name), now_s, max_age_s))
-        )
-        return list(islice(old, at_most))
-
-    def _is_new(self, key: Key, now_s: float, max_age_s: float) -> bool:
-        row = self._rows.get(key)
-        return row is not None and row.at_s >= self._oldest_s(key[1], now_s, max_age_s)
-
-    def _oldest_s(self, name: str, now_s: float, max_age_s: float) -> float:
-        """From when on a request of `now_s` can use what is known of a master: always what was found since."""
-        return min(now_s, max(now_s - max_age_s, self._changed_at_s.get(name, -math.inf)))
-
-    async def _until(self, found: Callable[[], bool], kind: Kind, names: Iterable[str] | None) -> None:
-        if found():
-            return
-        self.ask(kind, names)
-        with trio.move_on_after(LONGEST_WAIT_S):
-            while await self._hears_news():
-                if found():
-                    return
+    async def history(self, master: str | None, after: int | None, limit: int) -> HistoryReport:
+        """A page of the journal. It is not cached."""
+        with trio.move_on_after(PATIENCE_S):
+            async with self._history_calls:
+                return await self._call(partial(self._sentinel.journal.history, master, after=after, limit=limit))
         raise NoReport
 
-    async def _hears_news(self) -> bool:
-        with trio.move_on_after(PATIENCE_S):
-            await self._news.wait()
-            return True
-        return False
+    async def _get(self, source: Source[T], names: Collection[str], max_age_s: float = MAX_AGE_S) -> dict[str, T]:
+        """The values of those masters that are still monitored. A value computed after the request is never stale."""
+        now_s, cached, changed_at_s = time.monotonic(), self._cache.setdefault(source, {}), self._changed_at_s
+
+        def stale(candidates: Iterable[str]) -> list[str]:
+            return [
+                name
+                for name in candidates
+                if name not in cached
+                or cached[name][0] < min(now_s, max(now_s - max_age_s, changed_at_s.get(name, -math.inf)))
+            ]
+
+        while missing := stale(names):
+            with trio.move_on_after(PATIENCE_S) as waiting:
+                async with self._slicing:
+                    if missing := stale(missing):  # other requests may have fetched them meanwhile
+                        await trio.sleep_until(self._next_slice_s)
+                        values, took_s = await self._call(partial(_slice, source, missing))
+                        cached.update(values)
+                        self._next_slice_s = trio.current_time() + REST * took_s
+            if waiting.cancelled_caught:
+                raise NoReport
+        return {name: value for name in names if (value := cached[name][1]) is not None}
+
+    async def _call(self, function: Callable[[], Awaitable[T]]) -> T:
+        """Await `function` on the monitoring loop. `trio.from_thread.run` blocks, so a worker thread calls it."""
+
+        def call() -> T:
+            try:
+                return trio.from_thread.run(function, trio_token=self._token)
+            except (trio.RunFinishedError, trio.Cancelled):  # the other loop has ended
+                raise NoReport from None
+
+        return await trio.to_thread.run_sync(call, abandon_on_cancel=True)
+
+    def _overview(self, _: str) -> Overview:
+        it = self._sentinel
+        status = StatusReport(sentinel=it.own_report(), strangers=it.strangers(), standing_orders=it.standing_orders())
+        return Overview(status, it.process_figures(), dict.fromkeys(it.masters))
+
+
+async def _slice(source: Source[T], names: Sequence[str]) -> tuple[dict[str, tuple[float, T | None]], float]:
+    """Cache entries for the first of `names`, and the CPU time that they took. Runs on the monitoring loop."""
+    values, began_s = {}, time.thread_time()
+    for name in names:
+        values[name] = time.monotonic(), source(name)
+        if time.thread_time() - began_s > SLICE_S:
+            break
+    return values, time.thread_time() - began_s

@@ -8,11 +8,10 @@ from functools import partial
 from typing import Final, TypeAlias
 
 import trio
-from attrs import Factory, define, field
+from attrs import define, field
 from starlette.requests import Request
 from starlette.responses import Response, StreamingResponse
 
-from trio_sentinel.reports.history import HistoryReport
 from trio_sentinel.reports.status import MasterReport
 from trio_sentinel.web import metrics, openapi, roles
 from trio_sentinel.web.access import Access, Refused
@@ -46,11 +45,8 @@ class Routes:
     entries: Entries
     counters: metrics.Counters
     access: Access
-    ask_history: Callable[[str | None, int | None, int], Awaitable[HistoryReport]]
-    """Master, after, limit."""
     ask_beat: Callable[[Callable[[], None]], None]
     """Makes the loop that monitors call back."""
-    text: metrics.Text = field(default=Factory(lambda self: metrics.Text(self.counters), takes_self=True), init=False)
     _beat_at_s: float = field(factory=time.monotonic, init=False)
     _streams: int = field(default=0, init=False)
 
@@ -108,7 +104,7 @@ class Routes:
 
     async def health(self, request: Request) -> Response:
         """Whether this sentinel could do its part in a failover."""
-        problems = (await self.reports.process()).problems
+        problems = (await self.reports.overview()).process.problems
         return _verdict(request, f"Problems: {', '.join(problems)}" if problems else None)
 
     # ------------------------------------------------------------ roles
@@ -144,7 +140,7 @@ class Routes:
         self._allow(request, *HISTORY)
         query = request.query_params
         limit = min(_number(query.get("limit"), "limit") or 100, MAX_ENTRIES)
-        return _json(await self.ask_history(query.get("master"), _number(query.get("after"), "after"), limit))
+        return _json(await self.reports.history(query.get("master"), _number(query.get("after"), "after"), limit))
 
     async def description(self, request: Request) -> Response:
         """The routes in the form of OpenAPI."""
@@ -171,11 +167,10 @@ class Routes:
     async def metrics(self, request: Request) -> Response:
         """For Prometheus."""
         self._allow(request, (b"info",), (b"sentinel", b"masters"))
-        process, figures = await self.reports.process(), await self.reports.figures()
-        names = self.reports.names  # those of the figures, as long as nothing is awaited between
-        reports = await self.reports.reports(len(names) / REPORTS_A_SECOND)
+        process, figures = (await self.reports.overview()).process, await self.reports.figures()
+        reports = await self.reports.masters(len(figures) / REPORTS_A_SECOND)
         parts = []
-        for part in self.text.families(names, figures, reports, process):
+        for part in metrics.families(self.counters, figures, reports, process):
             parts.append(part)
             await trio.lowlevel.checkpoint()
         return Response(b"".join(parts), headers={"content-type": metrics.CONTENT_TYPE})

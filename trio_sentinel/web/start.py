@@ -7,10 +7,8 @@ already works. Connections wait until then.
 from __future__ import annotations
 
 import re
-import socket
-import ssl
 import sys
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from functools import partial
 from importlib.metadata import version
@@ -28,7 +26,7 @@ from trio_sentinel.runtime.as_raised import as_raised
 from trio_sentinel.runtime.clients.registry import SessionContext
 from trio_sentinel.web.access import Access
 from trio_sentinel.web.sockets import listen
-from trio_sentinel.web.threads import Loop, SentinelSide, ServerThread
+from trio_sentinel.web.threads import Loop, ServerThread
 from trio_sentinel.wire.conf.extras import Http
 
 HTTP: Final = "HTTP"
@@ -37,8 +35,6 @@ PACKAGES: Final = ("anycorn", "prometheus_client", "starlette")
 """Each is imported under the name by which it is installed."""
 LEAST_ANYIO: Final = (4, 10)
 """With an older one no request is ever answered, and nothing says why."""
-STOP_S: Final = 1.0
-"""How long the sentinel waits for the thread when it stops. A thread that takes longer does not keep the process."""
 
 
 @frozen
@@ -95,34 +91,15 @@ async def serving(sentinel: Running, http: Http, log: Log = lambda level, text: 
         note_failed_login=lambda name, client: loop.call(_note_failed_login, port_of_clients, name, client),
     )
     tls = (lambda: sentinel.server_tls) if http.tls else None
+
+    async def serve() -> None:
+        """The thread closes only its own copy of `listener`, so the port stays ours until the restart."""
+        await ServerThread(sentinel, loop, listener.dup(), access, tls, log).run()
+
     with listener, as_raised() as callers_block:
         async with trio.open_nursery() as nursery:
-            serve = partial(_serve, sentinel, loop, listener, access, tls, log)
             nursery.start_soon(sentinel.optional_services.run, HTTP, serve, name=HTTP)
             log(Level.NOTICE, f"{'HTTPS' if http.tls else 'HTTP'}: listening on {host}:{listening.port}")
             with callers_block:
                 yield listening
             nursery.cancel_scope.cancel()
-
-
-async def _serve(
-    sentinel: Running,
-    loop: Loop,
-    listener: socket.socket,
-    access: Access,
-    tls: Callable[[], ssl.SSLContext | None] | None,
-    log: Log,
-) -> None:
-    """Run one thread of the server until cancelled, and raise the exception that ends it. The thread closes only its
-    own copy of `listener`, so the port stays ours until the restart."""
-    async with trio.open_nursery() as nursery:
-        side = SentinelSide(sentinel, loop, nursery, log)
-        thread = ServerThread(side, listener.dup(), access, tls)
-        thread.start()
-        try:
-            await side.thread_ended.wait()
-        finally:
-            thread.stop()
-            with trio.move_on_after(STOP_S, shield=True):
-                await side.thread_ended.wait()
-        raise thread.error or RuntimeError("the thread of the HTTP server has ended")

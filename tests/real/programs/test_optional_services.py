@@ -33,7 +33,7 @@ IN_THEIR_TASKS = {
 ON_THE_DECISION_PATH = {"scripts": "runtime.scripts.ScriptRunner.enqueue", "journal": "runtime.journal.entry_of"}
 AT_THE_EDGES = {
     "notifications to the webhook": "notify.delivery.as_json",
-    "HTTP": "web.reports.Collector.ask",  # in a callback on the loop that monitors
+    "HTTP": "web.start._note_failed_login",  # in a callback on the loop that monitors
     "journal": "adapters.journal_file.JournalFile.entries",  # in the task of a client's request
 }
 
@@ -107,7 +107,7 @@ async def test_a_failover_goes_on_and_each_service_is_restarted(
             broken = True
             master.kill()
             request = await trio.open_tcp_stream(LOOPBACK, sentinel.http_port)
-            await request.send_all(f"GET /api/v1/masters/{MASTER} HTTP/1.1\r\nHost: localhost\r\n\r\n".encode())
+            await request.send_all(b"GET / HTTP/1.1\r\nHost: localhost\r\nAuthorization: Bearer wrong\r\n\r\n")
             await sentinel.set(MASTER, down_after=0.3)
             address = await sentinel.wait_master(MASTER, other_than=Address(LOOPBACK, master.port))
             assert address == Address(LOOPBACK, replica.port)

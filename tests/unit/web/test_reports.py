@@ -1,64 +1,103 @@
-"""How long a request waits for the reports of the loop that monitors."""
+"""How the HTTP server gets reports from the monitoring loop, and how long it keeps them."""
 
 from __future__ import annotations
 
-import time
-from collections.abc import Iterable
-from itertools import cycle
+import threading
+from collections import Counter
+from pathlib import Path
 
 import pytest
 import trio
 
-from trio_sentinel.reports.figures import ProcessFigures
-from trio_sentinel.reports.status import OwnReport, StatusReport
-from trio_sentinel.web.reports import PATIENCE_S, Delivery, NoReport, Reports, Row
+from tests.unit.web.http import NOBODY, open_port
+from trio_sentinel.reports.status import MasterReport
+from trio_sentinel.running import Running
+from trio_sentinel.web import reports as module
+from trio_sentinel.web.reports import NoReport, Reports
 
-NAMES = ("cache", "orders", "users")
+NAMES = ["mymaster", "cache", "orders"]
+MORE = [f"sentinel monitor {name} 127.0.0.1 {NOBODY} 2" for name in NAMES[1:]]
 HOUR_S = 3600.0
-PROCESS = ProcessFigures(
-    uptime_s=1,
-    clients=0,
-    tilt=False,
-    running_scripts=0,
-    queued_scripts=0,
-    crash_flags=0,
-    problems=(),
-    saves=0,
-    failed_saves=0,
-    save_s=0,
-)
 
 
-async def _report_slowly(reports: Reports, names: Iterable[str]) -> None:
-    """One master after the other, as where other programs need the cores."""
-    for name in names:
-        await trio.sleep(PATIENCE_S - 1)
-        now_s = time.monotonic()
-        frame = StatusReport(sentinel=OwnReport(id=""))
-        rows = {("report", name): Row(value=name, at_s=now_s)}
-        reports.receive(Delivery(frame=frame, process=PROCESS, names=NAMES, rows=rows, at_s=now_s))
+@pytest.fixture
+def computed(monkeypatch: pytest.MonkeyPatch) -> Counter[str]:
+    """How often the report on each master was computed. A slice holds one report."""
+    counts: Counter[str] = Counter()
+    report, monitoring = Running.report, threading.current_thread()
+
+    def counted(self: Running, name: str) -> MasterReport | None:
+        assert threading.current_thread() is monitoring
+        counts[name] += 1
+        return report(self, name)
+
+    monkeypatch.setattr(Running, "report", counted)
+    monkeypatch.setattr(module, "SLICE_S", -1)
+    return counts
 
 
-async def test_a_request_waits_as_long_as_reports_come(autojump_clock: trio.testing.MockClock) -> None:
-    reports = Reports(lambda kind, names: None)
-    async with trio.open_nursery() as nursery:
-        nursery.start_soon(_report_slowly, reports, NAMES)
-        assert await reports.reports(HOUR_S) == list(NAMES)
+async def test_requests_share_reports_until_something_happens(tmp_path: Path, computed: Counter[str]) -> None:
+    async with open_port(tmp_path, *MORE) as port:
+        reports = Reports(port.running, trio.lowlevel.current_trio_token())
+        async with trio.open_nursery() as nursery:
+            for _ in range(20):
+                nursery.start_soon(reports.masters, HOUR_S)
+        assert computed == dict.fromkeys(NAMES, 1)
+        reports.invalidate(["cache"])
+        assert [master.name for master in await reports.masters(HOUR_S)] == NAMES
+        assert computed == {"mymaster": 1, "cache": 2, "orders": 1}
+        await reports.masters(0)
+        assert computed == {"mymaster": 2, "cache": 3, "orders": 2}
 
 
-async def test_a_request_ends_when_no_reports_come(autojump_clock: trio.testing.MockClock) -> None:
-    reports = Reports(lambda kind, names: None)
-    async with trio.open_nursery() as nursery:
-        nursery.start_soon(_report_slowly, reports, NAMES[:2])
-        with pytest.raises(NoReport):
-            await reports.reports(HOUR_S)
+async def test_an_unknown_name_costs_no_report(tmp_path: Path, computed: Counter[str]) -> None:
+    """Otherwise clients could fill the cache."""
+    async with open_port(tmp_path) as port:
+        assert (await port.ask("/api/v1/masters/nobody")).status == 404
+    assert not computed
 
 
-async def test_reports_for_others_do_not_keep_a_request_for_ever(autojump_clock: trio.testing.MockClock) -> None:
-    """The report on this master fails, because of a bug."""
-    reports = Reports(lambda kind, names: None)
-    async with trio.open_nursery() as nursery:
-        nursery.start_soon(_report_slowly, reports, cycle(NAMES[:2]))
-        with trio.fail_after(HOUR_S), pytest.raises(NoReport):
-            await reports.reports(HOUR_S)
-        nursery.cancel_scope.cancel()
+async def test_a_master_that_is_removed_during_a_request_is_left_out(tmp_path: Path) -> None:
+    async with open_port(tmp_path, *MORE) as port:
+        reports = Reports(port.running, trio.lowlevel.current_trio_token())
+        await reports.overview()
+        await port.sentinel.remove("cache")
+        assert list(await reports.figures()) == ["mymaster", "orders"]
+
+
+async def test_a_request_waits_as_long_as_reports_come(
+    tmp_path: Path, computed: Counter[str], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """Each slice takes almost too long, as where other programs need the cores."""
+    clock = trio.testing.MockClock()
+    compute = module._slice
+
+    async def slowly(*arguments: object) -> object:
+        clock.jump(module.PATIENCE_S - 1)
+        return await compute(*arguments)  # type: ignore[arg-type]
+
+    monkeypatch.setattr(module, "_slice", slowly)
+    monkeypatch.setattr(module, "REST", 0)
+    async with open_port(tmp_path, *MORE) as port:
+        reports = Reports(port.running, trio.lowlevel.current_trio_token())
+        found = await trio.to_thread.run_sync(lambda: trio.run(reports.masters, HOUR_S, clock=clock))
+    assert [master.name for master in found] == NAMES
+
+
+@pytest.mark.parametrize("path", ["/api/v1/status", "/api/v1/history", "/health"])
+async def test_a_request_ends_when_the_monitoring_loop_hangs(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, path: str
+) -> None:
+    monkeypatch.setattr(module, "PATIENCE_S", 0.05)
+    async with open_port(tmp_path) as port:
+        assert (await port.ask("/liveness")).status == 200
+        assert port.ask_now(path, "GET", {}, None).status == 503  # blocks this loop
+
+
+def test_a_request_ends_when_the_monitoring_loop_has_ended(tmp_path: Path) -> None:
+    async def start_and_stop() -> Reports:
+        async with open_port(tmp_path) as port:
+            return Reports(port.running, trio.lowlevel.current_trio_token())
+
+    with pytest.raises(NoReport):
+        trio.run(trio.run(start_and_stop).status)

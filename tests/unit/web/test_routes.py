@@ -18,7 +18,7 @@ from trio_sentinel.reports.history import JournalEntry
 from trio_sentinel.reports.status import StatusReport
 from trio_sentinel.running import Running
 from trio_sentinel.runtime.journal import Journal
-from trio_sentinel.web import reports, start
+from trio_sentinel.web import start
 from trio_sentinel.web.roles import CHECKS
 from trio_sentinel.web.routes import Routes
 from trio_sentinel.wire.conf.extras import Http
@@ -152,11 +152,10 @@ async def test_a_bug_in_a_report_costs_the_answer_and_not_the_sentinel(
         raise KeyError("planted")
 
     told: list[str] = []
-    monkeypatch.setattr(reports, "PATIENCE_S", 0.2)
     async with open_port(tmp_path, log=lambda level, text: told.append(text)) as port:
         monkeypatch.setattr(Running, "report", fail)
         monkeypatch.setattr(Journal, "history", fail)
-        assert (await port.ask("/api/v1/status")).status == 503
+        assert (await port.ask("/api/v1/status")).status == 500
         assert (await port.ask("/api/v1/history")).status == 500
         assert (await port.ask("/liveness")).status == 200
     assert len([text for text in told if "planted" in text]) == 1
