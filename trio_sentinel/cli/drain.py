@@ -26,7 +26,7 @@ In a preStop hook, or as ExecStop of a service:
   {NAME} drain 10.0.0.1 10.0.0.2:26379 10.0.0.3:26379 --timeout 20
 """
 WITHIN_S: Final = 20.0
-NOT_ORDERED: Final = Refusal.NOT_ORDERED.value.partition(" ")[2]
+NOT_ORDERED: Final = Refusal.NOT_ORDERED.text
 OF_STOCK: Final = "They may promote a server there all the same, with the votes of the others"
 
 

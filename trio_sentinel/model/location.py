@@ -6,7 +6,8 @@ from msgspec import Struct
 
 from trio_sentinel.model.data import restarts
 from trio_sentinel.model.decide import liveness
-from trio_sentinel.model.diagnosis.explain import master_named_by, situation_at
+from trio_sentinel.model.diagnosis.explain import situation_at
+from trio_sentinel.model.diagnosis.members import master_named_by
 from trio_sentinel.model.diagnosis.reasons import Code
 from trio_sentinel.model.observations import Observations, ServerObservation
 from trio_sentinel.model.situation import Situation

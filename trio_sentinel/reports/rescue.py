@@ -6,7 +6,8 @@ from collections.abc import Iterator
 
 from trio_sentinel.model.data.ranking import rank
 from trio_sentinel.model.decide import rescue
-from trio_sentinel.model.diagnosis.explain import shown, situation_at
+from trio_sentinel.model.diagnosis.explain import situation_at
+from trio_sentinel.model.diagnosis.members import shown
 from trio_sentinel.model.observations import Observations, lag_bytes
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master, SentinelState

@@ -10,8 +10,9 @@ from msgspec.structs import replace
 
 from trio_sentinel.model.decide.overrides import give
 from trio_sentinel.model.decide.switchover import in_the_way
-from trio_sentinel.model.diagnosis.explain import shown, situation_at
-from trio_sentinel.model.diagnosis.reasons import Code, Reason
+from trio_sentinel.model.diagnosis.explain import situation_at
+from trio_sentinel.model.diagnosis.members import shown
+from trio_sentinel.model.diagnosis.reasons import Code, Reason, because
 from trio_sentinel.model.diagnosis.refusals import Refusal, Refused
 from trio_sentinel.model.events import StandingOrderTaken
 from trio_sentinel.model.inputs import StandingOrderAsked
@@ -92,7 +93,7 @@ def _report(state: SentinelState, observations: Observations, known: Known, now_
     peers = {run_id: peer for master in masters for run_id, peer in master.peers.items()}
     return OrderReport(
         order=str(what),
-        kind=str(what).partition(" ")[0],
+        kind=str(what.__struct_config__.tag),
         master=what.master,
         given_at=_moment(order.given_at_ms),
         until=_moment(order.until_ms),
@@ -109,10 +110,11 @@ def _report(state: SentinelState, observations: Observations, known: Known, now_
 def _still_there(state: SentinelState, observations: Observations, now_ms: Millis, what: Drain) -> Iterator[Reason]:
     """The masters that have not left a machine."""
     for name, reason in _masters_there(situation_at(state, observations, now_ms), what):
-        text = f"{name} is still there, and moves as soon as it can"
-        if reason is not None and reason.code != Code.FAILOVER_RUNNING.value:
-            text = f"{name} is still there. {reason.text}"
-        yield Reason(code="master-there", text=text, hint="" if reason is None else reason.hint)
+        if reason is None:
+            yield because(Code.MASTER_THERE, master=name)
+        else:
+            row = Code.MASTER_THERE if reason.code == Code.FAILOVER_RUNNING.value else Code.MASTER_STAYS
+            yield replace(because(row, master=name, why=reason.text), hint=reason.hint)
 
 
 def _masters_there(s: Situation, what: Drain) -> Iterator[tuple[str, Reason | None]]:
@@ -146,8 +148,7 @@ def plan_of_drain(
         if reason is None or reason.code == Code.FAILOVER_RUNNING.value:
             moving.append(name)
         else:
-            text = f"{name} could not leave it. {reason.text}"
-            staying.append(Reason(code="master-there", text=text, hint=reason.hint))
+            staying.append(replace(because(Code.MASTER_WOULD_STAY, master=name, why=reason.text), hint=reason.hint))
     return DrainPlan(moving=tuple(moving), staying=tuple(staying))
 
 

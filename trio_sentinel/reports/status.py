@@ -14,7 +14,7 @@ from msgspec import Struct
 
 from trio_sentinel.model import views
 from trio_sentinel.model.diagnosis import explain
-from trio_sentinel.model.diagnosis.explain import ReplicaOutlook, shown
+from trio_sentinel.model.diagnosis.members import ReplicaOutlook, master_named_by, shown
 from trio_sentinel.model.diagnosis.problems import problems_of
 from trio_sentinel.model.diagnosis.reasons import Code, Reason
 from trio_sentinel.model.observations import Observations, lag_bytes
@@ -302,7 +302,7 @@ def _peer(
     state: SentinelState, observations: Observations, master: Master, peer: Peer, reasons: tuple[Reason, ...]
 ) -> SentinelReport:
     observed, opinion = observations.peers.get(peer.run_id), observations.opinions.get((master.name, peer.run_id))
-    named = None if opinion is None else explain.master_named_by(master, opinion)
+    named = None if opinion is None else master_named_by(master, opinion)
     return SentinelReport(
         id=peer.run_id,
         address=shown(state, peer.address),

@@ -10,6 +10,7 @@ from trio_sentinel.model.data.ranking import rank
 from trio_sentinel.model.decide import switchover
 from trio_sentinel.model.decide.failover import SETTLING_MS, not_ready_yet
 from trio_sentinel.model.diagnosis import explain
+from trio_sentinel.model.diagnosis.members import shown
 from trio_sentinel.model.diagnosis.reasons import Reason, length
 from trio_sentinel.model.effects import Moved
 from trio_sentinel.model.observations import Observations
@@ -58,17 +59,17 @@ def plan_of(
 ) -> SwitchoverReport:
     """What an order would do now, from the rules that decide about it."""
     s = explain.situation_at(state, observations, now_ms)
-    old = explain.shown(state, master.current_address)
+    old = shown(state, master.current_address)
     if to is not None and switchover.is_there(s, master, to):
         return SwitchoverReport(master=master.name, result="unchanged", old_address=old, new_address=old)
     reasons = tuple(switchover.in_the_way(s, master, to))
     target = switchover.target(s, master, to)
-    new = None if target is None else explain.shown(state, target)
+    new = None if target is None else shown(state, target)
     steps: tuple[str, ...] = ()
     if not reasons and new is not None:
-        rest = [explain.shown(state, address) for address in master.replicas if address != target]
+        rest = [shown(state, address) for address in master.replicas if address != target]
         late = [] if to is not None else list(not_ready_yet(s, master, rank(s, master, moved=True)))
-        names = ", ".join(explain.shown(state, address) for address in late if address != target)
+        names = ", ".join(shown(state, address) for address in late if address != target)
         steps = (
             f"{master.votes_needed} of {master.voters} sentinels vote for the move",
             *((f"{names} may take over instead, if ready within {length(SETTLING_MS)}",) if names else ()),

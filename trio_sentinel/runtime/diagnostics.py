@@ -16,7 +16,7 @@ from trio_sentinel.model.decide.topology import MAX_REPLICAS
 from trio_sentinel.model.diagnosis.explain import next_attempt_at_ms
 from trio_sentinel.model.diagnosis.hosts import fault_of
 from trio_sentinel.model.diagnosis.problems import refusal, refused_orders
-from trio_sentinel.model.diagnosis.reasons import hint_about
+from trio_sentinel.model.diagnosis.reasons import Code, because, hint_about
 from trio_sentinel.model.events import AgreedDown, Event, FailoverAborted, MasterRemoved, VoteCast, WentDown
 from trio_sentinel.model.heard import MAX_STRANGERS
 from trio_sentinel.model.identity import trust
@@ -198,19 +198,22 @@ class Diagnostics:
         if observed is None or subject is None or heard.text in (*observed.denied, observed.complaint):
             return
         if heard.text.startswith(REFUSED):
-            self._log(Level.WARNING, f"{subject} does not prove itself: {heard.text.removeprefix(REFUSED)}")
+            self._log(
+                Level.WARNING, because(Code.PROOF_REFUSED, who=str(subject), error=heard.text[len(REFUSED) :]).text
+            )
         elif not (is_login_error(heard.text) and observed.refuses_login):
             master = None if isinstance(heard.link, PeerLink) else self._state.masters[heard.link.master]
-            reason = refusal(heard.text, master)
-            self._log(Level.WARNING, f"{subject} {reason.text.removeprefix('It ')}. {reason.hint}")
+            reason = refusal(heard.text, master, str(subject))
+            self._log(Level.WARNING, f"{reason.text}. {reason.hint}")
 
     def _tried(self, heard: OrdersTried) -> None:
         """Log once what a server would refuse."""
         observed = self._observations.servers.get(heard.link)
         if observed is None or heard.refused == observed.refused_orders:
             return
-        for reason in refused_orders(heard.refused, self._state.masters[heard.link.master]):
-            self._log(Level.WARNING, f"{self._subject(heard.link)} {reason.text.removeprefix('It ')}. {reason.hint}")
+        who = str(self._subject(heard.link))
+        for reason in refused_orders(heard.refused, self._state.masters[heard.link.master], who):
+            self._log(Level.WARNING, f"{reason.text}. {reason.hint}")
 
     def _subject(self, link: LinkId) -> Subject | None:
         """The instance at the other end; a peer that several masters share is named with the first of them."""

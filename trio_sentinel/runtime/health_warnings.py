@@ -11,7 +11,8 @@ from typing import Final
 import trio
 
 from trio_sentinel.interfaces import Log, Model
-from trio_sentinel.model.diagnosis.explain import outlook, shown
+from trio_sentinel.model.diagnosis.explain import outlook
+from trio_sentinel.model.diagnosis.members import shown
 from trio_sentinel.model.diagnosis.reasons import Code, Reason, told_of
 from trio_sentinel.model.state import Master
 from trio_sentinel.model.values import Level

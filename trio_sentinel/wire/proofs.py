@@ -20,6 +20,7 @@ from typing import Final
 from msgspec import Struct
 
 from trio_sentinel.errors import ConfigError
+from trio_sentinel.model.diagnosis.problems import NO_PROOF
 from trio_sentinel.model.structs import hiding
 from trio_sentinel.model.values import RunId
 from trio_sentinel.wire.signs import is_utf_16, odd_sign, without_mark
@@ -28,7 +29,7 @@ MIN_SECRET: Final = 32
 """Characters. Secrets can be tried offline on a recorded proof, so a password that people remember is too short."""
 UNPROVEN: Final = "it does not prove that it has our secret"
 """Why a connection to a sentinel was given up."""
-REFUSED: Final = "ERR No proof: "
+REFUSED: Final = NO_PROOF
 """How a sentinel begins to say why it does not prove itself."""
 MAX_SECRETS: Final = 2
 NONCE: Final = 16  # bytes

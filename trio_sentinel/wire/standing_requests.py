@@ -114,7 +114,7 @@ def member_of(master: Master, known: Iterable[What], word: str) -> Forget:
         raise refuse(f"This is the master of {master.name}. It can be forgotten when another server is the master")
     members = [*map(str, master.replicas), *(str(peer.address) for peer in master.peers.values())]
     others = f". Known are {', '.join(members[:MAX_NAMED])}" if members else ""
-    raise refuse(Refusal.NOT_KNOWN.value.partition(" ")[2] + others)
+    raise refuse(Refusal.NOT_KNOWN.text + others)
 
 
 def given(

@@ -57,7 +57,7 @@ def test_one_process_that_a_firewall_hides_is_named() -> None:
 
 def test_a_master_that_says_it_is_a_replica_is_reached() -> None:
     """Some sentinels find it down for that a moment before the others."""
-    replica = because(Code.MASTER_IS_REPLICA, "The master has said for 12 s that it is a replica", how="")
+    replica = because(Code.MASTER_IS_REPLICA, since="12 s")
     early = replace(told_by(B, master="sdown"), problems=(replica,))
     assert not list(cuts({A: told_by(A), B: early, C: told_by(C)}))
 
@@ -77,7 +77,7 @@ def test_a_sentinel_with_a_wrong_password_is_not_cut_off() -> None:
 
 
 def test_an_old_password_for_other_sentinels_is_no_cut_line() -> None:
-    refusal = because(Code.PASSWORD_MISSING, "It refuses the login: NOAUTH", how="sentinel-pass")
+    refusal = refused("NOAUTH Authentication required.", None)
     own, *others = told_by(C, missing=(A, B)).sentinels
     locked_out = replace(told_by(C), sentinels=(own, *(replace(one, reasons=(refusal,)) for one in others)))
     (found,) = cuts({A: told_by(A), B: told_by(B), C: locked_out})
@@ -98,7 +98,7 @@ def test_a_sentinel_that_reaches_nobody_and_answers_is_not_cut_off() -> None:
 
 
 def test_a_name_that_one_sentinel_cannot_look_up_is_no_cut_line() -> None:
-    unresolved = because(Code.NAME_UNRESOLVED, "The name redis-1 has no address")
+    unresolved = because(Code.NAME_UNRESOLVED, host="redis-1")
     (found,) = cuts({A: told_by(A), B: replace(told_by(B, master="sdown"), problems=(unresolved,))})
     assert found.text == f"{B}: The name redis-1 has no address"
 
@@ -156,14 +156,14 @@ def test_a_cut_off_machine_with_the_old_master_says_so() -> None:
 
 
 def test_a_sentinel_that_was_never_logged_in_does_not_call_the_master_down() -> None:
-    refusal = because(Code.WRONG_PASSWORD, "The master has always refused the login", how="auth-pass")
+    refusal = because(Code.WRONG_PASSWORD, error="WRONGPASS")
     failover = replace(WELL.failover, possible=False, reasons=(refusal,))
     text, status = page(replace(WELL, state="sdown", failover=failover, sentinels=WELL.sentinels[:1]))
     assert (status, "not known" in text, "DOWN" in text) == (1, True, False)
 
 
 def test_a_machine_that_may_be_cut_off_is_not_told_to_start_the_others() -> None:
-    down = because(Code.SENTINEL_DOWN, "It is down", how="")
+    down = because(Code.SENTINEL_DOWN, silent="4 s")
     own, *others = told_by(A, missing=(B, C)).sentinels
     silent = replace(told_by(A), sentinels=(own, *(replace(one, reasons=(down,)) for one in others)))
     assert "Start it again" in page(silent, AskedSentinel(address=B, answers=True), show=explain_page)[0]

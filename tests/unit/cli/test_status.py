@@ -11,7 +11,7 @@ from rich.console import Console
 from trio_sentinel.cli.client.access import CRITICAL
 from trio_sentinel.cli.client.cluster import ClusterReport
 from trio_sentinel.cli.screens.status import SHOWN_WHOLE, status_page, worst
-from trio_sentinel.model.diagnosis.reasons import Code, Reason, because
+from trio_sentinel.model.diagnosis.reasons import Code, Reason
 from trio_sentinel.reports.status import FailoverReport, MasterReport, OwnReport, ReplicaReport, SentinelReport
 
 WELL = MasterReport(
@@ -41,12 +41,16 @@ def with_sentinel(reason: Reason) -> MasterReport:
 @pytest.mark.parametrize(
     ("master", "problem"),
     [
-        (with_sentinel(because(Code.TILT, "Its clock jumped")), "10.1.0.3:26379: its clock jumped"),
+        (with_sentinel(Reason(code=Code.TILT.value, text="Its clock jumped")), "10.1.0.3:26379: its clock jumped"),
         (
             replace(
                 WELL,
                 degraded=True,
-                replicas=(replace(WELL.replicas[0], problems=(because(Code.LINK_DOWN, "It has lost its master"),)),),
+                replicas=(
+                    replace(
+                        WELL.replicas[0], problems=(Reason(code=Code.LINK_DOWN.value, text="It has lost its master"),)
+                    ),
+                ),
             ),
             "10.0.0.2:6379: it has lost its master",
         ),
@@ -61,12 +65,18 @@ def test_one_line_says_what_is_wrong_and_where(master: MasterReport, problem: st
 
 @pytest.mark.parametrize(("code", "state"), [(Code.TILT, "TILT"), (Code.DISK, "no votes")])
 def test_a_sentinel_in_tilt_is_not_said_to_give_no_votes(code: Code, state: str) -> None:
-    above, line = [line for line in shown(with_sentinel(because(code, "So it is"))).splitlines() if "10.1.0.3" in line]
+    above, line = [
+        line
+        for line in shown(with_sentinel(Reason(code=code.value, text="So it is"))).splitlines()
+        if "10.1.0.3" in line
+    ]
     assert "10.1.0.3:26379: so it is." in above
     assert state in line
 
 
 def test_a_master_that_loads_its_data_is_no_master_for_its_clients() -> None:
-    loading = replace(WELL, degraded=True, problems=(because(Code.LOADING, "The master loads its data"),))
+    loading = replace(
+        WELL, degraded=True, problems=(Reason(code=Code.LOADING.value, text="The master loads its data"),)
+    )
     assert "one  10.0.0.1:6379  LOADING" in shown(loading)
     assert worst(ClusterReport(sentinel=OwnReport(id="1" * 40), masters=(WELL, loading))) == CRITICAL

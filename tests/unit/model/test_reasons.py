@@ -28,8 +28,8 @@ from tests.unit.model.test_conflicts import goes_on, promoted_and_dead
 from trio_sentinel.model import effects as fx
 from trio_sentinel.model import events as e
 from trio_sentinel.model import inputs as i
-from trio_sentinel.model.diagnosis.explain import UNCONNECTED_MS
-from trio_sentinel.model.diagnosis.reasons import HINTS, Code, Reason
+from trio_sentinel.model.diagnosis.reasons import Code, Reason
+from trio_sentinel.model.diagnosis.votes import UNCONNECTED_MS
 from trio_sentinel.model.observations import Stranger
 from trio_sentinel.model.operator.override_kinds import Drain, Pause
 from trio_sentinel.model.settings import Detect, ExtraSettings, GlobalSettings, PeerRules
@@ -88,7 +88,12 @@ def of_a_move(kit: Given) -> Iterator[tuple[str, Reason]]:
     yield from (("rescue", reason) for reason in plan.reasons)
 
 
-@pytest.mark.parametrize("code", Code, ids=lambda code: code.value)
+PAGE = Path(__file__).resolve().parents[3] / "docs" / "reasons.md"
+OF_THE_COMMAND_LINE = PAGE.read_text().partition("## Reasons of the command line")[2]
+OF_A_STATUS = [row for row in Code if row.value == row.code and f"\n| `{row.code}` |" not in OF_THE_COMMAND_LINE]
+
+
+@pytest.mark.parametrize("code", OF_A_STATUS, ids=lambda code: code.value)
 def test_the_operator_reads(code: Code) -> None:
     told, make = SITUATIONS[code]
     kit = make()
@@ -693,6 +698,17 @@ def the_password_was_changed_on_a_replica_and_the_sentinels() -> Given:
     return kit
 
 
+def test_a_linked_replica_is_not_called_out_of_sync_where_that_is_unknown() -> None:
+    """The master has restarted with another password, and its new replication ID is not in the ledger."""
+    kit = given(replicas=1)
+    kit.info(MASTER, master_info(replid="a" * 40, replicas=(R1,)))
+    kit.hear(i.AccessDenied(ServerLink(NAME, MASTER), "WRONGPASS invalid username-password pair"))
+    kit.info(R1, replica_info(replid="f" * 40))
+    (reason,) = report(kit).masters[0].replicas[0].reasons
+    assert reason.code == Code.MASTER_ALIVE.value
+    assert reason.text.startswith("It is not known whether it is in sync")
+
+
 @situation(Code.PROMOTION_FAILED, "10.0.0.2:6379: Its promotion failed a moment ago")
 def the_chosen_replica_hung() -> Given:
     kit = given(lag_bytes=0)
@@ -835,15 +851,12 @@ def the_address_was_misspelt() -> Given:
 
 # ---------------------------------------------------------------- the documentation
 
-PAGE = Path(__file__).resolve().parents[3] / "docs" / "reasons.md"
-
 
 def test_the_page_explains_every_code_once() -> None:
     table = PAGE.read_text().partition("## Reasons")[2]
     rows = [line.split("|") for line in table.splitlines() if line.startswith("| `")]
-    assert [row[1].strip(" `") for row in rows] == [code.value for code in Code]
+    assert [row[1].strip(" `") for row in rows] == [row.code for row in Code if row.value == row.code]
     assert all(row[2].strip() and row[3].strip() for row in rows)
-    assert set(HINTS) == set(Code)
 
 
 def test_sentinels_that_refuse_connections_are_missing_before_they_are_down() -> None:

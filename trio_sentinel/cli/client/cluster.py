@@ -22,7 +22,7 @@ from trio_sentinel.client.connection import (
     denial,
     open_connection,
 )
-from trio_sentinel.model.diagnosis.reasons import HINTS, Code, Reason, can_vote
+from trio_sentinel.model.diagnosis.reasons import LOGIN, Code, Reason, can_vote
 from trio_sentinel.model.state import votes_needed
 from trio_sentinel.reports.history import FailoverRecord
 from trio_sentinel.reports.status import MasterReport, SentinelReport, StatusReport
@@ -281,7 +281,9 @@ def _problems(where: Where, facts: Mapping[str, str]) -> Iterator[Reason]:
         code, _, text = facts.get(f"problem{number}", "").partition(",text=")
         if text:
             code = code.removeprefix("code=")
-            hint = next((hint for known, hint in HINTS.items() if known.value == code and "{" not in hint), "")
+            hint = next(
+                (row.hint for row in Code if row.value == code and row.code not in LOGIN and "{" not in row.hint), ""
+            )
             text = text.replace(";", ",")  # INFO has no commas within a value
             yield Reason(code=code, text=text, hint=hint or f"What to do: {NAME} explain MASTER {where}")
 

@@ -7,8 +7,8 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from trio_sentinel.model.diagnosis.problems import ON_EACH
-from trio_sentinel.model.diagnosis.reasons import ERROR_HINTS, Code, Reason, told_of
+from trio_sentinel.model.diagnosis.reasons import Code, Reason, told_of
+from trio_sentinel.model.diagnosis.wording import ERROR_HINTS
 from trio_sentinel.model.observations import OF_TLS
 from trio_sentinel.reports.status import MasterReport
 
@@ -98,7 +98,9 @@ def _listed(places: Collection[str]) -> str:
 def _said_there(sentinel: str, hint: str) -> str:
     """A hint with a command that only this sentinel needs."""
     host, _, port = sentinel.rpartition(":")
-    return hint.replace(ON_EACH, "").replace("SENTINEL ", f"redis-cli -h {host.strip('[]')} -p {port} SENTINEL ", 1)
+    return hint.replace(", on each sentinel", "").replace(
+        "SENTINEL ", f"redis-cli -h {host.strip('[]')} -p {port} SENTINEL ", 1
+    )
 
 
 def _refused_by_tls(report: MasterReport) -> str:

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Literal, TypeAlias
 
 from attrs import frozen
 
-from trio_sentinel.model.diagnosis.reasons import HINTS, Code, hint_about
+from trio_sentinel.model.diagnosis.reasons import Code, hint_about
 from trio_sentinel.model.snapshot import MasterSnapshot
 from trio_sentinel.model.values import Address, Hello, Role, RunId
 
@@ -42,7 +42,7 @@ def about_server(
         if reason.code in (Code.PASSWORD_MISSING.value, Code.WRONG_PASSWORD.value):
             hint = f"Set the right one: sentinel auth-pass {master.name} PASSWORD (and auth-user, with ACL users)"
         elif reason.code == "no-name":
-            hint = HINTS[Code.NAME_UNRESOLVED]
+            hint = Code.NAME_UNRESOLVED.hint
         elif reason.code == "refused":
             hint = "Is the server running, and does it listen on this address? See bind and protected-mode there"
         level: Level = "warning" if is_spare else "problem"

@@ -16,7 +16,7 @@ from trio_sentinel.cli.screens import page
 from trio_sentinel.cli.screens.history import failover_lines
 from trio_sentinel.cli.screens.page import BAD, POOR, safe
 from trio_sentinel.cli.screens.status import heading, is_alone, outlook, unproven
-from trio_sentinel.model.diagnosis.reasons import NEEDS, Code, Reason
+from trio_sentinel.model.diagnosis.reasons import Code, Reason
 from trio_sentinel.reports.status import MasterReport
 
 UNREACHED: Final = frozenset(
@@ -89,7 +89,7 @@ def _master(report: ClusterReport, master: MasterReport) -> Iterator[RenderableT
 
 def _without_reference(master: MasterReport) -> MasterReport:
     """This is the page that the hint in the log leads to."""
-    reasons = (replace(one, hint=one.hint.partition(NEEDS)[0]) for one in master.failover.reasons)
+    reasons = (replace(one, hint=one.hint.partition(". What each of them needs")[0]) for one in master.failover.reasons)
     return replace(master, failover=replace(master.failover, reasons=tuple(reasons)))
 
 

@@ -13,15 +13,15 @@ from collections.abc import Iterator, Mapping
 from typing import NamedTuple
 
 from msgspec import Struct
-from msgspec.structs import replace
 
 from trio_sentinel.model.data import positions
 from trio_sentinel.model.data.ledger import NO_END, NO_REPLID, Point, Position, Timeline
 from trio_sentinel.model.diagnosis.problems import refusal, refused_orders
-from trio_sentinel.model.diagnosis.reasons import Code, Reason, because, hint_about, length
+from trio_sentinel.model.diagnosis.reasons import Code, Reason, because, length, with_error
 from trio_sentinel.model.identity import belonging
 from trio_sentinel.model.observations import NEVER_SYNCED_MS, ServerObservation
 from trio_sentinel.model.operator import overrides
+from trio_sentinel.model.operator.override_kinds import Drain
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master, Replica
 from trio_sentinel.model.values import Address, Millis, Role
@@ -45,7 +45,7 @@ AWAY = frozenset(
     code.value for code in (Code.REPLICA_DOWN, Code.UNCONNECTED, Code.REPLICA_SILENT, Code.LOADING, Code.INFO_TOO_OLD)
 )
 """A replica that is refused for one of these reasons may be back in a moment."""
-UNPLACED = because(Code.UNKNOWN_DATA, "Its position is unknown: nothing connects its data with the master's")
+UNPLACED = because(Code.UNKNOWN_DATA)
 
 
 class Rank(NamedTuple):
@@ -115,44 +115,38 @@ def disqualified(
     timing = s.state.timing
     ok_ago_ms, ok_limit_ms = s.now_ms - observed.last_ok_at_ms, 5 * timing.ping_period_ms
     info_limit_ms = 5 * timing.ping_period_ms if down else 3 * timing.info_period_ms
-    if observed.command.open and (foreign := belonging.foreign_server(s, master, replica.address)) is not None:
-        return foreign
+    if observed.command.open and observed.foreign:
+        return belonging.foreign_server(s, master, replica.address)
     if replica.s_down:
-        reason = because(Code.REPLICA_DOWN, f"It is down: no good answer for {length(ok_ago_ms)}")
-        if not observed.complaint:
-            return reason
-        text = f"{reason.text}. It answers with an error: {observed.complaint}"
-        return replace(reason, text=text, hint=hint_about(observed.complaint))
+        return with_error(because(Code.REPLICA_DOWN, silent=length(ok_ago_ms)), observed.complaint)
     if not observed.command.open:
-        return because(Code.UNCONNECTED, "There is no connection to it")
+        return because(Code.UNCONNECTED)
     if replica.address.host in s.observations.addresses and (twin := _twin(s, master, replica)) is not None:
-        return because(Code.UNCONNECTED, f"There is no connection to it: its name has led to {twin}")
+        return because(Code.NAME_SHARED, twin=twin)
     if ok_ago_ms > ok_limit_ms:
-        text = f"Its last good answer to PING came {length(ok_ago_ms)} ago, the limit is {length(ok_limit_ms)}"
-        return because(Code.REPLICA_SILENT, text)
+        return because(Code.REPLICA_SILENT, ago=length(ok_ago_ms), limit=length(ok_limit_ms))
     if (drained := overrides.drain_of(s, replica.address)) is not None:
-        where = str(drained.order.what).partition(" ")[2]
-        return because(Code.DRAINED, f"It is about to stop: drained {drained.order.origin}", where=where)
+        assert isinstance(drained.order.what, Drain)
+        return because(Code.DRAINED, origin=drained.order.origin, machine=drained.order.what.machine)
     if observed.refused_orders:
         return next(refused_orders(observed.refused_orders, master))
     if observed.denied and (error := observed.missing_command) is not None:
         return refusal(error, master)
     if observed.priority == 0 and not rescue:
-        return because(Code.PRIORITY_ZERO, "Its replica-priority is 0, so it is never promoted")
+        return because(Code.PRIORITY_ZERO)
     if observed.loading:
-        return because(Code.LOADING, "It is loading its data")
+        return because(Code.LOADING)
     if observed.info_at_ms is None or not observed.identified:
-        return because(Code.INFO_TOO_OLD, "It has not answered INFO yet")
+        return because(Code.NO_INFO_YET)
     if observed.told_by != observed.process:
-        return because(Code.INFO_TOO_OLD, "It has not told yet which data it has loaded")
+        return because(Code.DATA_NOT_REPORTED)
     info_ago_ms = s.now_ms - observed.info_at_ms
     if info_ago_ms > info_limit_ms:
-        text = f"Its last INFO came {length(info_ago_ms)} ago, the limit is {length(info_limit_ms)}"
-        return because(Code.INFO_TOO_OLD, text)
+        return because(Code.INFO_TOO_OLD, ago=length(info_ago_ms), limit=length(info_limit_ms))
     if not (ordered and down) and (unfit := _unfit_data(s, master, replica)) is not None:
         return unfit
     if replica.role is not Role.REPLICA and not down:
-        return because(Code.SAYS_MASTER, "It says that it is a master")
+        return because(Code.SAYS_MASTER)
     return None
 
 
@@ -169,13 +163,12 @@ def _unfit_data(s: Situation, master: Master, replica: Replica) -> Reason | None
     observed, at_master = s.server(master, replica.address), s.server(master)
     if replica.role is Role.REPLICA:
         if (lacks_ms := positions.unlinked_ms(observed, at_master.wrote_at_ms)) > LONG_CUT_OFF_MS:
-            text = f"The master has written for {length(lacks_ms)} without it, the limit is {length(LONG_CUT_OFF_MS)}"
-            return because(Code.CUT_OFF, text)
+            return because(Code.CUT_OFF, since=length(lacks_ms), limit=length(LONG_CUT_OFF_MS))
     if at_master.refuses_login and at_master.command.open and not positions.is_in_sync(s, master, replica):
-        text = "It is not in sync, and the master is alive: it only refuses the password of this sentinel"
-        return because(Code.MASTER_ALIVE, text, master=master.name)
+        linked = observed.master_link_up and not positions.follows_another(s, master, observed)
+        return because(Code.SYNC_UNKNOWN if linked else Code.MASTER_ALIVE, master=master.name)
     if _lacks_data(s, master, replica):
-        return because(Code.NO_DATA, "It has no data: its first copy is not complete", master=master.name)
+        return because(Code.NO_DATA, master=master.name)
     return None
 
 
@@ -306,25 +299,23 @@ def _why_behind(
     differs = (name for name, mine, its in zip(Rank._fields, key, best, strict=True) if mine != its)
     match next(differs, "run_id"):
         case "no_data":
-            return because(Code.LESS_DATA, "It has no data: its first copy is not complete")
+            return because(Code.EMPTY)
         case "keeps_failing" | "failures":
-            return because(Code.PROMOTION_FAILED, "Its promotion failed a moment ago")
+            return because(Code.PROMOTION_FAILED)
         case "silent":
-            return because(Code.INFO_TOO_OLD, "It has not answered INFO since the master went down")
+            return because(Code.NO_INFO_SINCE_DOWN)
         case "priority":
-            text = f"Its replica-priority is {key.priority}, and that of the chosen one {best.priority}"
-            return because(Code.LOWER_PRIORITY, f"{text}: the lowest comes first")
+            return because(Code.LOWER_PRIORITY, priority=key.priority, best=best.priority)
         case "ran_ms":
-            return because(Code.RUNS_LONGER, "Of those that can take over at once, the chosen one was started last")
+            return because(Code.RUNS_LONGER)
         case "no_run_id":
-            return because(Code.NO_RUN_ID, "Its run id is not known yet")
+            return because(Code.NO_RUN_ID)
         case "run_id" if master.ledger.entries and not timeline.places(observed.point):
-            return because(Code.UNKNOWN_DATA, "It is unknown whether it has more or less than the chosen one")
+            return because(Code.INCOMPARABLE)
         case "run_id":
-            text = "It is as good as the chosen one, whose run id comes first in the alphabet"
-            return because(Code.HIGHER_RUN_ID, text)
+            return because(Code.HIGHER_RUN_ID)
         case _ if key.stray_master:
-            return because(Code.SAYS_MASTER, "It says that it is a master")
+            return because(Code.SAYS_MASTER)
         case _:
             return _why_less(timeline, observed, s.server(master, best_address))
 
@@ -333,13 +324,12 @@ def _why_less(timeline: Timeline, observed: ServerObservation, best: ServerObser
     mine, its = observed.point, best.point
     if mine is not None and its is not None and mine.replid == its.replid:
         if mine.offset < its.offset:
-            text = f"Its replication offset is {mine.offset}, and that of the chosen one {its.offset}"
-            return because(Code.LESS_DATA, text)
+            return because(Code.LESS_DATA, offset=mine.offset, best=its.offset)
         if observed.master_link_down_ms == NEVER_SYNCED_MS:
-            return because(Code.NEVER_SYNCED, "It has not synchronised with the master since it was started")
-        return because(Code.CUT_OFF, "It is out of sync: the master went on without it")
+            return because(Code.NEVER_SYNCED)
+        return because(Code.OUT_OF_SYNC)
     if mine is None or its is None or not timeline.places(mine):
         return UNPLACED
     if timeline.missing(its, mine):
-        return because(Code.OTHER_HISTORY, "Its data diverged from the master's at a failover or restart")
-    return because(Code.OLDER_DATA, "Its data is older than that of the chosen one")
+        return because(Code.OTHER_HISTORY)
+    return because(Code.OLDER_DATA)

@@ -8,7 +8,7 @@ from msgspec.structs import replace
 
 from trio_sentinel.model import crash
 from trio_sentinel.model.data import positions, restarts
-from trio_sentinel.model.diagnosis.reasons import HINTS, Code, length
+from trio_sentinel.model.diagnosis.reasons import Code, because, length
 from trio_sentinel.model.events import CameBack, Event, WentDown
 from trio_sentinel.model.observations import NEVER_MS, LinkObservation, ServerObservation, is_login_error
 from trio_sentinel.model.situation import Situation
@@ -126,7 +126,7 @@ def check(s: Situation, master: Master) -> Iterator[Event]:
         event = _changed(s, state.subject_of_master(master), master.address, None, down=down)
         if isinstance(event, WentDown):
             restarted = any(code in (Code.MASTER_LOST_DATA, Code.LOADING) for code, _, _ in doubts(s, master))
-            hint = HINTS[Code.MASTER_LOST_DATA].format(master=master.name) if restarted else ""
+            hint = because(Code.MASTER_LOST_DATA, master=master.name).hint if restarted else ""
             event = replace(event, why=_why_down(s, master), hint=hint, failing_ms=failing_ms(s, master))
         yield event
     for replica in master.replicas.values():

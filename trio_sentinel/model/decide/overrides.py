@@ -4,8 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from trio_sentinel.model.diagnosis.reasons import Code, Reason
+from trio_sentinel.model.diagnosis.reasons import Code, because, listed, noted
 from trio_sentinel.model.diagnosis.refusals import Refusal, Refused
+from trio_sentinel.model.diagnosis.wording import Note
 from trio_sentinel.model.events import Event, StandingOrderEnded, StandingOrderExpired, StandingOrderTaken
 from trio_sentinel.model.inputs import StandingOrderAsked, StandingOrderEndAsked, StandingOrdersHeard
 from trio_sentinel.model.operator.override_kinds import (
@@ -65,9 +66,7 @@ def _refusal(s: Situation, what: What) -> Refusal | Refused | None:
 
 def _may_be_cut_off(master: Master, up: int) -> Refused:
     """With fewer sentinels, fewer must vote: a side that is cut off could replace the master alone."""
-    text = f"Only {up} of {master.voters} sentinels are up here, and this side may be the one that is cut off"
-    hint = "If the others are gone for good, start new ones first"
-    return Refused(Reason(code=Code.NO_MAJORITY.value, text=text, hint=hint))
+    return Refused(because(Code.TOO_FEW_TO_FORGET, usable=up, voters=master.voters))
 
 
 def _nobody_there(s: Situation, what: Drain) -> Refused | None:
@@ -80,10 +79,8 @@ def _nobody_there(s: Situation, what: Drain) -> Refused | None:
     if any(what.port in (0, one.port) and s.state.same_host(one.host, what.host) for one in members):
         return None
     known = sorted({str(one) if what.port else one.host for one in members})
-    more = f" and {len(known) - MAX_NAMED} more" if len(known) > MAX_NAMED else ""
-    text = "No server is known there" if what.port else "No server and no other sentinel is known on that machine"
-    hint = f"Known are {', '.join(known[:MAX_NAMED])}{more}" if known else ""
-    return Refused(Reason(code="unknown-machine", text=text, hint=hint))
+    reason = because(Code.UNKNOWN_SERVER if what.port else Code.UNKNOWN_MACHINE)
+    return Refused(noted(reason, Note.KNOWN_MACHINES, known=listed(known)) if known else reason)
 
 
 def take_back(s: Situation, asked: StandingOrderEndAsked) -> tuple[Event, ...] | Refusal:

@@ -9,11 +9,10 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from typing import Final
 
-from msgspec.structs import replace
-
 from trio_sentinel.model.data.ranking import has_the_only_data, rank
-from trio_sentinel.model.diagnosis.reasons import Code, Reason, because
+from trio_sentinel.model.diagnosis.reasons import Code, Reason, because, noted
 from trio_sentinel.model.diagnosis.refusals import Refusal, Refused
+from trio_sentinel.model.diagnosis.wording import Note
 from trio_sentinel.model.events import Event
 from trio_sentinel.model.inputs import SwitchoverAsked
 from trio_sentinel.model.situation import Situation
@@ -60,34 +59,28 @@ def are_all_replicas(s: Situation, master: Master) -> bool:
 
 def no_replica(master: Master) -> Reason:
     """Sentinels find replicas through the master. After its death, one without its file finds nobody any more."""
-    reason = because(Code.NO_REPLICA, "No replica of the master is known")
-    if not master.s_down:
-        return reason
-    anew = f"SENTINEL REMOVE {master.name}, and SENTINEL MONITOR {master.name} with its address"
-    return replace(reason, hint=f"If the master is lost: REPLICAOF NO ONE at the best replica. On each sentinel {anew}")
+    reason = because(Code.NO_REPLICA)
+    return noted(reason, Note.MONITOR_ANEW, master=master.name) if master.s_down else reason
 
 
 def in_the_way(s: Situation, master: Master) -> Iterator[Reason]:
     """Why the order would be refused now; what matters most comes first."""
     if master.failover is not None:
-        yield because(Code.FAILOVER_RUNNING, "A failover of this master is running")
+        yield because(Code.FAILOVER_RUNNING)
     if not master.s_down:
-        text = "The master says that it is a replica, and does not count as down yet"
-        yield because(Code.NOT_NEEDED, text if master.role is Role.REPLICA else "The master answers", name=master.name)
+        yield because(Code.NOT_DOWN_YET if master.role is Role.REPLICA else Code.NOT_NEEDED, master=master.name)
     elif rank(s, master).best is not None:
-        yield because(Code.NOT_NEEDED, "The sentinels can choose a replica by themselves", name=master.name)
+        yield because(Code.CAN_CHOOSE, master=master.name)
     elif has_the_only_data(s, master):
-        text = f"No replica has data, but the server at {master.address}, which was made a replica, has"
-        yield because(Code.NOT_NEEDED, text, name=master.name)
+        yield because(Code.ONLY_DATA, address=master.address, master=master.name)
     agree = 1 + sum(1 for run_id in master.peers if (said := s.opinion(master, run_id)).master_down and s.fresh(said))
     if master.s_down and agree < master.votes_needed:
-        text = f"{agree} of {master.voters} sentinels find the master down, and {master.votes_needed} must"
-        yield because(Code.NOT_AGREED, text)
+        yield because(Code.TOO_FEW_TO_RESCUE, agreed=agree, voters=master.voters, needed=master.votes_needed)
     if not master.replicas:
         yield no_replica(master)
     elif best(s, master) is None:
-        yield because(Code.NO_GOOD_REPLICA, "No replica answers that has loaded its data", master=master.name)
+        yield because(Code.NONE_TO_RESCUE, explain=master.name)
     if s.state.disk_failing:
-        yield because(Code.DISK, "This sentinel cannot save its state")
+        yield because(Code.CANNOT_SAVE)
     if s.state.current_epoch >= MAX_EPOCH:
-        yield because(Code.NO_MORE_EPOCHS, "The epoch is the highest possible one, so no sentinel can be elected")
+        yield because(Code.NO_EPOCH_FOR_COMMAND)

@@ -9,8 +9,9 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 
 from trio_sentinel.model.data.ranking import Ranking, is_ready_soon, rank
-from trio_sentinel.model.diagnosis.reasons import Code, Reason, because, length
+from trio_sentinel.model.diagnosis.reasons import Code, Reason, because, length, noted
 from trio_sentinel.model.diagnosis.refusals import Refusal, Refused
+from trio_sentinel.model.diagnosis.wording import Note, Phrase
 from trio_sentinel.model.events import Event
 from trio_sentinel.model.inputs import SwitchoverAsked
 from trio_sentinel.model.operator.override_kinds import StandingOrder
@@ -132,34 +133,32 @@ def target(s: Situation, master: Master, to: Address | None) -> Address | None:
 def in_the_way(s: Situation, master: Master, to: Address | None) -> Iterator[Reason]:
     """Why the master cannot be moved now to `to`, or to the best replica; what matters most comes first."""
     if master.failover is not None:
-        yield because(Code.FAILOVER_RUNNING, "A failover of this master is running")
+        yield because(Code.FAILOVER_RUNNING)
     elif to is None and master.changing_since_ms is not None and drain_of(s, master.address) is None:
         if (ago_ms := s.now_ms - master.changing_since_ms) < TWICE_MS:
-            yield because(Code.FAILOVER_RUNNING, f"The master was changed {length(ago_ms)} ago")
+            yield because(Code.JUST_MOVED, ago=length(ago_ms))
     if master.s_down or not s.server(master).command.open:
-        yield because(Code.MASTER_SILENT, "The master does not answer, so it cannot hand over")
+        yield because(Code.CANNOT_HAND_OVER)
     yield from _about_replicas(s, master, to, rank(s, master, moved=True))
     up = 1 + sum(1 for peer in master.peers.values() if not peer.s_down)
     if up < master.votes_needed:
-        text = f"{up} of {master.voters} sentinels are up, and {master.votes_needed} must vote for the move"
-        yield because(Code.NO_MAJORITY, text)
+        yield because(Code.TOO_FEW_TO_MOVE, usable=up, voters=master.voters, needed=master.votes_needed)
     if s.state.disk_failing:
-        yield because(Code.DISK, "This sentinel cannot save its state")
+        yield because(Code.CANNOT_SAVE)
     if s.state.current_epoch >= MAX_EPOCH:
-        yield because(Code.NO_MORE_EPOCHS, "The epoch is the highest possible one, so no sentinel can be elected")
+        yield because(Code.NO_EPOCH_FOR_COMMAND)
 
 
 def _about_replicas(s: Situation, master: Master, to: Address | None, ranking: Ranking) -> Iterator[Reason]:
     """A leader waits for a replica that is ready soon, so that is in nobody's way."""
     if to is None:
         if ranking.best is None and not any(is_ready_soon(s, master, *one) for one in ranking.refused.items()):
-            told = ranking.told
-            text = f"No replica could take over. {told}" if told else "No replica of the master is known"
-            yield because(Code.NO_GOOD_REPLICA, text, master=master.name)
+            row = Code.NONE_TAKES_OVER if ranking.refused else Code.NONE_TO_TAKE_OVER
+            yield because(row, refused=ranking.told, explain=master.name)
         return
     replica = replica_at(s, master, to)
     if replica is None:
-        known = ", ".join(map(str, master.replicas)) or "none"
-        yield because(Code.UNKNOWN_REPLICA, f"{to} is no replica of {master.name}", known=known)
+        known = ", ".join(map(str, master.replicas)) or Phrase.NONE()
+        yield because(Code.UNKNOWN_REPLICA, address=to, master=master.name, known=known)
     elif (reason := ranking.refused.get(replica)) is not None and not is_ready_soon(s, master, replica, reason):
-        yield Reason(code=reason.code, text=f"{replica} cannot take over: {reason.text}", hint=reason.hint)
+        yield noted(reason, Note.CANNOT_TAKE_OVER, address=replica)

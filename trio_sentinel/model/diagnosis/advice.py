@@ -7,6 +7,9 @@ a second master in the first one. So orders are advised only where a majority of
 from __future__ import annotations
 
 from trio_sentinel.model.data.ranking import has_the_only_data
+from trio_sentinel.model.diagnosis.hosts import NAMES_OFF
+from trio_sentinel.model.diagnosis.reasons import Reason, noted
+from trio_sentinel.model.diagnosis.wording import Note, Phrase
 from trio_sentinel.model.observations import Unusable
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master
@@ -22,22 +25,19 @@ def announced_badly(s: Situation, master: Master) -> list[Unusable]:
     return [one for one in noted if s.now_ms - one.at_ms < period_ms]
 
 
-def address_to_correct(one: Unusable) -> str:
-    """Which line to change, so that the address can be used."""
-    line = "replica-announce-ip of that replica" if one.run_id is None else "sentinel announce-ip in its file"
-    right = f"et {line} to the IP address that the others reach"
-    if "resolve-hostnames" in one.fault:
-        return f"Let all sentinels resolve names (sentinel resolve-hostnames yes), or s{right}"
-    return f"S{right}"
+def correct_address(reason: Reason, one: Unusable) -> Reason:
+    """`reason` with the setting to change, so that the address can be used."""
+    setting = Phrase.REPLICA_ANNOUNCE_IP if one.run_id is None else Phrase.SENTINEL_ANNOUNCE_IP
+    return noted(reason, Note.RESOLVE_NAMES if one.fault == NAMES_OFF else Note.SET_ADDRESS, setting=setting())
 
 
-def lower_quorum(s: Situation, master: Master, found: QuorumView, introduction: str) -> str:
-    """Nothing while sentinels are known to run that cannot be used, or too few are known: one that is cut off could
-    replace the master alone then."""
+def lower_quorum(reason: Reason, note: Note, s: Situation, master: Master, found: QuorumView) -> Reason:
+    """`reason` with `note`, except while sentinels are known to run that cannot be used, or too few are known: one that
+    is cut off could replace the master alone then."""
     unused = any(one.run_id is not None for one in announced_badly(s, master))
     if master.voters < 3 or not found.majority_reached or unused:
-        return ""
-    return f"{introduction}: SENTINEL SET {master.name} quorum {master.voters // 2 + 1}"
+        return reason
+    return noted(reason, note, master=master.name, majority=master.voters // 2 + 1)
 
 
 def is_heard(s: Situation, master: Master, run_id: RunId) -> bool:
@@ -46,21 +46,16 @@ def is_heard(s: Situation, master: Master, run_id: RunId) -> bool:
     return heard_at_ms > s.peer(run_id).last_ok_at_ms + period_ms and s.now_ms - heard_at_ms < 3 * period_ms
 
 
-def forget(master: Master, run_id: RunId, found: QuorumView) -> str:
+def forget(reason: Reason, master: Master, run_id: RunId, found: QuorumView) -> Reason:
     """The other sentinels suffice without it, so those that are left cannot be the ones that are cut off."""
-    if not found.majority_reached:
-        return ""
-    return f". If it is gone for good: trio-sentinel forget {master.name} {run_id}"
+    return noted(reason, Note.FORGET, master=master.name, id=run_id) if found.majority_reached else reason
 
 
-def replace_replica(s: Situation, master: Master) -> str:
-    """What to do about a configured master that is a replica."""
+def replace_replica(reason: Reason, s: Situation, master: Master) -> Reason:
+    """`reason` with what to do about a configured master that is a replica."""
     observed = s.server(master)
-    leader = observed.leader
     if observed.master_link_up:
-        return f"Do not make it a master beside {leader}, which it follows. The sentinels will agree on one of them"
+        return noted(reason, Note.FOLLOWS_LEADER, leader=observed.leader)
     if has_the_only_data(s, master):
-        return "Wait: only this server has data, so the sentinels make it the master again"
-    if master.replicas:
-        return "Wait: the sentinels choose a new master"
-    return f"If {leader}, for which it waits, is gone for good: REPLICAOF NO ONE, there"
+        return noted(reason, Note.HAS_ONLY_DATA)
+    return noted(reason, Note.WILL_BE_REPLACED if master.replicas else Note.LEADER_GONE, leader=observed.leader)

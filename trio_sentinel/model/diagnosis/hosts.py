@@ -10,6 +10,7 @@ from trio_sentinel.model.values import canonical_ip
 
 MAX_SHOWN: Final = 64
 """At most this many characters are shown of an address that others chose."""
+NAMES_OFF: Final = "it is a host name, and resolve-hostnames is off"
 _NO_MACHINE: Final = ("0.0.0.0", "::", "::ffff:0.0.0.0")
 _NAME: Final = re.compile(r"(?=.*[^0-9.])[0-9A-Za-z_]([0-9A-Za-z_.-]*[0-9A-Za-z_.])?")
 _WITH_PORT: Final = re.compile(r"([^:]+|\[.*\]):[0-9]+")
@@ -30,7 +31,7 @@ def fault_of(host: str, *, names: bool = True) -> str | None:
         return "it contains a port, which has a line of its own"
     if _NAME.fullmatch(host) is None:
         return "it is neither an IP address nor a host name"
-    return None if names else "it is a host name, and resolve-hostnames is off"
+    return None if names else NAMES_OFF
 
 
 @lru_cache(maxsize=64)

@@ -27,6 +27,11 @@ class Refusal(enum.Enum):
     BAD_LENGTH = "ERR A standing order holds for 1 second to 30 days"
     NOT_SAVED = "ERR Failed to save config file. Check server logs."
 
+    @property
+    def text(self) -> str:
+        """The error reply without its RESP error code."""
+        return self.value.split(maxsplit=1)[1]
+
 
 _WORDS: Final = {
     Code.FAILOVER_RUNNING.value: "INPROG",
@@ -44,7 +49,11 @@ class Refused(Struct, frozen=True):
     reason: Reason
 
     @property
+    def text(self) -> str:
+        """The error reply without its RESP error code."""
+        return f"{self.reason.text}. {self.reason.hint}" if self.reason.hint else self.reason.text
+
+    @property
     def value(self) -> str:
         """The error reply."""
-        text = f"{_WORDS.get(self.reason.code, 'ERR')} {self.reason.text}"
-        return f"{text}. {self.reason.hint}" if self.reason.hint else text
+        return f"{_WORDS.get(self.reason.code, 'ERR')} {self.text}"

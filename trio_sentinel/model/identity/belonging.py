@@ -20,7 +20,7 @@ no sentinel of others speaks on it.
 from __future__ import annotations
 
 from trio_sentinel.model.data import positions
-from trio_sentinel.model.diagnosis.reasons import Code, Reason, because, length
+from trio_sentinel.model.diagnosis.reasons import IT, Code, Reason, because, length
 from trio_sentinel.model.inputs import HelloHeard
 from trio_sentinel.model.observations import Claim, Lineage, ServerObservation
 from trio_sentinel.model.situation import Situation
@@ -65,16 +65,13 @@ def claim_on(s: Situation, observed: ServerObservation) -> Claim | None:
     return claim if claim is not None and s.now_ms - claim.at_ms < CLAIM_MS else None
 
 
-def foreign_server(s: Situation, master: Master, address: Address) -> Reason | None:
-    """Why the server at the address of a replica is left alone, and the command that says otherwise; None if it is
-    ours."""
-    observed, state = s.server(master, address), s.state
-    if not observed.foreign:
-        return None
-    text = f"It does not belong to this master, and is left alone: {observed.foreign}"
+def foreign_server(s: Situation, master: Master, address: Address, who: str = IT) -> Reason:
+    """Why the foreign server at the address of a replica is left alone, and the command that says otherwise."""
+    state = s.state
     return because(
         Code.FOREIGN_SERVER,
-        text,
+        who=who,
+        evidence=s.server(master, address).foreign,
         host=state.named_host(address.host),
         port=address.port,
         master_host=state.named_host(master.current_address.host),

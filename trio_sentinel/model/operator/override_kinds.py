@@ -59,8 +59,13 @@ class Drain(Struct, frozen=True, kw_only=True, tag="drain"):
     port: int = 0
     """Of the only server that is meant; 0: all servers of the machine."""
 
+    @property
+    def machine(self) -> str:
+        """The host, with the port if one server is meant."""
+        return str(Address(self.host, self.port)) if self.port else self.host
+
     def __str__(self) -> str:
-        return f"drain {Address(self.host, self.port) if self.port else self.host}"
+        return f"drain {self.machine}"
 
 
 What: TypeAlias = Pause | Forget | Drain

@@ -50,7 +50,7 @@ def drain(session: Session, argv: Argv) -> Reply:
         model = session.context.model
         found = plan_of_drain(model.state, model.observations, model.now_ms(), what)
         if isinstance(found, Refusal | Refused):
-            raise refuse(found.value.partition(" ")[2])
+            raise refuse(found.text)
         return documents.write(found, session.proto)
     return _give(session, what, standing_requests.DRAINED_MS, wanted.reason, wait_ms=wanted.timeout_ms)
 
@@ -70,7 +70,7 @@ def _give(
     if plan:
         found = give(situation_at(model.state, model.observations, model.now_ms()), make(0))
         if isinstance(found, Refusal | Refused):
-            raise refuse(found.value.partition(" ")[2])
+            raise refuse(found.text)
         return resp.bulk(str(what))
     return session.ask(make, lambda answer: _named(what, answer))
 

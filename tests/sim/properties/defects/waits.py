@@ -86,7 +86,7 @@ def _last_replica_is_refused(patch: Patch) -> None:
     def planted(s: Situation, master: Master, replica: Replica, **how: Any) -> Reason | None:
         limit_ms = 10 * master.settings.down_after_ms + s.now_ms - (master.s_down_since_ms or s.now_ms)
         if s.server(master, replica.address).master_link_down_ms > limit_ms:
-            return because(Code.CUT_OFF, "It has had no link for too long")
+            return because(Code.OUT_OF_SYNC)
         return disqualified(s, master, replica, **how)
 
     patch.setattr(ranking, "disqualified", planted)

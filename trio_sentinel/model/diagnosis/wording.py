@@ -1,0 +1,424 @@
+"""The table of reasons: every sentence of a diagnosis, and its next step. Rules choose a row and supply its fields.
+
+No code depends on these words, so they can be changed here alone. Names in braces are fields; ``{who}`` is "It" unless
+the caller names the subject. docs/reasons.md explains each code.
+"""
+
+from __future__ import annotations
+
+import enum
+from typing import Final
+
+# fmt: off
+# ruff: noqa: ISC004
+_AUTH_PASS: Final = "SET {master} auth-pass PASSWORD"
+_ACL: Final = "On that server: ACL SETUSER {user} {rights}, then ACL SAVE or CONFIG REWRITE"
+_RIGHTS: Final = ". docs/run.md lists all rights that are needed"
+_EXPLAIN: Final = ". What each of them needs: SENTINEL EXPLAIN {explain}"
+_REPAIR: Final = "Put one of the replicas in order"
+_NETWORK: Final = "Look at the server and at the network between"
+_REPLICA_LOG: Final = "Look at its log: it needs the right masterauth, and a way to the master"
+_SECRET: Final = "Give all of them the same secret. trio-sentinel check FILE shows its fingerprint, on each machine"
+_THEY_RUN: Final = "It runs: look at the network between these machines, and for a firewall"
+_ANNOUNCE: Final = "Let it announce an address that all machines reach: "
+_LOOPBACK: Final = "It is announced as {address}, which means this machine here and another one elsewhere"
+_LOWER: Final = ": SENTINEL SET {master} quorum {majority}"
+_FIND_DOWN: Final = "{agreed} of {voters} sentinels find the master down"
+_ALIVE: Final = ", and the master is alive: it only refuses the password of this sentinel"
+
+
+class Code(enum.Enum):
+    """A row is a code, a sentence and a next step. A code is for programs, and never changes its meaning.
+
+    ``code/case`` is another sentence for the code above it. It has that row's next step unless it gives its own.
+    """
+
+    _value_: str
+    code: str
+    text: str
+    hint: str
+
+    def __new__(cls, key: str, text: str = "", hint: str | None = None) -> Code:
+        """Make a row."""
+        row = object.__new__(cls)
+        row._value_, row.code, row.text = key, key.partition("/")[0], text
+        row.hint = next(one.hint for one in cls if one.value == row.code) if hint is None else hint
+        return row
+
+    # ---- This sentinel alone
+    DISK = ("disk",
+        "The configuration cannot be saved, so this Sentinel gives no votes and starts no failover: {cause}",
+        "Make the configuration file and its directory writable, and free space on the disk")
+    CANNOT_SAVE = ("disk/command", "This sentinel cannot save its state")
+    DISK_SILENT = ("disk-silent",
+        "The disk does not answer, so this Sentinel gives no votes and starts no failover",
+        "Look at the disk or the file server that has the configuration file")
+    REPLACED = ("replaced",
+        "The configuration file was replaced outside of this container, where only the old one is seen. The next start "
+        "finds the new one, without the votes and servers that are saved here",
+        "Stop this Sentinel before its file is changed, or keep the state elsewhere with --state-dir")
+    TILT = ("tilt",
+        "The clock jumped or the process stood still, so nothing is decided for a while (TILT)",
+        "If this comes again, look at the time service, at suspended machines and at the load")
+    DESCRIPTORS = ("descriptors",
+        "No file descriptor is free, so no connection or file can be opened: {detail}",
+        "Raise the limit of open files (ulimit -n, LimitNOFILE), or lower maxclients")
+    SCRIPT = ("script",
+        "The script {detail} is missing or not executable, so nobody is told of a failover by it",
+        "Restore the script, or set another one with SENTINEL SET")
+    SERVICE = ("service",
+        "Kubernetes may lead clients to another server than the master. {detail}",
+        "If this lasts, look whether the API server answers, and at the rights of this Sentinel there")
+    OPTIONAL_SERVICE = ("optional-service",
+        "An optional service failed and is being restarted: {detail}",
+        "Failovers are not affected. The log has the traceback: please report it as a bug")
+
+    # ---- What servers and sentinels answer, and where they are
+    WRONG_PASSWORD = ("wrong-password", "{who} refuses the login of this Sentinel: {error}", "Set the right password")
+    PASSWORD_MISSING = ("password-missing", "{who} refuses the login of this Sentinel: {error}", "Set the password")
+    NOT_PERMITTED = ("not-permitted",
+        "{who} refuses a command of this Sentinel: {error}",
+        "Give the user this right with ACL SETUSER there" + _RIGHTS)
+    RIGHT_MISSING = ("not-permitted/known", "{who} refuses a command of this Sentinel: {error}", _ACL + _RIGHTS)
+    FAILOVER_NOT_PERMITTED = ("not-permitted/failover",
+        "{who} would refuse the orders of a failover: the user {user} may not run {commands}", _ACL + _RIGHTS)
+    COMMAND_MISSING = ("command-missing",
+        "{who} does not know a command that a failover needs: {error}",
+        "If it was renamed there, tell how: SENTINEL SET {master} rename-command CONFIG newname")
+    FAILOVER_MISSING = ("command-missing/failover",
+        "{who} does not know FAILOVER, which only a coordinated failover needs",
+        "A plain failover works without it: SENTINEL FAILOVER {master}")
+    UNCONNECTED = ("unconnected",
+        "There is no connection to it", "Look whether the process runs, and whether a firewall lies between")
+    NAME_SHARED = ("unconnected/name", "There is no connection to it: its name has led to {twin}")
+    TURNED_AWAY = ("unconnected/error", "{who} turns this Sentinel away: {error}")
+    NAME_UNRESOLVED = ("name-unresolved",
+        "The name {host} has no address", "Repair the name service, or use an IP address")
+    NAME_LOST = ("name-unresolved/lost", "The name {host} has no address any more. This Sentinel still uses {ip}")
+    FOREIGN_LOOPBACK = ("foreign-loopback",
+        "{address} is another machine for sentinel {sentinel}",
+        _ANNOUNCE + "monitor the master under another one, on all sentinels")
+    REPLICA_ON_LOOPBACK = ("foreign-loopback/replica", _LOOPBACK, _ANNOUNCE + "replica-announce-ip there")
+    SENTINEL_ON_LOOPBACK = ("foreign-loopback/sentinel", _LOOPBACK, _ANNOUNCE + "sentinel announce-ip in its file")
+    UNUSABLE_ADDRESS = ("unusable-address",
+        "The master lists a replica at {host}, which cannot be used: {fault}", "")
+    UNUSABLE_SENTINEL = ("unusable-address/sentinel",
+        "Sentinel {id} says that it is at {host}, which cannot be used: {fault}")
+
+    # ---- Whether enough sentinels can agree and vote
+    NO_MAJORITY = ("no-majority",
+        "{usable} of {voters} sentinels can vote, and {needed} must",
+        "Start the missing sentinels, or repair the network: this side may be the one that is cut off")
+    VOTERS_UNABLE = ("no-majority/unable",
+        "{usable} of {voters} sentinels can vote, and {needed} must. These have problems: {unable}",
+        "Look below at what they say of themselves")
+    TOO_FEW_TO_MOVE = ("no-majority/switchover",
+        "{usable} of {voters} sentinels are up, and {needed} must vote for the move")
+    TOO_FEW_TO_FORGET = ("no-majority/forget",
+        "Only {usable} of {voters} sentinels are up here, and this side may be the one that is cut off",
+        "If the others are gone for good, start new ones first")
+    NO_QUORUM = ("no-quorum",
+        "{usable} of {voters} sentinels could agree, and the quorum is {quorum}", "Start the missing sentinels")
+    QUORUM_TOO_HIGH = ("quorum-too-high",
+        "The quorum is {quorum}, and only {voters} sentinels are known",
+        "Start the other sentinels. If they run, check the address of the master there and here")
+    ALONE = ("quorum-too-high/alone", "The quorum is {quorum}, and only 1 sentinel is known")
+    NO_SPARE_SENTINEL = ("no-spare-sentinel",
+        "{usable} of {voters} sentinels can vote. If one fails, no failover is possible",
+        "Put the one in order that cannot vote")
+    NO_SPARE_LEFT = ("no-spare-sentinel/left",
+        "{usable} of {voters} sentinels can vote. If one more fails, no failover is possible")
+    SENTINEL_DOWN = ("sentinel-down",
+        "It is down: no good answer for {silent}", "Start it again, or repair the network to it")
+    SENTINEL_UNPROVEN = ("sentinel-unproven",
+        "It has not proven that it has our secret, so nothing that it says counts",
+        "Give it the secret of the others: [peers] in its sentinel.toml. Start it if it is down")
+    PROOF_REFUSED = ("sentinel-unproven/refused", "{who} does not prove itself: {error}")
+    COPIED_ID = ("copied-id",
+        "The sentinels at {here} and {address} have the same id: together they have one vote",
+        "If it is one sentinel with two addresses, set its announce-ip. If a file was copied: stop the copy, remove "
+        "the line `sentinel myid` there, and start it again")
+    TWO_ADDRESSES = ("copied-id/peer", "Its hellos come from two addresses in turn: two sentinels have this id")
+    OTHER_MASTER = ("other-master",
+        "It names {named} as the master, and this sentinel {address}",
+        "If this lasts, compare SENTINEL MASTER {master} on both, and monitor it anew on the wrong one")
+
+    # ---- The master
+    MASTER_SILENT = ("master-silent", "The master has not answered for {since}", _NETWORK)
+    MASTER_ERROR = ("master-silent/error", "The master has answered with an error for {since}: {error}")
+    CANNOT_HAND_OVER = ("master-silent/switchover", "The master does not answer, so it cannot hand over")
+    MASTER_GONE = ("master-gone",
+        "The process of the master is gone: connections have been refused for {since}",
+        "Start it again. If a replica has taken its place, it follows that one")
+    MASTER_IS_REPLICA = ("master-is-replica", "The master has said for {since} that it is a replica", "")
+    MIGRATING = ("master-is-replica/migration",
+        "The master replicates from {leader}, which is not monitored. It accepts no writes",
+        "In a migration, cut over with REPLICAOF NO ONE on the master. Otherwise monitor that address instead")
+    MASTER_REBOOTED = ("master-rebooted",
+        "The master was started again {since} ago and does not answer yet", "It may still load its data")
+    MASTER_LOST_DATA = ("master-lost-data",
+        "The master has restarted, and cannot prove that it has a replica's writes",
+        "A replica takes over. To restore a backup on purpose, pause failovers before you restart the master: "
+        "trio-sentinel pause {master} --for 1h")
+    WRITERS_PAUSED = ("writers-paused",
+        "The master answers, but has held its writers back for {since} (CLIENT PAUSE)",
+        "If nobody is at work there, end it: CLIENT UNPAUSE, on the master")
+    FOREIGN_MASTER = ("foreign-master",
+        "Another server has been at the address of the master for {since}",
+        "Find out who was given the address of the master. A replica takes its place meanwhile")
+    NOT_AGREED = ("not-agreed",
+        _FIND_DOWN + ", and the quorum is {quorum}",
+        "If the others reach the master, look at the network of this machine")
+    NEVER_REACHED = ("not-agreed/unreached",
+        _FIND_DOWN + ", and {needed} must, because this one has not reached it yet")
+    TOO_FEW_TO_RESCUE = ("not-agreed/rescue", _FIND_DOWN + ", and {needed} must")
+
+    # ---- When a failover may begin
+    PAUSED = ("paused",
+        "Automatic failovers are paused for another {left}, {origin}",
+        "When the work is done: trio-sentinel resume {name}")
+    AWAITS_DATA = ("awaits-data",
+        "{address} may have more data than any replica that could be promoted now. The failover waits {left} for it",
+        "Start that server. To fail over now and risk data loss: SENTINEL FAILOVER {master}")
+    RECENT_ATTEMPT = ("recent-attempt",
+        "The last attempt was {ago} ago, and another one would lead to nothing now. It is tried again in {left}, and "
+        "at once when that has changed",
+        "Put in order what is named beside this")
+    VOTED_FOR_ANOTHER = ("voted-for-another",
+        "Sentinel {sentinel} got the vote {ago} ago. If nothing comes of it, this one may begin in {left}",
+        "Nothing to do: if that sentinel fails, another one takes over")
+    STUCK_LEADER = ("stuck-leader",
+        "Sentinel {sentinel} still leads the last failover, and gives no vote. It is made to end it in {left}",
+        "If its vote is needed and you cannot wait: SENTINEL FAILOVER {master}, at another sentinel")
+    STUCK_LEADER_OVERDUE = ("stuck-leader/overdue",
+        "Sentinel {sentinel} still leads the last failover, and gives no vote. It is made to end it as soon as a "
+        "majority is heard")
+    ITS_TURN = ("its-turn",
+        "This sentinel begins in {left}, unless another one begins before",
+        "Nothing to do: sentinels begin one after the other, so that they do not split the votes")
+    OTHER_ELECTIONS = ("other-elections",
+        "Elections for other masters are decided first, for {left} at most",
+        "Nothing to do: the elections that run are decided first")
+    NO_MORE_EPOCHS = ("no-more-epochs",
+        "The epoch is the highest possible one, so no sentinel can be elected any more",
+        "Somebody sent this epoch. Stop all sentinels, and lower the epochs in their files")
+    NO_EPOCH_FOR_COMMAND = ("no-more-epochs/command",
+        "The epoch is the highest possible one, so no sentinel can be elected")
+
+    # ---- Whether an operator can move the master
+    FAILOVER_RUNNING = ("failover-running",
+        "A failover of this master is running",
+        "Look where the master is, and repeat the command if it must still be moved")
+    JUST_MOVED = ("failover-running/over", "The master was changed {ago} ago")
+    UNKNOWN_REPLICA = ("unknown-replica",
+        "{address} is no replica of {master}",
+        "Name one of its replicas: {known}. A new one is found within ten seconds")
+
+    # ---- Whether a replica could be promoted
+    NO_REPLICA = ("no-replica",
+        "No replica of the master is known", "Start a replica: REPLICAOF with the address of the master")
+    NO_GOOD_REPLICA = ("no-good-replica", "0 of {count} replicas could be promoted. {refused}", _REPAIR)
+    NONE_TAKES_OVER = ("no-good-replica/switchover", "No replica could take over. {refused}", _REPAIR + _EXPLAIN)
+    NONE_TO_TAKE_OVER = ("no-good-replica/none", "No replica of the master is known", _REPAIR + _EXPLAIN)
+    NONE_TO_RESCUE = ("no-good-replica/rescue", "No replica answers that has loaded its data", _REPAIR + _EXPLAIN)
+    REPLICA_DOWN = ("replica-down", "It is down: no good answer for {silent}", _NETWORK)
+    REPLICA_SILENT = ("replica-silent",
+        "Its last good answer to PING came {ago} ago, the limit is {limit}",
+        "Look at the load of the server and at the network between")
+    DRAINED = ("drained",
+        "It is about to stop: drained {origin}",
+        "Nothing to do if it is started again soon. If it does not stop: trio-sentinel return {machine}")
+    PRIORITY_ZERO = ("priority-zero",
+        "Its replica-priority is 0, so it is never promoted",
+        "If it may become a master: CONFIG SET replica-priority 100, there")
+    INFO_TOO_OLD = ("info-too-old",
+        "Its last INFO came {ago} ago, the limit is {limit}", "Look whether the server answers INFO, and at its load")
+    NO_INFO_YET = ("info-too-old/none", "It has not answered INFO yet")
+    DATA_NOT_REPORTED = ("info-too-old/data", "It has not told yet which data it has loaded")
+    NO_INFO_SINCE_DOWN = ("info-too-old/since-down", "It has not answered INFO since the master went down")
+    CUT_OFF = ("cut-off", "The master has written for {since} without it, the limit is {limit}", _REPLICA_LOG)
+    OUT_OF_SYNC = ("cut-off/behind", "It is out of sync: the master went on without it")
+    LOADING = ("loading", "It is loading its data", "Wait: it can be promoted as soon as it has loaded its data")
+    MASTER_LOADING = ("loading/master",
+        "The master is loading its data. Nobody can read or write before that is done",
+        "Wait: no promotable replica is in sync. To risk data loss instead: SENTINEL FAILOVER {master}")
+    NO_DATA = ("no-data",
+        "It has no data: its first copy is not complete",
+        "Wait until its first copy is complete. If the master is lost for good and this server must replace it, empty "
+        "as it is: SENTINEL FAILOVER {master}")
+    SAYS_MASTER = ("says-master",
+        "It says that it is a master",
+        "It will be ordered to follow the master soon. If not: REPLICAOF with the address of the master")
+    SECOND_MASTER = ("says-master/second", "{address} is a master, too, by its own word: what is written there is lost")
+    FOREIGN_SERVER = ("foreign-server",
+        "{who} does not belong to this master, and is left alone: {evidence}",
+        "Nothing to do if it is somebody else's: it gets no order. If it is yours, and its data may be deleted: "
+        "redis-cli -h {host} -p {port} REPLICAOF {master_host} {master_port}")
+    MASTER_ALIVE = ("master-alive",
+        "It is not in sync" + _ALIVE, "Give the sentinels the master's password: SENTINEL " + _AUTH_PASS)
+    SYNC_UNKNOWN = ("master-alive/unknown", "It is not known whether it is in sync" + _ALIVE)
+    LINK_DOWN = ("link-down", "It has had no link to the master for {since}", _REPLICA_LOG)
+    NEVER_LINKED = ("link-down/never", "It has never had a link to the master")
+    FOLLOWS_ANOTHER = ("follows-another",
+        "It follows {leader}, not the master", "It will be ordered to follow the master after failover-timeout")
+
+    # ---- Why another replica is chosen first
+    OTHER_HISTORY = ("other-history",
+        "Its data diverged from the master's at a failover or restart",
+        "Nothing to do: it copies the data of the master as soon as it follows it")
+    OLDER_DATA = ("older-data",
+        "Its data is older than that of the chosen one",
+        "Nothing to do: it gets the newer data as soon as it follows the master")
+    UNKNOWN_DATA = ("unknown-data",
+        "Its position is unknown: nothing connects its data with the master's",
+        "If it may have data that no other server has, copy its files before it resynchronises")
+    INCOMPARABLE = ("unknown-data/tie", "It is unknown whether it has more or less than the chosen one")
+    PROMOTION_FAILED = ("promotion-failed",
+        "Its promotion failed a moment ago",
+        "Look at its log, and whether it answers; it is tried again after the others")
+    NEVER_SYNCED = ("never-synced",
+        "It has not synchronised with the master since it was started",
+        "Look at its log, and wait until its first synchronisation is complete")
+    LOWER_PRIORITY = ("lower-priority",
+        "Its replica-priority is {priority}, and that of the chosen one {best}: the lowest comes first",
+        "If it should come first, give it the lowest replica-priority above 0")
+    RUNS_LONGER = ("runs-longer",
+        "Of those that can take over at once, the chosen one was started last",
+        "Nothing to do: name a replica if you want another one")
+    LESS_DATA = ("less-data",
+        "Its replication offset is {offset}, and that of the chosen one {best}",
+        "Nothing to do: the replica with the newest data is chosen")
+    EMPTY = ("less-data/empty", "It has no data: its first copy is not complete")
+    NO_RUN_ID = ("no-run-id", "Its run id is not known yet", "Nothing to do: its first INFO is still missing")
+    HIGHER_RUN_ID = ("higher-run-id",
+        "It is as good as the chosen one, whose run id comes first in the alphabet",
+        "Nothing to do: both are equally good")
+
+    # ---- Why an operator need not help
+    NOT_NEEDED = ("not-needed", "The master answers", "See: trio-sentinel explain {master}")
+    NOT_DOWN_YET = ("not-needed/replica", "The master says that it is a replica, and does not count as down yet")
+    CAN_CHOOSE = ("not-needed/choice", "The sentinels can choose a replica by themselves")
+    ONLY_DATA = ("not-needed/data", "No replica has data, but the server at {address}, which was made a replica, has")
+
+    # ---- What a running failover waits for
+    AWAITS_VOTES = ("awaits-votes",
+        "{votes} of {needed} votes came in {since}, for epoch {epoch}",
+        "If this takes long, look whether the other sentinels are up and can save")
+    AWAITS_SAVE = ("awaits-votes/save", "Its own vote must be saved before others are asked for theirs")
+    AWAITS_INFO = ("awaits-info", "The newest INFO is missing of {replicas}", "Nothing to do: it takes 300 ms at most")
+    AWAITS_PROMOTION = ("awaits-promotion",
+        "{address} was ordered {since} ago to become the master, and does not say so yet",
+        "If this takes long, look at the log of the chosen replica")
+    AWAITS_CANDIDATE = ("awaits-promotion/unsent",
+        "{address} is chosen, and gets its order when it is connected and has all data")
+    AWAITS_REPLICAS = ("awaits-replicas",
+        "{address} is the master. Not following it yet: {replicas}",
+        "Nothing to do: clients use the new master. parallel-syncs says how many follow at a time")
+
+    # ---- Draining a machine
+    UNKNOWN_MACHINE = ("unknown-machine", "No server and no other sentinel is known on that machine", "")
+    UNKNOWN_SERVER = ("unknown-machine/server", "No server is known there")
+    MASTER_THERE = ("master-there", "{master} is still there, and moves as soon as it can", "")
+    MASTER_STAYS = ("master-there/blocked", "{master} is still there. {why}")
+    MASTER_WOULD_STAY = ("master-there/plan", "{master} could not leave it. {why}")
+
+
+class Note(enum.Enum):
+    """What a rule adds to a reason: a row is the new sentence and the new next step. ``{text}`` and ``{hint}`` stand
+    for those that the reason had. The code stays."""
+
+    def __init__(self, text: str, hint: str = "{hint}") -> None:
+        self.text, self.hint = text, hint
+
+    # ---- Logins
+    SET_AUTH_PASS = ("{text}",
+        "{hint}: SENTINEL " + _AUTH_PASS + ", on each sentinel (and auth-user, with ACL users)")
+    SET_SENTINEL_PASS = ("{text}",
+        "{hint}: SENTINEL CONFIG SET sentinel-pass PASSWORD (and sentinel-user, with ACL users)")
+    MAY_BE_REPLACED = (
+        "{master} refuses the login of this Sentinel, so it counts as down and may be replaced although it works: "
+        "{error}",)
+    LOCKED_OUT = (
+        "The master has always refused the login of this Sentinel, which knows neither replicas nor other sentinels",)
+    NEXT_LOGIN = ("{who} would refuse a new login of this Sentinel, which is still logged in from before: {error}",)
+    MAY_TAKE_WRITES = (
+        "{address} refuses the login of this Sentinel. If it was the master before, it may still take writes, and "
+        "they are lost",)
+
+    # ---- Addresses
+    SET_ADDRESS = ("{text}", "Set {setting} to the IP address that the others reach")
+    RESOLVE_NAMES = ("{text}",
+        "Let all sentinels resolve names (sentinel resolve-hostnames yes), or set {setting} to the IP address that the "
+        "others reach")
+
+    # ---- Instances that are down
+    WITH_ERROR = ("{text}. It answers with an error: {error}",)
+    COUNTS_AS_DOWN = ("{text}. It counts as down",)
+    DOWN_SOON = ("{text}. It counts as down after {limit}",)
+    FORGOTTEN_LATER = ("{text}. {successor} came in its place, so it is forgotten in {left}", "")
+    FORGOTTEN_SOON = ("{text}. {successor} came in its place, so it is forgotten soon", "")
+    HELLOS_COME = ("{text}, but its hellos still come", _THEY_RUN)
+    FORGET = ("{text}", "{hint}. If it is gone for good: trio-sentinel forget {master} {id}")
+
+    # ---- Votes
+    DOWN = ("{text}. Down: {down}",)
+    UNPROVEN = ("{text}. Without a proof of our secret: {unproven}",)
+    OPINIONS = ("{text}. {opinions}",)
+    COMPARE_SECRETS = ("{text}", _SECRET)
+    THEY_RUN = ("{text}", _THEY_RUN)
+    START_THEM = ("{text}", "Start those that are down, or repair the network to them")
+    RUN_THREE = ("{text}", "Run at least three sentinels, on three machines")
+    LOWER_QUORUM = ("{text}", "Lower the quorum on all" + _LOWER)
+    OR_LOWER_QUORUM = ("{text}", "{hint}, or lower the quorum on all" + _LOWER)
+    ELSE_LOWER_QUORUM = ("{text}", "{hint}. If there are no others, lower the quorum on all" + _LOWER)
+
+    # ---- The master and its replicas
+    FOLLOWS_LEADER = ("{text}",
+        "Do not make it a master beside {leader}, which it follows. The sentinels will agree on one of them")
+    HAS_ONLY_DATA = ("{text}", "Wait: only this server has data, so the sentinels make it the master again")
+    WILL_BE_REPLACED = ("{text}", "Wait: the sentinels choose a new master")
+    LEADER_GONE = ("{text}", "If {leader}, for which it waits, is gone for good: REPLICAOF NO ONE, there")
+    REPLICA_TAKES_OVER = ("{text}",
+        "An in-sync replica takes over after down-after-milliseconds, unless failovers are paused")
+    RESUME_NOW = ("{text}", "To have it replaced now: trio-sentinel resume {name}")
+    MONITOR_ANEW = ("{text}",
+        "If the master is lost: REPLICAOF NO ONE at the best replica. On each sentinel SENTINEL REMOVE {master}, and "
+        "SENTINEL MONITOR {master} with its address")
+    ALL_REPLICAS = ("All servers are replicas, and nobody is the master. {text}",)
+    RESCUE = ("{text}",
+        "Put a replica in order, or take the best data that there are: trio-sentinel rescue --plan {master}")
+    SEE_EXPLAIN = ("{text}", "{hint}" + _EXPLAIN)
+    CANNOT_TAKE_OVER = ("{address} cannot take over: {text}",)
+    KNOWN_MACHINES = ("{text}", "Known are {known}")
+
+
+class Phrase(enum.Enum):
+    """Words that fill a field of a row above."""
+
+    THE_MASTER = "The master"
+    THE_SERVER = "The server at {address}"
+    THIS_MACHINE = "this machine"
+    NONE = "none"
+    AND_MORE = "{listed} and {count} more"
+    DOWN_FOR = "{address} for {since}"
+    SAYS_UP = "{address} says that it is up"
+    NO_OPINION = "{address} has not answered for {since}"
+    REPLICA_ANNOUNCE_IP = "replica-announce-ip of that replica"
+    SENTINEL_ANNOUNCE_IP = "sentinel announce-ip in its file"
+
+    def __call__(self, **fields: object) -> str:
+        """The words, with these fields."""
+        return self.value.format_map(fields)
+
+
+ERROR_HINTS: Final = {
+    "MISCONF": "It cannot save its data: free space on its disk. Its log says more",
+    "DENIED": "Set a password there, or the line protected-mode no",
+    "ERR max number of clients": "Raise maxclients there, or end some of its clients",
+    "LOADING": "Wait: it was started again, and loads its data",
+    "BUSY": "A script runs there for too long. SCRIPT KILL ends it, if it has not written anything",
+    "MASTERDOWN": "It has lost its master and answers nothing before it is back (replica-serve-stale-data no)",
+    "TLS: ": "Both need TLS, and certificates that are valid now. trio-sentinel doctor FILE tries them",
+    "": "Put the server in order: its log says more. The network works",
+}
+"""The next step for a server that answers with an error that begins so, instead of the one for a silent server."""
