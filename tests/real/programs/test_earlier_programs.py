@@ -12,7 +12,7 @@ from trio_sentinel.testing import LocalDeployment
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 
-VERSIONS = sorted((Path(__file__).parents[2] / "compatibility").glob("programs-*"))
+VERSIONS = sorted((Path(__file__).parents[1] / "compatibility").glob("programs-*"))
 LIMIT_S = 120
 
 
