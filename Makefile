@@ -1,20 +1,13 @@
 # Everything here sets itself up: it needs make, and a Python >= 3.11 that can create virtual environments.
 #   make demo    watch three sentinels fail over a killed master
 #   make test    lint, types, import contracts, then every test
-#   make soak    simulate random deployments in search of mistakes (SECONDS=3600, JOBS=2, SEEDS=1..500, ARGS=--full)
-#   make bench   compare with the stock sentinels: minutes, figures only (ARGS='--quick --json out.json')
-#   make fuzz    feed mutated input to every parser (ARGS='--inputs 1000000 --seed 2', ARGS='--live 3600')
-#   make hosts   as root: five minutes of random faults on three hosts with real servers, then a verdict (ARGS='--seed 7')
-#   make situations as root: what operators read on three hosts in forty situations, from a cut line to a full disk
-#   make moves   as root: two deployments swap their addresses for ten minutes; or ARGS='replace --by name'
-#   make cluster as root: the Helm chart in a real Kubernetes on this machine (ARGS='--times 5 update-servers')
-#   make hostile 500 hostile connections at work against a deployment: figures with and without them
-#   make scopes  delay or lose every message and save of a failover, in pairs (ARGS='--most 3 --steps 12 machine')
-#   make pairs   simulate each pair of faults once, with both happening all the time: some minutes (ARGS='--seed 2000')
 #   make quick   the quick tests only, without real servers
-#   make mutants make small mistakes in the product, and show which of them no check notices (ARGS='--sample 400 --seed 2')
 #   make check   lint, types and import contracts only
-#   make fresh   the same as `make test` with the newest versions of all packages, and what that breaks
+#   make bench   compare with the stock sentinels: minutes, figures only (ARGS='--quick --json out.json')
+#   make soak    simulate random deployments in search of bugs (SECONDS=3600, JOBS=2, SEEDS=1..500, ARGS=--full)
+#   make scopes  delay or lose every message and save of a failover, in pairs (ARGS='--most 3 --steps 12 machine')
+#   make lab     list the long scenarios with real servers, or run one (ARGS='hosts --seed 7')
+#   make tool    list the other tools, such as the fuzzer, or run one (ARGS='fuzz --inputs 1000000')
 #   make lowest  the quick tests with the lowest versions that pyproject.toml allows
 #   make lock    write the lock files anew after a change of pyproject.toml (ARGS=--upgrade: with the newest versions)
 #   make clean   remove .venv and caches
@@ -29,7 +22,7 @@ BIN := $(VENV)/bin
 PIP := $(BIN)/python -m pip --disable-pip-version-check --quiet
 SHELL := /bin/sh
 
-.PHONY: help demo test quick check lock fresh lowest soak bench fuzz hosts situations moves cluster hostile mutants scopes pairs clean
+.PHONY: help demo test quick check bench soak scopes lab tool lowest lock clean
 .DEFAULT_GOAL := help
 
 help:
@@ -57,32 +50,14 @@ soak: $(VENV)/.dev-ready
 bench: $(VENV)/.dev-ready
 	@$(BIN)/python -m tests.tools.bench $(ARGS)
 
-fuzz: $(VENV)/.dev-ready
-	@$(BIN)/python -m tests.tools.fuzz $(ARGS)
-
-hosts: $(VENV)/.dev-ready
-	@$(BIN)/python -m tests.lab.hosts $(ARGS)
-
-situations: $(VENV)/.dev-ready
-	@$(BIN)/python -m tests.lab.situations $(ARGS)
-
-moves: $(VENV)/.dev-ready
-	@$(BIN)/python -m tests.lab.moves $(or $(ARGS),swap)
-
-cluster: $(VENV)/.dev-ready
-	@$(BIN)/python -m tests.lab.cluster $(ARGS)
-
-hostile: $(VENV)/.dev-ready
-	@$(BIN)/python -m tests.lab.hostile $(ARGS)
-
 scopes: $(VENV)/.dev-ready
 	@$(BIN)/python -m tests.sim.scopes --jobs $(JOBS) $(ARGS)
 
-pairs: $(VENV)/.dev-ready
-	@$(BIN)/python -m tests.sim.pairs --jobs $(JOBS) $(ARGS)
+lab: $(VENV)/.dev-ready
+	@$(BIN)/python -m tests.lab $(ARGS)
 
-mutants: $(VENV)/.dev-ready
-	@$(BIN)/python -m tests.tools.mutants --jobs $(JOBS) $(ARGS)
+tool: $(VENV)/.dev-ready
+	@$(BIN)/python -m tests.tools$(if $(ARGS),.$(ARGS))
 
 # Exact versions with their hashes, from the lock files; pyproject.toml has the ranges for users. The stamps make a second
 # run quick; a changed pyproject.toml or lock file installs again.
@@ -108,9 +83,6 @@ lock: | $(BIN)/python
 	@$(UV_COMPILE) --group build --extra demo --constraint requirements-dev.lock --output-file requirements-demo.lock >/dev/null
 	@$(UV_COMPILE) --extra web --constraint requirements-dev.lock --output-file requirements-web.lock >/dev/null
 	@$(UV_COMPILE) --constraint requirements-dev.lock --output-file requirements.lock >/dev/null
-
-fresh:
-	@$(PYTHON) -m tests.tools.fresh --python $(PYTHON) --jobs $(JOBS) $(ARGS)
 
 lowest:
 	@$(PYTHON) -m tests.tools.lowest --python $(PYTHON) --jobs $(JOBS) $(ARGS)

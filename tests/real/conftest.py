@@ -12,12 +12,6 @@ from tests.lab.harness.lab import Kind, Lab, open_lab
 from tests.lab.harness.servers import redis7_missing
 
 
-def pytest_configure(config: pytest.Config) -> None:
-    config.addinivalue_line("markers", "real: starts real servers and sentinels")
-    config.addinivalue_line("markers", "needs_redis7: needs redis-server and redis-sentinel 7.0 of the system")
-    config.addinivalue_line("markers", "ours_only: shows what stock sentinels get wrong, so none can stand in for ours")
-
-
 def pytest_runtest_setup(item: pytest.Item) -> None:
     missing = redis7_missing()
     if missing is not None and item.get_closest_marker("needs_redis7") is not None:

@@ -1,4 +1,4 @@
-"""``make fresh``: every check and test with the newest version of each package, in an environment of its own.
+"""``make tool ARGS=fresh``: every check and test with the newest version of each package, in its own environment.
 
 The lock files keep ``make test`` the same from day to day. This run finds out first what a new release breaks.
 Mend that, then take the new versions over with ``make lock ARGS=--upgrade``.

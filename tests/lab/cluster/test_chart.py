@@ -1,5 +1,5 @@
 """The Helm chart in a real Kubernetes, which starts for this one test and leaves nothing behind.
-``make cluster`` lets more happen to it, and measures."""
+``make lab ARGS=cluster`` lets more happen to it, and measures."""
 
 from __future__ import annotations
 

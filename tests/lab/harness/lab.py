@@ -1,4 +1,5 @@
-"""The laboratory of one test: it starts servers and sentinels, waits for conditions, and ends everything it started.
+"""The lab of one test, scenario or benchmark: it starts servers and sentinels, on loopback or on machines of their own,
+waits for conditions, and ends everything it started.
 
 A scenario reads like its story: start, provoke, wait until all agree, look at what was said. Nothing here asserts on
 elapsed time except through the generous limit of `Lab.wait_until`, whose failure message shows the state of everybody.
@@ -6,24 +7,27 @@ elapsed time except through the generous limit of `Lab.wait_until`, whose failur
 
 from __future__ import annotations
 
-import time
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from pathlib import Path
-from typing import TypeVar
+from typing import Any, TypeVar
 
+import pytest
+
+from tests.lab.harness.machines import Machine, hosts_missing, open_machines
 from tests.lab.harness.ports import PortClaims
-from tests.lab.harness.processes import LOOPBACK, NO_ANSWER, Child, answers_ping
+from tests.lab.harness.processes import LOOPBACK, Child, Command, Node, answers_ping
 from tests.lab.harness.sentinels import MASTER, Event, Kind, Monitor, Sentinel, in_order
 from tests.lab.harness.servers import DataServer, Flavour
+from tests.lab.harness.waiting import LIMIT_SECONDS, NotYet, check, wait_until
 
-LIMIT_SECONDS = 60.0
-PAUSE_SECONDS = 0.05
 LOG_TAIL_LINES = 80
 
 T = TypeVar("T")
+C = TypeVar("C", bound=Child)
 
 __all__ = [
+    "LIMIT_SECONDS",
     "LOOPBACK",
     "MASTER",
     "DataServer",
@@ -39,24 +43,20 @@ __all__ = [
 ]
 
 
-class NotYet(Exception):
-    """A condition does not hold; the message says what was seen instead."""
-
-
-def check(holds: object, seen: object) -> None:
-    """For use inside a condition: what was `seen` if it does not hold."""
-    if not holds:
-        raise NotYet(str(seen))
-
-
 class Lab:
-    """All processes of one test. Use it through the fixture ``lab``."""
+    """All processes of one test. Use it through the fixture ``lab``, or `open_lab`."""
 
     def __init__(self, directory: Path) -> None:
         self.directory = directory
         self.servers: list[DataServer] = []
         self.sentinels: list[Sentinel] = []
+        self.machines: list[Machine] = []
+        self.children: list[Child] = []
+        """What `run` and the `spawn_` methods started."""
+        self.environment: dict[str, str] = {}
+        """Additional variables for `children`."""
         self.ports = PortClaims()
+        self._network = ExitStack()
 
     # -- starting
 
@@ -73,7 +73,6 @@ class Lab:
     def _new_server(self, flavour: Flavour, replica_of: DataServer | None, priority: int) -> DataServer:
         name = f"server{len(self.servers) + 1}"
         directory = self.directory / name
-        directory.mkdir()
         server = DataServer(
             name, flavour, port=self.ports.claim(), directory=directory, replica_of=replica_of, priority=priority
         )
@@ -103,7 +102,6 @@ class Lab:
         """Start one sentinel and wait until it answers; `password` is what its `lines` ask for."""
         name = f"sentinel{len(self.sentinels) + 1}"
         directory = self.directory / name
-        directory.mkdir()
         sentinel = Sentinel(
             name, kind, port=self.ports.claim(), directory=directory, monitors=monitors, lines=lines, password=password
         )
@@ -136,29 +134,51 @@ class Lab:
         if isinstance(process, Sentinel):
             process.after_start()
 
+    def add_machines(self, names: Sequence[str]) -> list[Machine]:
+        """A network with a machine for each name, from 10.0.0.1 on. Skips the test where that is impossible."""
+        assert not self.machines, "a lab has one network"
+        if missing := hosts_missing():
+            pytest.skip(f"left out: several hosts, because {missing}")
+        self.machines = self._network.enter_context(open_machines(self.directory, names))
+        return self.machines
+
+    # -- starting without waiting, and without a subscriber or shorter periods: for measurements
+
+    def run(self, name: str, argv: Sequence[str]) -> Child:
+        """Start any program."""
+        return self._spawn(Child(name, argv, out_path=self.directory / f"{name}.out", cwd=self.directory))
+
+    def spawn_server(self, port: int, replica_of: int | None = None, program: str | None = None) -> Node:
+        """Start a server: Valkey, unless another `program` is named."""
+        lines = ['save ""', "repl-diskless-sync-delay 0"]
+        if replica_of is not None:
+            lines.append(f"replicaof {LOOPBACK} {replica_of}")
+        return self._spawn_node("server", lambda conf: [program or Flavour.VALKEY9.binary, str(conf)], port, lines)
+
+    def spawn_sentinel(self, command: Command, port: int, lines: Sequence[str], extras: str = "") -> Node:
+        """Start a sentinel that logs to its `output`. `extras` is the text of sentinel.toml."""
+        if extras:
+            (self.directory / f"sentinel{port}").mkdir()
+            (self.directory / f"sentinel{port}" / "sentinel.toml").write_text(extras)
+        return self._spawn_node("sentinel", command, port, lines)
+
+    def _spawn_node(self, what: str, command: Command, port: int, lines: Sequence[str]) -> Node:
+        directory = self.directory / f"{what}{port}"
+        return self._spawn(
+            Node(directory.name, what, command, port=port, directory=directory, lines=lines, logfile=False)
+        )
+
+    def _spawn(self, child: C) -> C:
+        child.environment |= self.environment
+        self.children.append(child)
+        child.spawn()
+        return child
+
     # -- waiting
 
-    def wait_until(
-        self, condition: Callable[[], T], what: str, *, seconds: float = LIMIT_SECONDS, pause: float = PAUSE_SECONDS
-    ) -> T:
-        """Wait until `condition` gives something true, and give that.
-
-        The condition may raise NotYet to say what it saw, or any error of a client: both mean "not yet".
-        """
-        deadline = time.monotonic() + seconds
-        pausing = _Pause(pause)
-        while True:
-            seen = "the condition gave something false"
-            try:
-                if result := condition():
-                    return result
-            except NotYet as not_yet:
-                seen = str(not_yet)
-            except NO_ANSWER as error:
-                seen = repr(error)
-            if time.monotonic() > deadline:
-                raise AssertionError(f"waited {seconds:g} s in vain until {what}\nlast seen: {seen}\n{self.describe()}")
-            pausing()
+    def wait_until(self, condition: Callable[[], T | None], what: str, **how: Any) -> T:
+        """`waiting.wait_until`, with the state of everybody in the failure message."""
+        return wait_until(condition, what, describe=self.describe, **how)
 
     def wait_event(self, sentinel: Sentinel, channel: str, payload: str | None = None) -> Event:
         """Wait until a subscriber of `sentinel` has been told this."""
@@ -169,9 +189,7 @@ class Lab:
                     return event
             raise NotYet(f"{sentinel.name} said {sentinel.events.channels()}")
 
-        found = self.wait_until(heard, f"{sentinel.name} says {channel} {payload or ''}")
-        assert found is not None
-        return found
+        return self.wait_until(heard, f"{sentinel.name} says {channel} {payload or ''}")
 
     def wait_acquainted(self, sentinels: Sequence[Sentinel], *, replicas: int, name: str = MASTER) -> None:
         """Wait until each of `sentinels` knows all the others and `replicas` replicas, all healthy and connected."""
@@ -220,9 +238,7 @@ class Lab:
                 check(server is masters[0] or server.follows(masters[0]), server.describe())
             return masters[0], epoch
 
-        found = self.wait_until(agreed, "all agree on one master and its config-epoch, and the servers obey")
-        assert found is not None
-        return found
+        return self.wait_until(agreed, "all agree on one master and its config-epoch, and the servers obey")
 
     def start_failover(self, leader: Sentinel, *options: str) -> None:
         """SENTINEL FAILOVER, again while it answers that no replica is known to be good yet."""
@@ -242,6 +258,7 @@ class Lab:
     def describe(self) -> str:
         """The state of everybody."""
         everybody: list[DataServer | Sentinel] = [*self.servers, *self.sentinels]
+        everybody += [one for machine in self.machines for one in (machine.server, machine.sentinel) if one]
         return "\n".join(process.describe() for process in everybody)
 
     def records(self) -> Iterator[tuple[str, str]]:
@@ -270,23 +287,11 @@ class Lab:
 
     def close(self) -> None:
         """End every process of this lab, by its pid, and give the ports back."""
-        processes: list[Child] = [*self.sentinels, *self.servers]
+        processes: list[Child] = [*reversed(self.children), *self.sentinels, *self.servers]
         for process in processes:
             process.clean_up()
-        for server in self.servers:
-            server.client.close()
+        self._network.close()
         self.ports.release()
-
-
-class _Pause:
-    """The gap between two looks at a condition; it grows, so that looking does not slow the watched ones down."""
-
-    def __init__(self, seconds: float) -> None:
-        self._seconds = seconds
-
-    def __call__(self) -> None:
-        time.sleep(self._seconds)
-        self._seconds = min(self._seconds * 1.2, 0.3)
 
 
 def _view(sentinel: Sentinel, name: str) -> tuple[tuple[str, int], str, int]:

@@ -1,4 +1,4 @@
-"""One child process: started, stopped, continued and ended by its own pid, with all its output kept in a file."""
+"""Child processes: started, stopped, continued and ended by their own pid, with all their output kept in a file."""
 
 from __future__ import annotations
 
@@ -7,17 +7,23 @@ import signal
 import subprocess
 from collections.abc import Callable, Sequence
 from pathlib import Path
+from typing import Any, TypeAlias
 
 import redis
 from redis.backoff import NoBackoff
 from redis.retry import Retry
 
+REPOSITORY = Path(__file__).resolve().parents[3]
 LOOPBACK = "127.0.0.1"
 EXIT_SECONDS = 60.0
 ANSWER_SECONDS = 10.0
 
 # What a question to a process that is down, stopped or starting may raise; a waiting condition takes it as "not yet".
 NO_ANSWER = (redis.RedisError, OSError)
+
+Address: TypeAlias = tuple[str, int]
+Command: TypeAlias = Callable[[Path], list[str]]
+"""The command line of a program, for a configuration file."""
 
 
 class Child:
@@ -31,7 +37,7 @@ class Child:
         self.argv = list(argv)
         self.out_path = out_path
         self.cwd = cwd
-        self.environment: dict[str, str] = {}
+        self.environment = {"PYTHONPATH": os.pathsep.join([str(REPOSITORY), os.environ.get("PYTHONPATH", "")])}
         self.stopped = False
         self.exit_code_expected: int | None = None
         self._popen: subprocess.Popen[bytes] | None = None
@@ -129,16 +135,66 @@ class Child:
         popen.wait(EXIT_SECONDS)
 
 
+class Node(Child):
+    """A server or a sentinel: a process with a configuration file, a port and a client.
+
+    `what` names its files in `directory`. On a `host` other than loopback, the client uses a unix socket, which no
+    network fault affects.
+    """
+
+    def __init__(
+        self,
+        name: str,
+        what: str,
+        command: Command,
+        *,
+        port: int,
+        directory: Path,
+        lines: Sequence[str],
+        host: str = LOOPBACK,
+        conf_path: Path | None = None,
+        logfile: bool = True,
+        password: str | None = None,
+    ) -> None:
+        self.port = port
+        self.listens_at = (host, port)
+        self.directory = directory
+        self.password = password
+        self.conf_path = conf_path or directory / f"{what}.conf"
+        self.log_path = directory / f"{what}.log"
+        self.socket_path = directory / f"{what}.sock"
+        listen = [f"bind {LOOPBACK}"] if host == LOOPBACK else ["protected-mode no", f"unixsocket {self.socket_path}"]
+        log = [f"logfile {self.log_path}"] if logfile else []
+        self.first_conf = "\n".join([f"port {port}", *listen, f"dir {directory}", *log, *lines]) + "\n"
+        self.conf_path.parent.mkdir(parents=True, exist_ok=True)
+        self.conf_path.write_text(self.first_conf)
+        super().__init__(name, command(self.conf_path), out_path=directory / f"{what}.out", cwd=directory)
+        self.client = open_client(port if host == LOOPBACK else self.socket_path, password)
+
+    def ask(self, *words: object) -> Any:
+        """The reply to a command; raises redis.ResponseError for an error reply."""
+        return self.client.execute_command(*words)
+
+    def conf(self) -> str:
+        return self.conf_path.read_text()
+
+    def log(self) -> str:
+        return read_text(self.log_path)
+
+    def clean_up(self) -> None:
+        super().clean_up()
+        self.client.close()
+
+
 def read_text(path: Path) -> str:
     return path.read_text(errors="replace") if path.exists() else ""
 
 
-def open_client(port: int, password: str | None = None) -> redis.Redis:
+def open_client(port: int | Path, password: str | None = None) -> redis.Redis:
     """A client that answers or fails within some seconds. It sends again what a lost connection did not take, once, and
-    nothing that was only answered late."""
+    nothing that was only answered late. A path is that of a unix socket."""
     return redis.Redis(
-        host=LOOPBACK,
-        port=port,
+        **({"unix_socket_path": str(port)} if isinstance(port, Path) else {"host": LOOPBACK, "port": port}),
         password=password,
         protocol=2,
         decode_responses=True,

@@ -15,11 +15,10 @@ from typing import Any, NamedTuple
 import hiredis
 import redis
 
-from tests.lab.harness.processes import ANSWER_SECONDS, LOOPBACK, NO_ANSWER, Child, open_client, read_text
+from tests.lab.harness.processes import ANSWER_SECONDS, LOOPBACK, NO_ANSWER, Command, Node
 from tests.lab.harness.servers import redis7_binary, valkey_binary
 from trio_sentinel.wire.orders import command
 
-REPOSITORY = Path(__file__).resolve().parents[3]
 STAND_IN_VARIABLE = "TRIO_SENTINEL_STAND_IN"
 MASTER = "mymaster"
 HELLO_CHANNEL = "__sentinel__:hello"
@@ -140,8 +139,8 @@ class EventLog:
         self._sock.close()
 
 
-class Sentinel(Child):
-    """A sentinel on 127.0.0.1:`port`. Its configuration file has a directory of its own, apart from its log."""
+class Sentinel(Node):
+    """A sentinel. On loopback its log is verbose, and its configuration file has a directory of its own."""
 
     def __init__(
         self,
@@ -153,28 +152,24 @@ class Sentinel(Child):
         monitors: Sequence[Monitor],
         lines: Sequence[str] = (),
         password: str | None = None,
+        host: str = LOOPBACK,
+        command: Command | None = None,
     ) -> None:
         self.kind = kind
-        self.port = port
-        self.directory = directory
-        (directory / "conf").mkdir()
-        self.conf_path = directory / "conf" / "sentinel.conf"
-        self.log_path = directory / "sentinel.log"
         self.pace = dict(PACE)
         self.events_seen: EventLog | None = None
-        head = [
-            f"port {port}",
-            f"bind {LOOPBACK}",
-            f"dir {directory}",
-            f"logfile {self.log_path}",
-            "loglevel verbose",
-        ]
         masters = [line for watch in monitors for line in watch.lines()]
-        self.conf_path.write_text("\n".join([*head, *lines, *masters]) + "\n")
-        super().__init__(name, kind.command(self.conf_path), out_path=directory / "sentinel.out", cwd=directory)
-        self.environment = {"PYTHONPATH": os.pathsep.join([str(REPOSITORY), os.environ.get("PYTHONPATH", "")])}
-        self.password = password
-        self.client: redis.Redis = open_client(port, password)
+        super().__init__(
+            name,
+            "sentinel",
+            command or kind.command,
+            port=port,
+            directory=directory,
+            lines=[*(["loglevel verbose"] if host == LOOPBACK else []), *lines, *masters],
+            host=host,
+            conf_path=directory / "conf" / "sentinel.conf" if host == LOOPBACK else None,
+            password=password,
+        )
 
     # -- life
 
@@ -202,13 +197,8 @@ class Sentinel(Child):
         super().clean_up()
         if self.events_seen is not None:
             self.events_seen.close()
-        self.client.close()
 
     # -- questions
-
-    def ask(self, *words: object) -> Any:
-        """The reply to a command; raises redis.ResponseError for an error reply."""
-        return self.client.execute_command(*words)
 
     def ask_error(self, *words: object) -> str:
         """The text of the error that a command is answered with, without a leading ``ERR``."""
@@ -239,6 +229,9 @@ class Sentinel(Child):
         """By port."""
         return {int(each["port"]): each for each in map(pairs, self.ask("SENTINEL", "SENTINELS", name))}
 
+    def peer_ids(self, name: str = MASTER) -> set[str]:
+        return {pairs(each)["runid"] for each in self.ask("SENTINEL", "SENTINELS", name)}
+
     def address(self, name: str = MASTER) -> tuple[str, int] | None:
         reply = self.ask("SENTINEL", "GET-MASTER-ADDR-BY-NAME", name)
         return None if reply is None else (str(reply[0]), int(reply[1]))
@@ -253,16 +246,10 @@ class Sentinel(Child):
 
     # -- files
 
-    def conf(self) -> str:
-        return self.conf_path.read_text()
-
     def conf_values(self, *words: str) -> list[str]:
         """What follows `words` on each line of sentinel.conf that begins with them, quotes taken away."""
         prefix = " ".join(words) + " "
         return [line[len(prefix) :].replace('"', "") for line in self.conf().splitlines() if line.startswith(prefix)]
-
-    def log(self) -> str:
-        return read_text(self.log_path)
 
     def logged_events(self) -> list[Event]:
         """The events in the log, of all runs."""

@@ -5,14 +5,14 @@ from __future__ import annotations
 import os
 import signal
 import sys
-from collections.abc import Iterator, Sequence
+import time
+from collections.abc import Collection, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from pathlib import Path
 from threading import Event, Thread
 
 from tests.lab.harness.lab import MASTER, Flavour, Lab
-from tests.lab.harness.processes import LOOPBACK
-from tests.lab.harness.sentinels import REPOSITORY
+from tests.lab.harness.processes import LOOPBACK, Child
 from tests.lab.harness.servers import DataServer
 
 RESTART_S = 0.1
@@ -27,7 +27,6 @@ class ServedServer(DataServer):
         places = ",".join(f"{LOOPBACK}:{port}" for port in sentinels)
         serve = [sys.executable, "-m", "trio_sentinel", "serve", MASTER, "--sentinels", places, *options, "--"]
         self.argv = [*serve, self.flavour.binary, str(self.conf_path)]
-        self.environment = {"PYTHONPATH": str(REPOSITORY)}
 
     @property
     def server_pid(self) -> int | None:
@@ -54,6 +53,7 @@ class ServedServer(DataServer):
     def clean_up(self) -> None:
         if self.alive:
             self.kill()
+        super().clean_up()
 
 
 def served_servers(lab: Lab, *lines: str, count: int = 3, flavour: Flavour = Flavour.VALKEY9) -> list[ServedServer]:
@@ -61,9 +61,8 @@ def served_servers(lab: Lab, *lines: str, count: int = 3, flavour: Flavour = Fla
     made = []
     for number in range(1, count + 1):
         directory = lab.directory / f"served{number}"
-        directory.mkdir()
         port = lab.ports.claim()
-        server = ServedServer(f"served{number}", flavour, port=port, directory=directory, replica_of=None, priority=100)
+        server = ServedServer(f"served{number}", flavour, port=port, directory=directory)
         server.conf_path.write_text(server.conf_path.read_text() + "".join(f"{line}\n" for line in lines))
         lab.servers.append(server)
         made.append(server)
@@ -71,14 +70,18 @@ def served_servers(lab: Lab, *lines: str, count: int = 3, flavour: Flavour = Fla
 
 
 @contextmanager
-def supervised(servers: Sequence[ServedServer]) -> Iterator[None]:
-    """Start them side by side, and again when they end, while the block runs."""
+def supervised(servers: Sequence[Child], restart_s: float = RESTART_S, off: Collection[Child] = ()) -> Iterator[None]:
+    """Start them side by side, and again `restart_s` after they end, while the block runs; but none that is `off`."""
     ending = Event()
 
     def supervise() -> None:
-        while not ending.wait(RESTART_S):
+        ended: dict[Child, float] = {}
+        while not ending.wait(0.02):
             for server in servers:
-                if not server.alive:
+                if server.alive or server in off:
+                    ended.pop(server, None)
+                elif time.monotonic() - ended.setdefault(server, time.monotonic()) >= restart_s:
+                    del ended[server]
                     server.spawn()
 
     thread = Thread(target=supervise, name="supervisor", daemon=True)

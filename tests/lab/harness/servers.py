@@ -6,6 +6,7 @@ import enum
 import importlib.util
 import shutil
 import subprocess
+from collections.abc import Sequence
 from functools import cache
 from pathlib import Path
 from typing import Any
@@ -13,7 +14,7 @@ from typing import Any
 import pytest
 import redis
 
-from tests.lab.harness.processes import LOOPBACK, Child, open_client
+from tests.lab.harness.processes import LOOPBACK, Command, Node
 
 
 class Flavour(enum.Enum):
@@ -32,6 +33,9 @@ class Flavour(enum.Enum):
                 return redis62_binary()
             case Flavour.REDIS70:
                 return redis7_binary("redis-server")
+
+    def command(self, conf: Path) -> list[str]:
+        return [self.binary, str(conf)]
 
 
 @cache
@@ -75,36 +79,34 @@ def redis7_binary(program: str) -> str:
     return path
 
 
-class DataServer(Child):
-    """A Valkey or Redis server on 127.0.0.1:`port` with a configuration file that CONFIG REWRITE can rewrite."""
+class DataServer(Node):
+    """A Valkey or Redis server with a configuration file that CONFIG REWRITE can rewrite.
+
+    Without `lines` it saves nothing, and starts a full sync immediately.
+    """
 
     def __init__(
-        self, name: str, flavour: Flavour, *, port: int, directory: Path, replica_of: DataServer | None, priority: int
+        self,
+        name: str,
+        flavour: Flavour,
+        *,
+        port: int,
+        directory: Path,
+        replica_of: DataServer | None = None,
+        priority: int = 100,
+        lines: Sequence[str] | None = None,
+        host: str = LOOPBACK,
+        command: Command | None = None,
     ) -> None:
         self.flavour = flavour
-        self.port = port
-        self.address = (LOOPBACK, port)
-        self.conf_path = directory / "server.conf"
-        self.log_path = directory / "server.log"
-        lines = [
-            f"port {port}",
-            f"bind {LOOPBACK}",
-            f"dir {directory}",
-            f"logfile {self.log_path}",
-            'save ""',
-            "appendonly no",
-            "repl-diskless-sync yes",
-            "repl-diskless-sync-delay 0",
-            f"replica-priority {priority}",
-        ]
+        self.address = (host, port)
+        if lines is None:
+            lines = ['save ""', "appendonly no", "repl-diskless-sync yes", "repl-diskless-sync-delay 0"]
+        lines = [f"replica-priority {priority}", *lines]
         if replica_of is not None:
-            lines.append(f"replicaof {LOOPBACK} {replica_of.port}")
-        self.conf_path.write_text("\n".join(lines) + "\n")
-        super().__init__(name, [flavour.binary, str(self.conf_path)], out_path=directory / "server.out", cwd=directory)
-        self.client: redis.Redis = open_client(port)
-
-    def ask(self, *words: object) -> Any:
-        return self.client.execute_command(*words)
+            lines.append(f"replicaof {replica_of.address[0]} {replica_of.port}")
+        command = command or flavour.command
+        super().__init__(name, "server", command, port=port, directory=directory, lines=lines, host=host)
 
     def info(self, section: str = "replication") -> dict[str, Any]:
         return dict(self.client.info(section))

@@ -1,1 +1,1 @@
-"""Hundreds of hostile connections at work against a deployment of ours (``python -m tests.lab.hostile``)."""
+"""Hundreds of hostile connections at work against a deployment of ours (``make lab ARGS=hostile``)."""

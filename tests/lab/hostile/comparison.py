@@ -2,7 +2,7 @@
 
 An attack is a context manager that gets the `Deployment`: three sentinels (`ports`), and masters with a replica each.
 One master, `target`, is never killed: strangers may connect to it, write there and announce replicas. An attack that
-needs much CPU starts a process of its own (`here.sandbox.start`).
+needs much CPU starts a process of its own (`here.sandbox.run`).
 
 `strangers.ROWS` has the attacks; each row is one test in `test_strangers.py`. What more must hold is a test of its own:
 
@@ -22,11 +22,11 @@ from typing import Final, TypeAlias
 
 from attrs import Factory, define, frozen
 
+from tests.lab.harness.lab import Lab
 from tests.lab.harness.processes import Child
 from tests.tools.bench.harness import (
     LOOPBACK,
     Conn,
-    Sandbox,
     Side,
     connect_when_up,
     pairs,
@@ -59,7 +59,7 @@ class Deployment:
     """Running servers and the sentinels that watch them."""
 
     side: Side
-    sandbox: Sandbox
+    sandbox: Lab
     ports: list[int]
     """Of the sentinels."""
     groups: list[Group]
@@ -124,10 +124,7 @@ def deployment(
         found = Deployment(side, here, [here.ports.claim() for _ in range(sentinels)], groups)
         watched = [line for group in groups for line in _lines(group, sentinels // 2 + 1)]
         for port in found.ports:
-            if extras:
-                (here.directory / f"sentinel{port}").mkdir()
-                (here.directory / f"sentinel{port}" / "sentinel.toml").write_text(extras)
-            found.sentinels.append(here.sentinel(side, port, [*watched, *lines]))
+            found.sentinels.append(here.spawn_sentinel(side.argv, port, [*watched, *lines], extras))
         for port in found.ports:
             conn = connect_when_up(port)
             wait_for(lambda conn=conn: _acquainted(conn, sentinels), "the sentinels know each other", PATIENCE_S)  # type: ignore[misc]
@@ -135,10 +132,10 @@ def deployment(
         yield found
 
 
-def _group(here: Sandbox, name: str) -> Group:
+def _group(here: Lab, name: str) -> Group:
     port, replica_port = here.ports.claim(), here.ports.claim()
-    master = here.server(port)
-    here.server(replica_port, port)
+    master = here.spawn_server(port)
+    here.spawn_server(replica_port, port)
     return Group(name, master, port, replica_port)
 
 

@@ -1,4 +1,4 @@
-"""Attacks at the ports, for `comparison.compare`. ``python -m tests.lab.hostile.strangers`` prints the time of
+"""Attacks at the ports, for `comparison.compare`. ``make lab ARGS=strangers`` prints the time of
 a failover with and without each of them, ours beside stock."""
 
 from __future__ import annotations
@@ -12,6 +12,7 @@ from typing import Final
 from attrs import frozen
 
 from tests.lab.harness.sentinels import HELLO_CHANNEL
+from tests.lab.harness.waiting import Wrong
 from tests.lab.hostile.comparison import Attack, Deployment, compare
 from tests.tools.bench.harness import LOOPBACK, Conn, sides
 
@@ -80,24 +81,22 @@ ROWS: Final = {
 """By the name that the tests and the command line show."""
 
 
-def main() -> None:
-    """Print a table."""
-    parser = argparse.ArgumentParser(prog="python -m tests.lab.hostile.strangers", description=__doc__)
+def add_options(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("names", nargs="*", help=f"only these of: {', '.join(ROWS)}")
     parser.add_argument("--without", nargs="*", default=[], help="leave out: ours, valkey, redis7")
-    options = parser.parse_args()
+
+
+def run(options: argparse.Namespace) -> int:
+    """Print a table."""
     print("| attack | program | alone ms | attacked ms | ratio | MiB |\n|---|---|---|---|---|---|")
     for name in options.names or ROWS:
         row = ROWS[name]
         for side in sides((), options.without):
             try:
                 found = compare(side, row.attack, rounds=1, lines=row.lines, extras=row.extras)
-            except (OSError, TypeError) as error:  # stock refuses the operator, or does not answer
+            except (OSError, TypeError, Wrong) as error:  # stock refuses the operator, or does not answer
                 print(f"| {name} | {side.name} | | {error!r} | | |", flush=True)
                 continue
             times = [" / ".join(f"{ms:.0f}" for ms in ones) for ones in (found.alone_ms, found.attacked_ms)]
             print(f"| {name} | {side.name} | {times[0]} | {times[1]} | {found.ratio:.2f} | {found.rss_mib:.0f} |")
-
-
-if __name__ == "__main__":
-    main()
+    return 0

@@ -12,8 +12,9 @@ from contextlib import closing, contextmanager
 
 import pytest
 
+from tests.lab.harness.processes import REPOSITORY
 from tests.lab.hostile.comparison import OURS, PATIENCE_S, Attack, Deployment, deployment
-from tests.tools.bench.harness import LOOPBACK, ROOT, Conn, pairs, wait_for
+from tests.tools.bench.harness import LOOPBACK, Conn, pairs, wait_for
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 
@@ -38,7 +39,7 @@ def false_replicas(count: int, kind: str, size: int) -> Attack:
     @contextmanager
     def attack(here: Deployment) -> Iterator[None]:
         words = [sys.executable, "-m", "tests.lab.hostile.false_replicas", here.target.port, count, kind, size]
-        process = subprocess.Popen([str(word) for word in words], stdin=subprocess.PIPE, cwd=ROOT)
+        process = subprocess.Popen([str(word) for word in words], stdin=subprocess.PIPE, cwd=REPOSITORY)
         conn = Conn(here.ports[0], timeout_s=PATIENCE_S)
         try:
             wait_for(lambda: _replicas(conn, here.target.name) >= count, "the false replicas are known", PATIENCE_S)

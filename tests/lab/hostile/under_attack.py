@@ -13,24 +13,17 @@ from contextlib import contextmanager
 
 from attrs import Factory, define, frozen
 
-from tests.lab.harness.processes import Child
+from tests.lab.harness.processes import REPOSITORY, Child
+from tests.tools.bench.failovers import group
 from tests.tools.bench.harness import (
-    LOOPBACK,
     MASTER,
-    ROOT,
     Conn,
-    Listener,
-    Sandbox,
     Side,
-    connect_when_up,
     cpu_s,
-    pairs,
     rss_kib,
-    sandbox,
     wait_for,
 )
 
-SENTINELS = 3
 PATIENCE_S = 120.0
 
 
@@ -58,7 +51,7 @@ def attack(connections: int, ports: Sequence[int]) -> Iterator[list[int]]:
         yield [0]
         return
     argv = [sys.executable, "-m", "tests.lab.hostile.attackers", str(connections), *map(str, ports)]
-    process = subprocess.Popen(argv, stdin=subprocess.PIPE, stdout=subprocess.PIPE, cwd=ROOT)
+    process = subprocess.Popen(argv, stdin=subprocess.PIPE, stdout=subprocess.PIPE, cwd=REPOSITORY)
     told: list[int] = [0]
     reader = threading.Thread(target=_follow, args=(process, told), daemon=True)
     reader.start()
@@ -162,21 +155,9 @@ class PingIntervals:
 
 def measure_under_attack(side: Side, connections: int, seconds: float) -> Figures:
     """Start a deployment, attack it for `seconds`, then kill its master. Raises when a promise is broken."""
-    with sandbox() as here:
-        servers = [here.ports.claim() for _ in range(3)]
-        ports = [here.ports.claim() for _ in range(SENTINELS)]
-        master = _data(here, servers)
-        lines = [
-            f"sentinel monitor {MASTER} {LOOPBACK} {servers[0]} 2",
-            f"sentinel down-after-milliseconds {MASTER} 2000",
-            f"sentinel failover-timeout {MASTER} 10000",
-        ]
-        sentinels = [here.sentinel(side, port, lines) for port in ports]
-        for port in ports:
-            conn = connect_when_up(port)
-            wait_for(lambda conn=conn: _acquainted(conn), "the sentinels know each other", PATIENCE_S)  # type: ignore[misc]
-            conn.close()
-        listeners = [Listener(port) for port in ports]
+    with group(side, down_after_ms=2000) as them:
+        ports, servers, listeners = them.sentinel_ports, them.data_ports, them.listeners
+        master, sentinels = them.server(servers[0]), them.sandbox.children[len(servers) :]
         with attack(connections, ports) as connected:
             if connections:
                 wait_for(lambda: connected[-1] > connections // 2, "the attackers are there", PATIENCE_S)
@@ -197,8 +178,6 @@ def measure_under_attack(side: Side, connections: int, seconds: float) -> Figure
                 pulse.stop()
             sizes = [rss_kib(child.pid) / 1024 for child in sentinels]
         _check(sentinels, pulses)
-        for listener in listeners:
-            listener.close()
     pings = sorted(took_ms for pulse in pulses for took_ms in pulse.took_ms)
     return Figures(
         connected=connected[-1],
@@ -213,22 +192,6 @@ def measure_under_attack(side: Side, connections: int, seconds: float) -> Figure
         cpu_share=statistics.mean(shares),
         rss_mib=max(sizes),
     )
-
-
-def _data(here: Sandbox, servers: Sequence[int]) -> Child:
-    """One master and its replicas, all up."""
-    master = here.server(servers[0])
-    for port in servers[1:]:
-        here.server(port, servers[0])
-    conn = connect_when_up(servers[0])
-    wait_for(lambda: f"connected_slaves:{len(servers) - 1}" in conn.ask("INFO", "replication"), "replicas", PATIENCE_S)
-    conn.close()
-    return master
-
-
-def _acquainted(conn: Conn) -> bool:
-    seen = pairs(conn.ask("SENTINEL", "MASTER", MASTER))
-    return (seen["num-slaves"], seen["num-other-sentinels"]) == ("2", str(SENTINELS - 1))
 
 
 def _switched(ports: Sequence[int], old: int) -> bool:

@@ -1,38 +1,14 @@
-"""A connection that speaks RESP2, on whose sockets the host from which they come may be chosen."""
+"""A Trio connection that speaks RESP2 over a unix socket."""
 
 from __future__ import annotations
-
-import ctypes
-import os
-from collections.abc import Iterator
-from contextlib import contextmanager
 
 import hiredis
 import trio
 
-from tests.tools.bench.harness import packed
-
-_CLONE_NEWNET = 0x40000000
-_LIBC = ctypes.CDLL(None, use_errno=True)
+from tests.lab.harness.connection import packed
 
 LOST = (OSError, trio.TooSlowError, trio.ClosedResourceError, hiredis.HiredisError)
 """What a question may raise when there is no answer, or an error instead of one."""
-
-
-@contextmanager
-def inside(namespace: str) -> Iterator[None]:
-    """Sockets that are made inside the block belong to the host with this network namespace. Nothing may await here."""
-    with open("/proc/self/ns/net") as home, open(f"/run/netns/{namespace}") as there:
-        _enter(there.fileno())
-        try:
-            yield
-        finally:
-            _enter(home.fileno())
-
-
-def _enter(namespace: int) -> None:
-    if _LIBC.setns(namespace, _CLONE_NEWNET) != 0:
-        raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()))
 
 
 class Connection:
@@ -45,19 +21,9 @@ class Connection:
     @classmethod
     async def over_unix(cls, path):
         """To a process of this machine, whatever became of the network."""
-        return await cls._open(trio.socket.socket(trio.socket.AF_UNIX), str(path))
-
-    @classmethod
-    async def over_tcp(cls, namespace, address, port):
-        """From the host with this network namespace."""
-        with inside(namespace):
-            sock = trio.socket.socket()
-        return await cls._open(sock, (address, port))
-
-    @classmethod
-    async def _open(cls, sock, where):
+        sock = trio.socket.socket(trio.socket.AF_UNIX)
         try:
-            await sock.connect(where)
+            await sock.connect(str(path))
         except BaseException:
             sock.close()
             raise

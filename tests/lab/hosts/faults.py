@@ -10,9 +10,12 @@ from collections.abc import Awaitable, Callable
 import trio
 from attrs import evolve, frozen
 
+from tests.lab.harness.machines import Machine
+from tests.lab.harness.processes import Node
+from tests.lab.harness.sentinels import MASTER
 from tests.lab.hosts.connection import LOST, Connection
 from tests.lab.hosts.records import Fault, Records
-from tests.lab.hosts.site import MASTER, Machine, Site, send_quietly
+from tests.lab.hosts.site import Site
 
 AT_ONCE = 2
 LONGEST_S = 90.0
@@ -198,14 +201,14 @@ async def slow_copies(job: Job) -> None:
 async def configure(site: Site, name: str, value: int) -> None:
     """Set this option of all servers that run."""
     for machine in site.machines.values():
-        await _order(machine, "server", "CONFIG", "SET", name, value)
+        await _order(machine.server, "CONFIG", "SET", name, value)
 
 
-async def _order(machine: Machine, what: str, *words: object) -> str:
+async def _order(node: Node, *words: object) -> str:
     """Order it, whatever the network does; what was answered."""
     try:
         with trio.fail_after(PATIENCE_S):
-            with await Connection.over_unix(machine.socket(what)) as connection:
+            with await Connection.over_unix(node.socket_path) as connection:
                 (answer,) = await connection.ask(words)
                 return answer.decode()
     except LOST as error:
@@ -219,12 +222,12 @@ async def host_busy(job: Job) -> None:
     with trio.move_on_after(min(job.for_s, 20.0)):
         while True:
             for child in children:
-                if not child.stopped:
-                    send_quietly(child, signal.SIGSTOP)
+                if child.alive and not child.stopped:
+                    child.send_signal(signal.SIGSTOP)
             await _sleep_whole(job.rng.uniform(0.02, 0.3))
             for child in children:
-                if not child.stopped:
-                    send_quietly(child, signal.SIGCONT)
+                if child.alive and not child.stopped:
+                    child.send_signal(signal.SIGCONT)
             await trio.sleep(job.rng.uniform(0.01, 0.07))
     job.tell(f"host {job.machine.name} has time again")
 
@@ -245,7 +248,7 @@ async def two_orders(job: Job) -> None:
     job.tell(f"{' '.join(words)} at {job.machine.name} and {job.other.name} at the same moment")
 
     async def order(machine: Machine) -> None:
-        job.tell(f"sentinel {machine.name} answers: {await _order(machine, 'sentinel', *words)}")
+        job.tell(f"sentinel {machine.name} answers: {await _order(machine.sentinel, *words)}")
 
     async with trio.open_nursery() as nursery:
         nursery.start_soon(order, job.machine)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from attrs import define, field, frozen
 
+from tests.lab.harness.writer import Write
 from tests.lab.hosts.site import Change
 
 
@@ -43,19 +44,6 @@ class SentinelLook:
 
 
 @frozen
-class Write:
-    """A write that a server has acknowledged."""
-
-    number: int
-    at: float
-    client: str
-    """The host of the client."""
-    server: str
-    replicas: int | None
-    """How many replicas had it by the answer to WAIT; None if the client did not ask."""
-
-
-@frozen
 class Fault:
     """What was done to the site."""
 
@@ -77,5 +65,6 @@ class Records:
     servers: list[ServerLook] = field(factory=list)
     sentinels: list[SentinelLook] = field(factory=list)
     writes: list[Write] = field(factory=list)
+    """Their `server` is the name of a host."""
     orders: list[float] = field(factory=list)
     """When operators ordered a failover that does not wait for replicas."""

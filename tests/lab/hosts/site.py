@@ -2,25 +2,14 @@
 
 from __future__ import annotations
 
-import os
-import signal
-import subprocess
 import time
 from collections import Counter
-from collections.abc import Iterator
-from contextlib import ExitStack, contextmanager
-from pathlib import Path
 
 from attrs import define, field, frozen
 
-from tests.lab.harness.hosts import Host, open_hosts
+from tests.lab.harness.lab import MASTER, Flavour, Kind, Lab
+from tests.lab.harness.machines import SERVER_PORT, Machine
 from tests.lab.harness.processes import Child
-from tests.lab.harness.sentinels import REPOSITORY, Kind
-
-SERVER_PORT, SENTINEL_PORT = 6379, 26379
-MASTER = "mymaster"
-NOBODY = "02:00:00:00:00:01"
-"""The address of a network card that no host has. Packets to it vanish without an error, as on a cut line."""
 
 
 @frozen
@@ -32,28 +21,6 @@ class Change:
     """Processes that are neither dead nor frozen, such as ``server a``."""
     cut: frozenset[tuple[str, str]]
     """Pairs of hosts, each in both orders."""
-
-
-@define
-class Machine:
-    """One host, its server and its sentinel."""
-
-    name: str
-    host: Host
-    directory: Path
-    server: Child
-    sentinel: Child | None
-    """None on a host that has only a replica."""
-    first_conf: str
-    """The configuration of the server when it was new."""
-
-    @property
-    def address(self) -> str:
-        return self.host.address
-
-    def socket(self, what: str) -> Path:
-        """Where the `server` or the `sentinel` listens beside its port."""
-        return self.directory / f"{what}.sock"
 
 
 @define
@@ -107,14 +74,15 @@ class Site:
     def forget_data(self, machine: Machine) -> None:
         """Make the dead server a new one: without data, and with the configuration of its first start."""
         (machine.directory / "dump.rdb").unlink(missing_ok=True)
-        (machine.directory / "server.conf").write_text(machine.first_conf)
+        machine.server.conf_path.write_text(machine.server.first_conf)
 
     def cut(self, *pairs: tuple[str, str]) -> None:
         """Packets between these hosts are lost from now on."""
         for one, other in pairs:
             self._cuts[one, other] += 1
             if self._cuts[one, other] == 1:
-                self._aim(one, other, f"replace {{}} lladdr {NOBODY} nud permanent")
+                self.machines[one].block(self.machines[other])
+                self.machines[other].block(self.machines[one])
         self.note()
 
     def mend(self, *pairs: tuple[str, str]) -> None:
@@ -122,14 +90,9 @@ class Site:
         for one, other in pairs:
             self._cuts[one, other] -= 1
             if self._cuts[one, other] == 0:
-                self._aim(one, other, "delete {}")
+                self.machines[one].unblock(self.machines[other])
+                self.machines[other].unblock(self.machines[one])
         self.note()
-
-    def _aim(self, one: str, other: str, order: str) -> None:
-        for here, there in ((one, other), (other, one)):
-            words = order.format(self.machines[there].address).split()
-            command = ["ip", "-n", self.machines[here].host.namespace, "neighbour", *words, "dev", "eth0"]
-            subprocess.run(command, check=True)
 
     @property
     def voters(self) -> list[Machine]:
@@ -141,63 +104,19 @@ class Site:
         return [(min(one, other), max(one, other)) for one in zone for other in self.machines if other not in zone]
 
 
-@contextmanager
-def open_site(
-    directory: Path, binary: str, copy_delay_s: int, kinds: list[Kind | None], settings: list[str]
-) -> Iterator[Site]:
+def start_site(lab: Lab, flavour: Flavour, copy_delay_s: int, kinds: list[Kind | None], settings: list[str]) -> Site:
     """A host for each of `kinds`, which are the kinds of their sentinels, or None. The first one has the master.
 
     `settings` are lines of sentinel.conf about the master, without ``sentinel`` and its name."""
-    names = "abcdefgh"[: len(kinds)]
-    quorum = len(list(filter(None, kinds))) // 2 + 1
-    with ExitStack() as stack:
-        hosts = stack.enter_context(open_hosts([f"10.0.0.{number}" for number in range(1, len(names) + 1)]))
-        machines = {}
-        for name, host, kind in zip(names, hosts, kinds, strict=True):
-            home = directory / name
-            home.mkdir(exist_ok=True)
-            first_conf = _server_conf(home, copy_delay_s, None if host is hosts[0] else hosts[0].address)
-            (home / "server.conf").write_text(first_conf)
-            (home / "sentinel.conf").write_text(_sentinel_conf(home, hosts[0].address, quorum, settings))
-            server = _child("server", name, host, [binary, str(home / "server.conf")], home)
-            stack.callback(server.clean_up)
-            sentinel = None
-            if kind is not None:
-                sentinel = _child("sentinel", name, host, kind.command(home / "sentinel.conf"), home)
-                stack.callback(sentinel.clean_up)
-            machines[name] = Machine(name, host, home, server, sentinel, first_conf)
-        site = Site(machines)
-        for machine in machines.values():
-            site.start(machine.server, "--repl-diskless-sync-delay", "0")  # only the first copies are made at once
-            if machine.sentinel is not None:
-                site.start(machine.sentinel)
-        yield site
-
-
-def _child(what: str, name: str, host: Host, words: list[str], home: Path) -> Child:
-    child = Child(f"{what} {name}", host.command(*words), out_path=home / f"{what}.out", cwd=home)
-    child.environment["PYTHONPATH"] = str(REPOSITORY)
-    return child
-
-
-def _server_conf(home: Path, copy_delay_s: int, master: str | None) -> str:
-    lines = [f"port {SERVER_PORT}", "protected-mode no", f"unixsocket {home}/server.sock", f"dir {home}"]
-    lines += [f"logfile {home}/server.log", "save 10 1", f"repl-diskless-sync-delay {copy_delay_s}"]
-    if master is not None:
-        lines.append(f"replicaof {master} {SERVER_PORT}")
-    return "\n".join(lines) + "\n"
-
-
-def _sentinel_conf(home: Path, master: str, quorum: int, settings: list[str]) -> str:
-    lines = [f"port {SENTINEL_PORT}", "protected-mode no", f"unixsocket {home}/sentinel.sock", f"dir {home}"]
-    lines += [f"logfile {home}/sentinel.log", f"sentinel monitor {MASTER} {master} {SERVER_PORT} {quorum}"]
-    for setting in settings:
-        name, value = setting.split(" ", 1)
-        lines.append(f"sentinel {name} {MASTER} {value}")
-    return "\n".join(lines) + "\n"
-
-
-def send_quietly(child: Child, number: signal.Signals) -> None:
-    """A signal to a process that may have ended."""
-    if child.alive:
-        os.kill(child.pid, number)
+    machines = lab.add_machines("abcdefgh"[: len(kinds)])
+    master = f"{machines[0].address} {SERVER_PORT}"
+    settings = [f"monitor {master} {len(list(filter(None, kinds))) // 2 + 1}", *settings]
+    lines = ["sentinel " + setting.replace(" ", f" {MASTER} ", 1) for setting in settings]
+    site = Site({machine.name: machine for machine in machines})
+    for machine, kind in zip(machines, kinds, strict=True):
+        follow = [] if machine is machines[0] else [f"replicaof {master}"]
+        server = machine.add_server(flavour, "save 10 1", f"repl-diskless-sync-delay {copy_delay_s}", *follow)
+        site.start(server, "--repl-diskless-sync-delay", "0")  # only the first copies are made at once
+        if kind is not None:
+            site.start(machine.add_sentinel(kind, *lines))
+    return site

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from tests.lab.hosts.records import Records, SentinelLook, ServerLook, Write
+from tests.lab.harness.writer import Write
+from tests.lab.hosts.records import Records, SentinelLook, ServerLook
 from tests.lab.hosts.site import Change
 from tests.lab.hosts.verdict import Verdict, judge
 

@@ -6,8 +6,9 @@ import re
 from collections.abc import Iterator
 from datetime import datetime
 
+from tests.lab.harness.machines import SENTINEL_PORT, SERVER_PORT
 from tests.lab.hosts.records import Records
-from tests.lab.hosts.site import SENTINEL_PORT, SERVER_PORT, Site
+from tests.lab.hosts.site import Site
 from tests.lab.hosts.verdict import Loss, Verdict
 
 _LINE = re.compile(r"^\d+:X (\d+ \w+ \d+ [\d:.]+) ([-.*#]) (.*)$")

@@ -10,7 +10,8 @@ from itertools import combinations, pairwise
 
 from attrs import frozen
 
-from tests.lab.hosts.records import Records, ServerLook, Write
+from tests.lab.harness.writer import Write
+from tests.lab.hosts.records import Records, ServerLook
 from tests.lab.hosts.site import Change
 
 RETURN_S = 3.0

@@ -6,9 +6,11 @@ import time
 
 import trio
 
+from tests.lab.harness.machines import Machine
+from tests.lab.harness.sentinels import MASTER
 from tests.lab.hosts.connection import LOST, Connection
 from tests.lab.hosts.records import Records, SentinelLook, ServerLook
-from tests.lab.hosts.site import MASTER, Machine, Site
+from tests.lab.hosts.site import Site
 
 PAUSE_S = 0.15
 PATIENCE_S = 1.0
@@ -29,7 +31,7 @@ async def _watch_server(machine: Machine, names: dict[str, str], records: Record
         answered = False
         try:
             with trio.fail_after(PATIENCE_S):
-                connection = await Connection.over_unix(machine.socket("server"))
+                connection = await Connection.over_unix(machine.server.socket_path)
             with connection:
                 while True:
                     records.servers.append(await _look(connection, machine.name, names))
@@ -65,7 +67,7 @@ async def _watch_sentinel(machine: Machine, names: dict[str, str], records: Reco
     while True:
         try:
             with trio.fail_after(PATIENCE_S):
-                connection = await Connection.over_unix(machine.socket("sentinel"))
+                connection = await Connection.over_unix(machine.sentinel.socket_path)
             with connection:
                 while True:
                     with trio.fail_after(PATIENCE_S):

@@ -8,8 +8,7 @@ import subprocess
 import threading
 from pathlib import Path
 
-from tests.lab.harness.hosts import Host
-from tests.lab.hosts.connection import inside
+from tests.lab.harness.machines import Machine
 
 _ADDRESS, _INTERNET = 1, 1
 _ANSWER, _UNKNOWN = 0x8580, 0x8583
@@ -20,9 +19,9 @@ class NameService:
     """It answers on `host`, from a thread, what `addresses` has at that moment. All processes of this mount namespace
     ask it."""
 
-    def __init__(self, host: Host, folder: Path) -> None:
+    def __init__(self, host: Machine, folder: Path) -> None:
         self.addresses: dict[str, str] = {}
-        with inside(host.namespace):
+        with host.inside():
             self._socket = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
         self._socket.bind((host.address, 53))
         conf = folder / "resolv.conf"

@@ -8,20 +8,20 @@ is given away only when nobody follows it any more.
 
 from __future__ import annotations
 
+import argparse
 import random
 import re
 import time
 from collections import Counter
 from collections.abc import Iterator, Sequence
-from pathlib import Path
 
 from attrs import define, field
 
-from tests.lab.harness.hosts import Host
-from tests.lab.harness.sentinels import Kind
-from tests.lab.harness.servers import Flavour
-from tests.lab.moves.machines import MASTER, SERVER_PORT, Machine, Wrong, wait_until
+from tests.lab.harness.lab import MASTER, Flavour, Kind, open_lab
+from tests.lab.harness.machines import SERVER_PORT, Machine
+from tests.lab.harness.waiting import Wrong, wait_until
 
+LIMIT_S = 180.0
 PATIENCE_S = 20.0
 """An operator looks after a server that was lost for so long."""
 FAILOVER_TIMEOUT_S = 15
@@ -60,29 +60,27 @@ class Deployment:
             lines.append(f"user copier on >{self.name} +psync +replconf +ping")
         for machine in self.servers:
             follow = [] if machine.address == first else [f"replicaof {first} {SERVER_PORT}"]
-            machine.start("server", [flavour.binary], *lines, *follow)
+            machine.add_server(flavour, *lines, *follow).spawn()
         for machine in self.sentinels:
             settings = [f"monitor {MASTER} {first} {SERVER_PORT} 2", f"down-after-milliseconds {MASTER} 2000"]
             settings.append(f"failover-timeout {MASTER} {1000 * FAILOVER_TIMEOUT_S}")
-            words = Kind.OURS.command(Path())[:-1]
-            machine.start("sentinel", words, *(f"sentinel {setting}" for setting in settings))
+            machine.add_sentinel(Kind.OURS, *(f"sentinel {setting}" for setting in settings)).spawn()
 
     def is_complete(self) -> bool:
         """Whether all sentinels know each other and the replicas."""
         for machine in self.sentinels:
-            flat = machine.ask("sentinel", "SENTINEL", "MASTER", MASTER)
-            told = flat if isinstance(flat, dict) else dict(zip(flat[::2], flat[1::2], strict=True))
+            told = machine.sentinel.master()
             if (int(told["num-slaves"]), int(told["num-other-sentinels"])) != (2, 2):
                 return False
         return True
 
     def master(self) -> Machine | None:
         """Its server that most of its sentinels name, and that is a master."""
-        awake = [machine for machine in self.sentinels if machine.runs("sentinel")]
-        votes = Counter(machine.named_master() for machine in awake)
+        awake = [machine for machine in self.sentinels if machine.sentinel.alive]
+        votes = Counter(machine.sentinel.address()[0] for machine in awake)
         address, count = votes.most_common(1)[0]
         found = next((machine for machine in self.servers if machine.address == address), None)
-        return found if count >= 2 and found is not None and found.replication()["role"] == "master" else None
+        return found if count >= 2 and found is not None and found.server.role == "master" else None
 
     def is_whole(self) -> bool:
         """Whether it has one master and two replicas with its data, and all its sentinels know where they are."""
@@ -90,11 +88,12 @@ class Deployment:
         if master is None:
             return False
         replicas = [machine for machine in self.servers if machine is not master]
-        told = [machine.replication() for machine in replicas]
+        told = [machine.server.info() for machine in replicas]
         if any(one["role"] != "slave" or one["master_link_status"] != "up" for one in told):
             return False
         return all(
-            machine.named_master() == master.address and {one.address for one in replicas} <= machine.replicas()
+            machine.sentinel.address()[0] == master.address
+            and {(one.address, SERVER_PORT) for one in replicas} <= set(machine.sentinel.replicas())
             for machine in self.sentinels
         )
 
@@ -103,18 +102,18 @@ class Deployment:
         their master, or they follow a replica that got the address of their master."""
         master = self.master()
         for machine in self.servers:
-            info = machine.replication()
+            info = machine.server.info()
             follows = master is not None and info.get("master_host") == master.address
             if master is None or machine is master or (follows and info["master_link_status"] == "up"):
                 self.lost_since.pop(machine, None)
             elif time.monotonic() - self.lost_since.setdefault(machine, time.monotonic()) > PATIENCE_S:
-                machine.ask("server", "REPLICAOF", master.address, SERVER_PORT)
+                machine.server.ask("REPLICAOF", master.address, SERVER_PORT)
                 self.orders_of_operator += 1
                 del self.lost_since[machine]
 
     def note_ids(self) -> None:
         """Ask its sentinels how they are called in the logs of servers."""
-        self.ids = {str(machine.ask("sentinel", "SENTINEL", "MYID"))[:8] for machine in self.sentinels}
+        self.ids = {machine.sentinel.id[:8] for machine in self.sentinels}
 
 
 @define(eq=False)
@@ -141,7 +140,7 @@ class Swaps:
                 machine.unplug()
             asleep = [self.dice.choice(one.sentinels) for one in self.deployments if self.dice.random() < self.restarts]
             for machine in asleep:
-                machine.children["sentinel"].kill()
+                machine.sentinel.kill()
             if self.guarded:
                 self.watch(self.dice.uniform(0.0, 3.0))
             else:
@@ -151,10 +150,14 @@ class Swaps:
             other.plug_in(one_address)
             self.count += 1
             for machine in asleep:
-                machine.children["sentinel"].spawn()
+                machine.sentinel.spawn()
             print(f"{time.strftime('%H:%M:%S')} {one} and {other} have swapped their addresses", flush=True)
             for machine in asleep:
-                wait_until(lambda machine=machine: machine.ask("sentinel", "PING"), f"the sentinel of {machine} starts")
+                wait_until(
+                    lambda machine=machine: machine.sentinel.ask("PING"),
+                    f"the sentinel of {machine} starts",
+                    seconds=LIMIT_S,
+                )
                 print(f"{time.strftime('%H:%M:%S')} the sentinel of {machine} was started again", flush=True)
             self.watch(self.dice.choice((1.0, 5.0, 15.0)) * self.dice.uniform(0.5, 1.0))
 
@@ -173,10 +176,12 @@ class Swaps:
         def is_free() -> bool:
             self.watch(0.5)
             rest = [machine for machine in self.machines if machine not in pair]
-            followed = {machine.replication().get("master_host") for machine in rest if machine.runs("server")}
-            return addresses.isdisjoint(followed | {one.named_master() for one in rest if one.runs("sentinel")})
+            followed = {machine.server.info().get("master_host") for machine in rest if machine.server}
+            return addresses.isdisjoint(
+                followed | {one.sentinel.address()[0] for one in rest if one.sentinel and one.sentinel.alive}
+            )
 
-        wait_until(is_free, f"nobody follows {' or '.join(addresses)} any more")
+        wait_until(is_free, f"nobody follows {' or '.join(addresses)} any more", seconds=LIMIT_S)
 
     def wait_until_whole(self, one: Deployment) -> None:
         """Until it has a master and two replicas again."""
@@ -185,7 +190,9 @@ class Swaps:
             self.watch(0.5)
             return one.is_whole()
 
-        took_s = wait_until(is_whole, f"{one.name} has one master and two replicas")
+        began = time.monotonic()
+        wait_until(is_whole, f"{one.name} has one master and two replicas", seconds=LIMIT_S)
+        took_s = time.monotonic() - began
         orders = f"{one.orders_of_operator} orders of an operator"
         print(f"{one.name} has one master and two replicas after {took_s:.0f} s, and had {orders}", flush=True)
 
@@ -195,7 +202,7 @@ class Swaps:
         while time.monotonic() < end:
             for one in self.deployments:
                 for machine in one.servers:
-                    owner = machine.ask("server", "GET", "owner")
+                    owner = machine.server.ask("GET", "owner")
                     if owner not in (None, one.name):
                         raise Wrong(f"the server {machine.name} has data of {owner}")
                 one.help_the_lost()
@@ -207,8 +214,8 @@ class Swaps:
         for one, others in zip(self.deployments, reversed(self.deployments), strict=True):
             histories = set()
             for machine in one.servers:
-                log = machine.log_path("server").read_text(errors="replace")
-                histories |= {machine.replication()["master_replid"], *_COPY.findall(log)}
+                log = machine.server.log()
+                histories |= {machine.server.info()["master_replid"], *_COPY.findall(log)}
                 for order, sentinel in _ORDER.findall(log):
                     if sentinel in others.ids:
                         yield f"a sentinel of {others.name} ordered the server {machine.name}: {order}"
@@ -217,26 +224,30 @@ class Swaps:
             yield f"both deployments have data of one history: {', '.join(both)}"
 
 
-def swap(
-    hosts: Sequence[Host], folder: Path, seconds: float, seed: int, flavour: Flavour, guarded: bool, restarts: float
-) -> None:
+def add_options(parser: argparse.ArgumentParser) -> None:
+    parser.add_argument("--seed", type=int, help="of the order of swaps (default: any)")
+    parser.add_argument("--seconds", type=float, default=600.0, help="how long (default %(default)s)")
+    parser.add_argument("--no-passwords", action="store_true", help="copies need no password")
+    parser.add_argument("--restarts", type=float, default=0.5, help="how often a sentinel is off meanwhile, 0 to 1")
+
+
+def run(options: argparse.Namespace) -> int:
     """Swap addresses for so many seconds."""
-    deployments = []
-    for number, name in enumerate(("ours", "theirs")):
-        own = hosts[6 * number : 6 * number + 6]
-        machines = [Machine(f"{name}-{n}", host, folder / f"{name}-{n}") for n, host in enumerate(own, 1)]
-        deployments.append(Deployment(name, machines[:3], machines[3:]))
-    swaps = Swaps((deployments[0], deployments[1]), random.Random(seed), guarded, restarts)
-    try:
+    seed = random.SystemRandom().randrange(10_000) if options.seed is None else options.seed
+    print(f"seed {seed}, {options.servers.value}", flush=True)
+    with open_lab(options.directory) as lab:
+        hosts = lab.add_machines([f"{name}-{number}" for name in ("ours", "theirs") for number in range(1, 7)])
+        deployments = Deployment("ours", hosts[:3], hosts[3:6]), Deployment("theirs", hosts[6:9], hosts[9:])
+        swaps = Swaps(deployments, random.Random(seed), not options.no_passwords, options.restarts)
         for one in deployments:
-            one.start(flavour, guarded)
+            one.start(options.servers, swaps.guarded)
         for one in deployments:
-            wait_until(one.is_complete, f"the sentinels of {one.name} know everybody")
+            lab.wait_until(one.is_complete, f"the sentinels of {one.name} know everybody", seconds=LIMIT_S)
             one.note_ids()
-            one.servers[0].ask("server", "SET", "owner", one.name)
+            one.servers[0].server.ask("SET", "owner", one.name)
         time.sleep(GROWN_UP_S)
         try:
-            swaps.go_on(seconds)
+            swaps.go_on(options.seconds)
             print(f"{swaps.count} swaps; now all stay where they are")
             for one in deployments:
                 swaps.wait_until_whole(one)
@@ -245,6 +256,5 @@ def swap(
             raise Wrong("\n".join([str(wrong), *swaps.wrongs()])) from wrong
         if wrongs := "\n".join(swaps.wrongs()):
             raise Wrong(wrongs)
-    finally:
-        for machine in swaps.machines:
-            machine.clean_up()
+    print("verdict: good")
+    return 0

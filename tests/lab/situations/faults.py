@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import subprocess
 import sys
 import time
 from contextlib import suppress
@@ -10,8 +9,9 @@ from contextlib import suppress
 import redis
 
 from tests.lab.harness.certificates import Certificates
-from tests.lab.harness.sentinels import REPOSITORY
-from tests.lab.hosts.site import MASTER, NOBODY, SERVER_PORT
+from tests.lab.harness.machines import SERVER_PORT
+from tests.lab.harness.processes import REPOSITORY
+from tests.lab.harness.sentinels import MASTER
 from tests.lab.situations.scene import ADDRESS, SERVER, Scene
 
 DAY_S = 86_400
@@ -38,13 +38,7 @@ def line_of_replicas_cut(scene: Scene) -> None:
 
 
 def one_direction_cut(scene: Scene) -> None:
-    lose(scene, "a", "b")
-
-
-def lose(scene: Scene, sender: str, receiver: str) -> None:
-    """What `sender` sends to `receiver` is lost. The other direction works."""
-    words = f"neighbour replace {ADDRESS[receiver]} lladdr {NOBODY} nud permanent dev eth0".split()
-    subprocess.run(["ip", "-n", scene[sender].host.namespace, *words], check=True)
+    scene["a"].block(scene["b"])
 
 
 def master_cut_off(scene: Scene) -> None:
@@ -131,7 +125,7 @@ def master_killed_and_none_may_follow(scene: Scene) -> None:
         def knows(name: str = name) -> bool:
             return "0 of 2 replicas could be promoted" in scene.ask(name, "explain", MASTER, "--only").words
 
-        scene.until(knows, f"{name} to know the new priorities")
+        scene.until(knows, f"{name} knows the new priorities")
     scene.site.kill(scene["a"].server)
 
 
@@ -146,8 +140,8 @@ def replica_loads(scene: Scene) -> None:
 
 def load_slowly(scene: Scene, name: str) -> None:
     scene.order("a", "EVAL", "for n = 1, 60000 do redis.call('SET', n, n) end", 0)
-    scene.until(lambda: scene.order(name, "DBSIZE") == 60_000, "all keys")
-    scene.until(lambda: scene.order(name, "SAVE") is not None, "a save")  # another one may run
+    scene.until(lambda: scene.order(name, "DBSIZE") == 60_000, "it has all keys")
+    scene.until(lambda: scene.order(name, "SAVE") is not None, "it has saved")  # another one may run
     server = scene[name].server
     scene.site.kill(server)
     scene.site.start(server, "--key-load-delay", "2000", "--loading-process-events-interval-bytes", "1024")
@@ -256,7 +250,7 @@ def max_clients(scene: Scene) -> None:
             take_place()
         return not found
 
-    scene.until(has_no_sentinel, "the places of the sentinels")
+    scene.until(has_no_sentinel, "the sentinels have lost their slots")
 
 
 # ---------------------------------------------------------------- what operators did
@@ -285,7 +279,9 @@ def quorums_differ(scene: Scene) -> None:
 
 def old_configuration(scene: Scene) -> None:
     """Configuration management has restored the first file of a sentinel after a failover."""
-    first = f"port 26379\nunixsocket {scene['c'].socket('sentinel')}\nsentinel monitor {MASTER} {ADDRESS['a']} 6379 2\n"
+    first = (
+        f"port 26379\nunixsocket {scene['c'].sentinel.socket_path}\nsentinel monitor {MASTER} {ADDRESS['a']} 6379 2\n"
+    )
     scene.fail_over()
     scene.restart_sentinel("c", lambda _: first)
 
@@ -328,11 +324,13 @@ def foreign_server(scene: Scene) -> None:
     home.mkdir()
     binary = scene["c"].server.argv[-2]
     usual = ["--protected-mode", "no", "--save", "", "--dir", str(home)]
-    scene.run("c", binary, "--port", str(SERVER_PORT), "--unixsocket", str(home / "server.sock"), *usual)
-    scene.run("c", binary, "--port", "6380", "--replicaof", ADDRESS["c"], str(SERVER_PORT), *usual)
+    scene["c"].run(
+        "other-master", binary, "--port", str(SERVER_PORT), "--unixsocket", str(home / "server.sock"), *usual
+    )
+    scene["c"].run("other-replica", binary, "--port", "6380", "--replicaof", ADDRESS["c"], str(SERVER_PORT), *usual)
     conf = home / "sentinel.conf"
     conf.write_text(f"port 26380\nprotected-mode no\nsentinel monitor other {SERVER['c'].replace(':', ' ')} 1\n")
-    scene.run("c", sys.executable, "-m", "trio_sentinel", str(conf))
+    scene["c"].run("other-sentinel", sys.executable, "-m", "trio_sentinel", str(conf))
 
 
 def wrong_secret(scene: Scene) -> None:

@@ -9,7 +9,6 @@ import struct
 import subprocess
 import sys
 import termios
-import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
@@ -17,9 +16,11 @@ from pathlib import Path
 import redis
 from attrs import define, field, frozen
 
-from tests.lab.harness.processes import NO_ANSWER, Child
-from tests.lab.harness.sentinels import REPOSITORY, Kind
-from tests.lab.hosts.site import MASTER, SENTINEL_PORT, SERVER_PORT, Machine, Site, open_site
+from tests.lab.harness.lab import MASTER, Flavour, Kind, open_lab
+from tests.lab.harness.machines import SENTINEL_PORT, SERVER_PORT, Machine
+from tests.lab.harness.processes import NO_ANSWER, REPOSITORY
+from tests.lab.harness.waiting import wait_until
+from tests.lab.hosts.site import Site, start_site
 
 COLUMNS = 80
 DOWN_AFTER_MS = 2000
@@ -52,8 +53,6 @@ class Scene:
     home: Path
     kept: list[redis.Redis] = field(factory=list)
     """Connections that are in use."""
-    more: list[Child] = field(factory=list)
-    """Further processes."""
     passwords: dict[str, str] = field(factory=dict)
     """Of all that are a `server` or a `sentinel`."""
 
@@ -62,7 +61,7 @@ class Scene:
 
     def ask(self, name: str, *words: str, seconds: float = 30.0) -> Page:
         """Run ``trio-sentinel`` on a host, in a terminal."""
-        command = self[name].host.command(sys.executable, "-m", "trio_sentinel", *words)
+        command = self[name].command(sys.executable, "-m", "trio_sentinel", *words)
         return in_terminal(command, seconds, self.passwords.get("sentinel", ""))
 
     def order(self, name: str, *words: object, what: str = "server") -> object:
@@ -72,20 +71,13 @@ class Scene:
 
     def client(self, name: str, what: str = "server") -> redis.Redis:
         """For orders that need no network."""
-        path, password = str(self[name].socket(what)), self.passwords.get(what)
+        path, password = str(getattr(self[name], what).socket_path), self.passwords.get(what)
         return redis.Redis(unix_socket_path=path, password=password, decode_responses=True, socket_timeout=5.0)
 
     def everywhere(self, *words: object, what: str = "server") -> None:
         """The same command for all."""
         for name in self.site.machines:
             self.order(name, *words, what=what)
-
-    def run(self, name: str, *words: str) -> None:
-        """Another program on a host."""
-        number = len(self.more)
-        child = Child(f"{number}", self[name].host.command(*words), out_path=self.home / f"{number}.out", cwd=self.home)
-        self.more.append(child)
-        child.spawn()
 
     def master(self, name: str = "c") -> str:
         """The host that this sentinel names."""
@@ -96,8 +88,8 @@ class Scene:
         """Make another server the master, and wait until all know it."""
         old = self.master()
         self.order("c", "SENTINEL", "FAILOVER", MASTER, what="sentinel")
-        self.until(lambda: {self.master(name) for name in "abc"} == {self.master()} != {old}, "a failover")
-        self.until(self.is_well, "all to follow the new master")
+        self.until(lambda: {self.master(name) for name in "abc"} == {self.master()} != {old}, "all name another master")
+        self.until(self.is_well, "all follow the new master")
 
     def restart_sentinel(self, name: str, change: Callable[[str], str] = str, *more: str) -> None:
         """End the sentinel of a host, change the text of its file, and start it."""
@@ -122,33 +114,22 @@ class Scene:
             return True
         return False
 
-    def until(self, condition: Callable[[], bool], what: str, seconds: float = 180.0) -> None:
-        """Wait for it."""
-        end = time.monotonic() + seconds
-        while time.monotonic() < end:
-            with suppress(*NO_ANSWER):
-                if condition():
-                    return
-            time.sleep(0.2)
-        raise TimeoutError(f"waited {seconds:g} s for {what}")
+    def until(self, condition: Callable[[], bool], what: str) -> None:
+        wait_until(condition, what, seconds=180.0, pause=0.2)
 
 
 @contextmanager
-def open_scene(home: Path, binary: str) -> Iterator[Scene]:
+def open_scene(home: Path, flavour: Flavour) -> Iterator[Scene]:
     """Three hosts, a, b and c, with a server and a sentinel each. The master is at a, and all is well."""
     for name in ADDRESS:
         disk = home / name
         disk.mkdir(parents=True)
         subprocess.run(["mount", "-t", "tmpfs", "-o", "size=100m", "tmpfs", disk], check=True)
     settings = [f"down-after-milliseconds {DOWN_AFTER_MS}", "failover-timeout 10000"]
-    with open_site(home, binary, 0, [Kind.OURS] * 3, settings) as site:
-        scene = Scene(site, home)
-        scene.until(scene.is_well, "the sentinels to find each other")
-        try:
-            yield scene
-        finally:
-            for child in scene.more:
-                child.clean_up()
+    with open_lab(home) as lab:
+        scene = Scene(start_site(lab, flavour, 0, [Kind.OURS] * 3, settings), home)
+        scene.until(scene.is_well, "the sentinels have found each other")
+        yield scene
 
 
 def in_terminal(command: list[str], seconds: float, password: str) -> Page:

@@ -2,17 +2,11 @@
 
 from __future__ import annotations
 
-import subprocess
-import sys
-from pathlib import Path
-
 import pytest
 from attrs import evolve
 
-from tests.lab.harness.hosts import hosts_missing
-from tests.lab.harness.sentinels import REPOSITORY
-from tests.lab.situations.__main__ import judge
 from tests.lab.situations.faults import nothing
+from tests.lab.situations.run import judge
 from tests.lab.situations.scene import Page
 from tests.lab.situations.table import DEGRADED, TABLE, Situation
 
@@ -47,24 +41,3 @@ def test_what_would_mislead_is_found(host: str, page: Page, found: str) -> None:
 def test_the_table_has_every_situation_once() -> None:
     assert len({one.name for one in TABLE}) == len(TABLE) >= 30
     assert evolve(CUT, make=TABLE[1].make).name == TABLE[1].name
-
-
-@pytest.mark.real
-@pytest.mark.slow
-def test_a_cut_line_is_told_in_the_same_words_on_three_hosts(tmp_path: Path) -> None:
-    """One row of the table; the others are tried on demand."""
-    missing = hosts_missing()
-    if missing is not None:
-        pytest.skip(f"left out: a fault on three hosts, because {missing}")
-    words = [
-        sys.executable,
-        "-m",
-        "tests.lab.situations",
-        "line-of-master-cut",
-        "--limit",
-        "240",
-        "--pages",
-        str(tmp_path),
-    ]
-    done = subprocess.run(words, cwd=REPOSITORY, capture_output=True, text=True, timeout=400, check=False)
-    assert done.returncode == 0, done.stdout + done.stderr

@@ -12,8 +12,8 @@ from pathlib import Path
 from typing import NamedTuple
 
 from tests.lab.harness.ports import PortClaims
-from tests.lab.harness.processes import LOOPBACK
-from tests.lab.harness.sentinels import REPOSITORY, Kind
+from tests.lab.harness.processes import LOOPBACK, REPOSITORY
+from tests.lab.harness.sentinels import Kind
 from tests.lab.harness.servers import redis7_missing
 
 MASTER_PORT = 9  # nobody listens there

@@ -8,8 +8,8 @@ import sys
 import pytest
 
 from tests.lab.harness.lab import MASTER, Kind, Lab, Monitor
-from tests.lab.harness.processes import EXIT_SECONDS, NO_ANSWER, open_client
-from tests.lab.harness.sentinels import REPOSITORY, pairs
+from tests.lab.harness.processes import EXIT_SECONDS, NO_ANSWER, REPOSITORY, open_client
+from tests.lab.harness.sentinels import pairs
 
 pytestmark = pytest.mark.real
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 import shutil
 import signal
 from collections.abc import Sequence
@@ -15,7 +14,7 @@ import redis
 from tests.lab.harness.certificates import Certificates
 from tests.lab.harness.lab import LOOPBACK, MASTER, Lab
 from tests.lab.harness.processes import Child
-from tests.lab.harness.sentinels import REPOSITORY, Kind
+from tests.lab.harness.sentinels import Kind
 from tests.lab.harness.servers import redis7_binary
 
 pytestmark = pytest.mark.real
@@ -37,9 +36,7 @@ def run_child(lab: Lab, name: str, command: Sequence[str], lines: Sequence[str],
     home.mkdir()
     conf = home / "program.conf"
     conf.write_text("\n".join([*lines, f"dir {home}", f"logfile {home / 'log'}"]) + "\n")
-    child = Child(name, [word.replace("CONF", str(conf)) for word in command], out_path=home / "out", cwd=home)
-    child.environment = {"PYTHONPATH": os.pathsep.join([str(REPOSITORY), os.environ.get("PYTHONPATH", "")])}
-    return child
+    return Child(name, [word.replace("CONF", str(conf)) for word in command], out_path=home / "out", cwd=home)
 
 
 @pytest.mark.needs_redis7

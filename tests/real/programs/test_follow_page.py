@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 import re
 import sys
 from pathlib import Path
@@ -28,7 +27,6 @@ def run(program: str, path: Path, sentinels: list[int]) -> Child:
     path.write_text(program)
     words = [sys.executable, str(path), *(f"{LOOPBACK}:{port}" for port in sentinels)]
     child = Child(path.stem, words, out_path=path.with_suffix(".out"), cwd=path.parent)
-    child.environment["PYTHONPATH"] = os.pathsep.join([str(ROOT), os.environ.get("PYTHONPATH", "")])
     child.spawn()
     return child
 

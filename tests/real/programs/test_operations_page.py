@@ -8,9 +8,7 @@ import re
 import shutil
 import subprocess
 import sys
-import time
-from collections.abc import Callable, Iterator
-from contextlib import ExitStack
+from collections.abc import Callable
 from pathlib import Path
 from typing import Final
 
@@ -18,9 +16,11 @@ import pytest
 import yaml
 from attrs import Factory, define
 
-from tests.lab.harness.hosts import Host, hosts_missing, open_hosts
+from tests.lab.harness.lab import Lab, check
+from tests.lab.harness.machines import Machine
 from tests.lab.harness.processes import Child
 from tests.lab.harness.servers import Flavour
+from tests.lab.harness.waiting import wait_until
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 
@@ -49,9 +49,7 @@ def commands(block: str) -> str:
 class Deployment:
     """A server and a sentinel on each of some hosts; the first server is the master."""
 
-    hosts: tuple[Host, ...]
-    directory: Path
-    running: ExitStack
+    hosts: list[Machine]
     flavour: Flavour = Flavour.REDIS62
     servers: dict[int, Child] = Factory(dict)
     sentinels: dict[int, Child] = Factory(dict)
@@ -75,19 +73,13 @@ class Deployment:
             self.sentinel(number, *sentinels)
 
     def _file(self, number: int, name: str, lines: list[str]) -> Path:
-        conf = self.directory / str(number) / name
+        conf = self.hosts[number - 1].directory / name
         if not conf.exists():
-            conf.parent.mkdir(exist_ok=True)
             conf.write_text("\n".join([f"dir {conf.parent}", *lines, ""]))
         return conf
 
     def _start(self, number: int, what: str, words: list[str]) -> Child:
-        home = self.directory / str(number)
-        child = Child(what, self.hosts[number - 1].command(*words), out_path=home / f"{what}.out", cwd=home)
-        child.environment |= environment()
-        child.spawn()
-        self.running.callback(child.clean_up)
-        return child
+        return self.hosts[number - 1].run(what, *words, **environment())
 
     def type(self, text: str, *, at: int = OPERATOR, status: int = 0, **more: str) -> str:
         """Run commands in a shell, which must end with `status`. What they say."""
@@ -103,22 +95,14 @@ class Deployment:
 
     def wait(self, what: str, text: str, condition: Callable[[str], bool], **more: str) -> str:
         """Repeat commands until `condition` holds for what they say."""
-        end = time.monotonic() + PATIENT_S
-        while True:
-            shell = self.hosts[OPERATOR - 1].command("bash", "-c", text)
-            done = subprocess.run(
-                shell,
-                capture_output=True,
-                text=True,
-                check=False,
-                timeout=PATIENT_S,
-                env=os.environ | environment() | more,
-            )
-            if condition(done.stdout):
-                return done.stdout
-            if time.monotonic() > end:
-                pytest.fail(f"not within {PATIENT_S} s: {what}\n{done.stdout}{done.stderr}")
-            time.sleep(1)
+        shell, variables = self.hosts[OPERATOR - 1].command("bash", "-c", text), os.environ | environment() | more
+
+        def holds() -> subprocess.CompletedProcess[str]:
+            done = subprocess.run(shell, capture_output=True, text=True, check=False, timeout=PATIENT_S, env=variables)
+            check(condition(done.stdout), done.stdout + done.stderr)
+            return done
+
+        return wait_until(holds, what, seconds=PATIENT_S, pause=1.0).stdout
 
     def lets_in(self, port: int, password: str) -> bool:
         """Whether all servers, or sentinels, take a password."""
@@ -152,15 +136,11 @@ def environment() -> dict[str, str]:
 
 
 @pytest.fixture
-def site(tmp_path: Path) -> Iterator[Deployment]:
+def site(lab: Lab) -> Deployment:
     """Four hosts. Nothing runs yet, and the last one is for a new machine."""
-    if (missing := hosts_missing()) is not None:
-        pytest.skip(f"left out: the recipes of docs/operations.md, because {missing}")
     if shutil.which("redis-cli") is None:
         pytest.skip("left out: the recipes of docs/operations.md, because redis-cli is not installed (redis-tools)")
-    with ExitStack() as running:
-        hosts = running.enter_context(open_hosts([f"10.0.0.{number}" for number in (1, 2, 3, 4)]))
-        yield Deployment(hosts, tmp_path, running)
+    return Deployment(lab.add_machines("1234"))
 
 
 def test_the_servers_get_another_password(site: Deployment) -> None:

@@ -10,8 +10,7 @@ import pytest
 
 from tests.lab.harness.certificates import Certificates
 from tests.lab.harness.lab import Flavour, Kind, Lab, Monitor, Sentinel, check
-from tests.lab.harness.processes import Child, open_client
-from tests.lab.harness.sentinels import REPOSITORY
+from tests.lab.harness.processes import REPOSITORY, Child, open_client
 from tests.lab.harness.served import ServedServer, served_servers, supervised
 from tests.lab.harness.writer import Writer
 

@@ -13,7 +13,7 @@ from typing import Any
 import pytest
 
 from tests.lab.harness.lab import LOOPBACK, MASTER, Kind, Lab, Monitor, Sentinel, check
-from tests.lab.harness.sentinels import REPOSITORY
+from tests.lab.harness.processes import REPOSITORY
 
 pytestmark = pytest.mark.real
 

@@ -17,7 +17,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.lab.harness.sentinels import REPOSITORY
+from tests.lab.harness.processes import REPOSITORY
 from tests.lab.harness.servers import redis7_binary, redis7_missing, valkey_binary
 
 VARIABLE = "UPSTREAM_CHECKOUTS"

@@ -1,4 +1,4 @@
-"""A small part of the search: each of the first steps alone. They are short, so that `make mutants` runs them."""
+"""A small part of the search: each of the first steps alone. They are short, so that the mutants tool runs them."""
 
 from __future__ import annotations
 

@@ -61,7 +61,7 @@ def measure(side: Side, fault: str) -> dict[str, Noticed]:
         notes = {name: them.sandbox.directory / f"client{number}" for number, name in enumerate(CLIENTS)}
         for name, path in notes.items():
             words = ["-m", "tests.tools.bench.writing", name, str(path), *map(str, them.sentinel_ports)]
-            them.sandbox.start(path.name + ".log", [sys.executable, *words])
+            them.sandbox.run(path.name + ".log", [sys.executable, *words])
         for name, path in notes.items():
             wait_for(partial(_writes, path), f"{name} writes")
         since = time.monotonic()

@@ -2,11 +2,9 @@
 
 from __future__ import annotations
 
-import itertools
 import shutil
 import signal
 import statistics
-import threading
 import time
 from collections.abc import Callable, Iterator
 from contextlib import closing, contextmanager
@@ -14,13 +12,14 @@ from functools import partial
 
 from attrs import Factory, define
 
-from tests.lab.harness.processes import Child
+from tests.lab.harness.lab import Lab
+from tests.lab.harness.processes import Node
+from tests.lab.harness.writer import Client, Writer
 from tests.tools.bench.harness import (
     LOOPBACK,
     MASTER,
     Conn,
     Listener,
-    Sandbox,
     Side,
     connect_when_up,
     pairs,
@@ -38,7 +37,7 @@ FAILOVER_TIMEOUT_MS = 10_000
 class Group:
     """A running topology in which everybody knows everybody."""
 
-    sandbox: Sandbox
+    sandbox: Lab
     data_ports: list[int]
     sentinel_ports: list[int]
     asks: list[Conn] = Factory(list)
@@ -48,7 +47,7 @@ class Group:
         """The port that a sentinel names for the master."""
         return int(self.asks[number].ask("SENTINEL", "GET-MASTER-ADDR-BY-NAME", MASTER)[1])
 
-    def server(self, port: int) -> Child:
+    def server(self, port: int) -> Node:
         """The process of a data server."""
         return self.sandbox.children[self.data_ports.index(port)]
 
@@ -89,7 +88,7 @@ def group(
             master = here.ports.claim()
             front(master, data[0])
         for port in data:
-            here.server(port, None if port == data[0] else master, program)
+            here.spawn_server(port, None if port == data[0] else master, program)
         for port in data:
             conn = connect_when_up(port)
             if port != data[0]:
@@ -102,7 +101,7 @@ def group(
             f"sentinel failover-timeout {MASTER} {FAILOVER_TIMEOUT_MS}",
         ]
         for port in ports:
-            here.sentinel(side, port, lines, extras)
+            here.spawn_sentinel(side.argv, port, lines, extras)
         them = Group(here, data, ports)
         try:
             for port in ports:
@@ -223,44 +222,6 @@ def _first_write_elsewhere(them: Group, old: int) -> float:
 # ---------------------------------------------------------------- on request
 
 
-class Writer:
-    """Writes 200 numbers a second to whoever the first sentinel named, and asks again only when it is refused or cut
-    off. A context manager with a thread of its own."""
-
-    def __init__(self, them: Group) -> None:
-        self._sentinel = Conn(them.sentinel_ports[0])
-        self.acknowledged: list[tuple[float, int, str]] = []
-        """When, by which port, which key."""
-        self._ending = threading.Event()
-        self._thread = threading.Thread(target=self._write, daemon=True)
-
-    def __enter__(self) -> Writer:
-        self._thread.start()
-        return self
-
-    def __exit__(self, *_: object) -> None:
-        self._ending.set()
-        self._thread.join(30.0)
-
-    def _write(self) -> None:
-        number, conn, port, run = 0, None, 0, time.monotonic_ns()
-        while not self._ending.is_set():
-            try:
-                if conn is None:
-                    port = int(self._sentinel.ask("SENTINEL", "GET-MASTER-ADDR-BY-NAME", MASTER)[1])
-                    conn = Conn(port, timeout_s=15.0)
-                number += 1
-                key = f"w:{run}:{number}"
-                if conn.ask("SET", key, number) == "OK":
-                    self.acknowledged.append((time.monotonic(), port, key))
-                else:
-                    conn.close()
-                    conn = None
-            except OSError:
-                conn = None
-            time.sleep(WRITE_GAP_S)
-
-
 def _on_request(side: Side, number: int, *words: str) -> Sample:
     with group(side) as them:
         time.sleep(1.0 + 0.137 * (number % 7))
@@ -269,24 +230,21 @@ def _on_request(side: Side, number: int, *words: str) -> Sample:
 
 def _order(them: Group, *words: str) -> Sample:
     """The first sentinel is told to fail over, while a client writes."""
-    old = them.address()
-    with Writer(them) as writer:
-        wait_for(lambda: len(writer.acknowledged) > 50, "the writer writes")
+    old = f"{LOOPBACK}:{them.address()}"
+    client = Client([(LOOPBACK, them.sentinel_ports[0])], WRITE_GAP_S, timeout_s=15.0)
+    with Writer(clients=[client]) as writer:
+        wait_for(lambda: writer.more_than(50), "the writer writes")
         since = time.monotonic()
         answer = them.asks[0].ask("SENTINEL", "FAILOVER", MASTER, *words)
         assert answer == "OK", answer
         wait_for(lambda: len(them.heard("+switch-master", MASTER, since)) == 3, "all switched")
-        wait_for(lambda: writer.acknowledged[-1][1] != old, "the writer moved", 90.0)
+        wait_for(lambda: writer.writes[-1].server != old, "the writer moved", 90.0)
         time.sleep(1.0)
-    at = [moment for moment, _, _ in writer.acknowledged]
-    moved = next(moment for moment, port, _ in writer.acknowledged if port != old)
-    now = Conn(writer.acknowledged[-1][1])
-    lost = sum(1 for _, _, name in writer.acknowledged if now.ask("EXISTS", name) != 1)
-    gaps = [later - earlier for earlier, later in itertools.pairwise(at) if later > since]
+    moved = next(write.at for write in writer.writes if write.server != old)
     return {
         "writes moved": 1000 * (moved - since),
-        "gap": 1000 * max(gaps),
-        "writes lost": float(lost),
+        "gap": 1000 * max(writer.gaps(since)),
+        "writes lost": float(len(writer.lost_on(them.server(them.address())))),
         "last switch": 1000 * (them.heard("+switch-master", MASTER, since)[-1] - since),
     }
 

@@ -12,14 +12,14 @@ from contextlib import contextmanager, suppress
 
 from attrs import frozen
 
-from tests.lab.harness.processes import Child
+from tests.lab.harness.lab import Lab
+from tests.lab.harness.processes import REPOSITORY, Child
+from tests.lab.harness.waiting import Wrong
 from tests.tools.bench.farm import host_of
 from tests.tools.bench.harness import (
     LOOPBACK,
-    ROOT,
     Conn,
     Listener,
-    Sandbox,
     Side,
     connect_when_up,
     cpu_s,
@@ -65,7 +65,7 @@ class RunningFarm:
 
 
 @contextmanager
-def farm(here: Sandbox, masters: int, replicas: int) -> Iterator[RunningFarm]:
+def farm(here: Lab, masters: int, replicas: int) -> Iterator[RunningFarm]:
     """A farm that ends with the block."""
     port = here.ports.claim()
     with subprocess.Popen(
@@ -73,7 +73,7 @@ def farm(here: Sandbox, masters: int, replicas: int) -> Iterator[RunningFarm]:
         stdin=subprocess.PIPE,
         stdout=subprocess.PIPE,
         text=True,
-        cwd=ROOT,
+        cwd=REPOSITORY,
         env=dict(os.environ),
     ) as process:
         try:
@@ -116,7 +116,7 @@ def discovery(side: Side, masters: int) -> Sample:
     with sandbox() as here, farm(here, masters, 1) as fakes:
         port = here.ports.claim()
         began = time.monotonic()
-        child = here.sentinel(side, port, _monitor_lines(masters, fakes.port, 1))
+        child = here.spawn_sentinel(side.argv, port, _monitor_lines(masters, fakes.port, 1))
         probe = Probe(connect_when_up(port, 120.0))
         up = time.monotonic()
         found = wait_for(
@@ -134,7 +134,7 @@ def discovery(side: Side, masters: int) -> Sample:
         }
 
 
-def three_sentinels(here: Sandbox, side: Side, masters: int, farm_port: int) -> dict[int, Child]:
+def three_sentinels(here: Lab, side: Side, masters: int, farm_port: int) -> dict[int, Child]:
     """Three running sentinels, by port. From their files they know each master, its replica and each other."""
     ports = [here.ports.claim() for _ in range(3)]
     ids = [hashlib.sha1(str(port).encode()).hexdigest() for port in ports]
@@ -148,7 +148,7 @@ def three_sentinels(here: Sandbox, side: Side, masters: int, farm_port: int) -> 
                 for other, other_id in zip(ports, ids, strict=True)
                 if other != port
             ]
-        children[port] = here.sentinel(side, port, lines)
+        children[port] = here.spawn_sentinel(side.argv, port, lines)
     for port in ports:
         connect_when_up(port, 120.0).close()
     return children
@@ -202,10 +202,10 @@ def _wait_until_well(conn: Conn) -> None:
     conn.close()
 
 
-def _load(here: Sandbox) -> None:
+def _load(here: Lab) -> None:
     """A program on each core that always has something to compute."""
     for number in range(len(os.sched_getaffinity(0))):
-        here.start(f"busy{number}", [sys.executable, "-c", "while True: pass"])
+        here.run(f"busy{number}", [sys.executable, "-c", "while True: pass"])
 
 
 def mass_failure(side: Side, masters: int, dying: int, *, busy: bool = False) -> Sample:
@@ -227,7 +227,7 @@ def mass_failure(side: Side, masters: int, dying: int, *, busy: bool = False) ->
         def switched(listener: Listener) -> set[str]:
             return {text.split()[0] for at, said, text in list(listener.heard) if said == "+switch-master"} & names
 
-        with suppress(TimeoutError):
+        with suppress(Wrong):
             wait_for(lambda: all(len(switched(one)) == dying for one in listeners), "all switched", 90.0, 0.05)
         downs = [at for one in listeners for at in one.times("+sdown", "master ", since)]
         firsts = [min(one.times("+switch-master", "", since), default=since) for one in listeners]
@@ -248,53 +248,3 @@ def mass_failure(side: Side, masters: int, dying: int, *, busy: bool = False) ->
             "false SDOWN, masters": float(len(false)),
             "CPU of one sentinel since start, s": cpu_s(next(iter(children.values())).pid),
         }
-
-
-def fleet10(side: Side, number: int) -> Sample:
-    """10 masters."""
-    return discovery(side, 10)
-
-
-def fleet100(side: Side, number: int) -> Sample:
-    """100 masters."""
-    return discovery(side, 100)
-
-
-def fleet1000(side: Side, number: int) -> Sample:
-    """1,000 masters."""
-    return discovery(side, 1000)
-
-
-def steady10(side: Side, number: int) -> Sample:
-    """10 masters."""
-    return steady(side, 10)
-
-
-def steady100(side: Side, number: int) -> Sample:
-    """100 masters."""
-    return steady(side, 100)
-
-
-def steady1000(side: Side, number: int) -> Sample:
-    """1,000 masters."""
-    return steady(side, 1000)
-
-
-def steady_replicas(side: Side, number: int) -> Sample:
-    """1,000 replicas of one master."""
-    return steady(side, 1, 1000)
-
-
-def mass200(side: Side, number: int) -> Sample:
-    """20 of 200."""
-    return mass_failure(side, 200, 20)
-
-
-def mass1000(side: Side, number: int) -> Sample:
-    """100 of 1,000."""
-    return mass_failure(side, 1000, 100)
-
-
-def busy_mass1000(side: Side, number: int) -> Sample:
-    """100 of 1,000, while other programs use all cores."""
-    return mass_failure(side, 1000, 100, busy=True)

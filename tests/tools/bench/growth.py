@@ -63,11 +63,8 @@ def measure(side: Side, masters: int, replicas: int, rounds: int) -> dict[str, f
     with sandbox() as here, farm(here, masters, replicas) as fakes:
         port, http = here.ports.claim(), here.ports.claim()
         lines = [f"sentinel monitor m{number} {host_of(1, number)} {fakes.port} 1" for number in range(masters)]
-        (here.directory / f"sentinel{port}").mkdir()
-        if side.name == "ours":
-            toml = f'[http]\nlisten = "{LOOPBACK}:{http}"\n'
-            (here.directory / f"sentinel{port}" / "sentinel.toml").write_text(toml)
-        child = here.sentinel(side, port, lines)
+        toml = f'[http]\nlisten = "{LOOPBACK}:{http}"\n' if side.name == "ours" else ""
+        child = here.spawn_sentinel(side.argv, port, lines, toml)
         conn = connect_when_up(port, 120.0)
         conn.sock.settimeout(120.0)
         while fakes.asked()[0] < masters:

@@ -1,4 +1,4 @@
-"""What every measurement needs: the sides that are compared, processes that end with the block, and raw connections."""
+"""What every measurement needs: the sides that are compared, a lab for each sample, times and sizes."""
 
 from __future__ import annotations
 
@@ -12,23 +12,25 @@ import tempfile
 import threading
 import time
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import ExitStack, closing, contextmanager
 from pathlib import Path
-from typing import Any
 
-import hiredis
-from attrs import Factory, define, frozen
+from attrs import frozen
 
-from tests.lab.harness.ports import PortClaims
+from tests.lab.harness.connection import Conn
+from tests.lab.harness.connection import packed as packed
+from tests.lab.harness.lab import Lab, open_lab
 from tests.lab.harness.processes import LOOPBACK as LOOPBACK
-from tests.lab.harness.processes import Child
+from tests.lab.harness.processes import REPOSITORY
+from tests.lab.harness.sentinels import MASTER as MASTER
+from tests.lab.harness.sentinels import pairs as pairs
 from tests.lab.harness.servers import redis7_missing, valkey_binary
+from tests.lab.harness.waiting import check, wait_until
 
 CACHE = Path(tempfile.gettempdir()) / f"trio-sentinel-bench-{os.getuid()}"
 """Compiled modules, so that our start is that of an installed program, also where the interpreter is told to write
 none."""
-ROOT = Path(__file__).resolve().parents[3]
-MASTER = "mymaster"
+ENVIRONMENT = {"PYTHONPYCACHEPREFIX": str(CACHE), "PYTHONDONTWRITEBYTECODE": ""}
 
 
 @frozen
@@ -66,47 +68,6 @@ def turns(order: Sequence[Side], rounds: int) -> Iterator[Side]:
 # ---------------------------------------------------------------- connections
 
 
-class Conn:
-    """A blocking connection that speaks RESP2. Raises OSError when it breaks or after `timeout_s`."""
-
-    def __init__(self, port: int, host: str = LOOPBACK, timeout_s: float = 2.0) -> None:
-        self.sock = socket.create_connection((host, port), timeout_s)
-        self.sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-        self._reader = hiredis.Reader(encoding="utf-8", errors="replace")
-
-    def send(self, *words: object) -> None:
-        """One command, without waiting."""
-        self.sock.sendall(packed(*words))
-
-    def read(self) -> Any:
-        """The next reply; an error reply is returned as a hiredis.ReplyError."""
-        while (reply := self._reader.gets()) is False:
-            data = self.sock.recv(65536)
-            if not data:
-                raise ConnectionResetError("closed by the other end")
-            self._reader.feed(data)
-        return reply
-
-    def ask(self, *words: object) -> Any:
-        """Send one command and read its reply."""
-        self.send(*words)
-        return self.read()
-
-    def close(self) -> None:
-        self.sock.close()
-
-
-def packed(*words: object) -> bytes:
-    """One command in RESP."""
-    parts = [str(word).encode() for word in words]
-    return b"*%d\r\n" % len(parts) + b"".join(b"$%d\r\n%b\r\n" % (len(part), part) for part in parts)
-
-
-def pairs(flat: Sequence[str]) -> dict[str, str]:
-    """A flat reply of names and values as a dict."""
-    return dict(zip(flat[::2], flat[1::2], strict=True))
-
-
 class Listener:
     """Everything one sentinel publishes, with the time of arrival in seconds; a thread of its own."""
 
@@ -137,98 +98,39 @@ class Listener:
 # ---------------------------------------------------------------- processes
 
 
-def environment() -> dict[str, str]:
-    """What our own processes get besides the surroundings."""
-    path = os.pathsep.join([str(ROOT), os.environ.get("PYTHONPATH", "")])
-    return {"PYTHONPATH": path, "PYTHONPYCACHEPREFIX": str(CACHE), "PYTHONDONTWRITEBYTECODE": ""}
-
-
 def compile_all() -> None:
     """Fill `CACHE` as an installation does: the first start would compile a thousand files."""
     adapters = (f"trio_sentinel.adapters.{name}" for name in ("extras_file", "journal_file", "logs"))
     words = ", ".join(("import trio_sentinel.__main__", "trio_sentinel.daemon.service", "setproctitle", *adapters))
-    subprocess.run([sys.executable, "-c", words], check=True, env={**os.environ, **environment()})
-
-
-@define
-class Sandbox:
-    """The processes, ports and files of one sample."""
-
-    directory: Path
-    ports: PortClaims = Factory(PortClaims)
-    children: list[Child] = Factory(list)
-
-    def start(self, name: str, argv: Sequence[str]) -> Child:
-        """Start a process that ends with the sandbox."""
-        child = Child(name, argv, out_path=self.directory / f"{name}.out", cwd=self.directory)
-        child.environment = environment()
-        self.children.append(child)
-        child.spawn()
-        return child
-
-    def server(self, port: int, replica_of: int | None = None, program: str | None = None) -> Child:
-        """Start a data server, of Valkey unless another `program` is named."""
-        lines = ["save ''", "repl-diskless-sync-delay 0", f"port {port}", f"bind {LOOPBACK}", f"dir {self.directory}"]
-        if replica_of is not None:
-            lines.append(f"replicaof {LOOPBACK} {replica_of}")
-        conf = self.directory / f"server{port}.conf"
-        conf.write_text("\n".join(lines) + "\n")
-        return self.start(f"server{port}", [program or valkey_binary(), str(conf)])
-
-    def sentinel(self, side: Side, port: int, lines: Sequence[str], extras: str = "") -> Child:
-        """Start a sentinel; a directory of its own for its file. `extras`: what sentinel.toml says."""
-        directory = self.directory / f"sentinel{port}"
-        directory.mkdir(exist_ok=True)
-        conf = directory / "sentinel.conf"
-        conf.write_text("\n".join([f"port {port}", f"bind {LOOPBACK}", f"dir {directory}", *lines]) + "\n")
-        if extras:
-            (directory / "sentinel.toml").write_text(extras)
-        return self.start(f"sentinel{port}", side.argv(conf))
+    subprocess.run([sys.executable, "-c", words], check=True, cwd=REPOSITORY, env=os.environ | ENVIRONMENT)
 
 
 @contextmanager
-def sandbox() -> Iterator[Sandbox]:
-    """A sandbox whose processes, each by its own pid, and files are gone afterwards."""
-    with tempfile.TemporaryDirectory(prefix="bench-", ignore_cleanup_errors=True) as name:
-        here = Sandbox(Path(name))
-        try:
-            yield here
-        finally:
-            for child in reversed(here.children):
-                child.clean_up()
-            here.ports.release()
+def sandbox() -> Iterator[Lab]:
+    """The lab of one sample, in a temporary directory."""
+    with tempfile.TemporaryDirectory(prefix="bench-", ignore_cleanup_errors=True) as name, open_lab(Path(name)) as lab:
+        lab.environment = ENVIRONMENT
+        yield lab
 
 
 def wait_for(holds: Callable[[], object], what: str, seconds: float = 60.0, pause_s: float = 0.02) -> float:
-    """Wait until `holds()` is true; the monotonic time then. Errors of connections count as "not yet"."""
-    deadline = time.monotonic() + seconds
-    while True:
-        try:
-            if holds():
-                return time.monotonic()
-        except (OSError, KeyError, IndexError, TypeError, ValueError):
-            pass
-        if time.monotonic() > deadline:
-            raise TimeoutError(f"waited {seconds:g} s in vain: {what}")
-        time.sleep(pause_s)
+    """The monotonic time at which `holds()` became true, polled at a constant rate."""
+    errors = (OSError, KeyError, IndexError, TypeError, ValueError)  # `Conn` returns error replies
+    wait_until(holds, what, seconds=seconds, pause=pause_s, longest_pause=pause_s, errors=errors)
+    return time.monotonic()
 
 
 def connect_when_up(port: int, seconds: float = 60.0) -> Conn:
     """A connection to a process that is starting, once it answers PING."""
-    found: list[Conn] = []
 
-    def up() -> list[Conn]:
-        conn = Conn(port)
-        try:
-            if conn.ask("PING") == "PONG":
-                found.append(conn)
-        finally:
-            if not found:
-                conn.close()
-        return found
+    def up() -> Conn:
+        with ExitStack() as failing:
+            conn = failing.enter_context(closing(Conn(port)))
+            check(conn.ask("PING") == "PONG", "an error reply")
+            failing.pop_all()
+            return conn
 
-    wait_for(up, f"port {port} answers", seconds, 0.005)
-    return found[0]
+    return wait_until(up, f"port {port} answers", seconds=seconds, pause=0.005, longest_pause=0.005)
 
 
 def cpu_s(pid: int) -> float:

@@ -96,7 +96,7 @@ def measure(side: Side, load: Callable[[int], None]) -> dict[str, float]:
         port, http_port = here.ports.claim(), here.ports.claim()
         lines = [f"sentinel monitor m{number} {host_of(1, number)} {fakes.port} 1" for number in range(MASTERS)]
         lines += [f"sentinel down-after-milliseconds m{number} {DOWN_AFTER_MS}" for number in range(MASTERS)]
-        pid = here.sentinel(side, port, lines, f'[http]\nlisten = "{LOOPBACK}:{http_port}"\n').pid
+        pid = here.spawn_sentinel(side.argv, port, lines, f'[http]\nlisten = "{LOOPBACK}:{http_port}"\n').pid
         connect_when_up(port).close()
         wait_for(lambda: probe_s(http_port) < PROBE_LIMIT_S and fakes.asked()[1] == MASTERS, "it has started")
         events = Listener(port)

@@ -35,9 +35,9 @@ def idle(side: Side, number: int) -> dict[str, float]:
         rng.shuffle(order)
         for port in order:
             if port in servers:
-                here.server(port, servers[port])
+                here.spawn_server(port, servers[port])
             else:
-                sentinels[port] = here.sentinel(side, port, lines)
+                sentinels[port] = here.spawn_sentinel(side.argv, port, lines)
             time.sleep(rng.uniform(0.0, LONGEST_GAP_S))
         began = time.monotonic()
         asks = [connect_when_up(port) for port in sentinels]

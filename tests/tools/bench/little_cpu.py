@@ -52,7 +52,7 @@ def start(side: Side, masters: int, percent: float, seconds: float = 75.0) -> Sa
         port = here.ports.claim()
         lines = [f"sentinel monitor m{number} {host_of(1, number)} {fakes.port} 2" for number in range(masters)]
         began = time.monotonic()
-        child = here.sentinel(held_back(side, procs), port, lines)
+        child = here.spawn_sentinel(held_back(side, procs).argv, port, lines)
         connect_when_up(port, 120.0).close()
         found: Sample = {"first PONG, s": time.monotonic() - began}
         while time.monotonic() < began + seconds:
@@ -63,7 +63,7 @@ def start(side: Side, masters: int, percent: float, seconds: float = 75.0) -> Sa
                     found[f"CPU until {name} are reached, s"] = cpu_s(child.pid)
             time.sleep(0.1)
         masters_asked, replicas_asked = fakes.asked()
-        log = (here.directory / f"sentinel{port}.out").read_text(errors="replace")
+        log = child.output()
         found["masters reached"], found["replicas reached"] = float(masters_asked), float(replicas_asked)
         found["masters falsely down"] = float(len(set(re.findall(r"\+sdown master (\S+)", log))))
         found["others falsely down"] = float(len(set(re.findall(r"\+sdown (?:slave|sentinel) (\S+)", log))))
@@ -71,44 +71,19 @@ def start(side: Side, masters: int, percent: float, seconds: float = 75.0) -> Sa
         return found
 
 
-def start_15(side: Side, number: int) -> Sample:
-    """1,000 masters, 15 % of a core."""
-    return start(side, 1000, 15)
-
-
-def start_5(side: Side, number: int) -> Sample:
-    """1,000 masters, 5 % of a core."""
-    return start(side, 1000, 5)
-
-
-def container_5(side: Side, number: int) -> Sample:
-    """One master, 5 % of a core."""
-    return container(side, 5)
-
-
-def container_15(side: Side, number: int) -> Sample:
-    """One master, 15 % of a core."""
-    return container(side, 15)
-
-
-def container_10(side: Side, number: int) -> Sample:
-    """One master, 10 % of a core."""
-    return container(side, 10)
-
-
 def container(side: Side, percent: float) -> Sample:
     """Three sentinels watch one master with a replica, each with so little CPU. The master is killed."""
     with ExitStack() as quotas, sandbox() as here:
         master, replica, *ports = (here.ports.claim() for _ in range(5))
-        here.server(master)
+        here.spawn_server(master)
         connect_when_up(master).close()
-        here.server(replica, master)
+        here.spawn_server(replica, master)
         connect_when_up(replica).close()
         lines = [f"sentinel monitor {MASTER} {LOOPBACK} {master} 2"]
         lines.append(f"sentinel down-after-milliseconds {MASTER} {DOWN_AFTER_MS}")
         began = time.monotonic()
         for port in ports:
-            here.sentinel(held_back(side, quotas.enter_context(quota(percent))), port, lines)
+            here.spawn_sentinel(held_back(side, quotas.enter_context(quota(percent))).argv, port, lines)
         asks = [connect_when_up(port, 120.0) for port in ports]
         first = time.monotonic()
         for ask in asks:

@@ -27,9 +27,9 @@ def alone(side: Side, *more: str) -> Iterator[tuple[int, int]]:
     """A sentinel with one master, and `more` lines in its file: its port and pid."""
     with sandbox() as here:
         data, port = here.ports.claim(), here.ports.claim()
-        here.server(data)
+        here.spawn_server(data)
         connect_when_up(data).close()
-        child = here.sentinel(side, port, [f"sentinel monitor {MASTER} {LOOPBACK} {data} 1", *more])
+        child = here.spawn_sentinel(side.argv, port, [f"sentinel monitor {MASTER} {LOOPBACK} {data} 1", *more])
         connect_when_up(port).close()
         time.sleep(1.5)
         yield port, child.pid
@@ -39,10 +39,10 @@ def startup(side: Side, number: int) -> Sample:
     """From exec to the first answers."""
     with sandbox() as here:
         data, port = here.ports.claim(), here.ports.claim()
-        here.server(data)
+        here.spawn_server(data)
         connect_when_up(data).close()
         began = time.monotonic()
-        child = here.sentinel(side, port, [f"sentinel monitor {MASTER} {LOOPBACK} {data} 1"])
+        child = here.spawn_sentinel(side.argv, port, [f"sentinel monitor {MASTER} {LOOPBACK} {data} 1"])
         conn: Conn | None = None
         while conn is None:
             try:
@@ -164,17 +164,7 @@ def _visit(port: int, count: int, at_once: int) -> None:
                 sock.close()
 
 
-def storm(side: Side, number: int) -> Sample:
-    """2,000 at once."""
-    return _storm(side, CLIENTS)
-
-
-def great_storm(side: Side, number: int) -> Sample:
-    """10,000 at once."""
-    return _storm(side, 5 * CLIENTS)
-
-
-def _storm(side: Side, count: int) -> Sample:
+def storm(side: Side, count: int) -> Sample:
     """Connections that all come at once, ask one question each and leave."""
     _allow_descriptors(count)
     with alone(side) as (port, pid):
@@ -210,22 +200,7 @@ def _storm(side: Side, count: int) -> Sample:
         }
 
 
-def small_fan_out(side: Side, number: int) -> Sample:
-    """1,000 subscribers."""
-    return _fan_out(side, CLIENTS // 2)
-
-
-def fan_out(side: Side, number: int) -> Sample:
-    """2,000 subscribers."""
-    return _fan_out(side, CLIENTS)
-
-
-def great_fan_out(side: Side, number: int) -> Sample:
-    """5,000 subscribers."""
-    return _fan_out(side, 5 * CLIENTS // 2)
-
-
-def _fan_out(side: Side, count: int) -> Sample:
+def fan_out(side: Side, count: int) -> Sample:
     """An event for many subscribers: SENTINEL SET announces itself as +set.
 
     The times are those at which the sockets become readable. They are read afterwards, so that the sentinel is what is

@@ -10,110 +10,25 @@ files of the servers. The exit status is 1 if something was lost, copied or chan
 from __future__ import annotations
 
 import argparse
-import itertools
 import statistics
 import sys
-import threading
 import time
-from collections.abc import Callable, Iterator, Sequence
-from contextlib import ExitStack, contextmanager
+from collections.abc import Sequence
+from contextlib import ExitStack
 from pathlib import Path
 from typing import Any, Final
 
-import redis
-from attrs import Factory, define, frozen
-from redis.sentinel import Sentinel as SentinelClient
+from attrs import frozen
 
 from tests.lab.harness.servers import Flavour, redis7_missing
+from tests.lab.harness.writer import Client, RedisPyClient, Writer
 from tests.tools.bench.failovers import Group, group
-from tests.tools.bench.harness import LOOPBACK, MASTER, Conn, compile_all, packed, pairs, sides, wait_for
+from tests.tools.bench.harness import LOOPBACK, MASTER, Conn, compile_all, pairs, sides, wait_for
 
 WRITERS: Final = 4
 PERIOD_S: Final = 0.004
 """Four writers with one write in 4 ms each: 1,000 a second where the machine has time."""
 PATIENT_S: Final = 30.0
-
-
-@define
-class Writes:
-    """What some clients were told that it is written, and when."""
-
-    acknowledged: list[tuple[float, str]] = Factory(list)
-    errors: list[str] = Factory(list)
-    _ending: threading.Event = Factory(threading.Event)
-
-    @contextmanager
-    def going_on(self, *clients: Callable[[Writes, str], None]) -> Iterator[Writes]:
-        """Run the clients inside the block."""
-        threads = [
-            threading.Thread(target=client, args=(self, f"w{number}"), daemon=True)
-            for number, client in enumerate(clients)
-        ]
-        for thread in threads:
-            thread.start()
-        try:
-            yield self
-        finally:
-            self._ending.set()
-            for thread in threads:
-                thread.join(PATIENT_S)
-
-    def keys(self, name: str, period_s: float) -> Iterator[str]:
-        """The keys to write, one in each period, until the end."""
-        next_s = time.monotonic()
-        for number in itertools.count():
-            next_s = max(next_s + period_s, time.monotonic() - 5 * period_s)
-            time.sleep(max(0.0, next_s - time.monotonic()))
-            if self._ending.is_set():
-                return
-            yield f"{name}:{number}"
-
-    def note(self, key: str) -> None:
-        """The master has acknowledged this write."""
-        self.acknowledged.append((time.monotonic(), key))
-
-    def longest_gap_ms(self, since: float, until: float) -> float:
-        """The longest time without an acknowledged write that touches this time."""
-        times = [at for at, _ in sorted(self.acknowledged) if since - 1.0 <= at <= until + 1.0]
-        return 1000 * max(later - earlier for earlier, later in itertools.pairwise(times) if later >= since)
-
-
-def plain_writer(sentinel_port: int) -> Callable[[Writes, str], None]:
-    """Writes to the server that the sentinel names, and asks again when it is refused or cut off."""
-
-    def write(writes: Writes, name: str) -> None:
-        sentinel, conn = Conn(sentinel_port), None
-        for key in writes.keys(name, PERIOD_S):
-            try:
-                if conn is None:
-                    port = int(sentinel.ask("SENTINEL", "GET-MASTER-ADDR-BY-NAME", MASTER)[1])
-                    conn = Conn(port, timeout_s=15.0)
-                if (answer := conn.ask("SET", key, 1)) == "OK":
-                    writes.note(key)
-                    continue
-                writes.errors.append(str(answer))
-            except OSError as error:
-                writes.errors.append(repr(error))
-            if conn is not None:
-                conn.close()
-            conn = None
-
-    return write
-
-
-def redis_py_writer(sentinel_ports: Sequence[int]) -> Callable[[Writes, str], None]:
-    """The Sentinel class of redis-py with its defaults."""
-
-    def write(writes: Writes, name: str) -> None:
-        master: Any = SentinelClient([(LOOPBACK, port) for port in sentinel_ports]).master_for(MASTER)
-        for key in writes.keys(f"redis-py-{name}", 0.01):
-            try:
-                if master.set(key, 1):
-                    writes.note(key)
-            except (redis.RedisError, OSError) as error:
-                writes.errors.append(repr(error))
-
-    return write
 
 
 @frozen(kw_only=True)
@@ -159,10 +74,11 @@ def measure(name: str, program: str, moves: int) -> Found:
         for conn in conns.values():
             conn.ask("CONFIG", "REWRITE")  # each switch does it, and it sorts the file
         full, before = _full_copies(conns), _traces(them, conns)
-        writers = [plain_writer(them.sentinel_ports[number % 3]) for number in range(WRITERS)]
+        sentinels = [(LOOPBACK, port) for port in them.sentinel_ports]
+        clients = [Client([sentinels[number % 3]], PERIOD_S, timeout_s=15.0) for number in range(WRITERS)]
         gaps, redis_py, refused = list[float](), list[float](), list[str]()
-        with Writes().going_on(*writers) as writes, Writes().going_on(redis_py_writer(them.sentinel_ports)) as others:
-            wait_for(lambda: len(writes.acknowledged) > 1000 and len(others.acknowledged) > 50, "the writers write")
+        with Writer(clients=clients) as writes, Writer(clients=[RedisPyClient(sentinels, 0.01, None)]) as others:
+            wait_for(lambda: writes.more_than(1000) and others.more_than(50), "the writers write")
             for number in range(moves):
                 # The last move brings the master back, so that the files can be compared.
                 to = them.data_ports[(number + 1) % 3 if number < moves - 1 else 0]
@@ -172,18 +88,17 @@ def measure(name: str, program: str, moves: int) -> Found:
                     refused.append(str(answer))
                 until = time.monotonic()
                 time.sleep(0.5)
-                gaps.append(writes.longest_gap_ms(since, until))
-                redis_py.append(others.longest_gap_ms(since, until))
+                gaps.append(1000 * max(writes.gaps(since, until + 1.0)))
+                redis_py.append(1000 * max(others.gaps(since, until + 1.0)))
         them.wait_acquainted()
         wait_for(lambda: them.address() == them.data_ports[0], "the master is back")
-        now = conns[them.data_ports[0]] = Conn(them.data_ports[0], timeout_s=PATIENT_S)
-        keys = [key for _, key in (*writes.acknowledged, *others.acknowledged)]
-        conns |= {port: Conn(port) for port in them.data_ports[1:]}
+        master = them.server(them.data_ports[0])
+        conns = {port: Conn(port) for port in them.data_ports}
         after = _traces(them, conns)
         return Found(
             server=name,
-            writes=len(keys),
-            lost=_missing(now, keys),
+            writes=len(writes.writes) + len(others.writes),
+            lost=len(writes.lost_on(master)) + len(others.lost_on(master)),
             gaps_ms=tuple(gaps),
             redis_py_ms=tuple(redis_py),
             full_copies=_full_copies(conns) - full,
@@ -201,16 +116,6 @@ def _move(them: Group, number: int, to: int) -> Any:
         conn.close()
 
 
-def _missing(conn: Conn, keys: Sequence[str]) -> int:
-    """How many of the keys are not there."""
-    missing = 0
-    for start in range(0, len(keys), 500):
-        batch = keys[start : start + 500]
-        conn.sock.sendall(b"".join(packed("EXISTS", key) for key in batch))
-        missing += sum(conn.read() != 1 for _ in batch)
-    return missing
-
-
 def _full_copies(conns: dict[int, Conn]) -> int:
     """How many full copies of their data the servers have sent."""
     stats = [conn.ask("INFO", "stats") for conn in conns.values()]
@@ -222,7 +127,7 @@ def _traces(them: Group, conns: dict[int, Conn]) -> frozenset[str]:
     found = set()
     for port, conn in conns.items():
         found.add(f"{port} priority {pairs(conn.ask('CONFIG', 'GET', '*-priority'))}")
-        lines = Path(them.sandbox.directory, f"server{port}.conf").read_text().splitlines()
+        lines = them.server(port).conf().splitlines()
         found |= {f"{port} {line}" for line in lines if line and not line.startswith(("#", "replicaof", "slaveof"))}
     return frozenset(found)
 

@@ -17,6 +17,7 @@ from typing import Final
 from attrs import define
 
 from tests.lab.harness.processes import Child
+from tests.lab.harness.waiting import Wrong
 from tests.tools.bench.harness import LOOPBACK, MASTER, connect_when_up, cpu_s, rss_kib, sandbox, sides, wait_for
 from tests.tools.fuzz.healthy_client import USER_LINE, Hang, HealthyClient
 from tests.tools.fuzz.recording import read
@@ -42,7 +43,7 @@ def fuzz_port(seconds: float, seed: int, cores: float) -> int:
                 throttle.rest()
             traffic.close()
             health.settle()
-        except (Hang, OSError, TimeoutError) as error:
+        except (Hang, OSError, Wrong) as error:
             print(f"after {health.elapsed_s:.0f} s: {error!r}\n{child.output()[-8000:]}", file=sys.stderr)
             print(f"kept as {traffic.recording.keep()}", file=sys.stderr)
             return 1
@@ -93,9 +94,9 @@ def _deployment() -> Iterator[tuple[Child, HealthyClient]]:
     ours = sides((), ("valkey", "redis7"))[0]
     with sandbox() as here:
         server, port = here.ports.claim(), here.ports.claim()
-        here.server(server)
+        here.spawn_server(server)
         lines = [f"sentinel monitor {MASTER} {LOOPBACK} {server} 1", "timeout 20", "maxclients 200", USER_LINE]
-        child = here.sentinel(ours, port, lines)
+        child = here.spawn_sentinel(ours.argv, port, lines)
         conn = connect_when_up(port)
         wait_for(lambda: conn.ask("SENTINEL", "CKQUORUM", MASTER)[0:2] == "OK", "the master is watched")
         conn.close()

@@ -1,58 +1,39 @@
-"""``python -m tests.lab.situations``: what operators read on each of three hosts while something is wrong.
+"""What operators read on each of three hosts while something is wrong.
 
-As root, and in network namespaces of its own. Ends with status 1 if `trio-sentinel status` says different things on
-different hosts, or not what the table (`table.py`) has. All that the commands said is kept for reading.
+Ends with status 1 if `trio-sentinel status` says different things on different hosts, or not what the table
+(`table.py`) has. All that the commands said is kept for reading.
 """
 
 from __future__ import annotations
 
 import argparse
-import os
 import re
-import signal
-import subprocess
-import sys
 import time
 from collections.abc import Mapping
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from tests.lab.harness.hosts import hosts_missing
 from tests.lab.harness.processes import NO_ANSWER
-from tests.lab.harness.servers import Flavour
+from tests.lab.harness.waiting import Wrong
 from tests.lab.situations.scene import Page, Scene, open_scene
 from tests.lab.situations.table import TABLE, Situation
 
-INSIDE = "TRIO_SENTINEL_SITUATIONS_INSIDE"
-HOME = Path("/run/situations")
 CALM_S = 3.0
 """What is right must be said again after this time."""
 
 
-def main() -> int:
-    """Try the situations that are wanted; 1 if something is wrong, 2 if they cannot be tried."""
-    options = _options()
-    if os.environ.pop(INSIDE, None) is None:
-        if missing := hosts_missing():
-            print(f"This needs several hosts: {missing}", file=sys.stderr)
-            return 2
-        os.environ[INSIDE] = "yes"
-        spaces = ["--net", "--mount", "--pid", "--fork", "--kill-child", "--mount-proc"]
-        os.execvp("unshare", ["unshare", *spaces, sys.executable, "-m", "tests.lab.situations", *sys.argv[1:]])
-    for number in (signal.SIGINT, signal.SIGTERM):  # the end of the first process of a namespace ends all others
-        signal.signal(number, lambda number, _: os._exit(128 + number))
-    subprocess.run(["mount", "-t", "tmpfs", "tmpfs", "/run"], check=True)
-    HOME.mkdir()
+def run(options: argparse.Namespace) -> int:
+    """Try the situations that are wanted; 1 if something is wrong."""
     options.pages.mkdir(parents=True, exist_ok=True)
     wanted = [one for one in TABLE if not options.names or one.name in options.names]
     wrong = 0
     for one in wanted:
         try:
-            with open_scene(HOME / one.name, Flavour(options.servers).binary) as scene:
+            with open_scene(options.directory / one.name, options.servers) as scene:
                 one.make(scene)
                 found = _settle(scene, one, options.limit)
                 (options.pages / f"{one.name}.txt").write_text(_all_pages(scene, one))
-        except (*NO_ANSWER, TimeoutError) as error:
+        except (*NO_ANSWER, Wrong) as error:
             found = [f"It could not be made: {error!r}"]
         wrong += bool(found)
         print(f"{'WRONG' if found else 'right'}  {one.name}: {one.what}", *found, sep="\n         ", flush=True)
@@ -60,20 +41,17 @@ def main() -> int:
     return int(wrong > 0)
 
 
-def _options() -> argparse.Namespace:
-    names = "\n".join(f"  {one.name:36}{one.what}" for one in TABLE)
-    kind = argparse.RawDescriptionHelpFormatter
-    parser = argparse.ArgumentParser(
-        prog="python -m tests.lab.situations", description=__doc__, epilog=names, formatter_class=kind
-    )
-    parser.add_argument("names", nargs="*", metavar="NAME", help="only these (default: all)")
-    parser.add_argument("--servers", default="valkey-9.1", choices=[one.value for one in Flavour])
+def add_options(parser: argparse.ArgumentParser) -> None:
+    parser.epilog = "\n".join(f"  {one.name:36}{one.what}" for one in TABLE)
+    parser.add_argument("names", nargs="*", type=_known, metavar="NAME", help="only these (default: all)")
     parser.add_argument("--pages", type=Path, default=Path("build/situations"), help="the folder (default %(default)s)")
     parser.add_argument("--limit", type=float, default=45.0, help="seconds until all hosts must be right (%(default)s)")
-    options = parser.parse_args()
-    if unknown := set(options.names) - {one.name for one in TABLE}:
-        parser.error(f"There is no situation {', '.join(sorted(unknown))}")
-    return options
+
+
+def _known(name: str) -> str:
+    if name not in {one.name for one in TABLE}:
+        raise argparse.ArgumentTypeError(f"there is no situation {name}")
+    return name
 
 
 def _settle(scene: Scene, one: Situation, limit_s: float) -> list[str]:
@@ -130,7 +108,3 @@ def _all_pages(scene: Scene, one: Situation) -> str:
         log = (scene[name].directory / "sentinel.log").read_text(errors="replace").splitlines()
         parts.append(f"##### {name}: the end of its log\n\n" + "\n".join(log[-25:]))
     return "\n\n".join(parts) + "\n"
-
-
-if __name__ == "__main__":
-    sys.exit(main())

@@ -1,4 +1,4 @@
-"""``python -m tests.sim.pairs``: one simulated run for each pair of faults, in which these two happen all the time.
+"""``python -m tests.tools.pairs``: one simulated run for each pair of faults, in which these two happen all the time.
 
 A run of `trio-sentinel simulate` has some twenty kinds of faults, so two particular ones seldom meet within the same
 second. The exit status is 1 when a property was broken.
@@ -62,7 +62,7 @@ def finding(options: Options) -> str | None:
 
 def main() -> int:
     """Do what the command line says; returns the exit status."""
-    parser = argparse.ArgumentParser(prog="python -m tests.sim.pairs", description=__doc__)
+    parser = argparse.ArgumentParser(prog="python -m tests.tools.pairs", description=__doc__)
     parser.add_argument("--seed", type=int, default=0, help="of the first pair (0)")
     parser.add_argument("--jobs", type=int, default=os.cpu_count() or 1, help="processes")
     words = parser.parse_args()

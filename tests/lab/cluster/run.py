@@ -1,5 +1,4 @@
-"""Installs the Helm chart in a Kubernetes on this machine, and lets things happen to it: ``python -m
-tests.lab.cluster``.
+"""Installs the Helm chart in a Kubernetes on this machine, and lets things happen to it.
 
 It needs root, micromamba, apt, nft, and cgroups of version 1; README.md has more.
 """
@@ -7,7 +6,6 @@ It needs root, micromamba, apt, nft, and cgroups of version 1; README.md has mor
 from __future__ import annotations
 
 import argparse
-import sys
 import time
 from pathlib import Path
 from statistics import median
@@ -21,9 +19,7 @@ FIRST_WRITE_S = 120
 WAYS = ("service", "sentinels")
 
 
-def main(words: list[str]) -> int:
-    """Returns 1 if a write was lost, or if two masters took writes."""
-    parser = argparse.ArgumentParser(prog="python -m tests.lab.cluster", description=__doc__)
+def add_options(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("events", nargs="*", default=USUAL, metavar="EVENT", help=f"{', '.join(EVENTS)}, or none")
     parser.add_argument("--times", type=int, default=1, help="how often each of them happens (default: 1)")
     parser.add_argument("--dir", default="/tmp/trio-sentinel-cluster", help="where packages and the cluster are kept")
@@ -31,7 +27,10 @@ def main(words: list[str]) -> int:
     parser.add_argument("--nodes", type=int, choices=(1, 2), default=1, help="'drain' needs 2 (default: 1)")
     parser.add_argument("--set", metavar="VALUES", default="", help="values of the chart, as for helm")
     parser.add_argument("--cache", action="store_true", help="names of pods lead to old addresses for up to 30 s")
-    given = parser.parse_args(words)
+
+
+def run(given: argparse.Namespace) -> int:
+    """Returns 1 if a write was lost, or if two masters took writes."""
     try:
         with open_cluster(Path(given.dir), nodes=given.nodes, keep=given.keep, cache=given.cache) as cluster:
             return _measure(cluster, [name for name in given.events if name != "none"], given.times, given.set)
@@ -64,7 +63,3 @@ def _told(found: dict[str, Any]) -> str:
     ]
     masters = " > ".join(name.removeprefix("shop-") for name in found["masters"])
     return f"{found['event']:18} {'; '.join(ways)}; {masters}; two masters {found['two_masters_s']:.1f} s"
-
-
-if __name__ == "__main__":
-    sys.exit(main(sys.argv[1:]))

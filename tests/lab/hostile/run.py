@@ -1,4 +1,4 @@
-"""``python -m tests.lab.hostile``: the figures of a deployment left alone, and under attack, as a table."""
+"""The figures of a deployment left alone, and under attack, as a table."""
 
 from __future__ import annotations
 
@@ -11,9 +11,8 @@ from tests.lab.hostile.under_attack import Figures, measure_under_attack
 from tests.tools.bench.harness import sides
 
 
-def main() -> int:
+def run(options: argparse.Namespace) -> int:
     """Measure and print. Fails when a promise is broken, never because something was slow."""
-    options = _options()
     for side in sides((), options.without):
         found: dict[int, list[Figures]] = {0: [], options.connections: []}
         for connections in [0, options.connections] * options.samples:
@@ -26,14 +25,8 @@ def main() -> int:
     return 0
 
 
-def _options() -> argparse.Namespace:
-    parser = argparse.ArgumentParser(prog="python -m tests.lab.hostile", description=__doc__)
+def add_options(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--connections", type=int, default=500, help="hostile connections in all (default %(default)s)")
     parser.add_argument("--seconds", type=float, default=20.0, help="length of the attack before the master dies")
     parser.add_argument("--samples", type=int, default=1, help="so many of each")
     parser.add_argument("--without", nargs="*", default=["valkey", "redis7"], help="leave out (default: stock)")
-    return parser.parse_args()
-
-
-if __name__ == "__main__":
-    sys.exit(main())

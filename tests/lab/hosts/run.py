@@ -1,31 +1,26 @@
-"""``python -m tests.lab.hosts``: random faults on real servers and sentinels, then the verdict. Status 1 if it is bad.
-
-As root, and in network namespaces of its own: whatever happens, nothing remains of it but the timeline.
-"""
+"""Random faults on real servers and sentinels, then a verdict and a timeline."""
 
 from __future__ import annotations
 
 import argparse
 import random
-import sys
 import time
-from itertools import count
 from pathlib import Path
 
 import trio
+from attrs import evolve
 
-from tests.lab.harness.hosts import enter_own_namespaces
+from tests.lab.harness.lab import open_lab
+from tests.lab.harness.machines import SENTINEL_PORT, SERVER_PORT, Machine
 from tests.lab.harness.sentinels import Kind
-from tests.lab.harness.servers import Flavour
+from tests.lab.harness.writer import Client, Writer
 from tests.lab.hosts.faults import KINDS, configure, hurt, plan
 from tests.lab.hosts.records import Records
-from tests.lab.hosts.site import Site, open_site
+from tests.lab.hosts.site import Site, start_site
 from tests.lab.hosts.timeline import describe, timeline
 from tests.lab.hosts.verdict import Verdict, judge
 from tests.lab.hosts.watching import agreement, watch
-from tests.lab.hosts.writing import write
 
-HOME = Path("/run/hosts")
 START_S = 60.0
 REPLACED_S = 5.0
 """A replaced master that a majority of sentinels reaches takes writes no longer than this."""
@@ -33,16 +28,14 @@ CALM_S = 3.0
 """At the end all agree for so long."""
 
 
-def main() -> int:
-    """Run; 1 for a bad verdict, 2 if there is none."""
-    options = _options()
-    enter_own_namespaces("tests.lab.hosts")
-    HOME.mkdir()
+def run(options: argparse.Namespace) -> int:
+    """1 for a bad verdict."""
     seed = random.SystemRandom().randrange(10_000) if options.seed is None else options.seed
-    print(f"seed {seed}, {options.seconds:g} s of faults, {options.servers}", flush=True)
+    print(f"seed {seed}, {options.seconds:g} s of faults, {options.servers.value}", flush=True)
     settings = [f"down-after-milliseconds {options.down_after}", f"failover-timeout {options.failover_timeout}"]
     kinds = [*(Kind(name) for name in options.sentinels.split(",")), *[None] * options.replicas]
-    with open_site(HOME, Flavour(options.servers).binary, options.copy_delay, kinds, settings) as site:
+    with open_lab(options.directory) as lab:
+        site = start_site(lab, options.servers, options.copy_delay, kinds, settings)
         records = Records(tuple(site.machines), tuple(machine.name for machine in site.voters), changes=site.changes)
         records.settled_s *= 3 if options.patient else 1
         verdict, settled_s = trio.run(_run, site, records, seed, options)
@@ -52,18 +45,15 @@ def main() -> int:
     bad = tell(verdict, settled_s, records, None if options.patient else options.down_after / 1000 + options.bound)
     print(f"the timeline is in {path}")
     if bad:
-        print(
-            f"again: python -m tests.lab.hosts --seed {seed} --seconds {options.seconds:g} --servers {options.servers}"
-        )
+        again = f"hosts --seed {seed} --seconds {options.seconds:g} --servers {options.servers.value}"
+        print(f"again: make lab ARGS='{again}'")
     return int(bad)
 
 
-def _options() -> argparse.Namespace:
-    parser = argparse.ArgumentParser(prog="python -m tests.lab.hosts", description=__doc__)
+def add_options(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--seed", type=int, help="of the plan of faults (default: any)")
     parser.add_argument("--seconds", type=float, default=300.0, help="how long faults begin (default %(default)s)")
     parser.add_argument("--faults", default="", help=f"only these, with commas: {', '.join(KINDS)}")
-    parser.add_argument("--servers", default="valkey-9.1", choices=[one.value for one in Flavour])
     parser.add_argument("--sentinels", default="ours,ours,ours", help="the kind on each host: ours, valkey or redis7")
     parser.add_argument("--replicas", type=int, default=0, help="further hosts, with a replica and no sentinel")
     parser.add_argument("--down-after", type=int, default=3000, help="milliseconds (default %(default)s)")
@@ -73,7 +63,6 @@ def _options() -> argparse.Namespace:
     parser.add_argument("--bound", type=float, default=30.0, help="seconds without a master beyond --down-after")
     parser.add_argument("--patient", action="store_true", help="for busy machines: times are told, but do not count")
     parser.add_argument("--timeline", default="build/hosts/seed-{seed}.txt", help="the file (default %(default)s)")
-    return parser.parse_args()
 
 
 async def _run(site: Site, records: Records, seed: int, options: argparse.Namespace) -> tuple[Verdict, float]:
@@ -83,18 +72,22 @@ async def _run(site: Site, records: Records, seed: int, options: argparse.Namesp
         if await _settle(site, records, START_S) is None:
             raise SystemExit("The sentinels and servers do not find each other: is this machine too busy?")
         await configure(site, "repl-diskless-sync-delay", options.copy_delay)
-        async with trio.open_nursery() as clients:
-            numbers = count()
-            for machine in site.machines.values():
-                clients.start_soon(write, site, machine, numbers, records)
+        with Writer(clients=[_client(site, machine) for machine in site.machines.values()], clock=time.time) as writer:
             await hurt(site, records, planned)
             healed_at = time.time()
             master = await _settle(site, records, options.settle)
             settled_s = time.time() - healed_at
-            clients.cancel_scope.cancel()
         await trio.sleep(1.0)  # until the last look has the last write
         watching.cancel_scope.cancel()
+    names = {f"{machine.address}:{SERVER_PORT}": machine.name for machine in site.machines.values()}
+    records.writes = [evolve(one, server=names[one.server]) for one in sorted(writer.writes, key=lambda one: one.at)]
     return judge(records, master), settled_s
+
+
+def _client(site: Site, home: Machine) -> Client:
+    """A client on this host, which asks the local sentinel first. Every second write is followed by WAIT."""
+    sentinels = [(one.address, SENTINEL_PORT) for one in sorted(site.voters, key=lambda one: one is not home)]
+    return Client(sentinels, 0.04, machine=home, wait=(1, 200), wait_every=2, bitmap=True)
 
 
 async def _settle(site: Site, records: Records, limit_s: float) -> str | None:
@@ -137,7 +130,3 @@ def tell(verdict: Verdict, settled_s: float, records: Records, bound_s: float | 
         print("WRONG:", text)
     print("verdict:", "bad" if found else "good")
     return bool(found)
-
-
-if __name__ == "__main__":
-    sys.exit(main())

@@ -1,0 +1,91 @@
+"""``make lab ARGS='SCENARIO ...'``: run a scenario with real servers. Status 1 if it finds something wrong, 2 if it
+cannot run here.
+
+A scenario is a module with ``add_options(parser)`` and ``run(options)``, which returns the status or raises `Wrong`.
+One that needs hosts runs as root in namespaces of its own, so no host, process or mount outlives it. It also gets the
+options `servers` (a `Flavour`) and `directory` (empty, in memory).
+"""
+
+from __future__ import annotations
+
+import argparse
+import importlib
+import os
+import shutil
+import signal
+import subprocess
+import sys
+from pathlib import Path
+from typing import NamedTuple
+
+from tests.lab.harness.machines import hosts_missing
+from tests.lab.harness.servers import Flavour
+from tests.lab.harness.waiting import Wrong
+
+INSIDE = "TRIO_SENTINEL_INSIDE"
+
+
+class Scenario(NamedTuple):
+    module: str
+    summary: str
+    needs_hosts: bool = True
+
+
+SCENARIOS = {
+    "hosts": Scenario("hosts.run", "as root: five minutes of random faults on three hosts, then a verdict"),
+    "situations": Scenario(
+        "situations.run", "as root: what operators read on three hosts, from a partition to a full disk"
+    ),
+    "swap": Scenario("moves.swapping", "as root: two deployments swap their addresses for ten minutes"),
+    "replace": Scenario("moves.replacing", "as root: all machines of a deployment are replaced while a client writes"),
+    "cluster": Scenario("cluster.run", "as root: the Helm chart in a real Kubernetes on this machine", False),
+    "hostile": Scenario("hostile.run", "a deployment with and without 500 hostile connections", False),
+    "strangers": Scenario("hostile.strangers", "failover time under each attack of unauthenticated peers", False),
+}
+
+
+def main(words: list[str]) -> int:
+    if not words or words[0] not in SCENARIOS:
+        print("make lab ARGS='SCENARIO [--help]'")
+        print(*(f"  {name:12}{scenario.summary}" for name, scenario in SCENARIOS.items()), sep="\n")
+        return 0 if words in ([], ["--help"], ["-h"]) else 2
+    name, scenario = words[0], SCENARIOS[words[0]]
+    module = importlib.import_module(f"tests.lab.{scenario.module}")
+    parser = argparse.ArgumentParser(
+        f"python -m tests.lab {name}", description=module.__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
+    )
+    module.add_options(parser)
+    if not scenario.needs_hosts:
+        return module.run(parser.parse_args(words[1:]))
+    flavours = ", ".join(one.value for one in Flavour)
+    parser.add_argument("--servers", type=Flavour, default=Flavour.VALKEY9, help=f"{flavours} (default: the first)")
+    options = parser.parse_args(words[1:])
+    _enter_own_namespaces(words)
+    options.directory = Path("/run") / name
+    options.directory.mkdir()
+    try:
+        return module.run(options)
+    except Wrong as wrong:
+        logs = Path("build") / name / "logs"
+        shutil.rmtree(logs, ignore_errors=True)
+        shutil.copytree(options.directory, logs, ignore=shutil.ignore_patterns("*.sock"))
+        print(f"WRONG: {wrong}\nverdict: bad; the logs are in {logs}")
+        return 1
+
+
+def _enter_own_namespaces(words: list[str]) -> None:
+    """Start this program again as the first process of new namespaces, and return there."""
+    if os.environ.pop(INSIDE, None) is None:
+        if missing := hosts_missing():
+            print(f"This needs several hosts: {missing}", file=sys.stderr)
+            sys.exit(2)
+        os.environ[INSIDE] = "yes"
+        spaces = ["--net", "--mount", "--pid", "--fork", "--kill-child", "--mount-proc"]
+        os.execvp("unshare", ["unshare", *spaces, sys.executable, "-m", "tests.lab", *words])
+    for number in (signal.SIGINT, signal.SIGTERM):  # the end of the first process of a namespace ends all others
+        signal.signal(number, lambda number, _: os._exit(128 + number))
+    subprocess.run(["mount", "-t", "tmpfs", "tmpfs", "/run"], check=True)  # memory that only these processes see
+
+
+if __name__ == "__main__":
+    sys.exit(main(sys.argv[1:]))

@@ -1,0 +1,173 @@
+"""Machines with addresses of their own: network namespaces on one bridge. Nothing outside of them is touched."""
+
+from __future__ import annotations
+
+import ctypes
+import os
+import shutil
+import subprocess
+from collections.abc import Iterator, Sequence
+from contextlib import closing, contextmanager
+from pathlib import Path
+from typing import Any
+
+from attrs import define, field
+
+from tests.lab.harness.connection import Conn
+from tests.lab.harness.processes import ANSWER_SECONDS, Child, Command
+from tests.lab.harness.sentinels import Kind, Sentinel
+from tests.lab.harness.servers import DataServer, Flavour
+
+SERVER_PORT, SENTINEL_PORT = 6379, 26379
+NOBODY = "02:00:00:00:00:01"
+"""A MAC address that no machine has. Packets to it vanish without an error, as in a network partition."""
+_CLONE_NEWNET = 0x40000000
+_LIBC = ctypes.CDLL(None, use_errno=True)
+
+
+def hosts_missing() -> str | None:
+    """Why there can be no such machines here; None when there can."""
+    if shutil.which("ip") is None:
+        return "ip is not installed (Debian: apt-get install iproute2)"
+    if os.geteuid() != 0:
+        return "only root may make network namespaces"
+    name = f"ts-{os.getpid()}-try"
+    made = subprocess.run(["ip", "netns", "add", name], capture_output=True, text=True, check=False)
+    if made.returncode != 0:
+        return f"network namespaces cannot be made: {made.stderr.strip()}"
+    subprocess.run(["ip", "netns", "delete", name], check=True)
+    return None
+
+
+@define(eq=False)
+class Machine:
+    """One host, with at most one server and one sentinel. Their clients work whatever happens to the network."""
+
+    name: str
+    namespace: str
+    address: str
+    directory: Path
+    server: DataServer | None = None
+    sentinel: Sentinel | None = None
+    children: list[Child] = field(factory=list)
+    """All of its processes."""
+
+    def __str__(self) -> str:
+        return f"{self.name} ({self.address})"
+
+    # -- processes
+
+    def command(self, *words: str) -> list[str]:
+        """The command line that runs `words` here."""
+        return ["ip", "netns", "exec", self.namespace, *words]
+
+    def add_server(self, flavour: Flavour, *lines: str, command: Command | None = None) -> DataServer:
+        """Configure its server; `spawn` starts it."""
+        self.server = DataServer(
+            f"server {self.name}", flavour, port=SERVER_PORT, lines=lines, **self._place(command or flavour.command)
+        )
+        self.children.append(self.server)
+        return self.server
+
+    def add_sentinel(self, kind: Kind, *lines: str, command: Command | None = None) -> Sentinel:
+        """Configure its sentinel; `spawn` starts it, with the default periods."""
+        self.sentinel = Sentinel(
+            f"sentinel {self.name}",
+            kind,
+            port=SENTINEL_PORT,
+            monitors=(),
+            lines=lines,
+            **self._place(command or kind.command),
+        )
+        self.children.append(self.sentinel)
+        return self.sentinel
+
+    def _place(self, command: Command) -> dict[str, Any]:
+        return {"directory": self.directory, "host": self.address, "command": lambda conf: self.command(*command(conf))}
+
+    def run(self, name: str, *words: str, **environment: str) -> Child:
+        """Start any other program."""
+        child = Child(
+            f"{name} {self.name}", self.command(*words), out_path=self.directory / f"{name}.out", cwd=self.directory
+        )
+        child.environment |= environment
+        self.children.append(child)
+        child.spawn()
+        return child
+
+    # -- the network
+
+    @contextmanager
+    def inside(self) -> Iterator[None]:
+        """Sockets that this thread creates in the block belong to this machine. Nothing may await here."""
+        with open("/proc/thread-self/ns/net") as home, open(f"/run/netns/{self.namespace}") as there:
+            _enter(there.fileno())
+            try:
+                yield
+            finally:
+                _enter(home.fileno())
+
+    def ask(self, address: str, port: int, *words: str) -> Any:
+        """The reply that a client on this machine gets over the network, as in `Conn.ask`."""
+        with self.inside(), closing(Conn(port, address, ANSWER_SECONDS)) as conn:
+            return conn.ask(*words)
+
+    def block(self, other: Machine) -> None:
+        """Drop what it sends to `other`. The other direction is not affected."""
+        self._ip(f"neighbour replace {other.address} lladdr {NOBODY} nud permanent dev eth0")
+
+    def unblock(self, other: Machine) -> None:
+        self._ip(f"neighbour delete {other.address} dev eth0")
+
+    def unplug(self) -> None:
+        """Take its address away."""
+        self._ip("link set eth0 down")
+        self._ip("address flush dev eth0")
+
+    def plug_in(self, address: str) -> None:
+        """Give it this address, and announce that to its neighbours."""
+        self.address = address
+        self._ip(f"address add {address}/24 dev eth0")
+        with self.inside():
+            Path("/proc/sys/net/ipv4/conf/eth0/arp_notify").write_text("1")
+        self._ip("link set eth0 up")
+
+    def _ip(self, words: str) -> None:
+        _ip(f"-n {self.namespace} {words}")
+
+
+def _ip(words: str) -> None:
+    subprocess.run(["ip", *words.split()], check=True)
+
+
+def _enter(namespace: int) -> None:
+    if _LIBC.setns(namespace, _CLONE_NEWNET) != 0:
+        raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()))
+
+
+@contextmanager
+def open_machines(directory: Path, names: Sequence[str]) -> Iterator[list[Machine]]:
+    """A machine for each name, at 10.0.0.1, 10.0.0.2 and so on. They and their processes end with the block."""
+    bridge = f"ts-{os.getpid()}-bridge"
+    machines = [
+        Machine(name, f"ts-{os.getpid()}-{n}", f"10.0.0.{n}", directory / name) for n, name in enumerate(names, 1)
+    ]
+    try:
+        _ip(f"netns add {bridge}")
+        _ip(f"-n {bridge} link add bridge type bridge")
+        _ip(f"-n {bridge} link set bridge up")
+        for number, machine in enumerate(machines):
+            machine.directory.mkdir(exist_ok=True)
+            _ip(f"netns add {machine.namespace}")
+            _ip(f"-n {machine.namespace} link add eth0 type veth peer name port{number} netns {bridge}")
+            _ip(f"-n {bridge} link set port{number} master bridge up")
+            _ip(f"-n {machine.namespace} address add {machine.address}/24 dev eth0")
+            _ip(f"-n {machine.namespace} link set eth0 up")
+            _ip(f"-n {machine.namespace} link set lo up")
+        yield machines
+    finally:
+        for machine in machines:
+            for child in machine.children:
+                child.clean_up()
+        for namespace in (bridge, *(machine.namespace for machine in machines)):
+            subprocess.run(["ip", "netns", "delete", namespace], capture_output=True, check=False)

@@ -1,0 +1,57 @@
+"""A short run of the scenarios on several hosts. ``make lab`` runs them for longer, and also judges time."""
+
+from __future__ import annotations
+
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+from tests.lab.__main__ import SCENARIOS, main
+from tests.lab.harness.machines import hosts_missing
+from tests.lab.harness.processes import REPOSITORY, read_text
+
+
+def run(words: str, *more: str, limit_s: float = 600, story: Path | None = None) -> None:
+    """Run a scenario, which must find nothing wrong. `story` is a file to show if it does."""
+    if missing := hosts_missing():
+        pytest.skip(f"left out: several hosts, because {missing}")
+    command = [sys.executable, "-m", "tests.lab", *words.split(), *more]
+    done = subprocess.run(command, cwd=REPOSITORY, capture_output=True, text=True, timeout=limit_s, check=False)
+    assert done.returncode == 0, f"{done.stdout}{done.stderr}\n{read_text(story) if story else ''}"
+
+
+@pytest.mark.parametrize("name", SCENARIOS)
+def test_each_scenario_has_help(name: str, capsys: pytest.CaptureFixture[str]) -> None:
+    with pytest.raises(SystemExit, match="0"):
+        main([name, "--help"])
+    assert f"tests.lab {name}" in capsys.readouterr().out
+
+
+@pytest.mark.real
+@pytest.mark.slow
+def test_all_agree_after_random_faults_and_no_write_is_lost_that_a_replica_had(tmp_path: Path) -> None:
+    """The first host is lost for a moment, two operators request a failover, and the master restarts with an old file.
+    The copy delay gives a busy machine more time to promote a replica before that copies the old data."""
+    story = tmp_path / "timeline.txt"
+    words = "hosts --seed 204526 --seconds 14 --patient --copy-delay 15 --settle 200"
+    run(words, "--timeline", str(story), limit_s=280, story=story)
+
+
+@pytest.mark.real
+@pytest.mark.slow
+def test_two_deployments_that_swap_addresses_never_get_data_or_orders_of_each_other() -> None:
+    run("swap --seed 1 --seconds 25")
+
+
+@pytest.mark.real
+@pytest.mark.slow
+def test_machines_are_replaced_while_their_names_stay_and_nobody_who_is_gone_is_listed() -> None:
+    run("replace --by name --pause 0")
+
+
+@pytest.mark.real
+@pytest.mark.slow
+def test_a_cut_line_is_told_in_the_same_words_on_three_hosts(tmp_path: Path) -> None:
+    run("situations line-of-master-cut --limit 240", "--pages", str(tmp_path), limit_s=400)

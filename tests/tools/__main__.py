@@ -1,0 +1,16 @@
+"""make tool ARGS='TOOL [--help]'
+
+fuzz               feed mutated input to every parser, or to a live port
+mutants            inject small bugs into the product, and show those that no test notices
+pairs              simulate each pair of faults once, with both happening all the time
+fresh              `make test` with the newest versions of all packages
+bench.together     CPU at rest, all programs at the same time
+bench.growth       how the cost of an operation grows with masters and replicas
+bench.clients      what client libraries notice of a failover
+bench.reading      what a reader notices when its replica is lost
+bench.switchovers  planned switchovers under 1,000 writes a second
+bench.serving      as root: server restarts with and without `serve`
+bench.simulator    the speed of the simulator
+"""
+
+print(__doc__, end="")
