@@ -1,4 +1,5 @@
-"""Writes docs/reference.md from the docstrings of the public names: ``python -m tests.project.reference``."""
+"""Writes docs/reference.md from the docstrings of the public names and the declarations of the operator commands:
+``python -m tests.project.reference``."""
 
 from __future__ import annotations
 
@@ -14,15 +15,18 @@ from types import ModuleType
 from typing import Any, Final
 
 import trio_sentinel
+from trio_sentinel.wire.operator.commands import OPERATOR_COMMANDS
+from trio_sentinel.wire.operator.declaration import Argument, OperatorCommand
 
 PAGE: Final = Path(__file__).parents[2] / "docs" / "reference.md"
 HEAD: Final = """\
-# The library, name by name
+# Reference: the library and the operator commands
 
 All names that `trio_sentinel`, `trio_sentinel.testing` and `trio_sentinel.sim` have for programs, and the classes of
 what they return. [library.md](library.md) shows how they belong together. Times are in milliseconds where the name ends
-in `_ms`, else in seconds. The last part only says what its classes are: `help(trio_sentinel.sim.Options)` has the rest.
-`python -m tests.project.reference` makes this page from the docstrings.
+in `_ms`, else in seconds. The part on the search only says what its classes are: `help(trio_sentinel.sim.Options)` has
+the rest. The [operator commands](#operator-commands) are at the end.
+`python -m tests.project.reference` makes this page from the source.
 """
 SECTIONS: Final = {
     "Run a sentinel": """
@@ -235,6 +239,34 @@ def part(title: str, entries: Iterable[str]) -> str:
     return "\n\n".join([f"## {title}", *large, *(["### Others"] if large and small else []), small]).rstrip() + "\n"
 
 
+COMMANDS_HEAD: Final = """\
+## Operator commands
+
+RESP, the command line and the methods of `Sentinel` check these arguments with the same code. Options may come in any
+order. A timeout is in milliseconds over RESP and in seconds elsewhere. A length without a unit is in seconds over RESP,
+and refused on the command line. [operations.md](operations.md) says when to use each command.
+"""
+
+
+def typed(argument: Argument) -> str:
+    """An argument as it is written on the command line."""
+    return f"{argument.flag} {argument.type.metavar}".strip()
+
+
+def operator_command(command: OperatorCommand) -> str:
+    """Its forms in RESP and on the command line, and a row for each argument."""
+    words = [f"[{one.form}]" if one.optional else one.form for one in command.positional]
+    words += [command.marker, *(f"[{one.form}]" for one in command.options.values())]
+    forms = [" ".join(filter(None, ["    SENTINEL", command.name.upper(), *words]))]
+    if command.action is not None:
+        words = [f"[{typed(one)}]" if one.token else typed(one) for one in command.arguments]
+        forms.append(" ".join(["    trio-sentinel", command.name, *words, "[HOST:PORT ...]"]))
+    rows = [f"- `{one.form}`: {'; '.join(filter(None, (one.help, one.type.limits)))}" for one in command.arguments]
+    about = command.description.replace("*", "`*`")
+    parts = [f"### `SENTINEL {command.name.upper()}`", "\n".join(forms), about, "\n".join(rows)]
+    return "\n\n".join(parts).rstrip() + "\n"
+
+
 def page() -> str:
     """The whole page."""
     parts = [HEAD, *(part(title, map(entry, names.split())) for title, names in SECTIONS.items())]
@@ -248,6 +280,7 @@ def page() -> str:
                 short = title == IN_A_LINE and inspect.isclass(value)
                 found.append(named(word, text_of(value.__doc__), ()) if short else entry(word, home))
         parts.append(part(title, found))
+    parts += [COMMANDS_HEAD, *map(operator_command, OPERATOR_COMMANDS.values())]
     return re.sub(r"\n{3,}", "\n\n", "\n".join(parts))
 
 

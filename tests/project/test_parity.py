@@ -38,17 +38,17 @@ LINK = re.compile(r'\[test\]\(\.\./(tests/[\w/]+\.py) "([^"]+)"\)')
 SCRIPT_EVENTS = set(re.findall(r'"([+-]script-[a-z]+)"', (ROOT / "trio_sentinel/runtime/scripts.py").read_text()))
 
 OWN_COMMANDS = {
-    "sentinel|drain": "unit/runtime/clients/test_order_commands.py: test_a_machine_is_drained_and_returned",
+    "sentinel|drain": "unit/runtime/clients/test_operator_commands.py: test_a_machine_is_drained_and_returned",
     "sentinel|explain": "unit/runtime/clients/test_sentinel_commands.py: "
     "test_explain_answers_the_status_document_of_one_master",
     "sentinel|forget": "unit/model/test_trust.py: test_a_made_up_sentinel_is_forgotten_on_request",
     "sentinel|history": "unit/runtime/test_journal.py: test_a_client_reads_the_history_of_one_master",
-    "sentinel|orders": "unit/runtime/clients/test_order_commands.py: test_orders_tell_who_wants_what_until_when",
-    "sentinel|pause": "unit/runtime/clients/test_order_commands.py: test_a_pause_is_saved_before_it_is_answered",
+    "sentinel|orders": "unit/runtime/clients/test_operator_commands.py: test_orders_tell_who_wants_what_until_when",
+    "sentinel|pause": "unit/runtime/clients/test_operator_commands.py: test_a_pause_is_saved_before_it_is_answered",
     "sentinel|prove": "unit/runtime/test_proofs.py: test_two_sentinels_prove_themselves_to_each_other",
     "sentinel|rescue": "unit/model/test_rescue.py: test_an_operator_can_take_the_best_data_that_there_are",
-    "sentinel|resume": "unit/runtime/clients/test_order_commands.py: test_a_pause_can_be_taken_back",
-    "sentinel|return": "unit/runtime/clients/test_order_commands.py: test_a_machine_is_drained_and_returned",
+    "sentinel|resume": "unit/runtime/clients/test_operator_commands.py: test_a_pause_can_be_taken_back",
+    "sentinel|return": "unit/runtime/clients/test_operator_commands.py: test_a_machine_is_drained_and_returned",
     "sentinel|signed": "unit/runtime/test_proofs.py: test_what_is_changed_or_repeated_on_the_way_closes_the_connection",
     "sentinel|switchover": "unit/runtime/clients/test_sentinel_commands.py: "
     "test_switchover_answers_when_it_is_over_with_a_document",

@@ -14,7 +14,7 @@ from collections.abc import Sequence
 from typing import Final
 
 from trio_sentinel.adapters.system import EXTRAS, NAME, VERSION, hide_passwords
-from trio_sentinel.cli.first_words import COMMANDS, hint_for
+from trio_sentinel.cli.first_words import COMMANDS, hint_for, operator_names
 from trio_sentinel.daemon.process import INTERRUPTED, REFUSED, run_sentinel
 
 CLOSED_PIPE: Final = 141
@@ -48,15 +48,7 @@ Run a server:
                                 say, and hand over before it stops
 
 Planned work:
-  {NAME} switchover NAME make a replica the master, without losing a
-                                write
-  {NAME} drain HOST      move masters away before a machine stops
-  {NAME} return HOST     it does not stop, or is ready again
-  {NAME} rescue NAME     a master again, where none may be promoted
-  {NAME} pause NAME      replace no master for a while
-  {NAME} resume NAME     end that
-  {NAME} forget NAME HOST:PORT
-                                take a dead replica or sentinel from all lists
+{{operator_commands}}
 
 Try it:
   {NAME} demo            start servers and sentinels on this machine,
@@ -97,6 +89,23 @@ Examples:
 """
 
 
+def usage() -> str:
+    """The text of ``--help``."""
+    import textwrap
+
+    from trio_sentinel.wire.operator.commands import WITH_ACTION
+
+    lines, indent = [], " " * 32
+    for name, command in WITH_ACTION.items():
+        start = " ".join([f"  {NAME}", name, *(one.type.metavar for one in command.arguments if not one.flag), ""])
+        if len(start) > len(indent):
+            lines.append(start.rstrip())
+            start = indent
+        summary = command.summary[0].lower() + command.summary[1:].removesuffix(".")
+        lines += textwrap.wrap(summary, 80, initial_indent=start.ljust(len(indent)), subsequent_indent=indent)
+    return USAGE.replace("{operator_commands}", "\n".join(lines))
+
+
 def main(argv: Sequence[str] | None = None) -> int:
     """Run the words `argv` (by default those of the process) and return the exit status."""
     words = list(sys.argv[1:] if argv is None else argv)
@@ -130,13 +139,18 @@ def _run(words: list[str]) -> int:
         print(f"{NAME} v={VERSION} python={sys.version.split()[0]} bits={sys.maxsize.bit_length() + 1}")
         return 0
     if first in ("-h", "--help"):
-        print(USAGE, end="")
+        print(usage(), end="")
         return 0
     if first in COMMANDS:
         module, name = COMMANDS[first]
         command = getattr(importlib.import_module(module), name)
         gc.enable()
         return int(command(words[1:]))
+    if first in operator_names():
+        from trio_sentinel.cli.operator_commands import run
+
+        gc.enable()
+        return run(first, words[1:])
     if first and not os.path.lexists(first):
         if (hint := hint_for(first, alone=len(words) == 1)) is not None:
             print(hint, file=sys.stderr)

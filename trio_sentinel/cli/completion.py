@@ -3,21 +3,18 @@
 from __future__ import annotations
 
 import argparse
-import importlib
 from collections.abc import Sequence
 from typing import Final
 
 from trio_sentinel.adapters.system import NAME
 from trio_sentinel.cli.client import access
-from trio_sentinel.cli.first_words import COMMANDS
+from trio_sentinel.cli.first_words import all_commands, parser_of
 
 EPILOG: Final = f"""\
 For bash:  {NAME} completion bash > /etc/bash_completion.d/{NAME}
 For zsh:   {NAME} completion zsh > /usr/local/share/zsh/site-functions/_{NAME}
 A shell that starts after that completes the words of {NAME}.
 """
-SHARING: Final = ("resume", "return", "watch")
-"""Their parsers are made by the same function as those of other commands."""
 
 
 def make_parser() -> access.Parser:
@@ -36,11 +33,8 @@ def completion(words: Sequence[str]) -> int:
     whole = argparse.ArgumentParser(prog=NAME)
     whole.add_argument("--version", action="store_true", help="show the version")
     commands = whole.add_subparsers()
-    for name in sorted(COMMANDS):
-        make = getattr(importlib.import_module(COMMANDS[name][0]), "make_parser", None)
-        if make is not None:
-            parent = make(name) if name in SHARING else make()
-        else:  # it takes a file and directives
+    for name in all_commands():
+        if (parent := parser_of(name)) is None:
             parent = argparse.ArgumentParser()
             parent.add_argument("file", metavar="FILE")
         about = (parent.description or "Read a configuration").partition(".")[0].replace("\n", " ")

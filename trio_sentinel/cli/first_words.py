@@ -1,39 +1,55 @@
-"""A first word that is neither a command nor a file, and what was probably meant."""
+"""The first words that are commands, and what was probably meant by one that is neither a command nor a file."""
 
 from __future__ import annotations
 
+import importlib
 import os
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 from trio_sentinel.adapters.system import NAME
+
+if TYPE_CHECKING:
+    import argparse
 
 COMMANDS: Final = {
     "check": ("trio_sentinel.cli.check", "check"),
     "completion": ("trio_sentinel.cli.completion", "completion"),
     "demo": ("trio_sentinel.demo", "main"),
     "doctor": ("trio_sentinel.cli.doctor.command", "doctor"),
-    "drain": ("trio_sentinel.cli.drain", "drain"),
     "events": ("trio_sentinel.cli.events", "events"),
     "explain": ("trio_sentinel.cli.explain", "explain"),
     "export": ("trio_sentinel.cli.export", "export"),
-    "forget": ("trio_sentinel.cli.forget", "forget"),
     "history": ("trio_sentinel.cli.history", "history"),
     "notify-test": ("trio_sentinel.cli.notify_test", "notify_test"),
-    "pause": ("trio_sentinel.cli.pause", "pause"),
     "ping": ("trio_sentinel.cli.ping", "ping"),
-    "rescue": ("trio_sentinel.cli.rescue", "rescue"),
-    "resume": ("trio_sentinel.cli.pause", "resume"),
-    "return": ("trio_sentinel.cli.drain", "return_"),
     "serve": ("trio_sentinel.cli.serve", "serve"),
     "simulate": ("trio_sentinel.sim.cli.command", "main"),
     "status": ("trio_sentinel.cli.status", "status"),
-    "switchover": ("trio_sentinel.cli.switchover", "switchover"),
     "watch": ("trio_sentinel.cli.watch", "watch"),
 }
-"""Every command, with its module and function; any other first word is the configuration file of a sentinel."""
+"""The commands with a parser of their own, each with its module and function."""
 OPTIONS: Final = ("--version", "--help")
 ALIKE: Final = 0.7
 """How much two words must have in common, from 0 to 1. ``--port`` and ``--hz`` are not like ``--help``."""
+
+
+def operator_names() -> list[str]:
+    """The other commands. Any first word that is no command is the configuration file of a sentinel."""
+    from trio_sentinel.wire.operator.commands import WITH_ACTION  # not at the top: ping must import little
+
+    return list(WITH_ACTION)
+
+
+def all_commands() -> list[str]:
+    """Both kinds, sorted."""
+    return sorted([*COMMANDS, *operator_names()])
+
+
+def parser_of(name: str) -> argparse.ArgumentParser | None:
+    """The parser of a command; None for one that takes a file and directives."""
+    module = importlib.import_module(COMMANDS[name][0] if name in COMMANDS else "trio_sentinel.cli.operator_commands")
+    make = getattr(module, "make_parser", None)
+    return None if make is None else make(name) if name == "watch" or name not in COMMANDS else make()
 
 
 def hint_for(first: str, *, alone: bool = True) -> str | None:
@@ -44,10 +60,10 @@ def hint_for(first: str, *, alone: bool = True) -> str | None:
         return f"{NAME} has no option '{first}'. Did you mean {meant[0]}?" if meant else None
     if not first or "/" in first or "." in first or os.path.lexists(first):
         return None
-    meant = _alike(first.lower(), (*COMMANDS, *OPTIONS))
+    meant = _alike(first.lower(), (*all_commands(), *OPTIONS))
     if not meant and not alone:
         return None
-    question = f"Did you mean '{NAME} {meant[0]}'?" if meant else f"The commands are: {', '.join(COMMANDS)}."
+    question = f"Did you mean '{NAME} {meant[0]}'?" if meant else f"The commands are: {', '.join(all_commands())}."
     return f"There is no command '{first}', and no file of that name. {question}\nTry: {NAME} --help"
 
 

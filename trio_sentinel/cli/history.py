@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Final
 
 from trio_sentinel.cli.client import access
 from trio_sentinel.cli.client.access import GOOD, UNKNOWN
-from trio_sentinel.wire.standing_requests import length_ms
+from trio_sentinel.wire.operator.value_types import length_ms
 
 if TYPE_CHECKING:
     from trio_sentinel.client.access import Access, Where

@@ -13,6 +13,7 @@ from trio_sentinel.adapters import disk
 from trio_sentinel.errors import CommandRefused, FailoverFailed
 from trio_sentinel.library.text import to_ms
 from trio_sentinel.model import events, views
+from trio_sentinel.model.effects import Answer
 from trio_sentinel.model.events import Event
 from trio_sentinel.model.inputs import (
     FailoverAsked,
@@ -23,7 +24,6 @@ from trio_sentinel.model.inputs import (
     ResetAsked,
     SetAsked,
     SettingValue,
-    SwitchoverAsked,
 )
 from trio_sentinel.model.settings import GlobalSettings
 from trio_sentinel.model.values import Address, Origin, is_ip
@@ -35,8 +35,11 @@ from trio_sentinel.reports.status import StatusReport
 from trio_sentinel.reports.switchover import SwitchoverReport, plan_of, report_of_move
 from trio_sentinel.running import AddressValue, Running
 from trio_sentinel.runtime.publisher import EventStream
-from trio_sentinel.wire import requests, standing_requests
+from trio_sentinel.wire import requests
 from trio_sentinel.wire.master_options import OPTIONS
+from trio_sentinel.wire.operator import commands
+from trio_sentinel.wire.operator.declaration import OperatorCommand
+from trio_sentinel.wire.operator.value_types import drain_of
 from trio_sentinel.wire.resp import encode
 
 SPREAD_S = 3.0
@@ -278,12 +281,19 @@ class Sentinel:
             FailoverFailed: it has begun and was given up. The old master is still the master, unless the text names
                 another one.
         """
-        ms = requests.checked_time(to_ms(within))
-        return await self._move(SwitchoverAsked(0, name, to, ms, _origin(reason)))
+        return await self._promote(commands.SWITCHOVER, name=name, to=to, timeout_ms=to_ms(within), reason=reason)
 
-    async def _move(self, asked: SwitchoverAsked) -> SwitchoverReport:
+    async def _run(self, command: OperatorCommand, **values: Any) -> tuple[Any, Answer]:
+        """Check the values as RESP does, and feed the request; that request, and its answer."""
+        assert command.action is not None
+        self._running.must_run()
+        checked, bridge = command.check(**values), self._running.bridge
+        asked = command.action.request(bridge.state, checked, Origin(reason=checked["reason"]), bridge.wall_ms())
+        return asked, await self._running.ask(lambda number: replace(asked, request=number))
+
+    async def _promote(self, command: OperatorCommand, **values: Any) -> SwitchoverReport:
         try:
-            answer = await self._running.ask(lambda number: replace(asked, request=number))
+            asked, answer = await self._run(command, **values)
         except CommandRefused as refused:
             if refused.code == "GIVENUP":
                 raise FailoverFailed(refused.text) from None
@@ -293,13 +303,13 @@ class Sentinel:
 
     def plan_switchover(self, name: str, *, to: Address | None = None) -> SwitchoverReport:
         """What `switchover` would do now, or why it would be refused."""
-        bridge = self._running.bridge
+        bridge, to = self._running.bridge, commands.SWITCHOVER.check(to=to)["to"]
         return plan_of(bridge.state, bridge.observations, bridge.state.masters[name], bridge.now_ms(), to)
 
     async def rescue(self, name: str, *, reason: str = "") -> SwitchoverReport:
         """Make the replica with the best data the master where the sentinels may promote none (``SENTINEL RESCUE``).
         Data may be lost: `plan_rescue` shows what. It raises as `switchover` does."""
-        return await self._move(SwitchoverAsked(0, name, None, to_ms(10.0), _origin(reason), rescue=True))
+        return await self._promote(commands.RESCUE, name=name, reason=reason)
 
     def plan_rescue(self, name: str) -> SwitchoverReport:
         """What `rescue` would do now, and what would be lost; or why it would be refused."""
@@ -311,27 +321,18 @@ class Sentinel:
         and to vote, and `failover` still works. Returns when the other sentinels that are up know it, or after three
         seconds; then `OrderReport.others` says which ones do not. None: somebody has ended it meanwhile.
         """
-        what, wall_ms = standing_requests.pause_of(name), self._running.bridge.wall_ms()
-        await self._running.ask(standing_requests.given(what, to_ms(seconds), _origin(reason), wall_ms))
-        return await self._until_known(str(what))
+        return await self._set_override(commands.PAUSE, name=name, length_ms=to_ms(seconds), reason=reason)
 
     async def resume(self, name: str | None, *, reason: str = "") -> None:
         """End a pause. A dead master is replaced again."""
-        what, wall_ms = standing_requests.pause_of(name), self._running.bridge.wall_ms()
-        await self._running.ask(standing_requests.taken_back(what, _origin(reason), wall_ms))
+        await self._run(commands.RESUME, name=name, reason=reason)
 
     async def forget(self, name: str, member: str, *, reason: str = "") -> OrderReport | None:
         """Make all sentinels forget a replica or sentinel of a master that is gone for good. `member` is its address,
         ``host:port``, or the id of a sentinel. It must be down, and is found again if it comes back. Returns as `pause`
         does; None: it answers another sentinel, so nobody forgets it.
         """
-        bridge = self._running.bridge
-        if name not in bridge.state.masters:
-            raise requests.refuse(requests.NO_SUCH_MASTER)
-        what = standing_requests.member_of(bridge.state.masters[name], bridge.state.standing, member)
-        length_ms, origin = standing_requests.FORGOTTEN_MS, _origin(reason)
-        await self._running.ask(standing_requests.given(what, length_ms, origin, bridge.wall_ms()))
-        return await self._until_known(str(what))
+        return await self._set_override(commands.FORGET, name=name, member=member, reason=reason)
 
     async def drain(self, machine: str, *, reason: str = "") -> None:
         """Move the masters away from a machine that is about to stop, and return when it may. `machine` is its address,
@@ -339,31 +340,27 @@ class Sentinel:
         `end_drain`. It has no limit of its own: put it into `trio.fail_after`. `OrderReport.awaits` says what is
         missing.
         """
-        what, length_ms = standing_requests.machine(machine), standing_requests.DRAINED_MS
-        origin = _origin(reason)
         while True:
-            wall_ms = self._running.bridge.wall_ms()
             try:
-                await self._running.ask(
-                    standing_requests.given(what, length_ms, origin, wall_ms, wait_ms=DRAIN_AGAIN_MS)
-                )
+                await self._run(commands.DRAIN, machine=machine, reason=reason, timeout_ms=DRAIN_AGAIN_MS)
                 return
             except CommandRefused as refused:
-                if refused.code != "GIVENUP" or all(one.order != str(what) for one in self.standing_orders):
+                if refused.code != "GIVENUP" or str(drain_of(machine)) not in [o.order for o in self.standing_orders]:
                     raise
 
     async def end_drain(self, machine: str, *, reason: str = "") -> None:
         """The machine does not stop after all, or is ready again."""
-        what, wall_ms = standing_requests.machine(machine), self._running.bridge.wall_ms()
-        await self._running.ask(standing_requests.taken_back(what, _origin(reason), wall_ms))
+        await self._run(commands.RETURN, machine=machine, reason=reason)
 
     @property
     def standing_orders(self) -> tuple[OrderReport, ...]:
         """What operators want of all sentinels now, and which of the others know it."""
         return self._running.standing_orders()
 
-    async def _until_known(self, text: str) -> OrderReport | None:
-        """The order named `text`, once all sentinels that are up know it, or have had enough time."""
+    async def _set_override(self, command: OperatorCommand, **values: Any) -> OrderReport | None:
+        """The override, once all sentinels that are up know it, or have had enough time."""
+        asked, _ = await self._run(command, **values)
+        text = str(asked.what)
         with trio.move_on_after(SPREAD_S):
             while any(one.order == text and not one.is_known for one in self.standing_orders):
                 await self._running.until_over(partial(trio.sleep, LOOK_AGAIN_S))
@@ -426,11 +423,6 @@ class Sentinel:
         and the log says why. Also False without TLS."""
         certificates = self._running.certificates
         return certificates is not None and await certificates.reload()
-
-
-def _origin(reason: str) -> Origin:
-    """The program gives an order. Raises CommandRefused for a reason that cannot be told."""
-    return Origin(reason=requests.checked_reason(reason))
 
 
 def _old_field(event: object, name: str) -> Any:

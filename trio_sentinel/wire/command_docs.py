@@ -22,6 +22,8 @@ from msgspec import Struct
 
 from trio_sentinel.wire import resp
 from trio_sentinel.wire.commands import COMMANDS, Command
+from trio_sentinel.wire.operator.commands import OPERATOR_COMMANDS
+from trio_sentinel.wire.operator.declaration import OperatorCommand
 
 HELP_WIDTH: Final = 78
 
@@ -52,13 +54,11 @@ _COMPLEXITY: Final = {
     **dict.fromkeys(("psubscribe", "punsubscribe"), "O(N), N: patterns given"),
     **dict.fromkeys(("subscribe", "unsubscribe"), "O(N), N: channels given"),
     **dict.fromkeys(("sentinel|config", "sentinel|debug"), "O(N), N: parameters"),
-    "sentinel|explain": "O(N), N: replicas and sentinels of the master",
-    "sentinel|history": "O(N), N: entries shown",
     "sentinel|info-cache": "O(N), N: servers of the masters named",
     **dict.fromkeys(("sentinel|masters", "sentinel|primaries", "sentinel|reset"), "O(N), N: masters"),
     **dict.fromkeys(("sentinel|replicas", "sentinel|slaves"), "O(N), N: replicas"),
-    "sentinel|orders": "O(N), N: orders",
     "sentinel|sentinels": "O(N), N: sentinels",
+    **{f"sentinel|{name}": command.complexity for name, command in OPERATOR_COMMANDS.items()},
 }
 """Commands that are not O(1)."""
 
@@ -148,31 +148,22 @@ punsubscribe pattern:pattern?*
 sentinel|ckquorum primary-name
 sentinel|config action(set:block=*(parameter value) parameter:string=GET*)
 sentinel|debug data:block?*(parameter value)
-sentinel|drain machine reason:string=? milliseconds:integer=TIMEOUT? plan=?
-sentinel|explain primary-name
 sentinel|failover primary-name coordinated=?@9.0.0
-sentinel|forget primary-name member* everywhere=? reason:string=? plan=?
 sentinel|get-master-addr-by-name primary-name
 sentinel|get-primary-addr-by-name primary-name
-sentinel|history primary-name? id:integer=AFTER? count:integer=LIMIT?
 sentinel|info-cache nodename*
 sentinel|is-master-down-by-addr ip port:integer current-epoch:integer runid
 sentinel|is-primary-down-by-addr ip port:integer current-epoch:integer runid
 sentinel|master primary-name
 sentinel|monitor name ip port:integer quorum:integer
-sentinel|pause primary-name length reason:string=? plan=?
 sentinel|primary primary-name
 sentinel|remove primary-name
 sentinel|replicas primary-name
-sentinel|rescue primary-name reason:string=? plan=?
 sentinel|reset pattern:pattern
-sentinel|resume primary-name reason:string=?
-sentinel|return machine reason:string=?
 sentinel|sentinels primary-name
 sentinel|set primary-name data:block*(option value)
 sentinel|simulate-failure mode?*(crash-after-election:pure-token crash-after-promotion:pure-token help:pure-token)
 sentinel|slaves primary-name
-sentinel|switchover primary-name to:block=?(ip port:integer) milliseconds:integer=TIMEOUT? reason:string=? plan=?
 shutdown abort-selector?(save-selector-block:block(save-selector?(nosave= save=) now=?@7.0.0 force=?@7.0.0
   safe=?@9.0.0 failover=?@9.0.0) abort=@7.0.0)
 subscribe channel*
@@ -264,10 +255,28 @@ def _paragraphs(text: str) -> Iterator[tuple[str, str]]:
         yield name, arguments
 
 
+def _notation(command: OperatorCommand) -> str:
+    """The arguments of a declaration, in the notation of this module."""
+    found = [" ".join(one.type.words) + "?" * one.optional for one in command.positional]
+    if command.marker:
+        found[-1] += f"* {command.marker.lower()}=?"
+    for token, one in command.options.items():
+        match one.type.words:
+            case ():
+                found.append(f"{token.lower()}=?")
+            case (word,):
+                name, _, kind = (one.type.in_docs or word).partition(":")
+                found.append(f"{name}:{kind or 'string'}={token}?")
+            case words:
+                found.append(f"{token.lower()}:block=?({' '.join(words)})")
+    return " ".join(found)
+
+
 @cache
 def arguments_of_all() -> dict[str, tuple[Argument, ...]]:
     """By full name. A command that is missing here has no arguments."""
-    return {name: _read(text, 0)[0] for name, text in _paragraphs(_ARGUMENTS)}
+    declared = [(f"sentinel|{name}", _notation(one)) for name, one in OPERATOR_COMMANDS.items() if one.arguments]
+    return {name: _read(text, 0)[0] for name, text in (*_paragraphs(_ARGUMENTS), *declared)}
 
 
 def help_lines(container: str) -> list[str]:

@@ -12,6 +12,7 @@ from typing import Final
 from msgspec import Struct
 
 from trio_sentinel.wire import resp
+from trio_sentinel.wire.operator.commands import OPERATOR_COMMANDS
 
 CATEGORIES: Final = (
     "keyspace read write set sortedset list hash string bitmap hyperloglog geo stream pubsub admin fast slow "
@@ -81,7 +82,8 @@ _TIPS: Final = {
     "client|setinfo": ("request_policy:all_nodes", "response_policy:all_succeeded"),
 }
 
-# name | arity | shape | since | summary; a name with | belongs to the container before it.
+# name | arity | shape | since | summary; a name with | belongs to the container before it. The rows of the
+# operator commands come from their declarations.
 _ROWS: Final = """
 acl -2 container 6.0.0 Groups the commands about users and their rights.
 acl|cat -2 acl 6.0.0 Lists the categories, or the commands of one category.
@@ -135,15 +137,11 @@ sentinel -2 sentinel 2.8.4 Groups the commands of a sentinel.
 sentinel|ckquorum 3 sentinel 2.8.4 Tells whether enough sentinels are up to fail over.
 sentinel|config -4 sentinel 6.2.0 Shows or changes settings of this sentinel.
 sentinel|debug -2 sentinel 7.0.0 Shows lengths of time in milliseconds, or changes them until the next start.
-sentinel|drain -3 sentinel 9.1.0 Moves masters away from a machine, ip or ip:port, that is about to stop.
-sentinel|explain 3 sentinel 9.1.0 Tells what this sentinel knows of a master, and why a failover would work or not.
 sentinel|failover -3 sentinel 2.8.4 Replaces a master by a replica, without asking other sentinels unless COORDINATED.
 sentinel|flushconfig 2 sentinel 2.8.4 Writes the configuration file now.
-sentinel|forget -4 sentinel 7.0.0 Forgets other sentinels, here; or a replica or sentinel, by id or ip:port, EVERYWHERE.
 sentinel|get-master-addr-by-name 3 sentinel 2.8.4 Tells where a master is.
 sentinel|get-primary-addr-by-name 3 sentinel 8.0.0 Tells where a master is.
 sentinel|help 2 help 6.2.0 Explains the subcommands.
-sentinel|history -2 sentinel 9.1.0 Tells what this sentinel did, and each failover as one record.
 sentinel|info-cache -3 sentinel 3.2.0 Shows the last INFO of a master and its replicas.
 sentinel|is-master-down-by-addr 6 sentinel 2.8.4 Asks for an opinion on a master, and for a vote.
 sentinel|is-primary-down-by-addr 6 sentinel 8.0.0 Asks for an opinion on a master, and for a vote.
@@ -151,24 +149,18 @@ sentinel|master 3 sentinel 2.8.4 Describes one master.
 sentinel|masters 2 sentinel 2.8.4 Describes all masters.
 sentinel|monitor 6 sentinel 2.8.4 Adds a master.
 sentinel|myid 2 sentinel 6.2.0 Tells the id of this sentinel.
-sentinel|orders 2 sentinel 9.1.0 Shows the standing orders of operators, and which sentinels know them.
-sentinel|pause -4 sentinel 9.1.0 Keeps all sentinels from replacing a master, or any (*), for 90s, 30m or 2h.
 sentinel|pending-scripts 2 sentinel 2.8.4 Shows the scripts that run or wait.
 sentinel|primaries 2 sentinel 8.0.0 Describes all masters.
 sentinel|primary 3 sentinel 8.0.0 Describes one master.
 sentinel|prove -8 proof 7.0.0 Proves to another sentinel that both have the same secret.
 sentinel|remove 3 sentinel 2.8.4 Forgets a master.
 sentinel|replicas 3 sentinel 5.0.0 Describes the replicas of a master.
-sentinel|rescue -3 sentinel 9.1.0 Promotes the best replica where none may be promoted. PLAN shows what would be lost.
 sentinel|reset 3 sentinel 2.8.4 Forgets the replicas and sentinels of masters whose names match.
-sentinel|resume -3 sentinel 9.1.0 Ends SENTINEL PAUSE.
-sentinel|return -3 sentinel 9.1.0 Ends SENTINEL DRAIN.
 sentinel|sentinels 3 sentinel 2.8.4 Describes the other sentinels of a master.
 sentinel|set -5 sentinel 2.8.4 Changes the settings of a master.
 sentinel|signed -4 proof 7.0.0 Runs what another sentinel has signed.
 sentinel|simulate-failure -3 sentinel 3.2.0 Makes this sentinel crash at that point of its next failover.
 sentinel|slaves 3 sentinel 2.8.0 Describes the replicas of a master.
-sentinel|switchover -3 sentinel 9.1.0 Moves a master to a replica without losing a write. PLAN shows what would be done.
 shutdown -1 shutdown 1.0.0 Ends this sentinel.
 subscribe -2 pubsub 2.0.0 Asks for events by name.
 unsubscribe -1 pubsub 2.0.0 Ends SUBSCRIBE.
@@ -184,7 +176,8 @@ _GROUPS: Final = {
 def _built() -> dict[bytes, Command]:
     """The table as objects, keyed by lower-case name."""
     table: dict[bytes, Command] = {}
-    for row in _ROWS.strip().splitlines():
+    declared = [f"sentinel|{c.name} {c.arity} sentinel {c.since} {c.description}" for c in OPERATOR_COMMANDS.values()]
+    for row in sorted([*_ROWS.strip().splitlines(), *declared]):
         name, arity, shape, since, summary = row.split(" ", 4)
         container, _, sub = name.partition("|")
         flags, categories = _SHAPES[shape]

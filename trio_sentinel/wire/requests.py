@@ -9,7 +9,6 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Iterable, Mapping
-from itertools import pairwise
 from typing import Any, Final, TypeAlias
 
 from msgspec import Struct
@@ -28,7 +27,7 @@ from trio_sentinel.model.inputs import (
     TimingSetAsked,
 )
 from trio_sentinel.model.settings import GlobalSettings, Timing
-from trio_sentinel.model.values import Address, Level, RunId
+from trio_sentinel.model.values import Level, RunId
 from trio_sentinel.wire import readings
 from trio_sentinel.wire.master_options import ALIASES, MAX_NUMBER, OPTIONS, Option
 from trio_sentinel.wire.resp import Argv, decode, encode, strict_int
@@ -45,8 +44,7 @@ LOGLEVELS: Final[dict[str, Level | None]] = {
 }
 """The words of ``loglevel``, each with the lowest level that is written."""
 
-_CONTROL = re.compile(r"[\x00-\x1f\x7f]")
-_BREAKS = re.compile(r"[\t\n\v\f\r]")
+CONTROL: Final = re.compile(r"[\x00-\x1f\x7f]")
 
 MASK: Final = "******"
 """Shown instead of a password."""
@@ -64,7 +62,7 @@ def refuse(text: str) -> CommandRefused:
 def refuse_control(words: Iterable[str], first: int, command: str) -> None:
     """Refuse control characters in `words`, of which the first is the word number `first` of the request."""
     for index, word in enumerate(words, first):
-        if _CONTROL.search(word):
+        if CONTROL.search(word):
             place = f"Invalid argument at index {index} for SENTINEL {command}"
             raise refuse(f"{place}: control characters are not allowed")
 
@@ -73,15 +71,6 @@ def decoded(argv: Argv, first: int, command: str) -> tuple[str, ...]:
     """The words of a request from number `first` on, without control characters."""
     words = tuple([decode(word) for word in argv[first:]])
     refuse_control(words, first, command)
-    return words
-
-
-def decoded_with_reason(argv: Argv, first: int, command: str) -> tuple[str, ...]:
-    """The same for a command that takes REASON. Its text is left to `checked_reason`."""
-    words = tuple([decode(word) for word in argv[first:]])
-    refuse_control(
-        ["" if before.lower() == "reason" else word for before, word in pairwise(("", *words))], first, command
-    )
     return words
 
 
@@ -106,36 +95,6 @@ def forget(argv: Argv) -> MakeRequest:
     if None in run_ids:
         raise refuse("Invalid sentinel id")
     return lambda request: ForgetAsked(request, decode(argv[2]), tuple(filter(None, run_ids)))
-
-
-# ---------------------------------------------------------------- the journal
-
-
-class HistoryWanted(Struct, frozen=True, kw_only=True):
-    """What a client wants of the journal."""
-
-    master: str | None = None
-    after: int | None = None
-    limit: int = 100
-
-
-def history(argv: Argv) -> HistoryWanted:
-    """HISTORY [name] [AFTER id] [LIMIT count]."""
-    words = argv[2:]
-    master = decode(words[0]) if len(words) % 2 else None
-    wanted = HistoryWanted(master=master)
-    for option, word in zip(words[len(words) % 2 :: 2], words[len(words) % 2 + 1 :: 2], strict=True):
-        number = strict_int(word)
-        if number is None or number < 0:
-            raise refuse(NOT_INTEGER)
-        match option.lower():
-            case b"after":
-                wanted = replace(wanted, after=number)
-            case b"limit":
-                wanted = replace(wanted, limit=max(1, number))
-            case _:
-                raise refuse(f"Unknown option '{decode(option)}': SENTINEL HISTORY takes AFTER id and LIMIT count")
-    return wanted
 
 
 # ---------------------------------------------------------------- masters
@@ -189,80 +148,6 @@ def failover(argv: Argv) -> MakeRequest:
         raise refuse("Unknown failover option specified")
     name, coordinated = decode(argv[2]), len(argv) == 4
     return lambda request: FailoverAsked(request, name, coordinated)
-
-
-SWITCHOVER_MS: Final = 10_000
-LEAST_SWITCHOVER_MS: Final = 2000
-"""With less time, the master could not be asked to hand over."""
-MOST_SWITCHOVER_MS: Final = 600_000
-MAX_REASON: Final = 300
-
-
-class MoveOptions(Struct, frozen=True, kw_only=True):
-    """The options of the commands that move masters: SWITCHOVER, RESCUE and DRAIN."""
-
-    timeout_ms: int
-    to: Address | None = None
-    reason: str = ""
-    plan: bool = False
-    """Only tell what would be done."""
-
-
-def switchover(argv: Argv) -> MoveOptions:
-    """SWITCHOVER name [TO ip port] [TIMEOUT ms] [REASON text] [PLAN]; the name is known to exist."""
-    return move_options(argv, "SWITCHOVER", ("TO ip port", "TIMEOUT ms", "REASON text"), SWITCHOVER_MS)
-
-
-def rescue(argv: Argv) -> MoveOptions:
-    """RESCUE name [REASON text] [PLAN]; the name is known to exist."""
-    return move_options(argv, "RESCUE", ("REASON text",), SWITCHOVER_MS)
-
-
-def move_options(argv: Argv, command: str, forms: tuple[str, ...], timeout_ms: int) -> MoveOptions:
-    """The options from the fourth word on, in any order. `forms` are those that `command` takes besides PLAN, and
-    `timeout_ms` is its time without TIMEOUT."""
-    taken = {"plan", *(form.split()[0].lower() for form in forms)}
-    words, wanted = list(decoded_with_reason(argv, 3, command)), MoveOptions(timeout_ms=timeout_ms)
-    while words:
-        option = words[0].lower()
-        match option if option in taken else None, words[1:]:
-            case "plan", words:
-                wanted = replace(wanted, plan=True)
-            case "to", [host, port, *words]:
-                wanted = replace(wanted, to=Address(host, checked_port(number_of(port))))
-            case "timeout", [length, *words]:
-                wanted = replace(wanted, timeout_ms=checked_time(number_of(length)))
-            case "reason", [text, *words]:
-                wanted = replace(wanted, reason=checked_reason(text))
-            case _:
-                told = f"SENTINEL {command} takes {', '.join(forms)} and PLAN"
-                raise refuse(f"Unknown or incomplete option '{option}': {told}")
-    return wanted
-
-
-def number_of(word: str) -> int:
-    """A whole number. Raises CommandRefused."""
-    number = strict_int(encode(word))
-    if number is None:
-        raise refuse(NOT_INTEGER)
-    return number
-
-
-def checked_time(ms: int) -> int:
-    """How long a switchover may take."""
-    if not LEAST_SWITCHOVER_MS <= ms <= MOST_SWITCHOVER_MS:
-        raise refuse(f"TIMEOUT must be between {LEAST_SWITCHOVER_MS} and {MOST_SWITCHOVER_MS} ms")
-    return ms
-
-
-def checked_reason(text: str) -> str:
-    """Why somebody gives an order, on one line: line breaks and tabs become spaces."""
-    text = " ".join(filter(None, _BREAKS.split(text)))
-    if _CONTROL.search(text):
-        raise refuse("REASON: control characters are not allowed")
-    if len(text) > MAX_REASON:
-        raise refuse(f"REASON has more than {MAX_REASON} characters")
-    return text
 
 
 _OPTIONS: Final = {

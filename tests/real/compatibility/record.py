@@ -48,16 +48,13 @@ def members(value: type) -> Iterator[tuple[str, str]]:
 
 def outside() -> Iterator[str]:
     """What people and programs use from outside: options of commands, directives, paths and metrics."""
-    from trio_sentinel.cli.first_words import COMMANDS
+    from trio_sentinel.cli.first_words import all_commands, parser_of
     from trio_sentinel.web import metrics, openapi
     from trio_sentinel.wire.conf.directives import KINDS
 
-    for command, (module, _) in sorted(COMMANDS.items()):
-        make_parser = getattr(importlib.import_module(module), "make_parser", None)
-        if make_parser is None:
-            continue
-        parser = make_parser(command) if inspect.signature(make_parser).parameters else make_parser()
-        for action in parser._actions:
+    for command in all_commands():
+        parser = parser_of(command)
+        for action in [] if parser is None else parser._actions:
             yield from (f"{command} {word}: -" for word in action.option_strings or [action.dest])
     yield from (f"directive {name}: -" for name in KINDS)
     yield from (f"path {path}: -" for path in openapi.description()["paths"])

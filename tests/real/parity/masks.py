@@ -9,6 +9,7 @@ import re
 from collections.abc import Callable, Sequence
 
 from tests.real.parity.wires import Items, Tree, Value
+from trio_sentinel.wire.operator.commands import OPERATOR_COMMANDS
 
 NUMBER = "<n>"
 TEXT = "<text>"
@@ -23,11 +24,7 @@ _VARYING_FIELDS = {
     "o-down-time",
     "link-pending-commands",
 }
-ADDITIONS = {
-    *("sentinel|explain", "sentinel|forget", "sentinel|history", "sentinel|prove", "sentinel|signed"),
-    "sentinel|switchover",
-    *("sentinel|drain", "sentinel|orders", "sentinel|rescue", "sentinel|pause", "sentinel|resume", "sentinel|return"),
-}
+ADDITIONS = {f"sentinel|{name}" for name in (*OPERATOR_COMMANDS, "prove", "signed")}
 """Commands that stock does not have; they are left out where all commands are listed."""
 _OWN_LISTS = {"acl|help", "client|help", "command|help", "sentinel|help"}
 _CLIENT_VALUES = {

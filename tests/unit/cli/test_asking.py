@@ -299,8 +299,8 @@ def test_a_server_named_without_to_is_taken_for_what_was_meant(fake: Fake, capsy
 def test_a_sentinel_that_is_lost_after_an_order_leaves_no_doubt_what_to_do(
     fake: Fake, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(switchover, "MORE_S", 0.1)
-    assert main(["switchover", "mymaster", "--timeout", "0.1", fake(WELL | {"SENTINEL": b""})]) == 3
+    monkeypatch.setattr(switchover, "MORE_S", -1.8)  # so that it waits for 0.2 s
+    assert main(["switchover", "mymaster", "--timeout", "2", fake(WELL | {"SENTINEL": b""})]) == 3
     said = capsys.readouterr().err
     assert "lost before the sentinel said what came of the order" in said
     assert "See who is the master: trio-sentinel status" in said

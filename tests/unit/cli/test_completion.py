@@ -7,7 +7,7 @@ import subprocess
 import pytest
 
 from trio_sentinel.cli import main
-from trio_sentinel.cli.first_words import COMMANDS
+from trio_sentinel.cli.first_words import all_commands
 
 
 def test_zsh_gets_a_script_for_the_program(capsys: pytest.CaptureFixture[str]) -> None:
@@ -27,5 +27,5 @@ def test_bash_completes_commands_and_options(capsys: pytest.CaptureFixture[str])
         line = f"{script}\n{complete.format(words=words, at=at)}"
         return set(subprocess.run(["bash", "-c", line], capture_output=True, text=True, check=True).stdout.split())
 
-    assert completed("''", 1) >= set(COMMANDS)
+    assert completed("''", 1) >= set(all_commands())
     assert completed("status --pass", 2) == {"--password-file"}

@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from trio_sentinel.cli import USAGE, main
-from trio_sentinel.cli.first_words import COMMANDS, hint_for
+from trio_sentinel.cli import main, usage
+from trio_sentinel.cli.first_words import all_commands, hint_for
 from trio_sentinel.wire.conf import directives
 
 
@@ -54,4 +54,4 @@ def test_directives_are_not_taken_for_mistyped_options() -> None:
 
 
 def test_every_command_of_the_usage_can_be_suggested() -> None:
-    assert set(re.findall(r"^  trio-sentinel ([a-z-]+)\b", USAGE, re.MULTILINE)) == set(COMMANDS)
+    assert set(re.findall(r"^  trio-sentinel ([a-z-]+)\b", usage(), re.MULTILINE)) == set(all_commands())

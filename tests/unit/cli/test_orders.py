@@ -16,7 +16,7 @@ from trio_sentinel.client.connection import Connection, NoAnswer
 from trio_sentinel.model.diagnosis.reasons import Reason
 from trio_sentinel.model.values import Address
 from trio_sentinel.testing import LocalDeployment
-from trio_sentinel.wire.requests import MAX_REASON
+from trio_sentinel.wire.operator.value_types import MAX_REASON
 
 pytestmark = pytest.mark.real
 

@@ -14,6 +14,7 @@ from trio_sentinel.model.inputs import CrashPointsSetAsked, FailoverAsked, Opini
 from trio_sentinel.model.settings import GlobalSettings
 from trio_sentinel.model.values import MAX_EPOCH
 from trio_sentinel.wire import requests
+from trio_sentinel.wire.operator.commands import RESCUE
 from trio_sentinel.wire.requests import ScriptRules
 from trio_sentinel.wire.resp import Argv
 
@@ -86,13 +87,13 @@ def test_monitor_leaves_host_and_port_to_later_checks() -> None:
 
 @pytest.mark.parametrize("options", [("REASON", "why", "PLAN"), ("plan", "reason", "why")])
 def test_rescue_takes_its_options_in_any_order(options: tuple[str, ...]) -> None:
-    wanted = requests.rescue(argv("SENTINEL", "RESCUE", "m", *options))
-    assert (wanted.reason, wanted.plan, wanted.to) == ("why", True, None)
+    wanted = RESCUE.parse(argv("SENTINEL", "RESCUE", "m", *options))
+    assert wanted == {"name": "m", "reason": "why", "plan": True}
 
 
 @pytest.mark.parametrize("options", [("TO", "10.0.0.1", "6379"), ("PLAN", "TO", "plan", "6379"), ("REASON",)])
 def test_rescue_refuses_other_options_under_its_own_name(options: tuple[str, ...]) -> None:
-    text = refusal(lambda: requests.rescue(argv("SENTINEL", "RESCUE", "m", *options)))
+    text = refusal(lambda: RESCUE.parse(argv("SENTINEL", "RESCUE", "m", *options)))
     assert text.endswith("SENTINEL RESCUE takes REASON text and PLAN")
 
 

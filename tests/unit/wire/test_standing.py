@@ -13,10 +13,13 @@ from tests.unit.wire.conf.test_rewrite import ID, first_start, load, with_id
 from tests.unit.wire.test_notifications import ORDER
 from trio_sentinel.errors import CommandRefused
 from trio_sentinel.model.operator.override_kinds import MAX_ORDERS, Pause
+from trio_sentinel.model.state import SentinelState
 from trio_sentinel.model.values import Origin
-from trio_sentinel.wire import readings, standing, standing_requests
+from trio_sentinel.wire import readings, standing
 from trio_sentinel.wire.conf import Rewriter, rewrite_configuration
-from trio_sentinel.wire.requests import MAX_REASON
+from trio_sentinel.wire.operator.commands import PAUSE, RESUME
+from trio_sentinel.wire.operator.declaration import SetOverride
+from trio_sentinel.wire.operator.value_types import MAX_REASON, length_ms
 from trio_sentinel.wire.resp import encode
 
 BEFORE = b"port 5000\n# my own comment\nsentinel monitor mymaster 127.0.0.1 6379 2\n"
@@ -49,8 +52,10 @@ def test_an_accepted_order_fits_into_a_line_of_1024_bytes(name: str, why: str) -
     """Stock reads longer lines in pieces, and does not start."""
     argv = (b"SENTINEL", b"PAUSE", encode_or_none(name) or b"x", b"30m", b"REASON", encode_or_none(why) or b"y")
     try:
-        what, length_ms, reason = standing_requests.pause(argv)
-        standing_requests.given(what, length_ms, Origin(reason=reason), 0)
+        values = PAUSE.parse(argv)
+        reason = values["reason"]
+        assert isinstance(PAUSE.action, SetOverride)
+        what = PAUSE.action.request(SentinelState(my_id=ID), values, Origin(reason=reason), 0).what
     except CommandRefused:
         return
     order = replace(ORDER, what=what, origin=Origin(reason=reason), given_at_ms=2**52, until_ms=2**52)
@@ -119,17 +124,17 @@ def test_fields_of_a_newer_sentinel_do_no_harm() -> None:
     [("90", 90_000), ("90s", 90_000), ("30m", 1_800_000), ("30min", 1_800_000), ("2H", 7_200_000), ("1d", 86_400_000)],
 )
 def test_lengths_of_time(word: str, ms: int) -> None:
-    assert standing_requests.length_ms(word) == ms
+    assert length_ms(word) == ms
 
 
 @pytest.mark.parametrize("word", ["", "m", "-1", "1.5h", "1w", "1 h", "9999999999"])
 def test_what_is_no_length_of_time(word: str) -> None:
-    assert standing_requests.length_ms(word) is None
+    assert length_ms(word) is None
 
 
 def test_a_reason_is_the_only_option() -> None:
     def reason(*words: bytes) -> str:
-        return standing_requests.resume((b"SENTINEL", b"RESUME", b"m", *words))[1]
+        return str(RESUME.parse((b"SENTINEL", b"RESUME", b"m", *words))["reason"])
 
     assert reason() == ""
     assert reason(b"REASON", b"new\r\nkernel\tnow\n") == "new kernel now"

@@ -12,7 +12,6 @@ from typing import TYPE_CHECKING, Final, NoReturn, TypeAlias
 
 from trio_sentinel.adapters.system import NAME
 from trio_sentinel.client.access import PASSWORD_VARIABLES, TIMEOUT_S, Access, Unusable, Where, parse_where
-from trio_sentinel.errors import CommandRefused
 from trio_sentinel.terminal import print_error
 
 if TYPE_CHECKING:
@@ -22,14 +21,8 @@ USUAL: Final = parse_where("")
 """The sentinel on this machine."""
 USER_VARIABLE: Final = "TRIO_SENTINEL_USER"
 MAX_PASSWORD: Final = 64 * 1024
-NEVER_EMPTY: Final = {
-    "name": "The name of the master",
-    "master": "The name of the master",
-    "machine": "The host",
-    "member": "The replica or sentinel",
-    "to": "--to",
-}
-"""Arguments that say what a command acts on. An empty one must not mean all, or a default."""
+NEVER_EMPTY: Final = ("name", "master")
+"""Arguments that name a master. An empty one must not mean all, or a default."""
 
 GOOD, WARNING, CRITICAL, UNKNOWN = range(4)
 """Exit statuses, as monitoring systems know them from their plugins."""
@@ -51,23 +44,13 @@ class Parser(argparse.ArgumentParser):
     def read(self, words: Sequence[str]) -> argparse.Namespace:
         """The meaning of `words`; names and addresses may come between options."""
         given = self.parse_intermixed_args(words)
-        for field, what in NEVER_EMPTY.items():
+        for field in NEVER_EMPTY:
             if getattr(given, field, None) == "":
-                self.error(f"{what} is empty. If it is a variable, check that it is set")
-        if getattr(given, "reason", ""):
-            given.reason = self._checked_reason(given.reason)
+                self.error("The name of the master is empty. If it is a variable, check that it is set")
         name = getattr(given, "name", None)
         if name is not None and is_where(name) and not (any(map(is_where, given.where)) or getattr(given, "all", None)):
             self.error(f"Name the master first: {self.prog} mymaster {name}")
         return given
-
-    def _checked_reason(self, text: str) -> str:
-        from trio_sentinel.wire.requests import checked_reason
-
-        try:
-            return checked_reason(text)
-        except CommandRefused as refused:
-            self.error(refused.text.replace("REASON", "--reason"))
 
     def error(self, message: str) -> NoReturn:
         self.exit(self.refused, f"{message}\nTry: {self.prog} --help\n")

@@ -1,4 +1,4 @@
-"""Gives a standing order to one sentinel, and waits until the others know it."""
+"""Sets or ends an override at one sentinel, and waits until the others know it."""
 
 from __future__ import annotations
 
@@ -14,9 +14,10 @@ import trio
 from msgspec import Struct, ValidationError
 from rich.console import RenderableType
 
+from trio_sentinel.adapters.system import NAME
 from trio_sentinel.cli.client.access import GOOD, WARNING
-from trio_sentinel.cli.client.cluster import require_master
-from trio_sentinel.cli.client.run import tell
+from trio_sentinel.cli.client.cluster import look, require_master
+from trio_sentinel.cli.client.run import tell, under_way
 from trio_sentinel.cli.screens import page
 from trio_sentinel.client.access import Access, Where, parse_where
 from trio_sentinel.client.connection import Connection, NoAnswer, at_once, denial, open_connection
@@ -49,6 +50,61 @@ class Ordered(Struct, frozen=True, kw_only=True):
     """What keeps it from having its full effect."""
 
 
+class Wording:
+    """What a command that sets an override tells the operator. Subclass it for better words than these."""
+
+    of_stock = "They ignore it"
+    """What it means that stock sentinels do not know the override."""
+    binds = False
+    """Whether to warn when these could elect a leader."""
+
+    def __init__(self, given: argparse.Namespace, where: Where) -> None:
+        self.given, self.where = given, where
+
+    def check_plan(self, report: StatusReport) -> None:
+        """Raises NoAnswer if the status shows that the command would be refused."""
+
+    def planned(self, override: str) -> str:
+        """The result of ``--plan``."""
+        return f"This override would be set: {override}"
+
+    def done(self, known: OrderReport) -> str:
+        """The result of the command."""
+        return f"Active until {known.until:%Y-%m-%d %H:%M:%S} UTC: {known.order}"
+
+    def ended(self) -> str:
+        """The result if the override ended before the other sentinels confirmed it. May raise NoAnswer."""
+        return f"Somebody has ended the {self.given.command.name} already"
+
+
+async def set_override(
+    given: argparse.Namespace, wheres: Sequence[Where], login: Access, wording: type[Wording] = Wording
+) -> int:
+    """Run a command that sets an override, and show which sentinels do not know it; the exit status."""
+    where = await reach(wheres, login)
+    says = wording(given, where)
+    if given.plan:
+        report = await look([where], login, master=getattr(given, "name", None), others=False)
+        says.check_plan(report)
+        text = says.planned(await _plan(where, login, given))
+        problems = await foresee(report, login, says.of_stock, binds=says.binds)
+        return show(given, Ordered(plan=True, text=text, problems=problems))
+    async with open_connection(where, login) as connection:
+        with under_way(where, f"See whether it is active: {NAME} status"):
+            known = await wait_until_known(connection, await send(connection, given))
+    if known is None:
+        return show(given, Ordered(text=says.ended()))
+    problems = await problems_of(known, login, says.of_stock)
+    return show(given, Ordered(text=says.done(known), orders=(known,), problems=problems))
+
+
+async def end_override(given: argparse.Namespace, wheres: Sequence[Where], login: Access) -> int:
+    """Run a command that ends an override; the exit status."""
+    async with open_connection(await reach(wheres, login), login) as connection:
+        override = await send(connection, given)
+    return show(given, Ordered(plan=given.plan, text=f"{'This would end' if given.plan else 'Ended'}: {override}"))
+
+
 async def reach(wheres: Sequence[Where], login: Access) -> Where:
     """The first sentinel that answers and knows what a standing order is. Raises NoAnswer for the last one."""
     for where in wheres[:-1]:
@@ -63,21 +119,31 @@ async def reach(wheres: Sequence[Where], login: Access) -> Where:
     return wheres[-1]
 
 
-async def order(connection: Connection, *words: str, reason: str, wait_s: float = 0) -> str:
-    """Send a command that gives an order or takes one back; what the order is called. `wait_s`: how long the answer may
-    take at least. Raises NoAnswer with the error of the sentinel."""
+async def send(connection: Connection, given: argparse.Namespace, *, wait_s: float = 0, **changes: Any) -> Any:
+    """Send the command that was typed, with `changes` to its values; the reply. `wait_s`: how long that may take at
+    least. Raises NoAnswer with the error of the sentinel."""
     await connection.ask("CLIENT", "SETNAME", who())
-    return str(await ask(connection, *words, *(("REASON", reason) if reason else ()), wait_s=wait_s))
+    return await ask(connection, *given.command.words(vars(given) | changes), wait_s=wait_s)
 
 
-async def check(where: Where, login: Access, *words: str, reason: str) -> None:
-    """Raises NoAnswer if the sentinel would refuse this command. Changes nothing."""
+async def _plan(where: Where, login: Access, given: argparse.Namespace) -> str:
+    """The override that the command would set. Raises NoAnswer if the sentinel would refuse it."""
     try:
         async with open_connection(where, login) as connection:
-            await order(connection, *words, "PLAN", reason=reason)
+            return str(await send(connection, given))
     except NoAnswer as error:
-        if "option 'PLAN'" not in error.reason.text:  # an older sentinel, which cannot check it
+        if not error.reason.text.startswith("Unknown or incomplete option"):
             raise
+        return ""  # an older sentinel, which has no PLAN for PAUSE and FORGET
+
+
+def who() -> str:
+    """The person and the machine, as the name of a client: without spaces."""
+    try:
+        user = getpass.getuser()
+    except (KeyError, OSError):  # a container has users without a name
+        user = str(os.getuid())
+    return re.sub(r"[^!-~]", "_", f"{user}@{socket.gethostname()}")
 
 
 async def ask(connection: Connection, *words: str, wait_s: float = 0) -> Any:
@@ -191,12 +257,3 @@ def show(given: argparse.Namespace, done: Ordered) -> int:
         parts.append(page.reasons(done.problems))
     tell(given, done, lambda: page.pages(parts))
     return WARNING if any(one.code == NOT_BINDING for one in done.problems) else GOOD
-
-
-def who() -> str:
-    """The person and the machine, as the name of a client: without spaces."""
-    try:
-        user = getpass.getuser()
-    except (KeyError, OSError):  # a container has users without a name
-        user = str(os.getuid())
-    return re.sub(r"[^!-~]", "_", f"{user}@{socket.gethostname()}")

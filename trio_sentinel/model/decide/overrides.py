@@ -26,9 +26,6 @@ from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master, Peer, Replica
 from trio_sentinel.model.values import Millis, Origin
 
-MAX_NAMED = 10
-"""At most this many known machines are named to somebody who asks for another one."""
-
 
 def give(s: Situation, asked: StandingOrderAsked) -> tuple[Event, ...] | Refusal | Refused:
     """An operator gives an order. One about the same thing is replaced."""

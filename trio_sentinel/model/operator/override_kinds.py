@@ -1,8 +1,8 @@
 """Standing orders: what an operator wants of all sentinels together, until when.
 
-A kind of order is a class here, and a rule that asks ``in_force.py`` for it. All else is common to all kinds:
-`decide/standing.py` takes, ends and merges them, `probes/orders.py` tells them to the other sentinels, and the file of
-each sentinel keeps them.
+A kind of order is a class here, and a rule that asks ``overrides.py`` for it. All else is common to all kinds:
+`decide/overrides.py` takes, ends and merges them, `probes/overrides.py` tells them to the other sentinels, and the
+file of each sentinel keeps them.
 
 1. There is one order for each `what`. Of two, the later one holds (`StandingOrder.rank`): so sentinels that heard the
    same orders end with the same ones, in whatever sequence they came.

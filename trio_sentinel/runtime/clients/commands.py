@@ -10,7 +10,7 @@ from trio_sentinel.model.inputs import BadHelloHeard, HelloHeard, StandingOrders
 from trio_sentinel.runtime.clients import (
     acl_commands,
     client_commands,
-    order_commands,
+    operator_commands,
     peer_commands,
     sentinel_commands,
     tracking_commands,
@@ -290,7 +290,7 @@ HANDLERS: Final[dict[str, CommandHandler]] = {
     **{f"command|{sub}": command for sub in ("count", "docs", "getkeys", "getkeysandflags", "help", "info", "list")},
     **acl_commands.HANDLERS,
     **client_commands.HANDLERS,
-    **order_commands.HANDLERS,
+    **operator_commands.HANDLERS,
     **peer_commands.HANDLERS,
     **sentinel_commands.HANDLERS,
     **tracking_commands.HANDLERS,

@@ -8,26 +8,16 @@ from msgspec.structs import replace
 
 from trio_sentinel.model import views
 from trio_sentinel.model.effects import Answer, AnswerOpinion
-from trio_sentinel.model.inputs import (
-    FlushAsked,
-    GlobalsSetAsked,
-    MonitorAsked,
-    RemoveAsked,
-    ResetAsked,
-    SwitchoverAsked,
-)
+from trio_sentinel.model.inputs import FlushAsked, GlobalsSetAsked, MonitorAsked, RemoveAsked, ResetAsked
 from trio_sentinel.model.state import Master
 from trio_sentinel.model.values import Address, Millis, is_ip
-from trio_sentinel.reports.history import HistoryReport
-from trio_sentinel.reports.rescue import plan_of_rescue
-from trio_sentinel.reports.status import report_on
-from trio_sentinel.reports.switchover import plan_of, report_of_move
-from trio_sentinel.runtime.clients import order_commands
+from trio_sentinel.runtime.clients import operator_commands
 from trio_sentinel.runtime.clients.listing import note_change, origin_of
 from trio_sentinel.runtime.clients.outbox import Reply, Slot
 from trio_sentinel.runtime.clients.registry import CommandHandler
 from trio_sentinel.runtime.clients.session import Session
-from trio_sentinel.wire import answers, documents, glob, requests, resp
+from trio_sentinel.wire import answers, glob, requests, resp
+from trio_sentinel.wire.operator.commands import FORGET
 from trio_sentinel.wire.requests import MakeRequest, refuse
 from trio_sentinel.wire.resp import Argv, decode
 
@@ -90,35 +80,6 @@ def ckquorum(session: Session, argv: Argv) -> Reply:
     """CKQUORUM."""
     model = session.context.model
     return answers.quorum(views.ckquorum(model.state, _master(session, argv), model.observations))
-
-
-def explain(session: Session, argv: Argv) -> Reply:
-    """EXPLAIN. The status document with this master alone."""
-    context = session.context
-    model = context.model
-    report = report_on(
-        model.state,
-        model.observations,
-        _master(session, argv),
-        model.now_ms(),
-        version=context.identity.version,
-        last_failover=context.last_failover,
-    )
-    return documents.write(report, session.proto)
-
-
-def history(session: Session, argv: Argv) -> Reply:
-    """HISTORY. Also for a master that is no longer monitored."""
-    wanted, proto = requests.history(argv), session.proto
-    may_be_unknown = wanted.after is None and wanted.master not in (None, *session.context.model.state.masters)
-
-    def encode(report: HistoryReport) -> bytes:
-        if may_be_unknown and not report.failovers and all(entry.master is None for entry in report.entries):
-            return resp.error(str(refuse(requests.NO_SUCH_MASTER)))
-        return documents.write(report, proto)
-
-    begin = session.context.ask_history(encode, wanted.master, wanted.after, wanted.limit)
-    return session.wait_for(begin, lambda reply, slot: session.fill(slot, reply))
 
 
 def info_cache(session: Session, argv: Argv) -> Reply:
@@ -194,8 +155,8 @@ def reset(session: Session, argv: Argv) -> Reply:
 def forget(session: Session, argv: Argv) -> Reply:
     """FORGET name id [id ...]; or id|host:port EVERYWHERE, which holds for all sentinels."""
     _master(session, argv)
-    if len(argv) > 4 and argv[4].lower() == b"everywhere":
-        return order_commands.forget(session, argv)
+    if len(argv) > 4 and decode(argv[4]).upper() == FORGET.marker:
+        return operator_commands.run(FORGET, session, argv)
     return _order(session, requests.forget(argv))
 
 
@@ -205,37 +166,6 @@ def failover(session: Session, argv: Argv) -> Reply:
         raise refuse("wrong number of arguments for 'sentinel|failover' command")
     _master(session, argv)
     return _order(session, requests.failover(argv))
-
-
-def switchover(session: Session, argv: Argv) -> Reply:
-    """SWITCHOVER name [TO ip port] [TIMEOUT ms] [REASON text] [PLAN]. Answered when it is over."""
-    master, wanted, model = _master(session, argv), requests.switchover(argv), session.context.model
-    if wanted.plan:
-        plan = plan_of(model.state, model.observations, master, model.now_ms(), wanted.to)
-        return documents.write(plan, session.proto)
-    origin = origin_of(session, wanted.reason)
-    return _move(session, SwitchoverAsked(0, master.name, wanted.to, wanted.timeout_ms, origin))
-
-
-def rescue(session: Session, argv: Argv) -> Reply:
-    """RESCUE name [REASON text] [PLAN]. Answered when it is over."""
-    master, wanted, model = _master(session, argv), requests.rescue(argv), session.context.model
-    if wanted.plan:
-        return documents.write(plan_of_rescue(model.state, model.observations, master, model.now_ms()), session.proto)
-    origin = origin_of(session, wanted.reason)
-    return _move(session, SwitchoverAsked(0, master.name, None, wanted.timeout_ms, origin, rescue=True))
-
-
-def _move(session: Session, asked: SwitchoverAsked) -> Reply:
-    """Answered when it is over: with a report, or an error."""
-    proto = session.proto
-
-    def encode(given: Answer | AnswerOpinion) -> bytes:
-        if isinstance(given, Answer) and given.moved is not None:
-            return documents.write(report_of_move(asked.name, given.moved), proto)
-        return answers.answer(given)
-
-    return session.ask(lambda request: replace(asked, request=request), encode)
 
 
 def flushconfig(session: Session, argv: Argv) -> Reply:
@@ -317,13 +247,11 @@ HANDLERS: Final[dict[str, CommandHandler]] = {
     "sentinel|ckquorum": ckquorum,
     "sentinel|config": config,
     "sentinel|debug": debug,
-    "sentinel|explain": explain,
     "sentinel|failover": failover,
     "sentinel|flushconfig": flushconfig,
     "sentinel|forget": forget,
     "sentinel|get-master-addr-by-name": get_address,
     "sentinel|get-primary-addr-by-name": get_address,
-    "sentinel|history": history,
     "sentinel|info-cache": info_cache,
     "sentinel|is-master-down-by-addr": opinion,
     "sentinel|is-primary-down-by-addr": opinion,
@@ -336,12 +264,10 @@ HANDLERS: Final[dict[str, CommandHandler]] = {
     "sentinel|primary": master,
     "sentinel|remove": remove,
     "sentinel|replicas": replicas,
-    "sentinel|rescue": rescue,
     "sentinel|reset": reset,
     "sentinel|sentinels": sentinels,
     "sentinel|set": set_,
     "sentinel|simulate-failure": simulate_failure,
     "sentinel|slaves": replicas,
-    "sentinel|switchover": switchover,
 }
 """By full name."""

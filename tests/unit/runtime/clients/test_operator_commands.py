@@ -103,3 +103,12 @@ def test_a_plan_gets_the_answer_of_the_command_and_changes_nothing() -> None:
     assert not port.model.asked
     client.read("SENTINEL", "PAUSE", "*", "1h", "REASON", "plan")
     assert len(port.model.asked) == 1
+
+
+def test_the_end_of_an_override_can_be_planned() -> None:
+    port = ClientPort()
+    client = port.client()
+    assert client.say(b"SENTINEL RESUME mymaster PLAN\r\n") == b"-ERR There is no such order\r\n"
+    port.model.state.standing[ORDER.what] = Known(ORDER, 0, port.model.clock_ms + 1)
+    assert client.read("SENTINEL", "RESUME", "mymaster", "PLAN") == "pause mymaster"
+    assert not port.model.asked

@@ -1,0 +1,1 @@
+"""The commands for operators. Each is declared once, in ``commands.py``."""
