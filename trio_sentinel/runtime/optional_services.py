@@ -81,7 +81,7 @@ class OptionalServices:
 
     async def _run_once(self, name: str, serve: Callable[[], Awaitable[None]]) -> None:
         async with trio.open_nursery() as nursery:
-            nursery.start_soon(self._raise_from_outside, name)
+            nursery.start_soon(self._raise_from_outside, name, name=f"errors of {name}")
             if name in self._failed:
                 nursery.start_soon(self._clear_when_stable, name)
             await serve()

@@ -4,7 +4,7 @@ config writer, scripts, journal       all others need them until they stop
   └ client reactor, sweeper           clients get events until everything inside has stopped
       └ link reactor                  links are closed before the clients
           └ masters, timer, checks    no decisions are made after this
-              └ one supervisor each   its links, and its failovers (`links/supervisor.py`)
+              └ one supervisor each   child scopes for probing, gossip and failover (`links/supervisor.py`)
 """
 
 from __future__ import annotations
@@ -15,18 +15,17 @@ from functools import partial
 from typing import Final
 
 import trio
-from attrs import define, field
+from attrs import define
 
-from trio_sentinel.interfaces import Log
-from trio_sentinel.model.engine import Engine, Outcome
-from trio_sentinel.model.events import Event, MasterRemoved
+from trio_sentinel.model.engine import Outcome
+from trio_sentinel.model.events import Event
 from trio_sentinel.runtime.bridge import Bridge
 from trio_sentinel.runtime.clients.registry import SWEEPS_PER_SECOND, Clients
 from trio_sentinel.runtime.config_writer import ConfigWriter
 from trio_sentinel.runtime.host_checks import HostChecks
 from trio_sentinel.runtime.journal import Journal
 from trio_sentinel.runtime.links.manager import LinkManager
-from trio_sentinel.runtime.links.supervisor import Supervisor
+from trio_sentinel.runtime.links.supervisor import Supervisors
 from trio_sentinel.runtime.optional_services import OptionalServices
 from trio_sentinel.runtime.publisher import EventPublisher
 from trio_sentinel.runtime.scripts import SCRIPTS, ScriptRunner
@@ -41,7 +40,7 @@ class Service:
 
     links: LinkManager
     optional: OptionalServices
-    _engine: Engine
+    _supervisors: Supervisors
     _bridge: Bridge
     _publisher: EventPublisher
     _journal: Journal
@@ -51,16 +50,13 @@ class Service:
     _link_reactor: Reactor
     _client_reactor: Reactor
     _clients: Clients
-    _log: Log
     _on_events: Callable[[tuple[Event, ...]], None]
-    _supervisors: dict[str, Supervisor] = field(init=False, factory=dict)
-    _masters: trio.Nursery = field(init=False)
 
     @asynccontextmanager
     async def run(self, start: Callable[[], Outcome]) -> AsyncIterator[None]:
         """All tasks run while the block runs. `start` is called when they are ready, and returns the first outcome."""
         async with self._reactors_closed(), _nursery() as outer:
-            outer.start_soon(self._config_writer.serve, name="config_writer")
+            outer.start_soon(self._config_writer.serve, name="config writer")
             await outer.start(self._journal.serve, name="journal")
             run_scripts = partial(self._scripts.serve, self._publisher.tell)
             await outer.start(self.optional.run, SCRIPTS, run_scripts, name="scripts")
@@ -69,10 +65,11 @@ class Service:
                 client_tasks.start_soon(self._sweep, name="sweeper")
                 async with _nursery() as link_tasks:
                     await link_tasks.start(self._link_reactor.run, name="link reactor")
-                    async with _nursery() as self._masters:
+                    async with _nursery() as masters:
+                        self._supervisors.nursery = masters
                         self._begin(start())
-                        self._masters.start_soon(self._bridge.run_timer, name="timer")
-                        self._masters.start_soon(self._host_checks.serve, name="host checks")
+                        masters.start_soon(self._bridge.run_timer, name="timer")
+                        masters.start_soon(self._host_checks.serve, name="host checks")
                         yield
                     self.links.close()
                 self._clients.close_all()
@@ -89,30 +86,13 @@ class Service:
 
     def _begin(self, outcome: Outcome) -> None:
         """Carry out what the start of the engine led to. Its events are those of the file, and no news."""
-        self._bridge.on_monitored = self._supervise
+        self._bridge.on_monitored = self._supervisors.add
         self._bridge.execute(outcome)
         self._bridge.on_events = self._hear
 
-    def _supervise(self, name: str) -> None:
-        """A master is monitored from now on. The links that the model asks for next need its leases."""
-        if self._masters.cancel_scope.cancel_called:
-            return  # it is saved, and monitored after the next start
-        supervisor = self._supervisors[name] = Supervisor(name, self._log)
-        probing, gossip = self.links.lease_master(name), self.links.lease_peers(name)
-        self._masters.start_soon(supervisor.run, probing, gossip, name=f"master {name}")
-
     def _hear(self, events: tuple[Event, ...]) -> None:
-        """Pass events on, cancel the supervisor of a master that was removed, and tell the others what was decided."""
         self._on_events(events)
-        for event in events:
-            subject = getattr(event, "subject", None)
-            if subject is None or (supervisor := self._supervisors.get(subject.master)) is None:
-                continue
-            if isinstance(event, MasterRemoved):
-                del self._supervisors[subject.master]
-                supervisor.scope.cancel(reason="no longer monitored")
-            elif (master := self._engine.state.masters.get(subject.master)) is not None:
-                supervisor.note(master)
+        self._supervisors.on_events(events)
 
     async def _sweep(self) -> None:
         """Where few clients are connected, one look a second is enough. The timer of the model does that on the way,

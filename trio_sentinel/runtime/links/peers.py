@@ -7,13 +7,17 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from contextlib import suppress
 from typing import Final, TypeAlias
 
+import trio
 from attrs import frozen
 
 from trio_sentinel.errors import ProtocolError
 from trio_sentinel.interfaces import Model, Transport
+from trio_sentinel.model.effects import Introduce, SayHello
 from trio_sentinel.model.values import Address, PeerLink, RunId
+from trio_sentinel.runtime.links.conversation import Conversation, ConversationError
 from trio_sentinel.runtime.links.link import CommandConnection, Lost
 from trio_sentinel.runtime.links.link_throttle import LinkThrottle
 from trio_sentinel.wire import orders
@@ -23,6 +27,7 @@ from trio_sentinel.wire.readings import MAX_DENIAL
 from trio_sentinel.wire.replies import ErrorReply, Reply, ReplyReader
 
 FORGED: Final = "a reply without a valid proof"
+INTRODUCTION_S: Final = 5.0
 
 Answered: TypeAlias = Callable[["PeerConnection"], None]
 """Called when the other side has answered the request for a proof, with one or without."""
@@ -39,6 +44,28 @@ class Prover:
         """What to say first to a sentinel at `address`, whose host has this IP."""
         words = (my_id, self.random_bytes(NONCE).hex(), address.host, ip, str(address.port))
         return Call(self.keys, tuple([word.encode("utf-8", "surrogateescape") for word in words]))
+
+
+async def authenticate(
+    model: Model, prover: Prover, sentinel: Conversation, run_id: RunId, at: Address
+) -> Signer | None:
+    """Begin a conversation with the sentinel `run_id`: both sides prove that they have the shared secret. Returns what
+    signs the next commands; None if it gave no valid proof."""
+    call = prover.call(model.state.my_id, at, model.state.ip(at.host))
+    await sentinel.send_bytes(orders.prove(call).data)
+    proof = await sentinel.reply()
+    return call.accept(proof, run_id) if isinstance(proof, list) else None
+
+
+async def introduce(model: Model, prover: Prover, effect: Introduce, sentinel: Conversation) -> None:
+    """Send one hello to a sentinel that is not a peer yet, if it authenticates itself. The result is not reported: the
+    model retries."""
+    with trio.move_on_after(INTRODUCTION_S), suppress(ConversationError):
+        async with sentinel:
+            if (signer := await authenticate(model, prover, sentinel, effect.run_id, effect.address)) is not None:
+                hello = SayHello(PeerLink(effect.run_id), effect.hello)
+                order = orders.say_hello(hello, model.state.own_host(sentinel.local_host))
+                await sentinel.send_bytes(orders.signed(order, signer).data)
 
 
 class PeerConnection(CommandConnection):

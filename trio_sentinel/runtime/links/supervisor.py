@@ -1,66 +1,161 @@
 """One supervisor for each master: the task that owns what is done for it, from the moment it is monitored until it is
-removed. Cancelling its scope ends all of that.
+removed. It has three kinds of child scopes:
 
-    probing     its links to the master and the replicas
-    gossip      its links to the other sentinels, which masters share
-    failover    a task for each one, which logs a line when a phase takes long
+    probing     the links to the master and its replicas; permission checks
+    gossip      the links to the other sentinels, which masters share; introductions
+    failover    one for each attempt, cancelled when the attempt ends: the legacy handover; the log of slow phases
 
-The links need no tasks: the link reactor serves them. What is sent over them, and when, is decided by the model.
+Links need no tasks: the link reactor serves them. A short conversation (`conversation.py`) is a task in one of these
+scopes. The model decides when one starts, and is told its result.
 """
 
 from __future__ import annotations
 
 from contextlib import AbstractContextManager
+from functools import partial
 from typing import Final, TypeAlias
 
 import trio
 from attrs import Factory, define, field
-from trio_util import AsyncValue
 
-from trio_sentinel.interfaces import Log
-from trio_sentinel.model.state import PHASE_WORDS, Master
-from trio_sentinel.model.values import Level, Millis
+from trio_sentinel.interfaces import Log, Model
+from trio_sentinel.model.effects import Introduce, PauseWriters, Repoint, TryOrders
+from trio_sentinel.model.events import Event, MasterRemoved
+from trio_sentinel.model.state import PHASE_WORDS, Failover
+from trio_sentinel.model.values import Epoch, Level, Millis
+from trio_sentinel.runtime.links.legacy_handover import LegacyHandover
+from trio_sentinel.runtime.links.manager import LinkManager
+from trio_sentinel.runtime.links.peers import Prover, introduce
+from trio_sentinel.runtime.links.permission_check import check_permissions
+from trio_sentinel.runtime.links.scope import Scope
 
 SLOW_PHASE_S: Final = 5.0
 """A failover that stays in one phase for longer than this gets a line in the log."""
+MAX_INTRODUCTIONS: Final = 64
+"""At most this many introductions are in flight, for all masters together. The model repeats those that are dropped."""
 
-Phase: TypeAlias = tuple[str, Millis]
-"""The name of a phase of a failover, and when it began."""
+ConversationEffect: TypeAlias = TryOrders | Introduce | PauseWriters | Repoint
 
 
-def _begins(now: Phase | None, before: Phase | None) -> bool:
-    """Whether this is the first phase of a failover."""
-    return before is None
+@define(eq=False, repr=False)
+class Attempt:
+    """One failover attempt of this sentinel."""
+
+    epoch: Epoch
+    scope: Scope = Factory(Scope)
+    handover: LegacyHandover | None = None
+    _phase: tuple[str, Millis] = ("", 0)
+    """The name of its phase, and when that began."""
+    _patience: trio.CancelScope = Factory(trio.CancelScope)
+
+    def note_phase(self, failover: Failover) -> None:
+        """Restart the timer for slow phases if the phase has changed."""
+        phase = PHASE_WORDS[type(failover.phase)], failover.phase_since_ms
+        if phase != self._phase:
+            self._phase = phase
+            self._patience.deadline = trio.current_time() + SLOW_PHASE_S
+
+    async def log_slow_phases(self, name: str, log: Log) -> None:
+        """Log a line each time the failover of the master `name` has stayed in one phase for `SLOW_PHASE_S`."""
+        while True:
+            with trio.move_on_after(SLOW_PHASE_S) as self._patience:
+                await trio.sleep_forever()
+            await trio.lowlevel.checkpoint_if_cancelled()
+            phase, since_ms = self._phase
+            length_ms = int(trio.current_time() * 1000) - since_ms
+            log(Level.NOTICE, f"Failover of {name} is still in {phase} after {length_ms} ms")
 
 
 @define(eq=False, repr=False)
 class Supervisor:
-    """The supervisor of the master `name`."""
+    """The scopes of one master. The others are children of `scope`."""
 
-    name: str
-    log: Log
-    scope: trio.CancelScope = Factory(trio.CancelScope)
-    _phase: AsyncValue[Phase | None] = field(init=False, factory=lambda: AsyncValue(None))
-    """The phase of the failover that runs now."""
+    scope: Scope = Factory(Scope)
+    probing: Scope = Factory(Scope)
+    gossip: Scope = Factory(Scope)
+    attempt: Attempt | None = None
 
-    async def run(self, probing: AbstractContextManager[object], gossip: AbstractContextManager[object]) -> None:
-        """Hold the links of the master, and start a task for each of its failovers, until the scope is cancelled."""
-        with self.scope:
-            async with trio.open_nursery() as nursery:
-                with probing, gossip:
-                    async for _ in self._phase.transitions(_begins):
-                        nursery.start_soon(self._watch_failover, name=f"failover of {self.name}")
 
-    def note(self, master: Master) -> None:
-        """Something was decided about the master."""
-        failover = master.failover
-        self._phase.value = None if failover is None else (PHASE_WORDS[type(failover.phase)], failover.phase_since_ms)
+@define(eq=False, repr=False)
+class Supervisors:
+    """The supervisors of all masters. Their tasks run in `nursery`, which is set before the first master is added."""
 
-    async def _watch_failover(self) -> None:
-        """Log a line each time the failover stays in one phase for `SLOW_PHASE_S`."""
-        while (phase := self._phase.value) is not None:
-            with trio.move_on_after(SLOW_PHASE_S) as patience:
-                await self._phase.wait_value(lambda now, before=phase: now != before)
-            if patience.cancelled_caught:
-                length_ms = int(trio.current_time() * 1000) - phase[1]
-                self.log(Level.NOTICE, f"Failover of {self.name} is still in {phase[0]} after {length_ms} ms")
+    _model: Model
+    _links: LinkManager
+    _log: Log
+    _prover: Prover | None = None
+    nursery: trio.Nursery = field(init=False)
+    _by_name: dict[str, Supervisor] = field(init=False, factory=dict)
+    _introductions: int = field(init=False, default=0)
+
+    def add(self, name: str) -> None:
+        """Start the supervisor of a new master. The links that the model asks for next need its leases."""
+        if self.nursery.cancel_scope.cancel_called:
+            return  # it is saved, and monitored after the next start
+        supervisor = self._by_name[name] = Supervisor()
+        supervisor.scope.start(f"probing of {name}", supervisor.probing.run, _hold, self._links.lease_master(name))
+        supervisor.scope.start(f"gossip of {name}", supervisor.gossip.run, _hold, self._links.lease_peers(name))
+        self.nursery.start_soon(supervisor.scope.run, name=f"master {name}")
+
+    def on_events(self, events: tuple[Event, ...]) -> None:
+        """Cancel the supervisor of a master that was removed, and follow the failovers of the others."""
+        for event in events:
+            subject = getattr(event, "subject", None)
+            if subject is None or subject.master not in self._by_name:
+                continue
+            if isinstance(event, MasterRemoved):
+                self._by_name.pop(subject.master).scope.cancel()
+            else:
+                self._current_attempt(subject.master)
+
+    def execute(self, effect: ConversationEffect) -> None:
+        """Start or continue a conversation, in the scope it belongs to. Never calls the model."""
+        name = effect.hello.master if isinstance(effect, Introduce) else effect.link.master
+        if (supervisor := self._by_name.get(name)) is None:
+            return
+        match effect:
+            case TryOrders(link):
+                task = f"permission check of {link.address}"
+                if not supervisor.probing.is_running(task):
+                    supervisor.probing.start(task, check_permissions, self._model, link, self._links.connect(link))
+            case Introduce():
+                supervisor.gossip.start(f"introduction to {effect.address}", self._introduce, effect)
+            case PauseWriters(link, pause_ms):
+                task = f"legacy handover of {link.address}"
+                if (attempt := self._current_attempt(name)) is not None and not attempt.scope.is_running(task):
+                    attempt.handover = LegacyHandover(self._model, link, pause_ms)
+                    attempt.scope.start(task, attempt.handover.run, partial(self._links.connect, link))
+            case Repoint(_, host, port):
+                if (attempt := self._current_attempt(name)) is not None and attempt.handover is not None:
+                    attempt.handover.demote(host, port)
+
+    def _current_attempt(self, name: str) -> Attempt | None:
+        """The attempt that the model's state has now. Cancels the scope of an earlier one, and opens that of a new one.
+        Effects are executed before their events are passed on, so both call this."""
+        supervisor, master = self._by_name[name], self._model.state.masters.get(name)
+        failover = None if master is None else master.failover
+        if supervisor.attempt is not None and (failover is None or failover.epoch != supervisor.attempt.epoch):
+            supervisor.attempt.scope.cancel()
+            supervisor.attempt = None
+        if failover is None:
+            return None
+        if supervisor.attempt is None:
+            new = supervisor.attempt = Attempt(failover.epoch)
+            supervisor.scope.start(f"failover of {name}", new.scope.run, new.log_slow_phases, name, self._log)
+        supervisor.attempt.note_phase(failover)
+        return supervisor.attempt
+
+    async def _introduce(self, effect: Introduce) -> None:
+        if self._prover is None or self._introductions >= MAX_INTRODUCTIONS:
+            return
+        self._introductions += 1
+        try:
+            await introduce(self._model, self._prover, effect, self._links.connect_anonymously(effect.address))
+        finally:
+            self._introductions -= 1
+
+
+async def _hold(lease: AbstractContextManager[object]) -> None:
+    """Keep the links of a lease open until cancelled."""
+    with lease:
+        await trio.sleep_forever()

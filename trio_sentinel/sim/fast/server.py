@@ -185,7 +185,7 @@ class FakeServer(Node):
             self.network.meter.commanded(self, command)
 
     def pause_for_exchange(self, length_ms: int) -> int | None:
-        """Pause all clients but the one that asks (``runtime/links/exchange.py``); how far this master has written."""
+        """Pause all clients but the one that asks (``legacy_handover.py``); how far this master has written."""
         if self.master is not None or not self.old or not self.obeys:
             return None
         self.pause(length_ms)

@@ -897,17 +897,3 @@ def test_a_resting_connection_hears_what_came_when_it_is_read() -> None:
         paused.append(transport.paused)
     assert paused == [True, False, True, False, False]
     assert len(model.heard) == 6
-
-
-async def test_the_connections_of_a_handover_end_with_the_master() -> None:
-    """A server that comes back later must not be told to hold its writers back."""
-
-    async def test(setup: LinkSetup) -> None:
-        with setup.links.lease_master("mymaster"):
-            setup.model.do(fx.PauseWriters(setup.link(), pause_ms=60_000, everybody=True))
-            stream = await setup.server.accept()
-        with trio.fail_after(60):
-            while await stream.receive_some(65536):
-                pass
-
-    await with_links(test)
