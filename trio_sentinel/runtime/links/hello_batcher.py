@@ -15,13 +15,10 @@ saves most of the work for them.
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Final
+from typing import Final, Protocol
 
 import trio
 from attrs import Factory, define
-
-if TYPE_CHECKING:
-    from trio_sentinel.runtime.links.link import PubSubConnection
 
 PARTS: Final = 40
 PART_S: Final = 0.1
@@ -35,6 +32,25 @@ EARLY_S: Final = 0.002
 """A call that comes this much too early, because of rounding, reads its part."""
 
 
+class Subscription(Protocol):
+    """What the batcher needs of `link.PubSubConnection`."""
+
+    closed: bool
+
+    @property
+    def master(self) -> str:
+        """The name of the master to which the server belongs."""
+
+    def rest(self) -> None:
+        """Read only in `read_now`."""
+
+    def wake(self) -> None:
+        """Read as usual again."""
+
+    def read_now(self) -> None:
+        """Read what has arrived."""
+
+
 @define(eq=False, repr=False)
 class HelloBatcher:
     """The connections that are gathered now. `may_gather` says whether the hellos of a master may wait, `lacks_time`
@@ -44,15 +60,15 @@ class HelloBatcher:
     call_later: Callable[[Callable[[], None], float], None]
     lacks_time: Callable[[], bool] = lambda: False
     clock_s: Callable[[], float] = trio.current_time
-    _parts: list[dict[PubSubConnection, None]] = Factory(lambda: [{} for _ in range(PARTS)])
-    _part_of: dict[PubSubConnection, int] = Factory(dict)
+    _parts: list[dict[Subscription, None]] = Factory(lambda: [{} for _ in range(PARTS)])
+    _part_of: dict[Subscription, int] = Factory(dict)
     _next: int = 0
     """The number of the next part to read, counted from the start of the clock."""
     _running: bool = False
     _rounds: int = 0
     """How often hellos came."""
 
-    def heard(self, connection: PubSubConnection) -> None:
+    def heard(self, connection: Subscription) -> None:
         """Hellos came over `connection`. From now on it is gathered if that does no harm."""
         self._rounds += 1
         if connection in self._part_of:
@@ -66,7 +82,7 @@ class HelloBatcher:
             self._part_of[connection] = number
             connection.rest()
 
-    def leave(self, connection: PubSubConnection) -> None:
+    def leave(self, connection: Subscription) -> None:
         """`connection` is closed, or is read as usual from now on."""
         number = self._part_of.pop(connection, None)
         if number is not None:
@@ -87,7 +103,7 @@ class HelloBatcher:
                         self.leave(connection)
         self._next = max(self._next, last + 1)
 
-    def _may_rest(self, connection: PubSubConnection) -> bool:
+    def _may_rest(self, connection: Subscription) -> bool:
         return not connection.closed and self.may_gather(connection.master)
 
     def _tick(self) -> None:
