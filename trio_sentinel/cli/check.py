@@ -115,13 +115,31 @@ def _is_one_place() -> bool:
     return True
 
 
+def warnings_of(configuration: Configuration, resolve: Callable[[str], str | None]) -> Iterator[str]:
+    """What would not work as the operator probably wants; `resolve` gives the address of a host name, or None."""
+    from trio_sentinel.adapters.users import warning_of_password
+    from trio_sentinel.model.diagnosis.config_warnings import about_announcement, about_master
+
+    directives, snapshot = configuration.directives, configuration.snapshot
+    yield from configuration.warnings
+    if (about_password := warning_of_password(directives)) is not None:
+        yield about_password
+    yield from about_announcement(
+        snapshot.settings,
+        port=directives.port,
+        tls_port=directives.tls_port,
+        tls_replication=directives.tls_replication,
+    )
+    for master in snapshot.masters:
+        yield from about_master(master, resolve, times=not configuration.misread_time)
+
+
 def read(words: Sequence[str], command: str) -> Checked | None:
     """Read FILE and the options after it, for `command`. None if impossible; then the reason was printed."""
     from trio_sentinel.adapters.disk import NAMES_S
     from trio_sentinel.adapters.extras_file import load_proofs
     from trio_sentinel.adapters.logs import Log, LogOptions
     from trio_sentinel.adapters.lookup import asking_until
-    from trio_sentinel.cli.plan_warnings import warnings_of
     from trio_sentinel.wire.conf import full_report
 
     try:

@@ -16,8 +16,8 @@ if TYPE_CHECKING:
 
     from rich.console import RenderableType
 
-    from trio_sentinel.cli.client.cluster import ClusterReport
     from trio_sentinel.client.access import Access, Where
+    from trio_sentinel.reports.cluster import ClusterReport
 
 KEPT = 16
 """This many sentinels are remembered, to be asked when the first ones are gone."""

@@ -13,6 +13,7 @@ import pytest
 
 from tests.sim.properties.defects import DEFECTS
 from trio_sentinel.cli import main as cli
+from trio_sentinel.model.diagnosis.layout import warnings
 from trio_sentinel.model.events import Event, VoteSaved
 from trio_sentinel.model.settings import MasterSettings
 from trio_sentinel.sim import incidents
@@ -23,7 +24,7 @@ from trio_sentinel.sim.cli.screen import Screen
 from trio_sentinel.sim.cli.seeds import FOUND, show_totals
 from trio_sentinel.sim.cli.timelines import EVENT_TEXTS, timeline
 from trio_sentinel.sim.incidents import INCIDENTS, IncidentResults, Sample, Task, recommendations
-from trio_sentinel.sim.plan import Plan, distribute, parse_zones, warnings
+from trio_sentinel.sim.plan import Plan, distribute, parse_zones
 from trio_sentinel.sim.search.options import Options, draw, parse
 from trio_sentinel.sim.search.report import NEEDS_OPERATOR, NO_FINAL_FAILOVER, NOT_RECOVERED, Report
 from trio_sentinel.sim.search.runs import run_options

@@ -14,11 +14,11 @@ from attrs import evolve
 from msgspec.structs import replace
 
 from trio_sentinel.cli import main
-from trio_sentinel.cli.doctor import advice
-from trio_sentinel.cli.doctor.advice import Finding
 from trio_sentinel.cli.doctor.sentinels import about_itself, is_running
-from trio_sentinel.cli.doctor.servers import ORDERS, Server
+from trio_sentinel.cli.doctor.servers import ORDERS
 from trio_sentinel.client.access import Access
+from trio_sentinel.model.diagnosis import preflight
+from trio_sentinel.model.diagnosis.preflight import Finding, Server
 from trio_sentinel.model.diagnosis.reasons import Reason
 from trio_sentinel.model.settings import MasterSettings
 from trio_sentinel.model.snapshot import MasterSnapshot
@@ -40,9 +40,9 @@ def codes(findings: Iterable[Finding]) -> list[str]:
 
 
 def test_good_servers_give_no_findings() -> None:
-    assert codes(advice.about_data(MM, GOOD)) == []
-    assert [codes(advice.about_server(MM, server)) for server in GOOD] == [[], [], []]
-    assert codes(advice.about_masterauth(MM, GOOD, {})) == []
+    assert codes(preflight.about_data(MM, GOOD)) == []
+    assert [codes(preflight.about_server(MM, server)) for server in GOOD] == [[], [], []]
+    assert codes(preflight.about_masterauth(MM, GOOD, {})) == []
 
 
 @pytest.mark.parametrize(
@@ -60,23 +60,23 @@ def test_good_servers_give_no_findings() -> None:
     ],
 )
 def test_what_one_server_lacks(server: Server, code: str) -> None:
-    assert codes(advice.about_server(MM, server)) == [code]
+    assert codes(preflight.about_server(MM, server)) == [code]
 
 
 def test_all_missing_rights_of_a_server_are_told_with_the_command_that_gives_them() -> None:
-    (told,) = advice.about_server(MM, evolve(MASTER, refused=dict.fromkeys(("CLIENT KILL", "PUBLISH"), "NOPERM no")))
+    (told,) = preflight.about_server(MM, evolve(MASTER, refused=dict.fromkeys(("CLIENT KILL", "PUBLISH"), "NOPERM no")))
     assert told.text == "The sentinel may not use CLIENT KILL, PUBLISH, which a failover needs"
     assert told.hint.endswith("ACL SETUSER default +client|kill +publish &__sentinel__:hello")
 
 
 def test_a_failover_works_without_a_spare_replica() -> None:
     dead = evolve(REPLICA, unreachable=Reason(code="refused", text="refused"))
-    assert [one.level for one in advice.about_server(MM, dead)] == ["problem"]
-    assert [one.level for one in advice.about_server(MM, dead, is_spare=True)] == ["warning"]
+    assert [one.level for one in preflight.about_server(MM, dead)] == ["problem"]
+    assert [one.level for one in preflight.about_server(MM, dead, is_spare=True)] == ["warning"]
 
 
 def test_a_replica_that_is_monitored_as_the_master_is_named() -> None:
-    assert codes(advice.about_data(replace(MM, address=B), GOOD)) == ["master-is-replica"]
+    assert codes(preflight.about_data(replace(MM, address=B), GOOD)) == ["master-is-replica"]
 
 
 def test_every_command_of_a_promotion_is_tried() -> None:
@@ -87,18 +87,20 @@ def test_every_command_of_a_promotion_is_tried() -> None:
 
 
 def test_what_would_stop_writes_or_lose_data() -> None:
-    assert codes(advice.about_data(MM, (MASTER,))) == ["no-replica"]
+    assert codes(preflight.about_data(MM, (MASTER,))) == ["no-replica"]
     never = [evolve(one, reading=replace(one.reading, priority=0)) for one in GOOD]
-    assert codes(advice.about_data(MM, never)) == ["priority-zero"]
-    assert codes(advice.about_data(MM, (*never[:2], GOOD[2]))) == []
-    assert codes(advice.about_data(MM, GOOD[1:])) == ["no-master", "writes-stop", "writes-stop"]
-    assert codes(advice.about_data(MM, (MASTER, evolve(MASTER, address=B), GOOD[2]))) == ["two-masters"]
-    assert codes(advice.about_data(MM, (evolve(MASTER, config=CONFIG | {"save": ""}), *GOOD[1:]))) == ["no-persistence"]
+    assert codes(preflight.about_data(MM, never)) == ["priority-zero"]
+    assert codes(preflight.about_data(MM, (*never[:2], GOOD[2]))) == []
+    assert codes(preflight.about_data(MM, GOOD[1:])) == ["no-master", "writes-stop", "writes-stop"]
+    assert codes(preflight.about_data(MM, (MASTER, evolve(MASTER, address=B), GOOD[2]))) == ["two-masters"]
+    assert codes(preflight.about_data(MM, (evolve(MASTER, config=CONFIG | {"save": ""}), *GOOD[1:]))) == [
+        "no-persistence"
+    ]
 
 
 @pytest.mark.parametrize("setting", [{"repl-diskless-sync-delay": "0"}, {"repl-diskless-sync": "no"}])
 def test_a_resynchronisation_without_delay_is_a_warning_on_any_server(setting: dict[str, str]) -> None:
-    (found,) = advice.about_data(MM, (MASTER, evolve(REPLICA, config=CONFIG | setting), GOOD[2]))
+    (found,) = preflight.about_data(MM, (MASTER, evolve(REPLICA, config=CONFIG | setting), GOOD[2]))
     assert (found.level, found.code, str(B) in found.text, "serve" in found.hint) == (
         "warning",
         "no-sync-delay",
@@ -108,7 +110,7 @@ def test_a_resynchronisation_without_delay_is_a_warning_on_any_server(setting: d
 
 
 def test_a_masterauth_that_another_server_refuses() -> None:
-    found = list(advice.about_masterauth(MM, GOOD, {(C, (None, "pw")): "wrong"}))
+    found = list(preflight.about_masterauth(MM, GOOD, {(C, (None, "pw")): "wrong"}))
     assert [finding.about for finding in found] == [str(A), str(B)]
 
 
@@ -126,9 +128,9 @@ def test_copies_of_an_id_are_found() -> None:
         )
 
     two = [hello("10.0.0.1", "a"), hello("10.0.0.2", "a"), hello("10.0.0.3", "b")]
-    assert codes(advice.about_ids(MM, None, two, running=False)) == ["copied-id"]
-    assert codes(advice.about_ids(MM, RunId("b"), two[1:], running=True)) == []
-    assert codes(advice.about_ids(MM, RunId("b"), two[1:], running=False)) == ["copied-id"]
+    assert codes(preflight.about_ids(MM, None, two, running=False)) == ["copied-id"]
+    assert codes(preflight.about_ids(MM, RunId("b"), two[1:], running=True)) == []
+    assert codes(preflight.about_ids(MM, RunId("b"), two[1:], running=False)) == ["copied-id"]
 
 
 @pytest.mark.parametrize(("refusal", "code"), [("NOAUTH x", "password-missing"), ("NOPERM x", "not-permitted")])

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from tests.unit.wire.conf.test_errors import load
-from trio_sentinel.cli.plan_warnings import warnings_of
+from trio_sentinel.cli.check import warnings_of
 
 PEER = "sentinel known-sentinel m 10.0.0.{} 26379 " + "b" * 39 + "{}\n"
 

@@ -10,21 +10,25 @@ from msgspec.structs import replace
 from rich.console import Console, RenderableType
 
 from tests.unit.cli.test_status import WELL
-from trio_sentinel.cli.client.cluster import AskedSentinel, ClusterReport
-from trio_sentinel.cli.client.reach import best_informed, cuts
 from trio_sentinel.cli.screens.explain import explain_page
 from trio_sentinel.cli.screens.status import status_page, worst
+from trio_sentinel.model.diagnosis import partitions
 from trio_sentinel.model.diagnosis.problems import refusal as refused
 from trio_sentinel.model.diagnosis.reasons import Code, Reason, because, hint_about
 from trio_sentinel.model.settings import MasterSettings
 from trio_sentinel.model.state import Master
 from trio_sentinel.model.values import Address
+from trio_sentinel.reports.cluster import AskedSentinel, ClusterReport, best_informed, viewpoint
 from trio_sentinel.reports.status import MasterReport, OwnReport, SentinelReport
 
 A, B, C = (f"10.1.0.{n}:26379" for n in (1, 2, 3))
 MASTER = "10.0.0.1:6379"
 BOTH = "10.0.0.1 and 10.1.0.2 do not reach each other", "10.1.0.1 and 10.1.0.2 do not reach each other"
 REFUSED = Reason(code="refused", text="Connection refused")
+
+
+def cuts(reports: dict[str, MasterReport]) -> list[Reason]:
+    return list(partitions.cuts({address: viewpoint(report) for address, report in reports.items()}))
 
 
 def told_by(where: str, *, master: str = "ok", missing: tuple[str, ...] = (), epoch: int = 0) -> MasterReport:
@@ -70,7 +74,7 @@ def test_who_is_dead_for_all_is_no_cut_line() -> None:
 def test_a_sentinel_with_a_wrong_password_is_not_cut_off() -> None:
     master = Master(name="mm", address=Address("10.0.0.1", 6379), settings=MasterSettings(quorum=2))
     refusal = refused("WRONGPASS invalid username-password pair", master)
-    (found,) = cuts({A: told_by(A), B: replace(told_by(B, master="sdown"), problems=(refusal,))})
+    (found,) = cuts({A: told_by(A), B: replace(told_by(B, master="sdown"), name="mm", problems=(refusal,))})
     assert found.text == f"The sentinel {B} cannot log in at {MASTER}. Others can"
     assert found.hint.startswith("Set the right password: redis-cli -h 10.1.0.2 -p 26379 SENTINEL SET mm auth-pass")
     assert "each" not in found.hint, "the others have the right one"

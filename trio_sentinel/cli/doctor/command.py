@@ -10,8 +10,9 @@ from typing import TYPE_CHECKING, Final
 
 from trio_sentinel.cli.client import access
 from trio_sentinel.cli.client.access import CRITICAL, GOOD, UNKNOWN, WARNING
-from trio_sentinel.cli.doctor.advice import Finding
 from trio_sentinel.client.access import TIMEOUT_S
+from trio_sentinel.model.diagnosis.preflight import Finding, finding
+from trio_sentinel.model.diagnosis.reasons import Code, because
 
 if TYPE_CHECKING:
     from rich.console import RenderableType
@@ -91,19 +92,14 @@ def _save(checked: Checked) -> Iterator[Finding]:
     finally:
         copy.unlink(missing_ok=True)
     took_ms = round((time.monotonic() - begun_s) * 1000)
-    text = f"A save takes {took_ms} ms, and each vote waits for one"
-    if took_ms > SLOW_SAVE_MS:
-        hint = "Put the file on a faster disk, or keep the state there: --state-dir DIR"
-        yield Finding(level="warning", about=path, code="slow-save", text=text, hint=hint)
-    else:
-        yield Finding(level="ok", about=path, code="save", text=text)
+    slow = took_ms > SLOW_SAVE_MS
+    yield finding("warning" if slow else "ok", path, because(Code.SLOW_SAVE if slow else Code.SAVE, ms=took_ms))
 
 
 def _page(checked: Checked, findings: Sequence[Finding]) -> RenderableType:
     from rich.padding import Padding
     from rich.text import Text
 
-    from trio_sentinel.cli.doctor.sentinels import NOT_RUNNING
     from trio_sentinel.cli.screens import page
     from trio_sentinel.terminal import counted
 
@@ -111,16 +107,16 @@ def _page(checked: Checked, findings: Sequence[Finding]) -> RenderableType:
     parts: list[RenderableType] = [Text(f"{page.safe(checked.path)}: {checked.verdict}", style="bold")]
     parts += [Padding(page.say(line), (0, 0, 0, 2)) for line in checked.summary()]
     parts.append(Text())
-    for finding in findings:
-        mark, style = ("off", page.POOR) if finding.code == NOT_RUNNING else marks[finding.level]
-        about = "" if finding.about == checked.path else f"{finding.about}: "
-        parts.append(page.marked(mark, style, f"{about}{page.sentence(finding.text)}", page.sentence(finding.hint)))
-    count = {level: sum(finding.level == level for finding in findings) for level in marks}
+    for found in findings:
+        mark, style = ("off", page.POOR) if found.code == Code.NOT_RUNNING.value else marks[found.level]
+        about = "" if found.about == checked.path else f"{found.about}: "
+        parts.append(page.marked(mark, style, f"{about}{page.sentence(found.text)}", page.sentence(found.hint)))
+    count = {level: sum(found.level == level for found in findings) for level in marks}
     parts.append(Text())
     if count["problem"] or count["warning"]:
         words = f"{counted(count['problem'], 'problem')}, {counted(count['warning'], 'warning')}."
         parts.append(Text(words, style=page.BAD if count["problem"] else page.POOR))
-    elif any(finding.code == NOT_RUNNING for finding in findings):
+    elif any(found.code == Code.NOT_RUNNING.value for found in findings):
         parts.append(Text("Nothing is wrong, but this sentinel does not run.", style=page.POOR))
     else:
         parts.append(Text("Nothing is wrong.", style=page.GOOD))

@@ -12,15 +12,15 @@ from msgspec.structs import replace
 from trio_sentinel.adapters.tls import make_contexts
 from trio_sentinel.cli.check import Checked
 from trio_sentinel.cli.client.cluster import MAX_ASKED
-from trio_sentinel.cli.doctor import advice
-from trio_sentinel.cli.doctor.advice import Finding
 from trio_sentinel.cli.doctor.sentinels import SILENT, about_itself, ask_peer, foreign_servers, is_running
-from trio_sentinel.cli.doctor.servers import Server, ask_server, hear_hellos, refused_logins
+from trio_sentinel.cli.doctor.servers import ask_server, hear_hellos, refused_logins
 from trio_sentinel.cli.doctor.trust import Trust
 from trio_sentinel.client.access import Access
 from trio_sentinel.client.connection import at_once
 from trio_sentinel.errors import StartupError
-from trio_sentinel.model.diagnosis.reasons import Reason
+from trio_sentinel.model.diagnosis import preflight
+from trio_sentinel.model.diagnosis.preflight import Finding, Server, finding
+from trio_sentinel.model.diagnosis.reasons import Code, Reason, because
 from trio_sentinel.model.snapshot import MasterSnapshot
 from trio_sentinel.model.values import Address, Hello, Role, RunId
 
@@ -61,37 +61,29 @@ async def _about_master(
     directives = checked.configuration.directives
     foreign = await foreign_servers(directives, master.name, peers) if answer is True else {}
     known = await _all_servers(master, login, foreign)
-    logins = list(dict.fromkeys(filter(None, map(advice.login_of, known))))[:MAX_LOGINS]
+    logins = list(dict.fromkeys(filter(None, map(preflight.login_of, known))))[:MAX_LOGINS]
     refused = await refused_logins([server.address for server in known], logins, login)
     reached = [server.address for server in known if server.unreachable is None]
     hellos = await hear_hellos(reached[0], settings, login, trust.hello) if reached else ()
     ready = [server.address for server in known if server.unreachable is None and not server.reading.loading]
     replicas = [server.address for server in known if server.reading.role is Role.REPLICA]
     found = [
-        finding
+        one
         for server in known
-        for finding in advice.about_server(
+        for one in preflight.about_server(
             master,
             server,
             is_spare=server.address != master.address and bool(set(replicas) - {server.address}),
             is_master_ready=master.address in ready,
         )
     ]
+    found += [finding("warning", at, why) for at, why in foreign.items()]
+    found += preflight.about_masterauth(master, known, refused)
+    found += preflight.about_data(master, known)
+    found += preflight.about_ids(master, snapshot.my_id, hellos, running=bool(answer))  # also if it does not let us in
+    poor = {one.about for one in found}
     found += [
-        Finding(level="warning", about=str(at), code=why.code, text=why.text, hint=why.hint)
-        for at, why in foreign.items()
-    ]
-    found += advice.about_masterauth(master, known, refused)
-    found += advice.about_data(master, known)
-    found += advice.about_ids(master, snapshot.my_id, hellos, running=bool(answer))  # also if it does not let us in
-    poor = {finding.about for finding in found}
-    found += [
-        Finding(
-            level="ok",
-            about=str(server.address),
-            code="server",
-            text=f"{'Master' if server.is_master else 'Replica'}: login, rights and settings are in order",
-        )
+        finding("ok", server.address, because(Code.SERVER_READY if server.is_master else Code.REPLICA_READY))
         for server in known
         if str(server.address) not in poor
     ]

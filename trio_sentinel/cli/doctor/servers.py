@@ -6,12 +6,11 @@ never comes: the connection ends.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from itertools import product
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 import trio
-from attrs import frozen
 from msgspec.structs import replace
 
 from trio_sentinel.client.access import Access
@@ -24,16 +23,14 @@ from trio_sentinel.client.connection import (
     denial,
     open_connection,
 )
-from trio_sentinel.model.diagnosis.reasons import Code, Reason
+from trio_sentinel.model.diagnosis.preflight import NO_INFO, Login, Server
+from trio_sentinel.model.diagnosis.reasons import Code
 from trio_sentinel.model.settings import MasterSettings
-from trio_sentinel.model.values import Address, Hello, InfoReading, Role
+from trio_sentinel.model.values import Address, Hello
 from trio_sentinel.wire import readings, resp
 from trio_sentinel.wire.fields import fields_of
 from trio_sentinel.wire.orders import HELLO_CHANNEL, TRIED
 from trio_sentinel.wire.replies import ErrorText
-
-Login: TypeAlias = tuple[str | None, str | None]
-"""User and password."""
 
 ORDERS: Final = (*TRIED, ("PUBLISH", HELLO_CHANNEL, ""), ("SCRIPT", "KILL"))
 """What a sentinel must be allowed to do in a failover."""
@@ -51,26 +48,6 @@ ASKED: Final = (
 HELLOS_S: Final = 2.5
 """Each sentinel says hello every two seconds."""
 MAX_HELLOS: Final = 10_000
-NO_INFO: Final = InfoReading()
-
-
-@frozen(kw_only=True)
-class Server:
-    """What one server answered."""
-
-    address: Address
-    unreachable: Reason | None = None
-    refused: Mapping[str, str]
-    """The commands that a sentinel needs and cannot use, with the errors."""
-    reading: InfoReading = NO_INFO
-    """Its INFO."""
-    config: Mapping[str, str] | None
-    """None: CONFIG GET is refused."""
-
-    @property
-    def is_master(self) -> bool:
-        """Whether it says so itself."""
-        return self.reading.role is Role.MASTER
 
 
 async def ask_server(address: Address, settings: MasterSettings, access: Access) -> Server:

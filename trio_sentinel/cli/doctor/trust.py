@@ -7,7 +7,7 @@ import secrets
 from attrs import define, field
 
 from trio_sentinel.client.connection import Connection, NoAnswer
-from trio_sentinel.model.diagnosis.reasons import Reason
+from trio_sentinel.model.diagnosis.reasons import Code, because
 from trio_sentinel.model.identity import trust
 from trio_sentinel.model.settings import PeerRules
 from trio_sentinel.model.state import SentinelState
@@ -17,11 +17,7 @@ from trio_sentinel.wire.conf.peers import PeerProofs
 from trio_sentinel.wire.proofs import NONCE, Call
 from trio_sentinel.wire.resp import encode
 
-UNPROVEN = Reason(
-    code="unproven",
-    text="It does not prove that it has the secret of this file, so it was told no password",
-    hint="Is it one of yours? Then give it the same secret, or name its address in 'admit'",
-)
+UNPROVEN = because(Code.OTHER_SECRET)
 
 
 @define(eq=False)

@@ -11,12 +11,14 @@ from rich.console import RenderableType
 from rich.text import Text
 
 from trio_sentinel.cli.client import access
-from trio_sentinel.cli.client.cluster import ClusterReport
 from trio_sentinel.cli.screens import page
 from trio_sentinel.cli.screens.history import failover_lines
 from trio_sentinel.cli.screens.page import BAD, POOR, safe
 from trio_sentinel.cli.screens.status import heading, is_alone, outlook, unproven
-from trio_sentinel.model.diagnosis.reasons import Code, Reason
+from trio_sentinel.model.diagnosis.reasons import Code, Reason, because, noted
+from trio_sentinel.model.diagnosis.wording import Note
+from trio_sentinel.reports.cluster import ClusterReport
+from trio_sentinel.reports.old_reasons import with_fields
 from trio_sentinel.reports.status import MasterReport
 
 UNREACHED: Final = frozenset(
@@ -31,7 +33,6 @@ UNREACHED: Final = frozenset(
         Code.UNCONNECTED,
     )
 )
-LINE_CUT: Final = "Look at the network between this machine and that one"
 
 
 def explain_page(report: ClusterReport) -> RenderableType:
@@ -89,7 +90,10 @@ def _master(report: ClusterReport, master: MasterReport) -> Iterator[RenderableT
 
 def _without_reference(master: MasterReport) -> MasterReport:
     """This is the page that the hint in the log leads to."""
-    reasons = (replace(one, hint=one.hint.partition(". What each of them needs")[0]) for one in master.failover.reasons)
+    hint = Code.NO_GOOD_REPLICA.hint
+    reasons = (
+        replace(one, hint=hint) if "explain" in with_fields(one).fields else one for one in master.failover.reasons
+    )
     return replace(master, failover=replace(master.failover, reasons=tuple(reasons)))
 
 
@@ -107,7 +111,7 @@ def _sentinels(report: ClusterReport, master: MasterReport) -> Iterator[Renderab
         if one.reason is not None and reasons:  # down for both: one hint is enough
             reasons[0] = replace(reasons[0], text=f"{one.reason.text}. {reasons[0].text}")
         elif one.reason is not None and one.address in reached:
-            reasons.append(replace(one.reason, text=f"{one.reason.text}. Others reach it", hint=LINE_CUT))
+            reasons.append(noted(one.reason, Note.NOT_REACHED_FROM_HERE))
         elif one.reason is not None:
             reasons.append(one.reason)
         reasons.extend(one.problems)
@@ -124,11 +128,8 @@ def _sentinels(report: ClusterReport, master: MasterReport) -> Iterator[Renderab
 
 
 def _differs(master: MasterReport, named: str | None) -> Reason:
-    if named is None:
-        hint = f"Give it the lines of {master.name}, or make the others forget it: SENTINEL RESET {master.name}"
-        return Reason(code="does-not-watch", text="does not watch this master", hint=hint)
-    hint = "After a failover this lasts some seconds. If it stays so, not all sentinels reach the same servers"
-    return Reason(code=Code.OTHER_MASTER.value, text=f"names {named} as the master, not {master.address}", hint=hint)
+    row = Code.DOES_NOT_WATCH if named is None else Code.NAMES_ANOTHER
+    return because(row, master=master.name, named=named, address=master.address)
 
 
 def _group(title: str, rows: Iterable[tuple[str, Iterable[Reason]]], style: str) -> Iterator[RenderableType]:

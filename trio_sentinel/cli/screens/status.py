@@ -13,11 +13,10 @@ from rich.text import Text
 from trio_sentinel.adapters.system import NAME
 from trio_sentinel.cli.client import access
 from trio_sentinel.cli.client.access import CRITICAL, GOOD, WARNING
-from trio_sentinel.cli.client.cluster import AskedSentinel, ClusterReport
-from trio_sentinel.cli.client.reach import LOGIN
 from trio_sentinel.cli.screens import page
 from trio_sentinel.cli.screens.page import BAD, POOR, QUIET, safe, say
-from trio_sentinel.model.diagnosis.reasons import Code, Reason, can_vote, told_of
+from trio_sentinel.model.diagnosis.reasons import LOGIN, Code, Reason, can_vote, lowered, told_of
+from trio_sentinel.reports.cluster import AskedSentinel, ClusterReport
 from trio_sentinel.reports.status import MasterReport, ReplicaReport, SentinelReport
 from trio_sentinel.terminal import counted
 
@@ -237,8 +236,7 @@ def _replica(master: MasterReport, replica: ReplicaReport) -> Sequence[page.Cell
 
 def _brief(reason: Reason) -> str:
     """Only the first clause of a reason, because a column is narrow. It follows other words, so it has no capital."""
-    text = re.split(r"[.:;,](?: |$)", reason.text, maxsplit=1)[0]
-    return text[:1].lower() + text[1:]
+    return lowered(re.split(r"[.:;,](?: |$)", reason.text, maxsplit=1)[0])
 
 
 def _sentinel(report: ClusterReport, master: MasterReport, one: SentinelReport) -> Sequence[page.Cell]:

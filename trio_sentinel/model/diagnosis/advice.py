@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from trio_sentinel.model.data.ranking import has_the_only_data
 from trio_sentinel.model.diagnosis.hosts import NAMES_OFF
+from trio_sentinel.model.diagnosis.quorum import majority
 from trio_sentinel.model.diagnosis.reasons import Reason, noted
 from trio_sentinel.model.diagnosis.wording import Note, Phrase
 from trio_sentinel.model.observations import Unusable
@@ -37,7 +38,7 @@ def lower_quorum(reason: Reason, note: Note, s: Situation, master: Master, found
     unused = any(one.run_id is not None for one in announced_badly(s, master))
     if master.voters < 3 or not found.majority_reached or unused:
         return reason
-    return noted(reason, note, master=master.name, majority=master.voters // 2 + 1)
+    return noted(reason, note, master=master.name, majority=majority(master.voters))
 
 
 def is_heard(s: Situation, master: Master, run_id: RunId) -> bool:

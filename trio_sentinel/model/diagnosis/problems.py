@@ -162,6 +162,13 @@ def host_problem(found: HostProblem) -> Reason:
     return because(_OF_HOST[found.what], detail=found.detail)
 
 
+def from_info(code: str, text: str, sentinel: str) -> Reason:
+    """A problem that another sentinel lists in its INFO, which has no hints. A newer one may have unknown codes."""
+    row = next((row for row in (Code.DISK, Code.TILT, *_OF_HOST.values()) if row.code == code), None)
+    reason = Reason(code=code, text=text, hint="" if row is None else row.hint)
+    return noted(reason, Note.ASK_THERE, sentinel=sentinel) if row is None else reason
+
+
 def scripts_of(state: SentinelState) -> frozenset[str]:
     """The scripts that all masters together need."""
     return frozenset(path for master in state.masters.values() for path in _scripts(master))

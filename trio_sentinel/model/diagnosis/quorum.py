@@ -1,8 +1,13 @@
-"""Whether a quorum suits a number of sentinels. `explain`, `check` and `simulate` all ask here."""
+"""Whether a quorum suits the sentinels. `explain`, `check` and `simulate` all ask here."""
 
 from __future__ import annotations
 
 import enum
+from collections.abc import Mapping, Sequence
+
+from trio_sentinel.model.diagnosis.reasons import MAX_NAMED, Code, Reason, because
+from trio_sentinel.model.diagnosis.wording import Phrase
+from trio_sentinel.model.state import votes_needed
 
 
 class Fit(enum.Enum):
@@ -29,3 +34,21 @@ def fit(quorum: int, sentinels: int) -> Fit:
     if quorum > majority(sentinels):
         return Fit.ABOVE_MAJORITY
     return Fit.SINGLE if quorum == 1 and sentinels > 1 else Fit.GOOD
+
+
+def differing(master: str, quorums: Mapping[str, str]) -> Reason | None:
+    """Each sentinel goes by its own quorum, so a change on one leaves the others with the old one. `quorums` has that
+    of each sentinel, by address."""
+    found: dict[str, list[str]] = {}
+    for address, quorum in sorted(quorums.items()):
+        found.setdefault(quorum, []).append(address)
+    groups = [Phrase.QUORUM_OF(quorum=one, sentinels=", ".join(found[one][:MAX_NAMED])) for one in sorted(found)]
+    return because(Code.QUORUMS_DIFFER, quorums="; ".join(groups), master=master) if len(found) > 1 else None
+
+
+def too_many_unable(quorum: int, *, voters: int, up: int, unable: Sequence[str]) -> Reason | None:
+    """Whether those of the `up` sentinels that give no votes prevent an election. The others cannot see that."""
+    usable, needed = up - len(unable), votes_needed(voters, quorum)
+    if not unable or usable >= needed:
+        return None
+    return because(Code.VOTERS_UNABLE, usable=usable, voters=voters, needed=needed, unable=", ".join(unable))

@@ -102,4 +102,9 @@ def listed(texts: Sequence[str], separator: str = ", ") -> str:
 
 def told_of(address: Address | str, reason: Reason) -> str:
     """A reason inside a sentence about several instances."""
-    return f"{address}: {reason.text[:1].lower()}{reason.text[1:]}"
+    return f"{address}: {lowered(reason.text)}"
+
+
+def lowered(text: str) -> str:
+    """A sentence that follows other words."""
+    return text[:1].lower() + text[1:]

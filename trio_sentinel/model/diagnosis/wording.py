@@ -11,7 +11,9 @@ from typing import Final
 
 # fmt: off
 # ruff: noqa: ISC004
-_AUTH_PASS: Final = "SET {master} auth-pass PASSWORD"
+_AUTH_PASS: Final = "SENTINEL SET {master} auth-pass PASSWORD"
+_SENTINEL_PASS: Final = "SENTINEL CONFIG SET sentinel-pass PASSWORD (and sentinel-user, with ACL users)"
+_CANNOT_LOG_IN: Final = "The sentinel {sentinel} cannot log in at {places}. Others can"
 _ACL: Final = "On that server: ACL SETUSER {user} {rights}, then ACL SAVE or CONFIG REWRITE"
 _RIGHTS: Final = ". docs/run.md lists all rights that are needed"
 _EXPLAIN: Final = ". What each of them needs: SENTINEL EXPLAIN {explain}"
@@ -24,6 +26,8 @@ _ANNOUNCE: Final = "Let it announce an address that all machines reach: "
 _LOOPBACK: Final = "It is announced as {address}, which means this machine here and another one elsewhere"
 _LOWER: Final = ": SENTINEL SET {master} quorum {majority}"
 _FIND_DOWN: Final = "{agreed} of {voters} sentinels find the master down"
+_COPIED: Final = (
+    "One sentinel.conf was copied after its first start. Stop one, remove its line sentinel myid, start it again")
 _ALIVE: Final = ", and the master is alive: it only refuses the password of this sentinel"
 
 
@@ -255,7 +259,7 @@ class Code(enum.Enum):
         "Nothing to do if it is somebody else's: it gets no order. If it is yours, and its data may be deleted: "
         "redis-cli -h {host} -p {port} REPLICAOF {master_host} {master_port}")
     MASTER_ALIVE = ("master-alive",
-        "It is not in sync" + _ALIVE, "Give the sentinels the master's password: SENTINEL " + _AUTH_PASS)
+        "It is not in sync" + _ALIVE, "Give the sentinels the master's password: " + _AUTH_PASS)
     SYNC_UNKNOWN = ("master-alive/unknown", "It is not known whether it is in sync" + _ALIVE)
     LINK_DOWN = ("link-down", "It has had no link to the master for {since}", _REPLICA_LOG)
     NEVER_LINKED = ("link-down/never", "It has never had a link to the master")
@@ -322,6 +326,97 @@ class Code(enum.Enum):
     MASTER_STAYS = ("master-there/blocked", "{master} is still there. {why}")
     MASTER_WOULD_STAY = ("master-there/plan", "{master} could not leave it. {why}")
 
+    # ---- What `status` and `explain` find by comparing the sentinels
+    QUORUMS_DIFFER = ("quorums-differ",
+        "The sentinels have different quorums: {quorums}",
+        "Set the same one on all: SENTINEL SET {master} quorum NUMBER")
+    CUT_LINK = ("cut-link",
+        "The sentinel {sentinel} does not reach {places}. Others do", "If this lasts, look for a firewall between them")
+    HOSTS_PARTITIONED = ("cut-link/hosts",
+        "{one} and {other} do not reach each other. Others reach both", "Look at the network between these machines")
+    REACHES_NOBODY = ("reaches-nobody",
+        "The sentinel {sentinel} reaches nobody, neither servers nor sentinels, and can be reached itself",
+        "Look at its log, and at the lines about TLS and bind in its file: trio-sentinel doctor FILE, there")
+    DOES_NOT_WATCH = ("does-not-watch",
+        "does not watch this master",
+        "Give it the lines of {master}, or make the others forget it: SENTINEL RESET {master}")
+    NAMES_ANOTHER = ("other-master/asked",
+        "names {named} as the master, not {address}",
+        "After a failover this lasts some seconds. If it stays so, not all sentinels reach the same servers")
+    UNKNOWN_MASTER = ("unknown-master",
+        "This sentinel does not watch a master named {master}", "trio-sentinel status shows which it watches")
+    NOT_ASKED = ("unproven",
+        "It has not proven that it is one of your sentinels, so it was told no password",
+        "If it is one of yours, name its address in the command, too")
+
+    # ---- What `doctor` finds at servers
+    SERVER_READY = ("server", "Master: login, rights and settings are in order", "")
+    REPLICA_READY = ("server/replica", "Replica: login, rights and settings are in order")
+    STILL_LOADING = ("loading/doctor",
+        "It is loading its data, so not everything could be tried", "Wait until it is done, and ask again")
+    RIGHTS_MISSING = ("not-permitted/doctor",
+        "The sentinel may not use {commands}, which a failover needs",
+        "Give its user these rights: ACL SETUSER {user} {rights}")
+    COMMAND_REFUSED = ("command-missing/doctor",
+        "{command} is refused, which a failover needs: {error}",
+        "If the command has another name there, say so: sentinel rename-command {master} {name} NEW-NAME")
+    ANSWERS_BADLY = ("answers-badly", "It answers {command} with an error: {error}", "")
+    NO_CONFIG_GET = ("no-config-get",
+        "CONFIG GET is refused, so masterauth, min-replicas-to-write and persistence cannot be looked at",
+        "Look at them on the server")
+    UNLINKED = ("link-down/doctor",
+        "It has no connection to its master, so its data are old",
+        "Its own log says why. Often masterauth there is missing or wrong")
+    NO_MASTER = ("no-master", "None of its servers says that it is a master", "Is the address right?")
+    MONITORS_REPLICA = ("master-is-replica/doctor",
+        "{address} is monitored as the master, and it is a replica",
+        "A new sentinel needs the master: sentinel monitor {master} {host} {port} QUORUM")
+    TWO_MASTERS = ("two-masters",
+        "{addresses} both say that they are the master",
+        "A running sentinel makes the old one a replica, and the writes that it took alone are lost. It leaves alone "
+        "what belongs to another deployment")
+    NOTHING_TO_PROMOTE = ("no-replica/doctor",
+        "The master has no replica, so there is nothing to fail over to", "Start a replica of it")
+    ALL_PRIORITY_ZERO = ("priority-zero/doctor",
+        "No replica may become the master: replica-priority is 0 on all of them",
+        "On one of them at least: CONFIG SET replica-priority 100, and CONFIG REWRITE")
+    WRITES_STOP = ("writes-stop",
+        "min-replicas-to-write is {least}; after a failover {left} would be left, and it would refuse all writes",
+        "Lower it, or add a replica")
+    NO_PERSISTENCE = ("no-persistence",
+        "The master writes nothing to its disk. If it restarts before a failover, it is empty, and its replicas may "
+        "copy that before a sentinel can stop them",
+        "Set appendonly yes or save there, or start it with trio-sentinel serve")
+    NO_SYNC_DELAY = ("no-sync-delay",
+        "A full resynchronisation starts without delay on {addresses}. If the master restarts with older data, its "
+        "replicas can copy that before a sentinel has promoted one of them",
+        "Set repl-diskless-sync yes and repl-diskless-sync-delay 5, or start the servers with trio-sentinel serve")
+    MASTERAUTH = ("masterauth",
+        "It has a wrong masterauth or masteruser: {addresses} would refuse it as a replica",
+        "Set masterauth there to the password of the servers, also on the master: after a failover it is a replica")
+    NO_MASTERAUTH = ("masterauth/missing", "It has no masterauth: {addresses} would refuse it as a replica")
+
+    # ---- What `doctor` finds at sentinels
+    SAME_ID = ("copied-id/doctor", "{addresses} have the same id {id}...", _COPIED)
+    ID_IN_USE = ("copied-id/file", "{addresses} runs with the id that is in this file", _COPIED)
+    OTHER_SECRET = ("unproven/doctor",
+        "It does not prove that it has the secret of this file, so it was told no password",
+        "Is it one of yours? Then give it the same secret, or name its address in 'admit'")
+    NOT_RUNNING = ("not-running", "The sentinel of this file does not run now", "")
+    PEER_REACHED = ("peer-reached", "Reached in both directions", "")
+    REACHED_FROM_HERE = ("peer-reached/from-here", "Reached from here")
+    NO_ANSWER = ("no-answer", "This sentinel does not tell which others watch {master}: {error}", "")
+    NOT_KNOWN = ("not-known",
+        "It does not know the sentinel of this file, which runs",
+        "Sentinels find each other through the master: does each of them reach the same one?")
+    NOT_REACHED = ("not-reached",
+        "It does not reach the sentinel of this file at {host}:{port}",
+        "Open that port for it, or announce another address: sentinel announce-ip, sentinel announce-port")
+    SAVE = ("save", "A save takes {ms} ms, and each vote waits for one", "")
+    SLOW_SAVE = ("slow-save",
+        "A save takes {ms} ms, and each vote waits for one",
+        "Put the file on a faster disk, or keep the state there: --state-dir DIR")
+
 
 class Note(enum.Enum):
     """What a rule adds to a reason: a row is the new sentence and the new next step. ``{text}`` and ``{hint}`` stand
@@ -332,9 +427,8 @@ class Note(enum.Enum):
 
     # ---- Logins
     SET_AUTH_PASS = ("{text}",
-        "{hint}: SENTINEL " + _AUTH_PASS + ", on each sentinel (and auth-user, with ACL users)")
-    SET_SENTINEL_PASS = ("{text}",
-        "{hint}: SENTINEL CONFIG SET sentinel-pass PASSWORD (and sentinel-user, with ACL users)")
+        "{hint}: " + _AUTH_PASS + ", on each sentinel (and auth-user, with ACL users)")
+    SET_SENTINEL_PASS = ("{text}", "{hint}: " + _SENTINEL_PASS)
     MAY_BE_REPLACED = (
         "{master} refuses the login of this Sentinel, so it counts as down and may be replaced although it works: "
         "{error}",)
@@ -391,8 +485,116 @@ class Note(enum.Enum):
     CANNOT_TAKE_OVER = ("{address} cannot take over: {text}",)
     KNOWN_MACHINES = ("{text}", "Known are {known}")
 
+    # ---- Comparing the sentinels
+    ONE_LACKS_AUTH_PASS = (_CANNOT_LOG_IN,
+        "{hint}: redis-cli -h {host} -p {port} " + _AUTH_PASS + " (and auth-user, with ACL users)")
+    ONE_LACKS_SENTINEL_PASS = (_CANNOT_LOG_IN, "{hint}: redis-cli -h {host} -p {port} " + _SENTINEL_PASS)
+    AT = ("{address}: {text}",)
+    ONLY_FOR_ONE = ("{text}. The sentinel {sentinel} says so, and others reach it",)
+    WITH_TLS_ERROR = ("{text}. It meets an error of {error}",)
+    REACHED_ELSEWHERE = ("{text}", "Others reach it: look at the network between")
+    NOT_REACHED_FROM_HERE = ("{text}. Others reach it", "Look at the network between this machine and that one")
+    ASK_THERE = ("{text}", "What to do: trio-sentinel explain MASTER {sentinel}")
+    WATCHES = ("{text}", "It watches {masters}")
+    WATCHES_NONE = ("{text}", "It watches none. SENTINEL MONITOR adds one")
 
-class Phrase(enum.Enum):
+    # ---- A connection of `doctor` has failed
+    IS_THE_MASTER = ("{text}. This is the master",)
+    AUTH_PASS_IN_FILE = ("{text}",
+        "Set the right one: sentinel auth-pass {master} PASSWORD (and auth-user, with ACL users)")
+    SERVER_REFUSES = ("{text}",
+        "Is the server running, and does it listen on this address? See bind and protected-mode there")
+    OWN_HANGS = ("The sentinel of this file listens and does not answer: {text}",
+        "Its process hangs or is stopped: look at its log and at the load of this machine, then restart it")
+    OWN_REFUSES = ("A sentinel listens at the port of this file and refuses the login: {text}",
+        "Other sentinels log in there with the same words: sentinel sentinel-user, sentinel-pass, or requirepass")
+    PEER_NOT_REACHED = ("This sentinel is not reached from here: {text}",)
+    PEER_TLS = ("{text}",
+        "With 'tls-replication yes' sentinels speak TLS with each other: all need that line, and a tls-port")
+    PEER_PASSWORD = ("{text}",
+        "All sentinels need the same requirepass, or sentinel sentinel-pass with the password of the others")
+
+
+class _Words(enum.Enum):
+    def __call__(self, **fields: object) -> str:
+        """The words, with these fields."""
+        return str(self.value).format_map(fields)
+
+
+class Caution(_Words):
+    """A warning about a configuration or a plan. It has no code, and its next step is a part of the sentence."""
+
+    # ---- `check`
+    QUORUM_ABOVE_LIMIT = "{master}: a quorum of {quorum} is never reached: at most {limit} sentinels watch a master"
+    QUORUM_ABOVE_KNOWN = (
+        "{master}: a quorum of {quorum} is not reached, because only {known} sentinels are known, this one included; "
+        "set it to {majority}, or start more sentinels")
+    SECONDS_MEANT = "{master}: {setting} is {ms} milliseconds; {meant} was probably meant"
+    PORT_ZERO = "{master}: port 0 is never connected to"
+    NAME_UNRESOLVED = "{master}: the name {host} has no address now; the sentinel will ask for it again"
+    LOOPBACK = (
+        "{master}: {host} is another master for sentinels on other machines, so they never agree with this one; use an "
+        "address that all machines reach, unless everything runs on this one")
+    ANNOUNCE_IP = (
+        "no other sentinel finds this one at 'sentinel announce-ip {host}': {fault}; write the IP address that the "
+        "others reach, or 'sentinel resolve-hostnames yes' on all")
+    NO_TLS_PORT = (
+        "'tls-replication yes' makes the other sentinels speak TLS to port {port}, which has none: add a line "
+        "'tls-port'")
+
+    # ---- `simulate`
+    ONE_SENTINEL = "one sentinel: while it is down, nobody replaces a dead master; run three"
+    TWO_SENTINELS = (
+        "two sentinels: a leader needs 2 votes of 2, so while either is down, nobody replaces a dead master; run three")
+    EVEN_SENTINELS = (
+        "an even number of sentinels: {count} tolerate the loss of {spare}, as {fewer} do, and when a partition cuts "
+        "them into equal halves, neither half can elect a leader")
+    QUORUM_TOO_HIGH = (
+        "quorum {quorum} with {sentinels}: they can never agree that the master is down, so nobody will replace it")
+    QUORUM_ABOVE_MAJORITY = (
+        "quorum {quorum} is more than a majority of {count}: {spare} of them may be missing, where a quorum of "
+        "{majority} would allow {most_spare}")
+    QUORUM_ONE = (
+        "quorum 1: a single sentinel with a bad connection can have a healthy master replaced; with a quorum of "
+        "{majority}, that many sentinels must find the master down")
+    NO_REPLICA = "no replica: there is nothing to promote"
+    ONE_REPLICA = "one replica: after a failover there is none left until the old master is back"
+    NO_MIN_REPLICAS = (
+        "min-replicas-to-write is not set on the servers (if it is, add --min-replicas N): a master that is cut off "
+        "keeps accepting writes, and all of them are lost when it is replaced")
+    MIN_REPLICAS_TOO_HIGH = "min-replicas-to-write {wanted} with {replicas}: no write is ever accepted"
+    MIN_REPLICAS_ALL = (
+        "min-replicas-to-write {wanted} with {replicas}: when any replica is down, no write is accepted, and after a "
+        "failover none until the old master is back")
+    PARALLEL_SYNCS = (
+        "parallel-syncs {syncs}: after a failover all {others} other replicas may be loading the new master's data at "
+        "once, and none of them answers until that is done")
+    SENTINELS_IN_ONE_ZONE = "all sentinels are in zone {zone}: when it is lost, nobody replaces a dead master"
+    ZONE_HAS_THE_VOTES = (
+        "without zone {zone} {are_sentinels} left, and a leader needs {votes}: when that zone is lost, nobody replaces "
+        "a dead master")
+    SERVERS_IN_ONE_ZONE = "all servers are in zone {zone}: when it is lost, there is nothing to promote"
+    ZONE_HAS_THE_REPLICAS = (
+        "without zone {zone} {are_servers} left, a master with {replicas}: with min-replicas-to-write {wanted} it "
+        "accepts no writes until that zone is back")
+    ZONE_WRITES_ALONE = (
+        "zone {zone} has the master and {replicas}, enough for min-replicas-to-write {wanted}: when that zone is cut "
+        "off, the old master keeps accepting writes, and all of them are lost when it is replaced")
+    DOWN_AFTER_WITHIN_LATENCY = (
+        "down-after-milliseconds {ms} is within two round trips ({trips_ms} ms): healthy servers will count as down")
+    DOWN_AFTER_SHORT = (
+        "down-after-milliseconds {ms}: one slow answer (during a fork, a command on a big key, a pause of the machine) "
+        "causes a failover")
+    DOWN_AFTER_LONG = "down-after-milliseconds {ms}: for {seconds} s after the master's death nobody replaces it"
+    TIMEOUT_WITHIN_LATENCY = (
+        "failover-timeout {ms} is within two round trips ({trips_ms} ms): elections and promotions are aborted before "
+        "the answers arrive")
+    TIMEOUT_SHORT = (
+        "failover-timeout {ms} is short beside down-after-milliseconds {down_after_ms}: a promotion that takes a "
+        "little longer is aborted")
+
+
+class Phrase(_Words):
     """Words that fill a field of a row above."""
 
     THE_MASTER = "The master"
@@ -405,10 +607,8 @@ class Phrase(enum.Enum):
     NO_OPINION = "{address} has not answered for {since}"
     REPLICA_ANNOUNCE_IP = "replica-announce-ip of that replica"
     SENTINEL_ANNOUNCE_IP = "sentinel announce-ip in its file"
-
-    def __call__(self, **fields: object) -> str:
-        """The words, with these fields."""
-        return self.value.format_map(fields)
+    QUORUM_OF = "{quorum} for {sentinels}"
+    NO_REPLICAS = "no replicas"
 
 
 ERROR_HINTS: Final = {

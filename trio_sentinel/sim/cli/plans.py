@@ -10,6 +10,7 @@ from collections.abc import Callable
 from pathlib import Path
 
 from trio_sentinel.errors import StartupError
+from trio_sentinel.model.diagnosis.layout import warnings
 from trio_sentinel.model.settings import MasterSettings
 from trio_sentinel.model.snapshot import MasterSnapshot
 from trio_sentinel.model.values import is_ip
@@ -17,7 +18,7 @@ from trio_sentinel.sim import incidents
 from trio_sentinel.sim.cli.arguments import INTERRUPTED
 from trio_sentinel.sim.cli.screen import Screen
 from trio_sentinel.sim.incidents import INCIDENTS, IncidentResults, Sample
-from trio_sentinel.sim.plan import Plan, distribute, parse_zones, warnings
+from trio_sentinel.sim.plan import Plan, distribute, parse_zones
 from trio_sentinel.sim.search.pool import in_parallel
 from trio_sentinel.terminal import counted
 from trio_sentinel.wire.conf.extras import Extras, load_extras

@@ -50,6 +50,8 @@ class Configuration(Struct, frozen=True, kw_only=True):
     snapshot: Snapshot
     warnings: tuple[str, ...] = ()
     """Lines for the log about values that were probably meant otherwise. There is no password in them."""
+    misread_time: bool = False
+    """Whether one of them is about a time that is no plain number, such as ``5s``."""
     included_values: Mapping[str, Any] = field(default_factory=dict)
     """Attributes of `directives` whose value came from an included file that stays included, with that value."""
     absorbed_includes: Mapping[str, tuple[tuple[str, str], ...]] = field(default_factory=dict)
@@ -121,6 +123,7 @@ def load_configuration(
             snapshot, masters=ledger.with_ledgers(snapshot.masters, lines), orders=standing.in_lines(lines)
         ),
         warnings=(*loading.warnings, *statements.warnings),
+        misread_time=statements.misread_time,
         included_values=loading.kept_included(),
         absorbed_includes=loading.taken_over(),
     )

@@ -132,6 +132,8 @@ class Statements(Struct, eq=False, kw_only=True):
     """Words that were not read as they were probably meant: one text for each."""
     doubts: list[str] = field(default_factory=list)
     """The same for the line that is being applied."""
+    misread_time: bool = False
+    """Whether one of the warnings is about a time."""
 
     def applied(self, statements: Sequence[Statement]) -> Snapshot:
         """The state that the lines describe; raises `ConfigError`."""
@@ -188,6 +190,7 @@ class Statements(Struct, eq=False, kw_only=True):
         if number is None or not kind.low <= number <= kind.high:
             raise BadValue(kind.problem)
         if doubtful:
+            self.misread_time |= kind in (_TIME, _TIME_OR_NONE)
             meant = kind.meant(word) or kind.otherwise
             doubt = f"the {kind.name} is read as {number}"
             self.doubts.append(doubt if meant == number else f"{doubt}; {meant} was probably meant")

@@ -1,0 +1,101 @@
+"""Network partitions: what one sentinel does not reach and others do. So each host reports a fault in the same way."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from typing import Final
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from trio_sentinel.model.diagnosis.reasons import LOGIN, Code, Reason, because, listed, lowered, noted
+from trio_sentinel.model.diagnosis.wording import Note
+from trio_sentinel.model.observations import OF_TLS
+
+UNREACHED: Final = frozenset({Code.REPLICA_DOWN.value, Code.UNCONNECTED.value})
+"""With these codes, the field ``error`` is what a replica answers instead of PONG."""
+
+
+class Viewpoint(Struct, frozen=True, kw_only=True):
+    """What one sentinel reports of one master. Instances are named by their addresses."""
+
+    name: str
+    master: str
+    reaches: Mapping[str, bool]
+    """Whether each server and each other sentinel answers it."""
+    reasons: tuple[Reason, ...]
+    """About the master and its failover."""
+    replicas: Mapping[str, tuple[Reason, ...]]
+    peers: Mapping[str, tuple[Reason, ...]]
+
+
+def alive(views: Mapping[str, Viewpoint]) -> set[str]:
+    """The sentinels that have reported, and everything that one of them reaches."""
+    return {place for view in views.values() for place, answers in view.reaches.items() if answers} | views.keys()
+
+
+def cuts(views: Mapping[str, Viewpoint]) -> Iterator[Reason]:
+    """What one sentinel does not reach and others do. `views` are those of the sentinels that answer, by address."""
+    living = alive(views)
+    hosts: set[tuple[str, ...]] = set()
+    for sentinel, view in sorted(views.items()):
+        others = {place: answers for place, answers in view.reaches.items() if place != sentinel}
+        missing = {place for place, answers in others.items() if not answers and place in living}
+        if missing and (refusal := _refused_login(sentinel, view, missing)) is not None:
+            yield refusal
+            continue
+        for reason in view.reasons:
+            if reason.code == Code.NAME_UNRESOLVED.value and view.master in missing:
+                yield noted(reason, Note.AT, address=sentinel)
+                missing.discard(view.master)
+        if len(missing) > 1 and not any(others.values()):
+            yield _reaches_nobody(sentinel, view)
+            continue
+        here = _host(sentinel)
+        whole = {host for host in map(_host, missing) if host != here and not _reaches_any(view, host)}
+        hosts |= {tuple(sorted((here, host))) for host in whole}
+        yield from _hidden(sentinel, view, {place for place in missing if _host(place) not in whole})
+    for one, other in sorted(hosts):  # in one sentence, whichever of them could be asked
+        yield because(Code.HOSTS_PARTITIONED, one=one, other=other)
+
+
+def _hidden(sentinel: str, view: Viewpoint, places: set[str]) -> Iterator[Reason]:
+    """Processes that a sentinel misses although it reaches their machines."""
+    for address, reasons in view.replicas.items():
+        for reason in reasons if address in places else ():
+            if reason.code in UNREACHED and "error" in reason.fields and reason.hint:
+                there = noted(replace(reason, text=lowered(reason.text)), Note.AT, address=address)
+                yield noted(there, Note.ONLY_FOR_ONE, sentinel=sentinel)
+                places.discard(address)
+    if places:
+        yield because(Code.CUT_LINK, sentinel=sentinel, places=listed(sorted(places)))
+
+
+def _host(place: str) -> str:
+    return place.rpartition(":")[0]
+
+
+def _reaches_any(view: Viewpoint, host: str) -> bool:
+    return any(answers for place, answers in view.reaches.items() if _host(place) == host)
+
+
+def _reaches_nobody(sentinel: str, view: Viewpoint) -> Reason:
+    reason = because(Code.REACHES_NOBODY, sentinel=sentinel)
+    errors = (one.fields.get("error", "") for of in (*view.replicas.values(), *view.peers.values()) for one in of)
+    error = next((one for one in errors if one.startswith(OF_TLS)), None)
+    return reason if error is None else noted(reason, Note.WITH_TLS_ERROR, error=error)
+
+
+def _refused_login(sentinel: str, view: Viewpoint, missing: set[str]) -> Reason | None:
+    """That a sentinel cannot log in at one of `missing`, by its own report, with the command that only it needs."""
+    of_servers = [*view.reasons, *(one for at, of in view.replicas.items() if at in missing for one in of)]
+    of_peers = [one for at, of in view.peers.items() if at in missing for one in of]
+    host, _, port = sentinel.rpartition(":")
+    places = listed(sorted(missing))
+    for reasons, note in ((of_servers, Note.ONE_LACKS_AUTH_PASS), (of_peers, Note.ONE_LACKS_SENTINEL_PASS)):
+        if code := next((one.code for one in reasons if one.code in LOGIN), None):
+            reason = because(Code(code), error="")
+            return noted(
+                reason, note, sentinel=sentinel, places=places, host=host.strip("[]"), port=port, master=view.name
+            )
+    return None

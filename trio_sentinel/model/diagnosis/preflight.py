@@ -1,0 +1,172 @@
+"""The rules of ``doctor``: what the answers of servers mean for the next failover."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Final, Literal, TypeAlias
+
+from attrs import frozen
+from msgspec.structs import replace
+
+from trio_sentinel.model.diagnosis.reasons import LOGIN, Code, Reason, because, hint_about, noted
+from trio_sentinel.model.diagnosis.wording import Note
+from trio_sentinel.model.snapshot import MasterSnapshot
+from trio_sentinel.model.values import Address, Hello, InfoReading, Role, RunId
+
+Level: TypeAlias = Literal["ok", "warning", "problem"]
+Login: TypeAlias = tuple[str | None, str | None]
+"""User and password."""
+NO_INFO: Final = InfoReading()
+
+
+@frozen(kw_only=True)
+class Server:
+    """What one server answered."""
+
+    address: Address
+    unreachable: Reason | None = None
+    refused: Mapping[str, str]
+    """The commands that a sentinel needs and cannot use, with the errors."""
+    reading: InfoReading = NO_INFO
+    """Its INFO."""
+    config: Mapping[str, str] | None
+    """None: CONFIG GET is refused."""
+
+    @property
+    def is_master(self) -> bool:
+        """Whether it says so itself."""
+        return self.reading.role is Role.MASTER
+
+
+@frozen(kw_only=True)
+class Finding:
+    """One thing that was tried."""
+
+    level: Level
+    about: str
+    """The address of a server or sentinel, the name of a master, or a file."""
+    code: str
+    """For programs; it never changes its meaning."""
+    text: str
+    hint: str = ""
+    """What to do next."""
+
+
+def finding(level: Level, about: Address | str, reason: Reason) -> Finding:
+    """A reason with its weight and its place."""
+    return Finding(level=level, about=str(about), code=reason.code, text=reason.text, hint=reason.hint)
+
+
+def about_server(
+    master: MasterSnapshot, server: Server, *, is_spare: bool = False, is_master_ready: bool = True
+) -> Iterator[Finding]:
+    """Login, rights and CONFIG at one server. `is_spare`: a failover would work without it."""
+    about = server.address
+    if server.unreachable is not None:
+        yield finding("warning" if is_spare else "problem", about, _unreachable(master, about, server.unreachable))
+        return
+    if server.reading.loading:
+        yield finding("warning", about, because(Code.STILL_LOADING))
+        return
+    yield from (finding("problem", about, reason) for reason in _refused(master, server.refused))
+    if server.config is None and "CONFIG REWRITE" not in server.refused:
+        yield finding("warning", about, because(Code.NO_CONFIG_GET))
+    if server.reading.role is Role.REPLICA and server.reading.master_link_up is False and is_master_ready:
+        yield finding("problem", about, because(Code.UNLINKED))
+
+
+def _unreachable(master: MasterSnapshot, address: Address, reason: Reason) -> Reason:
+    """The reason of a failed connection, with the next step for a server instead of the one for a sentinel."""
+    if reason.code in LOGIN:
+        reason = noted(reason, Note.AUTH_PASS_IN_FILE, master=master.name)
+    elif reason.code == "no-name":
+        reason = replace(reason, hint=Code.NAME_UNRESOLVED.hint)
+    elif reason.code == "refused":
+        reason = noted(reason, Note.SERVER_REFUSES)
+    return noted(reason, Note.IS_THE_MASTER) if address == master.address else reason
+
+
+def _refused(master: MasterSnapshot, errors: Mapping[str, str]) -> Iterator[Reason]:
+    if forbidden := [command for command, error in errors.items() if "NOPERM" in error]:
+        rights = [f"+{command.lower().replace(' ', '|')}" for command in forbidden]
+        rights += ["&__sentinel__:hello"] if {"PUBLISH", "SUBSCRIBE"} & set(forbidden) else []
+        user = master.settings.auth_user or "default"
+        yield because(Code.RIGHTS_MISSING, commands=", ".join(forbidden), user=user, rights=" ".join(rights))
+    for command, error in errors.items():
+        if command in forbidden:
+            continue
+        if error.startswith("ERR unknown command"):
+            yield because(
+                Code.COMMAND_REFUSED, command=command, error=error, master=master.name, name=command.split()[0]
+            )
+        else:
+            yield replace(because(Code.ANSWERS_BADLY, command=command, error=error), hint=hint_about(error))
+
+
+def about_data(master: MasterSnapshot, servers: Sequence[Server]) -> Iterator[Finding]:
+    """What would stop writes after a failover, or lose data."""
+    reached = [server for server in servers if server.unreachable is None]
+    masters = [server for server in reached if server.is_master]
+    if not masters and len(reached) == len(servers):
+        yield finding("problem", master.name, because(Code.NO_MASTER))
+    if masters and any(one.address == master.address and one.reading.role is Role.REPLICA for one in reached):
+        host, port = masters[0].address
+        reason = because(Code.MONITORS_REPLICA, address=master.address, master=master.name, host=host, port=port)
+        yield finding("warning", master.name, reason)
+    if len(masters) > 1:
+        addresses = " and ".join(str(server.address) for server in masters)
+        yield finding("problem", master.name, because(Code.TWO_MASTERS, addresses=addresses))
+    if len(servers) == len(masters) == 1:
+        yield finding("problem", master.name, because(Code.NOTHING_TO_PROMOTE))
+    replicas = [server for server in reached if not server.is_master]
+    if replicas and all(server.reading.priority == 0 for server in replicas):
+        yield finding("problem", master.name, because(Code.ALL_PRIORITY_ZERO))
+    for server in reached:
+        config = server.config or {}
+        least = config.get("min-replicas-to-write", config.get("min-slaves-to-write", "0"))
+        left = len(servers) - 2  # of the servers, one is lost and one is the new master
+        if least.isdecimal() and int(least) > left >= 0:
+            yield finding("warning", server.address, because(Code.WRITES_STOP, least=least, left=left))
+        if server.is_master and config.get("save") == "" and config.get("appendonly") == "no":
+            yield finding("warning", server.address, because(Code.NO_PERSISTENCE))
+    if len(servers) > 1 and (hasty := [str(one.address) for one in reached if _syncs_immediately(one)]):
+        yield finding("warning", master.name, because(Code.NO_SYNC_DELAY, addresses=", ".join(hasty)))
+
+
+def _syncs_immediately(server: Server) -> bool:
+    config = server.config or {}
+    return config.get("repl-diskless-sync") == "no" or config.get("repl-diskless-sync-delay") == "0"
+
+
+def about_masterauth(
+    master: MasterSnapshot, servers: Sequence[Server], refused: Mapping[tuple[Address, Login], str]
+) -> Iterator[Finding]:
+    """Every server may have to follow every other one."""
+    for server in servers:
+        login = login_of(server)
+        if login is None:
+            continue
+        others = [other.address for other in servers if other is not server and (other.address, login) in refused]
+        if others:
+            row = Code.NO_MASTERAUTH if login[1] is None else Code.MASTERAUTH
+            yield finding("problem", server.address, because(row, addresses=" and ".join(map(str, others))))
+
+
+def login_of(server: Server) -> Login | None:
+    """With what a server logs in at its master; None where that cannot be seen."""
+    if server.config is None:
+        return None
+    return server.config.get("masteruser") or None, server.config.get("masterauth") or None
+
+
+def about_ids(master: MasterSnapshot, my_id: RunId | None, hellos: Sequence[Hello], running: bool) -> Iterator[Finding]:
+    """Two sentinels with one id count as one, and vote twice."""
+    places: dict[RunId, dict[Address, None]] = {}
+    for hello in hellos:
+        places.setdefault(hello.run_id, {})[Address(hello.host, hello.port)] = None
+    for run_id, addresses in places.items():
+        if len(addresses) > 1 or (run_id == my_id and not running):
+            row = Code.SAME_ID if len(addresses) > 1 else Code.ID_IN_USE
+            yield finding(
+                "problem", master.name, because(row, addresses=" and ".join(map(str, addresses)), id=run_id[:8])
+            )

@@ -1,0 +1,201 @@
+"""The status documents of several sentinels, merged into one. The rules are in ``model/diagnosis``."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from typing import Final
+
+import attrs
+from attrs import Factory, frozen
+from msgspec.structs import replace
+
+from trio_sentinel.model.diagnosis import partitions, quorum
+from trio_sentinel.model.diagnosis.reasons import Code, Reason, can_vote, noted
+from trio_sentinel.model.diagnosis.wording import Note
+from trio_sentinel.reports.history import FailoverRecord
+from trio_sentinel.reports.old_reasons import with_fields
+from trio_sentinel.reports.status import MasterReport, SentinelReport, StatusReport
+
+COPIED: Final = Code.COPIED_ID.value
+ANSWERS: Final = frozenset({Code.MASTER_IS_REPLICA.value, Code.MASTER_LOST_DATA.value, Code.FOREIGN_MASTER.value})
+"""Why a master counts as down although it is reached."""
+
+
+@frozen(kw_only=True)
+class NamedMaster:
+    """A master that a sentinel names differently from the first one."""
+
+    name: str
+    address: str | None
+    """None: this sentinel does not watch it."""
+
+
+@frozen(kw_only=True)
+class AskedSentinel:
+    """What one of the other sentinels answered."""
+
+    address: str
+    id: str | None = None
+    answers: bool
+    reason: Reason | None = None
+    """Why there is no answer."""
+    differs: tuple[NamedMaster, ...] = ()
+    """The masters for which it names another address."""
+    problems: tuple[Reason, ...] = ()
+    """What keeps it from doing its part, as it reports itself. Other sentinels do not see that."""
+
+
+@frozen(kw_only=True)
+class Answer:
+    """What one of the other sentinels says, with its address for each master."""
+
+    asked: AskedSentinel
+    masters: Mapping[str, str] = Factory(dict)
+    quorums: Mapping[str, str] = Factory(dict)
+    """Its quorum for each master."""
+    reports: Mapping[str, MasterReport] = Factory(dict)
+    """All that it knows of each master."""
+
+
+class ClusterReport(StatusReport, frozen=True, kw_only=True):
+    """The status of the sentinel that was asked first, and what the others say."""
+
+    asked: tuple[AskedSentinel, ...] = ()
+    where: str = ""
+    """How the first one was reached."""
+
+
+def compared(report: StatusReport, answers: Sequence[Answer]) -> ClusterReport:
+    """What all of them know together. So the answer does not depend on the sentinel that is asked."""
+    own = {master.name: str(master.quorum) for master in report.masters}
+    quorums = {report.sentinel.address: own, **{one.asked.address: one.quorums for one in answers}}
+    masters = tuple(_with_quorums(_with_reports(report, master, answers), quorums) for master in report.masters)
+    asked = tuple(attrs.evolve(one.asked, differs=tuple(_differs(report, one))) for one in answers)
+    by_id = {one.asked.id: one.masters for one in answers if one.asked.answers and one.asked.id is not None}
+    by_id[report.sentinel.id] = {master.name: master.address for master in report.masters}
+    said = [(report.sentinel.id, report.sentinel.problems), *((one.asked.id, one.asked.problems) for one in answers)]
+    unable = {run_id for run_id, problems in said if not can_vote(problems)}
+    return ClusterReport(
+        sentinel=report.sentinel,
+        masters=tuple(_with_votes(_with_opinions(report, master, by_id), unable) for master in masters),
+        strangers=report.strangers,
+        standing_orders=report.standing_orders,
+        asked=asked,
+    )
+
+
+def _with_reports(report: StatusReport, master: MasterReport, answers: Sequence[Answer]) -> MasterReport:
+    """What the best informed sentinel says, and what only some of them reach."""
+    reports = {one.asked.address: one.reports[master.name] for one in answers if master.name in one.reports}
+    if not reports:
+        return master
+    known = (one for told in reports.values() for one in told.sentinels if one.id == report.sentinel.id)
+    here = next((one.address for one in known), report.sentinel.address)  # one without connections has no address
+    reports = {here: master, **reports}
+    best = best_informed(reports)
+    failovers = [one.last_failover for one in reports.values() if one.last_failover is not None]
+    best = replace(
+        best,
+        sentinels=tuple(sorted(best.sentinels, key=lambda one: (one.id != report.sentinel.id, one.address))),
+        last_failover=max(failovers, key=_knowledge, default=None),
+    )
+    copies = {reason.code: reason for one in reports.values() for reason in one.problems if reason.code == COPIED}
+    if COPIED not in {reason.code for reason in best.problems}:  # only the two of them hear each other
+        best = replace(best, problems=(*copies.values(), *best.problems))
+    views = {address: viewpoint(one) for address, one in reports.items()}
+    found = tuple(partitions.cuts(views))
+    if not found:
+        return best
+    alive = partitions.alive(views)
+    sentinels = tuple(_reached_elsewhere(one) if one.address in alive else one for one in best.sentinels)
+    return replace(best, problems=(*best.problems, *found), degraded=True, sentinels=sentinels)
+
+
+def viewpoint(report: MasterReport) -> partitions.Viewpoint:
+    """What the author of this report sees; it is the first sentinel there. It does not speak with unproven sentinels,
+    even if it could reach them."""
+    answers = any(problem.code in ANSWERS for problem in report.problems)
+    reaches = {report.address: answers or report.state not in ("sdown", "odown")}
+    reaches |= {one.address: one.state == "ok" for one in report.replicas}
+    reaches |= {one.address: one.state == "ok" for one in report.sentinels[1:] if one.proven is not False}
+    return partitions.Viewpoint(
+        name=report.name,
+        master=report.address,
+        reaches=reaches,
+        reasons=(*report.problems, *report.failover.reasons),
+        replicas={one.address: tuple(map(with_fields, one.reasons)) for one in report.replicas},
+        peers={one.address: tuple(map(with_fields, one.reasons)) for one in report.sentinels[1:]},
+    )
+
+
+def best_informed(reports: Mapping[str, MasterReport]) -> MasterReport:
+    """The report of the sentinel that knows the newest master and reaches the most. Of equal ones the lowest id
+    decides, so that it is the same one on each host."""
+
+    def knowledge(report: MasterReport) -> tuple[int, bool, bool, int, bool]:
+        own = report.sentinels[0].reasons if report.sentinels else ()
+        stuck = any(one.code == Code.STUCK_LEADER.value for one in report.problems)  # that one says it is at work
+        reached = sum(viewpoint(report).reaches.values())
+        return report.config_epoch, stuck, report.state in ("odown", "failover"), reached, not own
+
+    by_id = sorted(reports.values(), key=lambda report: report.sentinels[0].id if report.sentinels else "")
+    return max(by_id, key=knowledge)
+
+
+def _knowledge(failover: FailoverRecord) -> tuple[int, int, float]:
+    """The leader knows most about the last failover. Next comes the sentinel that saw it first."""
+    return failover.epoch, len(failover.phases), -failover.started_at.timestamp()
+
+
+def _reached_elsewhere(sentinel: SentinelReport) -> SentinelReport:
+    """Nobody needs to start it, and nobody may forget it."""
+    reasons = (
+        noted(reason, Note.REACHED_ELSEWHERE) if reason.code == Code.SENTINEL_DOWN.value else reason
+        for reason in sentinel.reasons
+    )
+    return replace(sentinel, reasons=tuple(reasons))
+
+
+def _differs(report: StatusReport, answer: Answer) -> Iterator[NamedMaster]:
+    for master in report.masters if answer.asked.answers else ():
+        named = answer.masters.get(master.name)
+        expected = any(answer.asked.id == sentinel.id for sentinel in master.sentinels)
+        if named != master.address and (named is not None or expected):
+            yield NamedMaster(name=master.name, address=named)
+
+
+def _with_quorums(master: MasterReport, quorums: Mapping[str, Mapping[str, str]]) -> MasterReport:
+    own = {address: named[master.name] for address, named in quorums.items() if named.get(master.name)}
+    reason = quorum.differing(master.name, own)
+    return master if reason is None else replace(master, problems=(*master.problems, reason), degraded=True)
+
+
+def _with_votes(master: MasterReport, unable: Collection[str | None]) -> MasterReport:
+    """No failover is possible if too many give no votes, which the first sentinel does not see."""
+    up = [one for one in master.sentinels if one.state == "ok"]
+    silent = [one.address for one in up if one.id in unable]
+    reason = quorum.too_many_unable(master.quorum, voters=len(master.sentinels), up=len(up), unable=silent)
+    if reason is None or master.state == "failover":
+        return master
+    others = (one for one in master.failover.reasons if one.code != reason.code)
+    failover = replace(master.failover, possible=False, led_elsewhere=False, reasons=(reason, *others))
+    problems = tuple(one for one in master.problems if one.code != Code.NO_SPARE_SENTINEL.value)
+    return replace(master, failover=failover, problems=problems)
+
+
+def _with_opinions(report: StatusReport, master: MasterReport, by_id: Mapping[str, Mapping[str, str]]) -> MasterReport:
+    """What each sentinel names by its own word, instead of what another one has heard; and a first one that is stock,
+    which does not tell of itself."""
+    own = report.sentinel
+    sentinels = []
+    if all(one.id != own.id for one in master.sentinels):
+        sentinels.append(
+            SentinelReport(id=own.id, address=own.address, state="ok", agrees=True, master_address=master.address)
+        )
+    for one in master.sentinels:
+        told = by_id.get(one.id)
+        if told is not None:
+            named = told.get(master.name)
+            one = replace(one, agrees=named == master.address, master_address=named)  # noqa: PLW2901
+        sentinels.append(one)
+    return replace(master, sentinels=tuple(sentinels))
