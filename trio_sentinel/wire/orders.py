@@ -31,7 +31,7 @@ from trio_sentinel.model.effects import (
     UnpauseWriters,
 )
 from trio_sentinel.model.values import Channel, Hello, RunId
-from trio_sentinel.wire import resp, standing
+from trio_sentinel.wire import overrides, resp
 from trio_sentinel.wire.proofs import Call, Keys, Signer
 
 HELLO_CHANNEL: Final = "__sentinel__:hello"
@@ -167,7 +167,7 @@ def ask(effect: AskPeer) -> Order:
 
 def tell_orders(effect: TellOrders) -> Order:
     """PUBLISH our standing orders to another sentinel, where hellos go."""
-    return Order(_publish(standing.message(effect.sender, effect.orders, effect.left_ms)), (effect,))
+    return Order(_publish(overrides.message(effect.sender, effect.orders, effect.left_ms)), (effect,))
 
 
 def promote(renamed: Renamed | None, *, keeps_clients: bool = False) -> Order:

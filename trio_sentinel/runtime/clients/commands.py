@@ -20,7 +20,7 @@ from trio_sentinel.runtime.clients.listing import client_summary, note_change
 from trio_sentinel.runtime.clients.outbox import NOTHING, Reply
 from trio_sentinel.runtime.clients.registry import CommandHandler
 from trio_sentinel.runtime.clients.session import Session
-from trio_sentinel.wire import info, readings, resp, standing
+from trio_sentinel.wire import info, overrides, readings, resp
 from trio_sentinel.wire.command_docs import help_lines
 from trio_sentinel.wire.command_replies import reply_to_command
 from trio_sentinel.wire.orders import HELLO_CHANNEL
@@ -178,7 +178,7 @@ def publish(session: Session, argv: Argv) -> Reply:
     hello, model = readings.hello(argv[2]), session.context.model
     if hello is not None:
         model.hear(HelloHeard(hello, direct=True))
-    elif (told := standing.in_message(argv[2])) is not None:
+    elif (told := overrides.in_message(argv[2])) is not None:
         model.hear(StandingOrdersHeard(*told, model.wall_ms()))
     elif (bad := readings.bad_hello(argv[2])) is not None:
         model.hear(BadHelloHeard(*bad))

@@ -13,7 +13,7 @@ from trio_sentinel.runtime.clients.accounts import PROVEN_PEER
 from trio_sentinel.runtime.clients.outbox import Reply
 from trio_sentinel.runtime.clients.registry import CommandHandler
 from trio_sentinel.runtime.clients.session import Session
-from trio_sentinel.wire import answers, readings, requests, resp, standing
+from trio_sentinel.wire import answers, overrides, readings, requests, resp
 from trio_sentinel.wire.proofs import NONCE, REFUSED, Signer, answer_call
 from trio_sentinel.wire.requests import refuse
 from trio_sentinel.wire.resp import Argv, decode
@@ -61,7 +61,7 @@ def signed(session: Session, argv: Argv) -> Reply:
         if hello is not None:
             proof = Proof.LIVE if hello.run_id == signer.run_id else Proof.NONE
             model.hear(HelloHeard(hello, proof, direct=True))
-        elif (told := standing.in_message(words[2])) is not None:
+        elif (told := overrides.in_message(words[2])) is not None:
             proof = Proof.LIVE if told.sender == signer.run_id else Proof.NONE
             model.hear(StandingOrdersHeard(*told, model.wall_ms(), proof))
         return _with_proof(signer, number, resp.integer(1))

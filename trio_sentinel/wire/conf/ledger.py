@@ -5,7 +5,7 @@
     # trio-sentinel out of sync: NAME HOST PORT REPLICA-HOST REPLICA-PORT [ID OFFSET]
 
 1. They are comments, which redis-sentinel and valkey-sentinel keep and ignore. These read a line in pieces of 1024
-   bytes, so it must be shorter (as in ``wire/standing.py``): the oldest IDs are left out.
+   bytes, so it must be shorter (as in ``wire/overrides.py``): the oldest IDs are left out.
 2. They hold for one address of the master. If an operator or another program has changed that since, they are ignored.
 3. The first line is all that format 2 has. It says which entries there are, and the second one adds to them.
 """

@@ -19,7 +19,7 @@ from msgspec.structs import replace
 from trio_sentinel.errors import ConfigError, StartupError
 from trio_sentinel.model.snapshot import Snapshot
 from trio_sentinel.model.structs import hiding
-from trio_sentinel.wire import commands, resp, standing
+from trio_sentinel.wire import commands, overrides, resp
 from trio_sentinel.wire import lexer as conf_lexer
 from trio_sentinel.wire.acl import file as acl_file
 from trio_sentinel.wire.acl import later
@@ -120,7 +120,7 @@ def load_configuration(
         path=path,
         directives=loading.known,
         snapshot=replace(
-            snapshot, masters=ledger.with_ledgers(snapshot.masters, lines), orders=standing.in_lines(lines)
+            snapshot, masters=ledger.with_ledgers(snapshot.masters, lines), orders=overrides.in_lines(lines)
         ),
         warnings=(*loading.warnings, *statements.warnings),
         misread_time=statements.misread_time,

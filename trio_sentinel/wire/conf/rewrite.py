@@ -20,7 +20,7 @@ from msgspec.structs import replace
 from trio_sentinel.model.snapshot import MasterSnapshot, Snapshot
 from trio_sentinel.model.values import Address, is_ip
 from trio_sentinel.wire import lexer as conf_lexer
-from trio_sentinel.wire import standing
+from trio_sentinel.wire import overrides
 from trio_sentinel.wire.acl.file import default_user, line_words
 from trio_sentinel.wire.conf import directives, ledger
 from trio_sentinel.wire.conf.directives import INT_MAX, Directives
@@ -141,7 +141,7 @@ def rewrite_configuration(
     ]
     page.put(lines)
     if snapshot.orders:
-        page.lines += (b"", *standing.lines(snapshot.orders))
+        page.lines += (b"", *overrides.lines(snapshot.orders))
     return page.content()
 
 
@@ -152,7 +152,7 @@ def _read_page(old: bytes, configuration: Configuration) -> _Page:
     page = _Page()
     for raw in old.split(b"\n") if old else ():
         line = raw.strip(conf_lexer.TRIMMED)
-        if line.startswith(standing.COMMENT):
+        if line.startswith(overrides.COMMENT):
             continue
         if line.startswith(ledger.COMMENTS):
             if (known := ledger.read(line)) is not None:

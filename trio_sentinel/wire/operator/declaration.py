@@ -10,7 +10,7 @@ from msgspec import Struct
 from trio_sentinel.model.inputs import StandingOrderAsked, StandingOrderEndAsked, SwitchoverAsked
 from trio_sentinel.model.operator.override_kinds import MAX_LENGTH_MS, StandingOrder, What
 from trio_sentinel.model.values import Millis, Origin, RunId
-from trio_sentinel.wire import standing
+from trio_sentinel.wire import overrides
 from trio_sentinel.wire.operator.value_types import ValueType
 from trio_sentinel.wire.requests import NO_SUCH_MASTER, refuse
 from trio_sentinel.wire.resp import Argv, decode
@@ -178,6 +178,6 @@ def _storable(what: What, origin: Origin) -> What:
         origin=origin,
         over=True,
     )
-    if not standing.fits(longest):
+    if not overrides.fits(longest):
         raise refuse("The order is too long for a line of the configuration file: shorten the reason")
     return what

@@ -1,4 +1,4 @@
-"""Standing orders over RESP: SENTINEL PAUSE, RESUME and ORDERS, and what other sentinels tell."""
+"""The operator commands over RESP, and the overrides that other sentinels send."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from tests.unit.wire.test_notifications import ORDER
 from trio_sentinel.model.inputs import StandingOrderAsked, StandingOrderEndAsked, StandingOrdersHeard
 from trio_sentinel.model.operator.override_kinds import Drain, Known, Pause
 from trio_sentinel.reports.standing import OrdersReport
-from trio_sentinel.wire import documents, standing
+from trio_sentinel.wire import documents, overrides
 
 
 def test_a_pause_is_saved_before_it_is_answered() -> None:
@@ -52,7 +52,7 @@ def test_orders_tell_who_wants_what_until_when() -> None:
 def test_another_sentinel_tells_its_orders_where_it_says_hello() -> None:
     port = ClientPort()
     client = port.client()
-    message = standing.message(MY_ID, [ORDER], [5000])
+    message = overrides.message(MY_ID, [ORDER], [5000])
     assert client.read("PUBLISH", "__sentinel__:hello", message) == 1
     assert port.model.heard == [StandingOrdersHeard(MY_ID, (ORDER,), (5000,), port.model.wall_ms())]
 

@@ -1,4 +1,4 @@
-"""Standing orders as text: between sentinels, and in sentinel.conf."""
+"""Overrides as text: between sentinels, and in sentinel.conf."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from trio_sentinel.errors import CommandRefused
 from trio_sentinel.model.operator.override_kinds import MAX_ORDERS, Pause
 from trio_sentinel.model.state import SentinelState
 from trio_sentinel.model.values import Origin
-from trio_sentinel.wire import readings, standing
+from trio_sentinel.wire import overrides, readings
 from trio_sentinel.wire.conf import Rewriter, rewrite_configuration
 from trio_sentinel.wire.operator.commands import PAUSE, RESUME
 from trio_sentinel.wire.operator.declaration import SetOverride
@@ -30,7 +30,7 @@ def test_the_file_keeps_orders_as_comments_that_stock_reads_whole() -> None:
     after = replace(configuration.snapshot, orders=(ORDER, replace(ORDER, what=Pause(), over=True)))
     text = rewrite_configuration(BEFORE, configuration, after)
     assert load(text).snapshot.orders == after.orders
-    assert text.splitlines()[-2:] == standing.lines(after.orders)
+    assert text.splitlines()[-2:] == overrides.lines(after.orders)
     again = rewrite_configuration(text, configuration, after)
     assert again == text, "they are written once"
     assert rewrite_configuration(text, configuration, configuration.snapshot).strip() == first_start(BEFORE).strip()
@@ -59,9 +59,9 @@ def test_an_accepted_order_fits_into_a_line_of_1024_bytes(name: str, why: str) -
     except CommandRefused:
         return
     order = replace(ORDER, what=what, origin=Origin(reason=reason), given_at_ms=2**52, until_ms=2**52)
-    (line,) = standing.lines([order])
+    (line,) = overrides.lines([order])
     assert len(line) < 1000
-    assert standing.in_lines([line]) == (order,)
+    assert overrides.in_lines([line]) == (order,)
 
 
 def encode_or_none(text: str) -> bytes | None:
@@ -72,15 +72,15 @@ def encode_or_none(text: str) -> bytes | None:
 
 
 def test_stock_and_older_sentinels_take_no_message_for_a_hello() -> None:
-    message = standing.message(ORDER.by, [ORDER], [5000])
+    message = overrides.message(ORDER.by, [ORDER], [5000])
     assert message.count(b",") > 8, "stock looks at messages with eight words only"
     assert readings.hello(message) is None
     assert readings.bad_hello(message) is None
-    assert standing.in_message(message) == (ORDER.by, (ORDER,), (5000,))
+    assert overrides.in_message(message) == (ORDER.by, (ORDER,), (5000,))
 
 
 def made(**changes: object) -> bytes:
-    return json.dumps({**json.loads(standing.write(ORDER)), **changes}).encode()
+    return json.dumps({**json.loads(overrides.write(ORDER)), **changes}).encode()
 
 
 @pytest.mark.parametrize(
@@ -102,21 +102,21 @@ def made(**changes: object) -> bytes:
     ],
 )
 def test_what_cannot_be_an_order_is_left_out(text: bytes) -> None:
-    assert standing.read(text) is None
-    good = standing.write(ORDER)
-    told = standing.in_message(standing.message(ORDER.by, [], [])[:-2] + b"[" + text + b"," + good + b"]")
+    assert overrides.read(text) is None
+    good = overrides.write(ORDER)
+    told = overrides.in_message(overrides.message(ORDER.by, [], [])[:-2] + b"[" + text + b"," + good + b"]")
     assert told is None or told.orders == (ORDER,)
 
 
 def test_a_message_has_a_limited_number_of_orders() -> None:
     orders = [replace(ORDER, what=Pause(master=f"m{n}")) for n in range(MAX_ORDERS + 1)]
-    told = standing.in_message(standing.message(ORDER.by, orders, [1] * len(orders)))
+    told = overrides.in_message(overrides.message(ORDER.by, orders, [1] * len(orders)))
     assert told is not None
     assert len(told.orders) == MAX_ORDERS
 
 
 def test_fields_of_a_newer_sentinel_do_no_harm() -> None:
-    assert standing.read(made(later=1)) == ORDER
+    assert overrides.read(made(later=1)) == ORDER
 
 
 @pytest.mark.parametrize(

@@ -1,4 +1,4 @@
-"""Standing orders as text: in messages between sentinels, and in sentinel.conf.
+"""Overrides as text: in messages between sentinels, and in sentinel.conf.
 
 1. In the file they are comments, which redis-sentinel and valkey-sentinel keep and ignore. These read a line in pieces
    of 1024 bytes, so it must be shorter.
@@ -29,8 +29,8 @@ _MOST_MS: Final = 2**53
 _CONTROL: Final = re.compile(r"[\x00-\x1f\x7f]")
 
 
-class Told(NamedTuple):
-    """What one sentinel says."""
+class PeerOverrides(NamedTuple):
+    """The overrides that one sentinel knows."""
 
     sender: RunId
     orders: tuple[StandingOrder, ...]
@@ -96,7 +96,7 @@ def message(sender: RunId, orders: Iterable[StandingOrder], left_ms: Iterable[Mi
     return _MESSAGE + sender.encode() + b",[" + b",".join(told) + b"]"
 
 
-def in_message(payload: bytes) -> Told | None:
+def in_message(payload: bytes) -> PeerOverrides | None:
     """What another sentinel tells; None if this is no such message."""
     if not payload.startswith(_MESSAGE) or len(payload) > MAX_MESSAGE:
         return None
@@ -105,7 +105,7 @@ def in_message(payload: bytes) -> Told | None:
     if sender is None or not isinstance(values, list):
         return None
     found = {order: _left_ms(value) for value in values[:MAX_ORDERS] if (order := _checked(value)) is not None}
-    return Told(sender, tuple(found), tuple(found.values()))
+    return PeerOverrides(sender, tuple(found), tuple(found.values()))
 
 
 def _left_ms(value: dict[str, Any]) -> Millis:
