@@ -36,6 +36,7 @@ from trio_sentinel.reports.switchover import SwitchoverReport, plan_of, report_o
 from trio_sentinel.running import AddressValue, Running
 from trio_sentinel.runtime.publisher import EventStream
 from trio_sentinel.wire import requests
+from trio_sentinel.wire.global_options import GlobalValue
 from trio_sentinel.wire.master_options import OPTIONS
 from trio_sentinel.wire.operator import commands
 from trio_sentinel.wire.operator.declaration import OperatorCommand
@@ -405,7 +406,7 @@ class Sentinel:
     async def configure(self, *old: str, **settings: Unpack[GlobalChanges]) -> None:
         """Change settings of the whole sentinel (``SENTINEL CONFIG SET``): ``configure(announce_port=7000)``. `old` are
         the words of SENTINEL CONFIG SET, and warn."""
-        change = requests.globals_of(cast("dict[str, requests.GlobalValue]", settings), self.settings)
+        change = requests.globals_of(cast("dict[str, GlobalValue]", settings), self.settings)
         if old:
             from trio_sentinel import deprecated
 

@@ -154,10 +154,10 @@ def timing(values: Timing, proto: int) -> bytes:
 
 
 def _shown_global(name: bytes, settings: GlobalSettings) -> str:
-    value = getattr(settings, requests.field_of(name))
+    value = getattr(settings, requests.GLOBALS[name].field)
     if isinstance(value, bool):
         return "yes" if value else "no"
-    if name == b"sentinel-pass" and value:
+    if requests.GLOBALS[name].secret and value:
         return requests.MASK
     return "" if value is None else str(value)
 

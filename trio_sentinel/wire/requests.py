@@ -29,6 +29,7 @@ from trio_sentinel.model.inputs import (
 from trio_sentinel.model.settings import GlobalSettings, Timing
 from trio_sentinel.model.values import Level, RunId
 from trio_sentinel.wire import readings
+from trio_sentinel.wire.global_options import GLOBAL_OPTIONS, GlobalOption, GlobalValue
 from trio_sentinel.wire.master_options import ALIASES, MAX_NUMBER, OPTIONS, Option
 from trio_sentinel.wire.resp import Argv, decode, encode, strict_int
 
@@ -278,18 +279,11 @@ class GlobalsChange(Struct, frozen=True):
     loglevel: str | None
 
 
-GlobalValue: TypeAlias = str | int | None
-"""A value of CONFIG SET: a text, a port, or True for ``yes``."""
-
-GLOBALS: Final = (
-    b"resolve-hostnames",
-    b"announce-hostnames",
-    b"announce-ip",
-    b"announce-port",
-    b"sentinel-user",
-    b"sentinel-pass",
-    b"loglevel",
-)
+GLOBALS: Final = {
+    **{word.encode(): option for word, option in GLOBAL_OPTIONS.items() if not option.file_only},
+    b"loglevel": GlobalOption("loglevel"),
+}
+"""The parameters of SENTINEL CONFIG. ``loglevel`` is a general directive, and no field of `GlobalSettings`."""
 _CONFIG_FORMS: Final = (
     "Only SENTINEL CONFIG GET <param> [<param> <param> ...] / SET <param> <value> [<param> <value> ...] are supported."
 )
@@ -308,60 +302,54 @@ def globals_change(argv: Argv, settings: GlobalSettings) -> GlobalsChange:
     words = decoded(argv, 3, "CONFIG SET")
     values: dict[str, GlobalValue] = {}
     for at in range(0, len(words), 2):
-        option, typed = argv[3 + at].lower(), words[at]
-        if option not in GLOBALS:
+        option, typed = GLOBALS.get(argv[3 + at].lower()), words[at]
+        if option is None:
             raise refuse(f"Invalid argument '{typed}' to SENTINEL CONFIG SET")
-        name = field_of(option)
-        if name in values:
+        if option.field in values:
             raise refuse(f"Duplicate argument '{typed}' to SENTINEL CONFIG SET")
         if at + 1 == len(words):
             raise refuse(f"Missing argument '{typed}' value")
-        value = _read_global(name, words[at + 1])
-        if not _is_allowed(name, value):
+        value = _read_global(option, words[at + 1])
+        if not _is_allowed(option, value):
             raise _bad_global(words[at + 1], typed)
-        values[name] = value
+        values[option.field] = value
     return _with_globals(settings, values)
 
 
 def globals_of(values: Mapping[str, GlobalValue], settings: GlobalSettings) -> GlobalsChange:
     """The same for typed values; names as in GlobalSettings, and ``loglevel``."""
-    known = [field_of(option) for option in GLOBALS]
+    known = {option.field: option for option in GLOBALS.values()}
     for name in values:
         if name not in known:
             raise TypeError(f"unknown setting '{name}'; known: {', '.join(known)}")
-    for name in ("announce_ip", "sentinel_user", "sentinel_pass"):
-        if values.get(name) is not None:
-            check_text(name, values[name])
+    for name, value in values.items():
+        if name != "loglevel" and known[name].default is None and value is not None:
+            check_text(name, value)
     refuse_control([text for name, value in values.items() for text in (name, str(value))], 3, "CONFIG SET")
     for name, value in values.items():
-        if not _is_allowed(name, value):
-            raise _bad_global(str(value), name.replace("_", "-"))
+        if not _is_allowed(known[name], value):
+            raise _bad_global(str(value), known[name].word)
     return _with_globals(settings, values)
 
 
-def field_of(option: bytes) -> str:
-    """The field of GlobalSettings that a parameter of CONFIG SET changes."""
-    return decode(option).replace("-", "_")
-
-
-def _read_global(name: str, word: str) -> GlobalValue:
+def _read_global(option: GlobalOption, word: str) -> GlobalValue:
     """The value that `word` stands for; the word itself when it stands for none. Empty texts mean not set."""
-    if name == "announce_port":
-        port = strict_int(encode(word))
-        return word if port is None else port
-    if name in ("resolve_hostnames", "announce_hostnames"):
-        return {"yes": True, "no": False}.get(word.lower(), word)
-    return word.lower() if name == "loglevel" else word or None
+    if option.word == "loglevel":
+        return word.lower()
+    if option.limits is not None:
+        number = strict_int(encode(word))
+        return word if number is None else number
+    return {"yes": True, "no": False}.get(word.lower(), word) if option.is_switch else word or None
 
 
-def _is_allowed(name: str, value: GlobalValue) -> bool:
-    if name == "announce_port":
-        return type(value) is int and 0 <= value <= 65535
-    if name in ("resolve_hostnames", "announce_hostnames"):
-        return isinstance(value, bool)
-    if name == "loglevel":
+def _is_allowed(option: GlobalOption, value: GlobalValue) -> bool:
+    if option.word == "loglevel":
         return value in LOGLEVELS
-    return name != "sentinel_pass" or value != MASK  # the mask is what CONFIG GET shows, sent back
+    if option.limits is not None:
+        return type(value) is int and option.limits[0] <= value <= option.limits[1]
+    if option.is_switch:
+        return isinstance(value, bool)
+    return not (option.secret and value == MASK)  # the mask is what CONFIG GET shows, sent back
 
 
 def _bad_global(value: str, typed: str) -> CommandRefused:

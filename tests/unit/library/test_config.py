@@ -11,11 +11,13 @@ from attrs import fields
 from trio_sentinel import BufferLimit, ConfigError, Monitor, SentinelConfig, Tls
 from trio_sentinel.adapters import disk
 from trio_sentinel.library import text
-from trio_sentinel.library.sentinel import MasterChanges
+from trio_sentinel.library.sentinel import GlobalChanges, MasterChanges
 from trio_sentinel.model.settings import GlobalSettings, MasterSettings
 from trio_sentinel.wire.conf import Configuration, directives
 from trio_sentinel.wire.conf.directives import Directives
+from trio_sentinel.wire.global_options import GLOBAL_OPTIONS
 from trio_sentinel.wire.master_options import OPTIONS
+from trio_sentinel.wire.requests import GLOBALS
 
 OF_A_PROCESS = frozenset(
     """
@@ -50,6 +52,13 @@ def test_every_setting_of_a_master_has_its_row_and_its_keywords() -> None:
     keywords = {option.keyword for option in OPTIONS.values()}
     assert keywords == set(MasterChanges.__annotations__) - {"quorum", "rename_command"}
     assert keywords <= {each.name for each in fields(Monitor)}
+
+
+def test_every_global_setting_has_its_row_and_its_keyword() -> None:
+    assert {option.field for option in GLOBAL_OPTIONS.values()} == set(GlobalSettings.__struct_fields__)
+    assert {option.field for option in GLOBALS.values()} == set(GlobalChanges.__annotations__)
+    numbers = {word for word, option in GLOBAL_OPTIONS.items() if type(option.default) is int}
+    assert numbers == {word for word, option in GLOBAL_OPTIONS.items() if option.limits is not None}
 
 
 def test_without_a_value_the_defaults_are_those_of_a_file() -> None:

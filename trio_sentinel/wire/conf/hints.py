@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from typing import Final
 
 from trio_sentinel.wire.conf import directives
+from trio_sentinel.wire.global_options import GLOBAL_OPTIONS
 from trio_sentinel.wire.master_options import OPTIONS
 from trio_sentinel.wire.signs import slips_in
 
@@ -16,18 +17,12 @@ NO_SUCH_MASTER: Final = "No such master with specified name."
 ALLOW_NAMES: Final = "Write an IP address, or allow names with the line: sentinel resolve-hostnames yes"
 
 FORMS: Final = {
-    "announce-hostnames": "yes|no",
-    "announce-ip": "IP",
-    "announce-port": "PORT",
-    "deny-scripts-reconfig": "yes|no",
     "known-replica": "NAME IP PORT",
     "known-sentinel": "NAME IP PORT ID",
     "monitor": "NAME HOST PORT QUORUM",
     "myid": "ID",
     "rename-command": "NAME COMMAND NEW-NAME",
-    "resolve-hostnames": "yes|no",
-    "sentinel-pass": "PASSWORD",
-    "sentinel-user": "USER",
+    **{word: option.form for word, option in GLOBAL_OPTIONS.items()},
     **{word: f"NAME {option.form}" for word, option in OPTIONS.items()},
 }
 """The forms of the ``sentinel`` lines that people write."""

@@ -26,6 +26,7 @@ from trio_sentinel.wire.conf import directives, ledger
 from trio_sentinel.wire.conf.directives import INT_MAX, Directives
 from trio_sentinel.wire.conf.load import Configuration
 from trio_sentinel.wire.conf.statements import GLOBAL_WORDS, MASTER_WORDS
+from trio_sentinel.wire.global_options import GLOBAL_OPTIONS
 from trio_sentinel.wire.lexer import quoted, word
 from trio_sentinel.wire.master_options import ALIASES, OPTIONS
 from trio_sentinel.wire.resp import decode
@@ -315,24 +316,16 @@ def _sentinel_lines(page: _Page, snapshot: Snapshot) -> Iterator[Line]:
     settings = snapshot.settings
     if snapshot.my_id is not None:
         yield _global("myid", word(snapshot.my_id))
-    for name, value, default in (
-        ("deny-scripts-reconfig", settings.deny_scripts_reconfig, True),
-        ("resolve-hostnames", settings.resolve_hostnames, False),
-        ("announce-hostnames", settings.announce_hostnames, False),
-    ):
-        if value is not default or page.has(Key(name)):
-            yield _global(name, b"yes" if value else b"no")
+    values = [(option, getattr(settings, option.field)) for option in GLOBAL_OPTIONS.values()]
+    for option, value in values:
+        if option.is_switch and (value is not option.default or page.has(Key(option.word))):
+            yield _global(option.word, b"yes" if value else b"no")
     for master in snapshot.masters:
         yield from master_lines(master)
     yield _global("current-epoch", b"%d" % snapshot.current_epoch)
-    if settings.announce_ip:
-        yield _global("announce-ip", quoted(settings.announce_ip))
-    if settings.announce_port:
-        yield _global("announce-port", b"%d" % settings.announce_port)
-    if settings.sentinel_user:
-        yield _global("sentinel-user", quoted(settings.sentinel_user))
-    if settings.sentinel_pass:
-        yield _global("sentinel-pass", quoted(settings.sentinel_pass))
+    for option, value in values:
+        if not option.is_switch and value not in (option.default, None, ""):
+            yield _global(option.word, quoted(value) if isinstance(value, str) else b"%d" % value)
 
 
 def master_lines(master: MasterSnapshot) -> Iterator[Line]:

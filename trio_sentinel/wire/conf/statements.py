@@ -26,6 +26,7 @@ from trio_sentinel.model.values import MAX_EPOCH, Address, Epoch, RunId, is_ip
 from trio_sentinel.wire.conf.directives import INT_MAX, BadValue
 from trio_sentinel.wire.conf.hints import NO_SUCH_MASTER, UNRECOGNIZED, UNRESOLVED, hint_for
 from trio_sentinel.wire.conf.numbers import meant_ms, meant_number, read_beginning, read_int
+from trio_sentinel.wire.global_options import GLOBAL_OPTIONS, GlobalOption
 from trio_sentinel.wire.master_options import ALIASES, OPTIONS
 from trio_sentinel.wire.readings import MAX_REPLICAS
 
@@ -226,6 +227,18 @@ class Statements(Struct, eq=False, kw_only=True):
     def _set(self, **changes: Any) -> None:
         self.settings = replace(self.settings, **changes)
 
+    def _global_option(self, option: GlobalOption, text: str) -> None:
+        if option.is_switch:
+            if text.lower() not in ("yes", "no"):
+                noun = "options" if option.word == "deny-scripts-reconfig" else "option"  # as redis-sentinel writes it
+                raise BadValue(f"Please specify yes or no for the {option.word} {noun}.")
+            self._set(**{option.field: text.lower() == "yes"})
+        elif option.limits is not None:
+            kind = _Number("number", *option.limits, f"{option.word} is out of range.", str(option.default))
+            self._set(**{option.field: self._number(text, kind)})
+        elif text:
+            self._set(**{option.field: text})
+
     def _my_id(self, value: str) -> None:
         if len(value) != RUN_ID_LENGTH:
             raise BadValue("Malformed Sentinel id in myid option.")
@@ -330,17 +343,8 @@ def _pass_of(statement: Statement) -> int:
     return 1 if name in _GLOBAL else 2 if name == "monitor" else 3
 
 
-def _yes_no(field: str, option: str) -> _ReadGlobal:
-    def read(statements: Statements, value: str) -> None:
-        if value.lower() not in ("yes", "no"):
-            raise BadValue(f"Please specify yes or no for the {option}.")
-        statements._set(**{field: value.lower() == "yes"})
-
-    return read
-
-
-def _text(field: str) -> _ReadGlobal:
-    return lambda statements, value: statements._set(**{field: value}) if value else None
+def _global_option(word: str) -> _ReadGlobal:
+    return lambda statements, value: statements._global_option(GLOBAL_OPTIONS[word], value)
 
 
 def _option(word: str) -> _ReadOfMaster:
@@ -348,15 +352,11 @@ def _option(word: str) -> _ReadOfMaster:
 
 
 _GLOBAL: Final[dict[str, _ReadGlobal]] = {
-    "announce-ip": Statements._announce_ip,
+    **{word: _global_option(word) for word in GLOBAL_OPTIONS},
+    "announce-ip": Statements._announce_ip,  # these two warn about a value that no other sentinel could use
     "announce-port": Statements._announce_port,
-    "deny-scripts-reconfig": _yes_no("deny_scripts_reconfig", "deny-scripts-reconfig options"),
-    "sentinel-user": _text("sentinel_user"),
-    "sentinel-pass": _text("sentinel_pass"),
     "current-epoch": Statements._current_epoch,
     "myid": Statements._my_id,
-    "resolve-hostnames": _yes_no("resolve_hostnames", "resolve-hostnames option"),
-    "announce-hostnames": _yes_no("announce_hostnames", "announce-hostnames option"),
 }
 
 _OF_MASTER: Final[dict[str, tuple[int, _ReadOfMaster]]] = {
