@@ -141,10 +141,12 @@ class Running:
     def status(self, name: str | None = None) -> StatusReport:
         """The whole status, or what SENTINEL EXPLAIN answers about one master. Raises KeyError for an unknown one."""
         state, observations, now_ms = self.bridge.state, self.bridge.observations, self.bridge.now_ms()
-        version, last = self.port.identity.version, self.journal.last_failover
+        version, last, losses = self.port.identity.version, self.journal.last_failover, self.journal.data_losses
         if name is None:
-            return status(state, observations, now_ms, version=version, last_failover=last)
-        return report_on(state, observations, state.masters[name], now_ms, version=version, last_failover=last)
+            return status(state, observations, now_ms, version=version, last_failover=last, data_losses=losses)
+        return report_on(
+            state, observations, state.masters[name], now_ms, version=version, last_failover=last, data_losses=losses
+        )
 
     def own_report(self) -> OwnReport:
         """The part of the status on this sentinel itself."""
@@ -156,8 +158,8 @@ class Running:
         master = bridge.state.masters.get(name)
         if master is None:
             return None
-        last_failover = self.journal.last_failover
-        return report_of_master(bridge.state, bridge.observations, master, bridge.now_ms(), last_failover)
+        last, losses = self.journal.last_failover, self.journal.data_losses
+        return report_of_master(bridge.state, bridge.observations, master, bridge.now_ms(), last, losses)
 
     def strangers(self) -> tuple[StrangerReport, ...]:
         """The part of the status on sentinels that did not prove themselves."""

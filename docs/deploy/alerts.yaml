@@ -53,6 +53,13 @@ groups:
           summary: "A failover of {{ $labels.master_name }} was given up"
           description: "`trio-sentinel history {{ $labels.master_name }}` shows why."
 
+      - alert: DataLoss
+        expr: max by (master_name) (increase(trio_sentinel_data_loss_reports_total{verdict="lost"}[1h])) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "A server of {{ $labels.master_name }} lost writes in the last hour"
+          description: "`trio-sentinel history {{ $labels.master_name }}` shows how much, and when it was written."
+
       - alert: WritesAtRisk
         expr: min by (master_name) (trio_sentinel_failover_lag_bytes) > 16e6  # choose what you can bear to lose
         for: 5m

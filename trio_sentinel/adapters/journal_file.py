@@ -26,6 +26,7 @@ from attrs import define, field
 
 from trio_sentinel.interfaces import OpenedJournal
 from trio_sentinel.reports.history import FailoverRecord, JournalEntry
+from trio_sentinel.reports.losses import DATA_LOSS
 
 TABLES_VERSION: Final = 1
 KEEP_FREE_BYTES: Final = 16 * 1024 * 1024
@@ -48,6 +49,7 @@ _SIZE: Final = (
 )
 _MORE_FAILOVERS: Final = "SELECT (SELECT count(*) FROM failovers) > (SELECT count(*) FROM entries)"
 """If so, failovers are removed from a file that is too large; else entries, of which strangers can cause any number."""
+_IS_LOSS: Final = f"""instr(body, '"event":"{DATA_LOSS}"') > 0"""
 _TABLES: Final = """
 CREATE TABLE entries(id INTEGER PRIMARY KEY, at_ms INTEGER, master TEXT, version INTEGER, body TEXT);
 CREATE TABLE failovers(id INTEGER PRIMARY KEY, at_ms INTEGER, master TEXT, version INTEGER, body TEXT);
@@ -141,6 +143,7 @@ class JournalFile:
         connection.execute(f"PRAGMA journal_size_limit={1024 * 1024}")
         if not tables:
             connection.executescript(f"BEGIN; {_TABLES} PRAGMA user_version={TABLES_VERSION}; COMMIT")
+        connection.execute(f"CREATE INDEX IF NOT EXISTS data_losses ON entries(id) WHERE {_IS_LOSS}")
         (last_id,) = connection.execute("SELECT ifnull(max(id), 0) FROM entries").fetchone()
         rows = connection.execute('SELECT version, body FROM failovers WHERE body LIKE \'%"result":"running"%\'')
         running = tuple(self._read(rows, FailoverRecord))
@@ -216,6 +219,16 @@ class JournalFile:
                 {"master": master, "limit": limit},
             )
             return list(self._read(rows, FailoverRecord))[::-1]
+
+    def data_losses(self, master: str | None, limit: int) -> list[JournalEntry]:
+        """The last entries about data loss, oldest first."""
+        with self._told():
+            rows = self._open_connection().execute(
+                f"SELECT version, body FROM entries INDEXED BY data_losses WHERE {_IS_LOSS} "
+                "AND (:master IS NULL OR master = :master) ORDER BY id DESC LIMIT :limit",
+                {"master": master, "limit": limit},
+            )
+            return list(self._read(rows, JournalEntry))[::-1]
 
     def _read(self, rows: Iterable[tuple[int, str]], kind: type[T]) -> Iterator[T]:
         """Rows as what they hold; one that cannot be understood is left out."""

@@ -12,6 +12,7 @@ from typing import ClassVar, TypeAlias
 from msgspec import Struct
 
 from trio_sentinel.model.data.ledger import Ledger, Point
+from trio_sentinel.model.data.loss import Loss
 from trio_sentinel.model.operator.override_kinds import Known, StandingOrder
 from trio_sentinel.model.settings import ExtraSettings, GlobalSettings, MasterSettings, PeerRules, Timing
 from trio_sentinel.model.snapshot import MasterSnapshot
@@ -302,6 +303,16 @@ class InSyncChanged(Struct, frozen=True, kw_only=True):
     subject: Subject
     out_of_sync: tuple[tuple[Address, Point | None], ...]
     head: int
+
+
+class DataLossAssessed(Struct, frozen=True, kw_only=True):
+    """A server was resynchronised or restarted, or a replaced master is down: ``loss`` is what it had that the master
+    does not have."""
+
+    durable: ClassVar[bool] = False
+    subject: Subject
+    loss: Loss
+    at_ms: Millis
 
 
 class RebootOver(Struct, frozen=True, kw_only=True):
@@ -699,6 +710,7 @@ Event: TypeAlias = (
     | ServerIdentified
     | HistoryFound
     | InSyncChanged
+    | DataLossAssessed
     | RebootOver
     | RoleReported
     | ReplicaConverted

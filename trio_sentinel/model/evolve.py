@@ -481,6 +481,7 @@ EVOLVE: dict[type[e.Event], Callable[[SentinelState, Any], None]] = {
     e.ServerIdentified: _server_identified,
     e.HistoryFound: _history_found,
     e.InSyncChanged: _in_sync_changed,
+    e.DataLossAssessed: _nothing,
     e.RebootOver: _reboot_over,
     e.RoleReported: _role_reported,
     e.ReplicaConverted: _nothing,

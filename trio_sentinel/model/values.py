@@ -257,3 +257,5 @@ class InfoReading(Struct, frozen=True, kw_only=True):
     """Whether that file is about to be replaced, as after a full resynchronisation."""
     loaded_keys: int | None = None
     """How many keys it loaded from its last snapshot (`rdb_last_load_keys_loaded`, since Redis 7.0)."""
+    changes: tuple[int, int] | None = None
+    """`rdb_last_save_time` and `rdb_changes_since_last_save`. While both stay the same, it applies no write."""

@@ -9,13 +9,19 @@ from typing import Final, Literal, TypeAlias
 from attrs import asdict, evolve, frozen
 
 from trio_sentinel.model.diagnosis.reasons import Code, length
-from trio_sentinel.reports.history import FailoverRecord, JournalEntry
+from trio_sentinel.reports.history import DataLoss, FailoverRecord, JournalEntry
 from trio_sentinel.reports.status import MasterReport
 from trio_sentinel.terminal import printable
 
 MessageLevel: TypeAlias = Literal["info", "warning", "failure"]
 URGENCY: Final[tuple[MessageLevel, ...]] = ("failure", "warning", "info")
 MAX_LINES: Final = 20
+LOSS_TITLES: Final[dict[str, tuple[MessageLevel, str]]] = {
+    "lost": ("failure", "writes were lost"),
+    "possible": ("warning", "a few writes may have been lost"),
+    "unknown": ("warning", "unknown data loss"),
+    "none": ("info", "no writes were lost"),
+}
 
 
 @frozen(kw_only=True)
@@ -27,6 +33,7 @@ class Notice:
     text: str
     master: str | None = None
     failover: FailoverRecord | None = None
+    data_loss: DataLoss | None = None
 
 
 @frozen(kw_only=True)
@@ -68,10 +75,27 @@ def told_failover(record: FailoverRecord, leader: str) -> Notice:
         lines.append(f"{what} {length(sum(one.ms for one in parts))}: {told}")
     if record.lag_bytes and record.mode != "coordinated":
         lines.append(f"The new master was at least {record.lag_bytes} bytes behind the old one: these writes are lost")
+    if record.result == "switched" and record.mode != "coordinated":
+        lines.append(f"Data loss: unknown until {record.old_address} is resynchronised")
     lines += [f"Not chosen: {address}. {reason}" for address, reason in list(record.not_chosen.items())[:MAX_LINES]]
     lines.append(f"Led by the sentinel {leader}")
     level: MessageLevel = "warning" if record.result == "switched" else "failure"
     return Notice(level=level, title=title, text="\n".join(lines), master=record.master, failover=record)
+
+
+def told_loss(loss: DataLoss, sentinel: str) -> Notice:
+    """What a server lost; `sentinel` is the address of this one."""
+    lines = [f"Data loss: {loss.summary}"]
+    if loss.since or loss.until:
+        since, until = (_clock(one) if one else "an unknown time" for one in (loss.since, loss.until))
+        lines.append(f"Written between {since} and {until}")
+    if loss.salvaged:
+        lines.append(f"Salvaged to {loss.salvaged} at the sentinel {sentinel}: trio-sentinel salvage")
+    if loss.not_salvaged:
+        lines.append(f"Not salvaged: {loss.not_salvaged}")
+    level, what = LOSS_TITLES[loss.verdict]
+    title = f"{loss.master}: {what} on {loss.server}"
+    return Notice(level=level, title=title, text="\n".join(lines), master=loss.master, data_loss=loss)
 
 
 def told_down(name: str, since: datetime, report: MasterReport) -> Notice:

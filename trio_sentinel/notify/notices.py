@@ -5,6 +5,8 @@
    lowest id. Each sentinel finds it alone, so when the network is cut, there may be one on each side. Where a pause is
    the reason, this is told at once.
 3. What only this sentinel knows, such as a full disk, it tells itself.
+4. Data loss is reported by the sentinel that demoted the server, which knows the exact amount, and by the deputy,
+   because a server may also resynchronise by itself.
 """
 
 from __future__ import annotations
@@ -15,10 +17,19 @@ from typing import Final, TypeAlias, TypeVar
 
 from attrs import Factory, define
 
-from trio_sentinel.model.values import RunId
-from trio_sentinel.notify.messages import Notice, told_back, told_change, told_down, told_failover, told_loading
+from trio_sentinel.model.values import Address, RunId
+from trio_sentinel.notify.messages import (
+    Notice,
+    told_back,
+    told_change,
+    told_down,
+    told_failover,
+    told_loading,
+    told_loss,
+)
 from trio_sentinel.reports.failovers import FailoverReader
-from trio_sentinel.reports.history import FailoverRecord, JournalEntry
+from trio_sentinel.reports.history import DataLoss, FailoverRecord, JournalEntry
+from trio_sentinel.reports.losses import loss_in
 from trio_sentinel.reports.status import MasterReport
 
 DOWN_S: Final = 30.0
@@ -35,6 +46,7 @@ PROBLEMS: Final = {
 
 CHANGES: Final = frozenset({"+monitor", "-monitor", "+set", "+reset-master", "globals-changed", "command-run"})
 """What people order of one sentinel. People who give an order to all of them are named when it matters."""
+DEMOTIONS: Final = frozenset({"+convert-to-slave", "+fix-slave-config", "+slave-reconf-sent"})
 T = TypeVar("T")
 _Waiting: TypeAlias = dict[str, tuple[float, T]]
 """By master: when something is reported, unless it is over by then, and what."""
@@ -59,6 +71,10 @@ class Notices:
     _down: _Waiting[JournalEntry] = Factory(dict)
     _told_down: set[str] = Factory(set)
     _led_elsewhere: _Waiting[FailoverRecord] = Factory(dict)
+    _demoted: set[tuple[str, str]] = Factory(set)
+    """Masters and those of their servers to which this sentinel has sent REPLICAOF."""
+    _unknown_loss: set[tuple[str, str]] = Factory(set)
+    """Likewise, those whose loss was announced as unknown."""
     _ready: list[Notice] = Factory(list)
 
     def read(self, entry: JournalEntry, now_s: float) -> None:
@@ -72,8 +88,34 @@ class Notices:
         for record in self._reader.read(entry, self.my_id):
             if record.result != "running" and "failover" in self.events:
                 self._over(record, now_s)
+        if entry.master is not None and "loss" in self.events:
+            self._follow_losses(entry, entry.master)
         if entry.master is not None and "down" in self.events:
             self._master(entry, entry.master, now_s)
+
+    def _follow_losses(self, entry: JournalEntry, name: str) -> None:
+        fields = entry.fields
+        if entry.event in DEMOTIONS or (entry.event == "+try-failover" and fields["mode"] == "forced"):
+            self._demoted.add((name, str(Address(fields["host"], fields["port"]))))
+        elif entry.event == "-monitor":
+            for known in (self._demoted, self._unknown_loss):
+                known -= {one for one in known if one[0] == name}
+        elif (loss := loss_in(entry)) is not None and self._is_news(loss):
+            self._ready.append(told_loss(loss, self.where() or self.my_id[:12]))
+
+    def _is_news(self, loss: DataLoss) -> bool:
+        """The message about a failover says that its loss is unknown, so "none" is news only after an outage."""
+        key = loss.master, loss.server
+        if loss.pending:
+            self._unknown_loss.add(key)
+        demoted, awaited = key in self._demoted, key in self._unknown_loss
+        if not loss.pending:
+            self._demoted.discard(key)
+            self._unknown_loss.discard(key)
+        if not loss.salvaged and (loss.verdict == "unknown" or (loss.verdict == "none" and not awaited)):
+            return False
+        report = self.look(loss.master)
+        return bool(loss.salvaged) or (demoted and loss.exact) or (report is not None and self._is_deputy(report))
 
     def _over(self, record: FailoverRecord, now_s: float) -> None:
         if record.leader != self.my_id:

@@ -13,6 +13,7 @@ from trio_sentinel.model.diagnosis import partitions, quorum
 from trio_sentinel.model.diagnosis.reasons import Code, Reason, can_vote, noted
 from trio_sentinel.model.diagnosis.wording import Note
 from trio_sentinel.reports.history import FailoverRecord
+from trio_sentinel.reports.losses import best_losses, located
 from trio_sentinel.reports.old_reasons import with_fields
 from trio_sentinel.reports.status import MasterReport, SentinelReport, StatusReport
 
@@ -98,6 +99,7 @@ def _with_reports(report: StatusReport, master: MasterReport, answers: Sequence[
         best,
         sentinels=tuple(sorted(best.sentinels, key=lambda one: (one.id != report.sentinel.id, one.address))),
         last_failover=max(failovers, key=_knowledge, default=None),
+        data_losses=best_losses(located(loss, at) for at, one in reports.items() for loss in one.data_losses),
     )
     copies = {reason.code: reason for one in reports.values() for reason in one.problems if reason.code == COPIED}
     if COPIED not in {reason.code for reason in best.problems}:  # only the two of them hear each other

@@ -10,6 +10,7 @@ from typing import Annotated, Any, Literal, TypeAlias
 
 from msgspec import Meta, Struct, field
 
+from trio_sentinel.model.data.loss import Verdict
 from trio_sentinel.model.values import Origin
 
 Moment: TypeAlias = Annotated[datetime, Meta(tz=True)]
@@ -94,6 +95,40 @@ class FailoverRecord(Struct, frozen=True, kw_only=True):
         return (*silence, *self.phases, PhaseTime(name="failover", ms=rest_ms))
 
 
+class DataLoss(Struct, frozen=True, kw_only=True):
+    """What one server had that the master does not have."""
+
+    master: str
+    server: str
+    at: Moment
+    """When the sentinel found out."""
+    verdict: Verdict
+    """``lost``; ``none``; ``possible`` if the amount is small enough to be only hellos and PINGs; or ``unknown``."""
+    summary: str
+    """The verdict and the amount, for people."""
+    replid: str
+    """The replication ID under which it was written. Servers that lost part of the same ID lost the same writes."""
+    epoch: int | None = None
+    """The last configuration epoch in which the master wrote that ID."""
+    bytes: int | None = None
+    """Of the replication stream, including hellos and PINGs; None: not known."""
+    exact: bool = False
+    """False: `bytes` is a lower bound."""
+    commands: int | None = None
+    """How many write commands; known only if they were salvaged."""
+    since: Moment | None = None
+    until: Moment | None = None
+    """The writes were accepted between these times; None: not known."""
+    pending: bool = False
+    """The server is down. Another report replaces this one if it is resynchronised."""
+    salvaged: str | None = None
+    """Where the writes were saved."""
+    salvaged_by: str | None = None
+    """The sentinel on whose host that is. Set where the reports of several sentinels are merged."""
+    not_salvaged: str | None = None
+    """Why they could not be saved."""
+
+
 class HistoryReport(Struct, frozen=True, kw_only=True):
     """What one sentinel remembers, oldest first."""
 
@@ -103,3 +138,4 @@ class HistoryReport(Struct, frozen=True, kw_only=True):
     """Why the journal is not kept on disk now. Then this is only what happened since the start."""
     lost: int = 0
     """How many entries were lost since the start, because they could not be written."""
+    data_losses: tuple[DataLoss, ...] = ()

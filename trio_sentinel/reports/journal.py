@@ -10,11 +10,13 @@ from typing import Any, Final
 from trio_sentinel.model import events as e
 from trio_sentinel.model.values import Epoch, Millis, Origin
 from trio_sentinel.reports.history import JournalEntry
+from trio_sentinel.reports.losses import DATA_LOSS
 from trio_sentinel.wire.documents import as_utf8
 from trio_sentinel.wire.log_fields import fields_of
 from trio_sentinel.wire.notifications import Notification, Notifications
 
 NAMES: Final[dict[type[e.Event], str]] = {
+    e.DataLossAssessed: DATA_LOSS,
     e.DiskFailed: "disk-failed",
     e.DiskRecovered: "disk-recovered",
     e.FailoverAborted: "failover-aborted-by-operator",

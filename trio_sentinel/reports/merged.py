@@ -13,7 +13,8 @@ from attrs import evolve, frozen
 from msgspec.structs import replace
 
 from trio_sentinel.reports.failovers import TOO_FEW_VOTES
-from trio_sentinel.reports.history import FailoverRecord, HistoryReport, JournalEntry
+from trio_sentinel.reports.history import DataLoss, FailoverRecord, HistoryReport, JournalEntry
+from trio_sentinel.reports.losses import best_losses, located
 
 SAME: Final = timedelta(seconds=30)
 """Two sentinels may notice the same thing this far apart; their clocks are usually closer."""
@@ -59,6 +60,8 @@ class MergedHistory:
     entries: tuple[SeenEntry, ...] = ()
     gaps: tuple[str, ...] = ()
     """What some of the sentinels cannot tell, and why."""
+    data_losses: tuple[DataLoss, ...] = ()
+    """Each as the best informed sentinel reports it."""
 
 
 def gaps_of(address: str, report: HistoryReport) -> Iterator[str]:
@@ -72,10 +75,12 @@ def gaps_of(address: str, report: HistoryReport) -> Iterator[str]:
 def merged(histories: Sequence[SentinelHistory], *, since: datetime | None = None) -> MergedHistory:
     """The history that `histories` tell together, from `since` on."""
     failovers = _joined(_failovers(histories))
+    losses = best_losses(located(loss, one.address) for one in histories for loss in one.report.data_losses)
     return MergedHistory(
         failovers=tuple(one for one in failovers if since is None or one.failover.started_at >= since),
         entries=tuple(one for one in _entries(histories) if since is None or one.entry.at >= since),
         gaps=tuple(gap for one in histories for gap in gaps_of(one.address, one.report)),
+        data_losses=tuple(one for one in losses if since is None or one.at >= since),
     )
 
 

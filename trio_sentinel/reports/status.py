@@ -20,7 +20,7 @@ from trio_sentinel.model.diagnosis.reasons import Code, Reason
 from trio_sentinel.model.observations import Observations, lag_bytes
 from trio_sentinel.model.state import PHASE_WORDS, Master, Peer, Replica, SentinelState
 from trio_sentinel.model.values import Address, Millis, Role
-from trio_sentinel.reports.history import FailoverRecord
+from trio_sentinel.reports.history import DataLoss, FailoverRecord
 from trio_sentinel.reports.standing import OrderReport, orders_of
 
 MasterState: TypeAlias = Literal["ok", "sdown", "odown", "failover"]
@@ -118,6 +118,8 @@ class MasterReport(Struct, frozen=True, kw_only=True):
     last_failover: FailoverRecord | None = None
     """The last one that this sentinel saw since it started: why it chose this replica, took this long, or was given
     up."""
+    data_losses: tuple[DataLoss, ...] = ()
+    """The last reports of data loss, oldest first."""
 
 
 class OwnReport(Struct, frozen=True, kw_only=True):
@@ -146,6 +148,14 @@ LastFailover: TypeAlias = Callable[[str], FailoverRecord | None]
 """The last failover of the master with this name, as the journal has it."""
 
 
+DataLosses: TypeAlias = Callable[[str], tuple[DataLoss, ...]]
+"""The same for its last reports of data loss."""
+
+
+def _no_losses(name: str) -> tuple[DataLoss, ...]:
+    return ()
+
+
 def _none(name: str) -> None:
     """Nobody remembers any."""
 
@@ -157,12 +167,14 @@ def status(
     *,
     version: str = "",
     last_failover: LastFailover = _none,
+    data_losses: DataLosses = _no_losses,
 ) -> StatusReport:
     """The whole document."""
     return StatusReport(
         sentinel=own_report(state, observations, version=version),
         masters=tuple(
-            report_of_master(state, observations, master, now_ms, last_failover) for master in state.masters.values()
+            report_of_master(state, observations, master, now_ms, last_failover, data_losses)
+            for master in state.masters.values()
         ),
         strangers=strangers_of(observations),
         standing_orders=orders_of(state, observations, now_ms),
@@ -177,11 +189,12 @@ def report_on(
     *,
     version: str = "",
     last_failover: LastFailover = _none,
+    data_losses: DataLosses = _no_losses,
 ) -> StatusReport:
     """The document with only one of the masters."""
     return StatusReport(
         sentinel=own_report(state, observations, version=version),
-        masters=(report_of_master(state, observations, master, now_ms, last_failover),),
+        masters=(report_of_master(state, observations, master, now_ms, last_failover, data_losses),),
         strangers=tuple(one for one in strangers_of(observations) if one.master == master.name),
         standing_orders=orders_of(state, observations, now_ms, (master,)),
     )
@@ -221,6 +234,7 @@ def report_of_master(
     master: Master,
     now_ms: Millis,
     last_failover: LastFailover = _none,
+    data_losses: DataLosses = _no_losses,
 ) -> MasterReport:
     """The report on one master, as it is now."""
     outlook = explain.outlook(state, observations, master, now_ms)
@@ -255,6 +269,7 @@ def report_of_master(
         or any(reason.code not in ON_PURPOSE for one in replicas for reason in one.reasons)
         or any(one.state != "ok" or one.agrees is False or one.reasons for one in sentinels),
         last_failover=last_failover(master.name),
+        data_losses=data_losses(master.name),
     )
 
 

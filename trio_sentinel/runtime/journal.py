@@ -26,8 +26,9 @@ from trio_sentinel.model.inputs import FormerMasters
 from trio_sentinel.model.state import SentinelState
 from trio_sentinel.model.values import Address, Level
 from trio_sentinel.reports.failovers import FailoverReader, interrupted
-from trio_sentinel.reports.history import FailoverRecord, HistoryReport, JournalEntry
+from trio_sentinel.reports.history import DataLoss, FailoverRecord, HistoryReport, JournalEntry
 from trio_sentinel.reports.journal import entry_of
+from trio_sentinel.reports.losses import best_losses, loss_in
 from trio_sentinel.runtime.optional_services import OptionalServices
 from trio_sentinel.wire.notifications import Notifications
 
@@ -37,6 +38,8 @@ RECENT: Final = 8192
 """How many entries are kept in memory, and as many records of failovers."""
 MAX_LIMIT: Final = 1000
 """At most this many entries are in one answer."""
+LOSSES_IN_STATUS: Final = 5
+"""How many reports of data loss the status of one master has."""
 JOIN_S: Final = 1.0
 """How long entries wait, so that one write serves many."""
 RETRY_S: Final = 10.0
@@ -70,6 +73,9 @@ class JournalStore(Protocol):
     def failovers(self, master: str | None, limit: int) -> list[FailoverRecord]:
         """The last ones, oldest first."""
 
+    def data_losses(self, master: str | None, limit: int) -> list[JournalEntry]:
+        """The last entries about data loss, oldest first."""
+
     def close(self) -> None:
         """End."""
 
@@ -99,6 +105,7 @@ class Journal:
         self._records: dict[int, FailoverRecord] = {}
         self._changed: dict[int, FailoverRecord] = {}  # records that are not in the store yet
         self._latest: dict[str, FailoverRecord] = {}  # by the name of the master
+        self._losses: dict[str, tuple[DataLoss, ...]] = {}  # likewise
         self._last = AsyncValue(clock.wall_ms())
         """The id of the newest entry."""
         self._saved = 0
@@ -128,6 +135,7 @@ class Journal:
             self._lost += 1
         self._recent.append(entry)
         self._keep(self._reader.read(entry, self._state.my_id))
+        self._keep_loss(entry)
         self._unsaved.value = True
         self._last.value = entry.id
 
@@ -141,6 +149,12 @@ class Journal:
                 kept[record.id] = record
                 if len(kept) > RECENT:
                     del kept[next(iter(kept))]
+
+    def _keep_loss(self, entry: JournalEntry) -> None:
+        if (loss := loss_in(entry)) is not None:
+            self._losses[loss.master] = best_losses((*self._losses.pop(loss.master, ()), loss))[-LOSSES_IN_STATUS:]
+            if len(self._losses) > RECENT:
+                del self._losses[next(iter(self._losses))]
 
     def _tell(self, event: str, text: str) -> None:
         """Say in the log and in the journal what happened to the journal."""
@@ -226,7 +240,9 @@ class Journal:
         self._changed = {key: record for key, record in self._changed.items() if records.get(key) is not record}
 
     async def _remember(self, store: JournalStore) -> None:
-        """Tell who was a master before: such a server may come back as one."""
+        """Tell who was a master before: such a server may come back as one. And recall the last losses."""
+        for entry in await self._in_thread(partial(store.data_losses, None, MAX_LIMIT)):
+            self._keep_loss(entry)
         records = await self._in_thread(partial(store.failovers, None, MAX_LIMIT))
         old = {(record.master, record.old_address) for record in records if record.old_address is not None}
         self.on_remembered(
@@ -271,6 +287,10 @@ class Journal:
         """The last failover of a master since the start, or one that was interrupted by it."""
         return self._latest.get(master)
 
+    def data_losses(self, master: str) -> tuple[DataLoss, ...]:
+        """The last reports of data loss of a master, oldest first."""
+        return self._losses.get(master, ())
+
     async def history(self, master: str | None = None, *, after: int | None = None, limit: int = 100) -> HistoryReport:
         """The last `limit` failovers and the last `limit` entries; with `after`, the first ones with a greater id."""
         return await self._read(lambda report: report, master, after, limit)
@@ -296,7 +316,9 @@ class Journal:
         def compose(store: JournalStore | None, problem: str | None) -> T:
             entries = {entry.id: entry for entry in recent if master is None or entry.master in (master, None)}
             failovers = {record.id: record for record in records if master is None or record.master == master}
+            about_loss = list(entries.values())
             if store is not None:
+                about_loss += store.data_losses(master, limit)
                 entries = {entry.id: entry for entry in store.entries(master, after, limit)} | entries
                 failovers = {record.id: record for record in store.failovers(master, limit)} | failovers
             told = [entries[key] for key in sorted(entries) if after is None or key > after]
@@ -306,6 +328,7 @@ class Journal:
                     entries=tuple(told[-limit:] if after is None else told[:limit]),
                     problem=problem,
                     lost=self._lost,
+                    data_losses=best_losses(filter(None, map(loss_in, about_loss)))[-limit:],
                 )
             )
 

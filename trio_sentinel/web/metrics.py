@@ -8,6 +8,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from typing import Final, TypeAlias
 
@@ -18,7 +19,8 @@ from trio_sentinel.model.values import RunId
 from trio_sentinel.model.views import QuorumView
 from trio_sentinel.reports.failovers import ABORTS, TOLD_BY, failovers
 from trio_sentinel.reports.figures import MasterFigures, ProcessFigures
-from trio_sentinel.reports.history import FailoverRecord, JournalEntry
+from trio_sentinel.reports.history import DataLoss, FailoverRecord, JournalEntry
+from trio_sentinel.reports.losses import loss_in
 from trio_sentinel.reports.status import MasterReport
 from trio_sentinel.wire import answers
 from trio_sentinel.wire.documents import as_utf8
@@ -66,6 +68,25 @@ _PROCESS: Final[Mapping[str, tuple[str, str, Callable[[ProcessFigures], Value]]]
 }
 
 
+class LossCounts:
+    """The reports of data loss of one master."""
+
+    def __init__(self) -> None:
+        self.reports = Counter[str]()
+        self.bytes = 0
+        self._counted: dict[str, int] = {}
+
+    def add(self, loss: DataLoss) -> None:
+        """Bytes count once, however many servers lost them."""
+        self.reports[loss.verdict] += 1
+        if loss.verdict == "lost":
+            before = self._counted.pop(loss.replid, 0)
+            self._counted[loss.replid] = most = max(before, loss.bytes or 0)
+            self.bytes += most - before
+            if len(self._counted) > MAX_ENTRIES:
+                del self._counted[next(iter(self._counted))]
+
+
 class Counters:
     """What is counted since the start. Lives on the loop of the HTTP server."""
 
@@ -89,10 +110,14 @@ class Counters:
             self._phases.labels(phase)  # so that it begins with 0
         self._unfinished: dict[str, list[JournalEntry]] = {}
         self._failovers: dict[tuple[str, str], int] = {}
+        self.losses: dict[str, LossCounts] = {}
+        """By the name of the master; only those that had a report."""
 
     def receive(self, entries: Iterable[JournalEntry]) -> None:
-        """Count the failovers that end in these entries of the journal."""
+        """Count the failovers that end in these entries of the journal, and their reports of data loss."""
         for entry in entries:
+            if (loss := loss_in(entry)) is not None:
+                self.losses.setdefault(loss.master, LossCounts()).add(loss)
             if entry.master is None or entry.event not in TOLD_BY:
                 continue
             seen = self._unfinished.setdefault(entry.master, [])
@@ -123,6 +148,7 @@ class Counters:
         """Forget masters that are no longer monitored."""
         self._failovers = {key: count for key, count in self._failovers.items() if key[0] in names}
         self._unfinished = {name: seen for name, seen in self._unfinished.items() if name in names}
+        self.losses = {name: counts for name, counts in self.losses.items() if name in names}
 
 
 def families(
@@ -143,6 +169,7 @@ def families(
     yield _family("redis_sentinel_masters", "gauge", "Masters that are monitored", [""], [len(figures)])
     yield from _of_masters(list(figures), list(figures.values()))
     yield from _of_failovers(counters, figures, reports)
+    yield from _of_losses(counters, figures)
     yield generate_latest(counters)
 
 
@@ -189,6 +216,22 @@ def _of_failovers(counters: Counters, names: Iterable[str], reports: Sequence[Ma
     about = "What would be lost if the master failed now"
     with_lag, sizes = [label for label, _ in lags], [lag for _, lag in lags]
     yield _family("trio_sentinel_failover_lag_bytes", "gauge", about, with_lag, sizes)
+
+
+def _of_losses(counters: Counters, names: Iterable[str]) -> Iterator[bytes]:
+    """``lost`` begins with 0, so that an alert sees its first increase. Other verdicts appear with their first."""
+    nothing = LossCounts()
+    counts = {f'master_name="{_escaped(name)}"': counters.losses.get(name, nothing) for name in names}
+    reports = {
+        f'{{{label},verdict="{verdict}"}}': count
+        for label, it in counts.items()
+        for verdict, count in {"lost": 0, **it.reports}.items()
+    }
+    about = "Reports of data loss"
+    yield _family("trio_sentinel_data_loss_reports_total", "counter", about, [*reports], [*reports.values()])
+    labels, sizes = [f"{{{label}}}" for label in counts], [it.bytes for it in counts.values()]
+    about = "Bytes of replication stream that are known to be lost"
+    yield _family("trio_sentinel_data_loss_bytes_total", "counter", about, labels, sizes)
 
 
 def _family(name: str, kind: str, about: str, labels: Sequence[str], values: Sequence[Value] | None = None) -> bytes:

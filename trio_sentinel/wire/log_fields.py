@@ -98,6 +98,25 @@ def _replica_selected(event: e.ReplicaSelected) -> dict[str, Any]:
     return _about(event, not_chosen=not_chosen or None, lag_bytes=event.lag_bytes)
 
 
+def _data_loss(event: e.DataLossAssessed) -> dict[str, Any]:
+    loss = event.loss
+    return _about(
+        event,
+        verdict=loss.verdict,
+        summary=loss.summary,
+        replid=loss.replid,
+        config_epoch=loss.epoch,
+        lost_bytes=loss.bytes,
+        exact=loss.exact,
+        lost_commands=loss.commands,
+        since_ms_ago=None if loss.since_ms is None else event.at_ms - loss.since_ms,
+        until_ms_ago=None if loss.until_ms is None else event.at_ms - loss.until_ms,
+        pending=loss.pending,
+        salvaged=loss.salvaged or None,
+        not_salvaged=loss.not_salvaged or None,
+    )
+
+
 FIELDS: Final[dict[type[e.Event], Callable[[Any], dict[str, Any]]]] = {
     e.SentinelRestored: lambda event: {"run_id": event.my_id},
     e.MasterMonitored: lambda event: _about(
@@ -128,6 +147,7 @@ FIELDS: Final[dict[type[e.Event], Callable[[Any], dict[str, Any]]]] = {
     e.ReplicaForgotten: _about,
     e.ServerRebooted: lambda event: _about(event, run_id=event.run_id),
     e.HistoryFound: lambda event: _about(event, why=event.warning),
+    e.DataLossAssessed: _data_loss,
     e.RoleReported: lambda event: _about(event, reported_role=_ROLES[event.role]),
     e.ReplicaConverted: _about,
     e.ReplicaRepointed: _about,

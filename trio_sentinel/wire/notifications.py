@@ -19,7 +19,7 @@ from trio_sentinel.model import events as e
 from trio_sentinel.model.diagnosis.problems import disk_problem, host_problem
 from trio_sentinel.model.diagnosis.reasons import length
 from trio_sentinel.model.state import FailoverMode
-from trio_sentinel.model.values import HostProblemKind, Kind, Level, Subject
+from trio_sentinel.model.values import Address, HostProblemKind, Kind, Level, Subject
 
 MAX_TEXT: Final = 1023  # bytes of a payload, instance text included; the rest is cut off
 
@@ -205,6 +205,18 @@ def _history_found(event: e.HistoryFound) -> Notifications:
     return (log_line(WARNING, f"{event.subject} {event.warning}"),) if event.warning else ()
 
 
+def _data_loss(event: e.DataLossAssessed) -> Notifications:
+    loss, subject = event.loss, event.subject
+    text = f"Data loss on {Address(subject.host, subject.port)} of {subject.master}: {loss.summary}"
+    if loss.since_ms is not None or loss.until_ms is not None:
+        moments = (loss.since_ms, loss.until_ms)
+        since, until = ("an unknown time" if at is None else f"{length(event.at_ms - at)} ago" for at in moments)
+        text += f". Written between {since} and {until}"
+    if loss.salvaged or loss.not_salvaged:
+        text += f". Salvaged to {loss.salvaged}" if loss.salvaged else f". Not salvaged: {loss.not_salvaged}"
+    return (log_line(WARNING if loss.verdict == "lost" else NOTICE, text),)
+
+
 def _went_down(event: e.WentDown) -> Notifications:
     told = notification(WARNING, "+sdown", str(event.subject))
     return (told, log_line(WARNING, f"{event.subject} is down: {event.why}. {event.hint}")) if event.hint else (told,)
@@ -325,6 +337,7 @@ TABLE: Final[dict[type[e.Event], _Row]] = {
     e.ServerIdentified: _not_published,
     e.HistoryFound: _history_found,
     e.InSyncChanged: _not_published,
+    e.DataLossAssessed: _data_loss,
     e.RebootOver: _not_published,
     e.RoleReported: _role_reported,
     e.ReplicaConverted: _about_subject((NOTICE, "+convert-to-slave")),

@@ -47,6 +47,8 @@ _LOADING_KEY: Final = b"\r\nloading:"
 _AOF_KEY: Final = b"\r\naof_current_size:"
 _REWRITE_KEYS: Final = (b"\r\naof_rewrite_in_progress:", b"\r\naof_rewrite_scheduled:")
 _LOADED_KEY: Final = b"\r\nrdb_last_load_keys_loaded:"
+_SAVED_KEY: Final = b"\r\nrdb_last_save_time:"
+_CHANGES_KEY: Final = b"\r\nrdb_changes_since_last_save:"
 _PERSISTENCE_SECTION: Final = 4096  # bytes, at most
 _KEYSPACE: Final = b"# Keyspace\r\n"
 _RUN_ID_KEY: Final = b"run_id:"
@@ -125,6 +127,7 @@ def _reading(fields: dict[bytes, bytes], replicas: dict[Address, int], text: byt
     until = _number(fields.get(b"second_repl_offset"))
     persistence = text.find(_LOADING_KEY)
     aof_bytes = _persisted(text, persistence, _AOF_KEY)
+    saved, changes = _persisted(text, persistence, _SAVED_KEY), _persisted(text, persistence, _CHANGES_KEY)
     return InfoReading(
         run_id=_run_id(text),
         role=_ROLES.get(fields.get(b"role", b"")),
@@ -148,6 +151,7 @@ def _reading(fields: dict[bytes, bytes], replicas: dict[Address, int], text: byt
         aof_bytes=aof_bytes,
         aof_rewriting=aof_bytes is not None and any(_persisted(text, persistence, key) for key in _REWRITE_KEYS),
         loaded_keys=_persisted(text, persistence, _LOADED_KEY),
+        changes=None if saved is None or changes is None else (saved, changes),
     )
 
 

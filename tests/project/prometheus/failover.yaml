@@ -86,3 +86,18 @@ tests:
           - exp_labels: {severity: warning, master_name: m}
             exp_annotations:
               summary: 2 of the sentinels of m do not answer
+
+  - name: after one minute an old master is resynchronised, and loses writes
+    interval: 15s
+    input_series:
+      - series: 'trio_sentinel_data_loss_reports_total{instance="a", master_name="m", verdict="lost"}'
+        values: 0x3 1x40
+    alert_rule_test:
+      - {alertname: DataLoss, eval_time: 45s, exp_alerts: []}
+      - alertname: DataLoss
+        eval_time: 2m
+        exp_alerts:
+          - exp_labels: {severity: critical, master_name: m}
+            exp_annotations:
+              summary: A server of m lost writes in the last hour
+              description: "`trio-sentinel history m` shows how much, and when it was written."

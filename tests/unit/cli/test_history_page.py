@@ -8,8 +8,8 @@ from datetime import UTC, datetime, timedelta
 from msgspec.structs import replace
 from rich.console import Console, Group, RenderableType
 
-from trio_sentinel.cli.screens.history import event_line, failover_lines, history_page, moment
-from trio_sentinel.cli.screens.page import rendered
+from trio_sentinel.cli.screens.history import event_line, failover_lines, history_page
+from trio_sentinel.cli.screens.page import moment, rendered
 from trio_sentinel.reports.history import FailoverRecord, JournalEntry, PhaseTime
 from trio_sentinel.reports.merged import MergedHistory, SeenEntry
 

@@ -140,6 +140,9 @@ class FakeStore:
     def failovers(self, master: str | None, limit: int) -> list[FailoverRecord]:
         return list(self.records.values())
 
+    def data_losses(self, master: str | None, limit: int) -> list[JournalEntry]:
+        return [entry for entry in self.kept.values() if entry.event == "data-loss"]
+
     def close(self) -> None:
         self.closed.set()
 

@@ -15,6 +15,7 @@ import pytest
 from tests.unit.wire.test_notifications import CASES, ID, MASTER, ONE, PEER, REPLICA, TWO, switched
 from trio_sentinel.adapters.logs import Log, LogOptions
 from trio_sentinel.model import events as e
+from trio_sentinel.model.data.loss import Loss
 from trio_sentinel.model.effects import Announce
 from trio_sentinel.model.settings import GlobalSettings, MasterSettings, Timing
 from trio_sentinel.model.snapshot import MasterSnapshot
@@ -91,10 +92,19 @@ def test_no_field_is_empty_or_a_password(event: e.Event) -> None:
 
 def test_the_page_names_every_field() -> None:
     told = set(re.findall(r"^\| `(\w+)` \|", PAGE, re.MULTILINE))
+    loss: dict[str, Any] = {
+        "bytes": 1,
+        "commands": 1,
+        "since_ms": 0,
+        "until_ms": 0,
+        "salvaged": "x",
+        "not_salvaged": "x",
+    }
     full: list[e.Event] = [
         e.WentDown(subject=MASTER, address=ONE, run_id=None, why="it refuses the login", failing_ms=5000, at_ms=0),
         e.FailoverAborted(subject=MASTER, reason=e.Abort.NOT_ELECTED, retry_at_ms=1, at_ms=0),
         e.ReplicaSelected(subject=REPLICA, address=TWO, not_chosen=((ONE, "x"),), lag_bytes=7, at_ms=0),
+        e.DataLossAssessed(subject=REPLICA, loss=Loss(verdict="lost", replid="A", **loss), at_ms=0),
     ]
     written = {name for event in (*EVENTS, *full) for line in lines(event) for name in line}
     assert told == written | {"pid", "role", "timestamp", "level", "message"}

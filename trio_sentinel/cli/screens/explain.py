@@ -85,7 +85,8 @@ def _master(report: ClusterReport, master: MasterReport) -> Iterator[RenderableT
     if master.last_failover is not None:
         yield Text()
         yield Text("  The last failover:")
-        yield from failover_lines(master.last_failover, {one.id: one.address for one in master.sentinels})
+        addresses = {one.id: one.address for one in master.sentinels}
+        yield from failover_lines(master.last_failover, addresses, losses=master.data_losses)
 
 
 def _without_reference(master: MasterReport) -> MasterReport:

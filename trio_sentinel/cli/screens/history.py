@@ -13,9 +13,11 @@ from rich.text import Text
 
 from trio_sentinel.cli.client.history import NoHistory
 from trio_sentinel.cli.screens import page
-from trio_sentinel.cli.screens.page import BAD, POOR, QUIET, safe, say
+from trio_sentinel.cli.screens.losses import loss_facts, loss_lines
+from trio_sentinel.cli.screens.page import BAD, POOR, QUIET, moment, safe, say
 from trio_sentinel.model.values import Address, Origin
-from trio_sentinel.reports.history import FailoverRecord, JournalEntry
+from trio_sentinel.reports.history import DataLoss, FailoverRecord, JournalEntry
+from trio_sentinel.reports.losses import DATA_LOSS, loss_of
 from trio_sentinel.reports.merged import DIFFERS, MergedHistory, SeenEntry
 from trio_sentinel.terminal import counted
 
@@ -36,6 +38,7 @@ STEPS: Final = (
     "+switch-master",
     "+role-change",
     "-role-change",
+    DATA_LOSS,
 )
 """Events that are part of a failover are shown there."""
 AHEAD: Final = timedelta(minutes=1)
@@ -65,7 +68,13 @@ def _parts(history: MergedHistory, asked: int, silent: Sequence[NoHistory], limi
     yield Text("Failovers" if failovers else "No failover.", style="bold")
     for seen in failovers:
         addresses = {seen.failover.leader or "": seen.leader_address or ""}
-        yield from failover_lines(seen.failover, addresses, seen.elections)
+        yield from failover_lines(seen.failover, addresses, seen.elections, history.data_losses)
+    shown = [loss_of(seen.failover, history.data_losses) for seen in failovers]
+    if losses := [one for one in history.data_losses if one not in shown and one.verdict != "none"][-limit:]:
+        yield Text()
+        yield Text("Other data loss" if any(shown) else "Data loss", style="bold")
+        for loss in losses:
+            yield from loss_lines(loss)
     yield from _wrong_clocks(history)
     others = _repeated([seen for seen in history.entries if not seen.entry.event.startswith(STEPS)])
     if others:
@@ -109,19 +118,17 @@ def _wrong_clocks(history: MergedHistory) -> Iterator[RenderableType]:
         yield say(f"The clock was ahead at {', '.join(found)}: some of its times below lie in the future.", POOR)
 
 
-def moment(at: datetime) -> str:
-    """A time where the reader is."""
-    return at.astimezone().strftime("%Y-%m-%d %H:%M:%S")
-
-
 def failover_lines(
-    record: FailoverRecord, addresses: Mapping[str, str], elections: Sequence[FailoverRecord] = ()
+    record: FailoverRecord,
+    addresses: Mapping[str, str],
+    elections: Sequence[FailoverRecord] = (),
+    losses: Sequence[DataLoss] = (),
 ) -> Iterator[RenderableType]:
     """One failover. `addresses` are those of the sentinels, by id; `elections` those that nobody won before it."""
     began = moment(_began(record, elections))
     yield Text.assemble(f"  {began}  ", (safe(record.master), "bold"), "  ", _result(record))
     grid = page.columns(gap=2, style=QUIET, no_wrap=True)
-    for name, text in _facts(record, addresses, elections):
+    for name, text in (*_facts(record, addresses, elections), *_data_loss(record, losses)):
         if text:
             grid.add_row(name, say(text))
     yield Padding(grid, (0, 0, 0, 4))
@@ -155,6 +162,13 @@ def _facts(
     yield "not chosen", "; ".join(f"{address}: {why}" for address, why in record.not_chosen.items())
     if record.lag_bytes:
         yield "perhaps lost", f"{page.size(record.lag_bytes)} that the new master had not read"
+
+
+def _data_loss(record: FailoverRecord, losses: Sequence[DataLoss]) -> Iterator[tuple[str, str]]:
+    if (loss := loss_of(record, losses)) is not None:
+        yield from loss_facts(loss)
+    elif record.result == "switched" and record.mode != "coordinated":
+        yield "data loss", "unknown: no sentinel has compared the old master with the new one"
 
 
 def _times(record: FailoverRecord) -> Iterator[tuple[str, str]]:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import io
 import sys
 from collections.abc import Iterable, Sequence
+from datetime import datetime
 from typing import Any, Final, TypeAlias
 
 from rich.console import Console, Group, RenderableType
@@ -140,6 +141,11 @@ def sentence(text: str) -> str:
 def pages(parts: Iterable[RenderableType]) -> Group:
     """One below the other."""
     return Group(*parts)
+
+
+def moment(at: datetime) -> str:
+    """A time where the reader is."""
+    return at.astimezone().strftime("%Y-%m-%d %H:%M:%S")
 
 
 def size(number: int | None) -> str:

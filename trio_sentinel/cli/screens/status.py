@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator, Sequence
+from datetime import UTC, datetime, timedelta
 from functools import partial
 from typing import Final
 
@@ -14,9 +15,11 @@ from trio_sentinel.adapters.system import NAME
 from trio_sentinel.cli.client import access
 from trio_sentinel.cli.client.access import CRITICAL, GOOD, WARNING
 from trio_sentinel.cli.screens import page
+from trio_sentinel.cli.screens.losses import loss_lines
 from trio_sentinel.cli.screens.page import BAD, POOR, QUIET, safe, say
 from trio_sentinel.model.diagnosis.reasons import LOGIN, Code, Reason, can_vote, lowered, told_of
 from trio_sentinel.reports.cluster import AskedSentinel, ClusterReport
+from trio_sentinel.reports.history import DataLoss
 from trio_sentinel.reports.status import MasterReport, ReplicaReport, SentinelReport
 from trio_sentinel.terminal import counted
 
@@ -26,6 +29,7 @@ LISTED: Final = 30
 """If there are more, up to this many masters with problems have one line each."""
 NAMED: Final = 3
 """If nothing is wrong with the master itself, up to this many problems of its members are shown above it."""
+LOSS_SHOWN_FOR: Final = timedelta(hours=24)
 STATES: Final = {
     "ok": ("ok", page.GOOD),
     "sdown": ("DOWN", BAD),
@@ -99,6 +103,7 @@ def _parts(report: ClusterReport, everything: bool) -> Iterator[RenderableType]:
             yield from _master(report, master)
     else:
         yield from _summary(report, masters, poor)
+        yield from _losses([loss for master in masters for loss in master.data_losses if loss.verdict == "lost"])
     strangers = [one for one in report.asked if not one.answers and not _listed(report, one)]
     if strangers:
         yield Text()
@@ -180,6 +185,16 @@ def _master(report: ClusterReport, master: MasterReport) -> Iterator[RenderableT
     yield page.table(
         ("SENTINEL", "ID", "STATE", "NAMES AS MASTER"), [_sentinel(report, master, one) for one in master.sentinels]
     )
+    yield from _losses(master.data_losses)
+
+
+def _losses(losses: Sequence[DataLoss]) -> Iterator[RenderableType]:
+    """The recent ones. They do not change the exit status, which is about the present."""
+    if recent := [one for one in losses if datetime.now(UTC) - one.at <= LOSS_SHOWN_FOR][-LISTED:]:
+        yield Text()
+        yield Text("  Data loss reports of the last 24 hours:", style=QUIET)
+        for loss in recent:
+            yield from loss_lines(loss)
 
 
 def outlook(report: ClusterReport, master: MasterReport, *, hints: bool = False) -> Iterator[RenderableType]:

@@ -157,7 +157,7 @@ def forget_all(s: Situation, name: str) -> None:
     timer.lineage.processes.clear()
     for observed in timer.servers.values():
         observed.identified = observed.was_master = observed.was_leading = False
-        observed.data = None
+        observed.data, observed.holdings = None, {}
 
 
 def _remember(known: dict[str, None], one: str) -> None:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from trio_sentinel.model import crash, links
 from trio_sentinel.model import inputs as i
-from trio_sentinel.model.data import positions, restarts
+from trio_sentinel.model.data import divergence, positions, restarts
 from trio_sentinel.model.data.ranking import WAIT_MS
 from trio_sentinel.model.decide import (
     failover,
@@ -250,6 +250,7 @@ def _note_data(s: Situation, master: Master, observed: ServerObservation, readin
     if observed.foreign:
         return
     positions.note_data(s, master, observed, reading)
+    divergence.note(s, master, observed, reading)
     if observed.is_master and reading.role is Role.MASTER:
         restarts.note_master(s, master, observed, before)
         s.observations.masters[master.name].forgotten = None

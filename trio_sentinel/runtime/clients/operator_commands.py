@@ -85,6 +85,7 @@ def explain(session: Session, argv: Argv) -> Reply:
         model.now_ms(),
         version=context.identity.version,
         last_failover=context.last_failover,
+        data_losses=context.data_losses,
     )
     return documents.write(report, session.proto)
 

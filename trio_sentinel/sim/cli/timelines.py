@@ -215,6 +215,9 @@ EVENT_TEXTS: dict[type[e.Event], Callable[[Names, Any], str]] = {
     e.PeerEvicted: lambda names, event: f"removes {names.sentinel(event.run_id)}, another has its address",
     e.ReplicaForgotten: lambda names, event: f"forgets {names.server(event.address)}",
     e.PeerForgotten: lambda names, event: f"forgets {names.sentinel(event.run_id)} for {event.subject.master}",
+    e.DataLossAssessed: lambda names, event: (
+        f"data loss on {names.server(Address(event.subject.host, event.subject.port))}: {event.loss.verdict}"
+    ),
     e.RoleReported: lambda names, event: f"{names.server(event.address)} reports role {event.role.name.lower()}",
     e.ReplicaConverted: lambda names, event: f"makes {names.server(event.address)} a replica",
     e.ReplicaRepointed: lambda names, event: f"corrects the master of {names.server(event.address)}",

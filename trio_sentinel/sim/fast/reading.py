@@ -36,6 +36,7 @@ class Shown(NamedTuple):
     aof_bytes: int | None
     lags_ms: tuple[int, ...]
     """For how long it had not heard from each of `replicas`."""
+    writes: int
 
 
 def look(server: FakeServer) -> Shown:
@@ -57,6 +58,7 @@ def look(server: FakeServer) -> Shown:
         loading=load is not None,
         aof_bytes=server.aof_bytes,
         lags_ms=(*lags_ms, *(0 for _ in server.guests)),
+        writes=server.offset,
     )
 
 
@@ -87,6 +89,7 @@ def reading(server: FakeServer, shown: Shown) -> InfoReading:
         keys=shown.keys,
         aof_bytes=shown.aof_bytes,
         loaded_keys=server.loaded_keys,
+        changes=(server.life, shown.writes if following else server.offset),
         loading=server.loading,
         uptime_ms=(server.world.now_ms - server.started_at_ms) // 1000 * 1000,
     )

@@ -32,6 +32,7 @@ def info_text(server: FakeServer) -> bytes:
         "",
         "# Persistence",
         f"loading:{int(bool(reading.loading))}",
+        *map("{}:{}".format, ("rdb_last_save_time", "rdb_changes_since_last_save"), reading.changes or ()),
         f"rdb_last_load_keys_loaded:{reading.loaded_keys or 0}",
         *([] if reading.aof_bytes is None else [f"aof_current_size:{reading.aof_bytes}"]),
         "",

@@ -4,6 +4,7 @@ import { html, useState } from "./vendor/preact-htm.js";
 import { Explanation } from "./explanation.js";
 import { Failovers } from "./failovers.js";
 import { Icon } from "./icons.js";
+import { Losses } from "./losses.js";
 import { Picture } from "./picture.js";
 import { Reasons } from "./reasons.js";
 import { clock, CONDITIONS, RUNNING_PHASES } from "./words.js";
@@ -33,6 +34,7 @@ export function Details({ row, known }) {
     ${strangers?.length > 0 &&
     html`<${Warning} text="Ignored, because they do not prove that they are sentinels: ${strangers.join(", ")}" />`}
     <${Picture} master=${master} own=${status.sentinel} />
+    <${Losses} losses=${master.data_losses} />
     ${history && html`<${History} it=${history} own=${status.sentinel} sentinels=${master.sentinels} />`}
   `;
 }

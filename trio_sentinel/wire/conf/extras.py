@@ -76,7 +76,12 @@ DEFAULT_JOURNAL: Final = Journal()
 class Notify(Struct, frozen=True, kw_only=True):
     """The table ``[notify]``: which messages to send, and to which addresses."""
 
-    events: tuple[Literal["failover", "down", "problem", "change"], ...] = ("failover", "down", "problem")
+    events: tuple[Literal["failover", "down", "problem", "change", "loss"], ...] = (
+        "failover",
+        "down",
+        "problem",
+        "loss",
+    )
     webhook: str | None = None
     """Gets each message as JSON."""
     secret_file: str | None = None

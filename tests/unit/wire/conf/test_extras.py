@@ -39,7 +39,10 @@ def test_what_is_wrong_is_named(text: bytes, problem: str) -> None:
 
 @pytest.mark.parametrize(
     ("text", "words"),
-    [(b'log_format = "JSON"', "stock, json"), (b'[notify]\nevents = ["fail"]', "failover, down, problem, change")],
+    [
+        (b'log_format = "JSON"', "stock, json"),
+        (b'[notify]\nevents = ["fail"]', "failover, down, problem, change, loss"),
+    ],
 )
 def test_a_wrong_word_is_answered_with_the_right_ones(text: bytes, words: str) -> None:
     with pytest.raises(ConfigError) as caught:

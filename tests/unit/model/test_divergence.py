@@ -1,0 +1,186 @@
+"""What is reported of a server that had data which the master does not have."""
+
+from __future__ import annotations
+
+import pytest
+
+from tests.unit.model.given import MASTER, P1, P2, R1, R2, Given, given, master_info, replica_info
+from trio_sentinel.model import events as e
+from trio_sentinel.model.data import divergence
+from trio_sentinel.model.data.loss import Loss
+from trio_sentinel.model.settings import ExtraSettings
+from trio_sentinel.model.values import Address, InfoReading
+
+OLD, RESTARTED, FIRST, SECOND = (digit * 40 for digit in "1234")
+FORK = 1000
+
+
+def old_master(offset: int, **changes: object) -> InfoReading:
+    return master_info(**({"run_id": OLD, "replid": "A", "written_offset": offset, "keys": 9} | changes))
+
+
+def follower(replid: str, offset: int, **changes: object) -> InfoReading:
+    """A replica of R1, linked if it has R1's replication ID."""
+    known = {"run_id": OLD, "replid": replid, "repl_offset": offset, "keys": 9, "master_link_up": replid == "B"}
+    return replica_info(R1, **(known | changes))
+
+
+def healthy(extras: ExtraSettings | None = None, **changes: object) -> Given:
+    kit = given(extras=extras)
+    kit.hello(P1)
+    kit.info(MASTER, old_master(FORK, replicas=(R1, R2), **changes))
+    kit.info(R1, replica_info(run_id=FIRST, replid="A", keys=9))
+    kit.info(R2, replica_info(run_id=SECOND, replid="A", keys=9))
+    kit.info(MASTER, old_master(FORK, replicas=(R1, R2), **changes))
+    return kit
+
+
+def replace_master(kit: Given) -> Given:
+    """Another sentinel has promoted R1 at the offset FORK."""
+    kit.servers[R1].info = master_info(run_id=FIRST, replid="B", replid2="A", replid2_until=FORK + 1, keys=9)
+    for run_id in (P1, P1, P2):
+        kit.hello(run_id, epoch=5, config_epoch=5, master=R1)
+    kit.wait(100)
+    return kit
+
+
+def losses(kit: Given, server: Address = MASTER) -> list[Loss]:
+    found = (one for one in kit.log if isinstance(one, e.DataLossAssessed))
+    return [one.loss for one in found if one.subject.host == server.host]
+
+
+def after(kit: Given, *readings: InfoReading, server: Address = MASTER) -> Loss:
+    """The only report after a server has sent these INFOs, a second apart, and repeated the last one."""
+    for reading in (*readings, readings[-1]):
+        kit.wait(1000)
+        kit.info(server, reading)
+    (loss,) = losses(kit, server)
+    return loss
+
+
+def test_a_demoted_master_is_reported_with_the_exact_amount_when_it_is_resynchronised() -> None:
+    kit = replace_master(healthy())
+    kit.info(MASTER, old_master(50_000))
+    kit.info(MASTER, follower("A", 118_000))
+    demoted_at_ms = kit.now_ms
+    kit.info(MASTER, follower("A", 1))  # the full resynchronisation has begun
+    assert not losses(kit)
+    loss = after(kit, follower("B", 5000))
+    assert (loss.verdict, loss.bytes, loss.exact, loss.replid, loss.epoch) == ("lost", 117_000, True, "A", 0)
+    assert loss.since_ms is not None and loss.since_ms < demoted_at_ms == loss.until_ms
+    assert loss.summary == "117,000 bytes of replication stream lost"
+
+
+def test_a_sentinel_that_missed_the_demotion_gives_a_lower_bound() -> None:
+    loss = after(replace_master(healthy()), old_master(50_000), follower("B", 5000))
+    assert loss.summary == f"at least 49,000 bytes of replication stream lost: {divergence.UNSEEN}"
+
+
+def test_a_sentinel_that_saw_only_the_before_and_after_does_not_say_none() -> None:
+    assert after(replace_master(healthy()), follower("B", 5000)).verdict == "unknown"
+
+
+def test_a_partial_resynchronisation_of_the_same_process_proves_that_nothing_was_lost() -> None:
+    loss = after(replace_master(healthy()), follower("B", 5000, replid2="A", replid2_until=FORK + 1))
+    assert (loss.verdict, loss.summary) == ("none", "none")
+
+
+@pytest.mark.parametrize(
+    "readings",
+    [
+        [follower("B", 5000, run_id=RESTARTED, replid2="A", replid2_until=FORK + 1)],
+        [follower("A", FORK, run_id=RESTARTED), follower("B", 5000, run_id=RESTARTED, replid2="A", replid2_until=1001)],
+        [follower("X", 1, run_id=RESTARTED, aof_bytes=10), follower("B", 5000, run_id=RESTARTED)],
+    ],
+    ids=["from a dump", "from a dump, seen before its link", "from an append-only file"],
+)
+def test_what_a_master_had_in_memory_before_a_restart_is_unknown(readings: list[InfoReading]) -> None:
+    assert after(replace_master(healthy()), *readings).summary == f"unknown: {divergence.RESTARTED}"
+
+
+@pytest.mark.parametrize(
+    ("counts", "verdict"),
+    [
+        ([None, None, None], "possible"),
+        ([(7, 3), (7, 3), (7, 3)], "none"),
+        ([(7, 3), (7, 3), (7, 4)], "lost"),
+        ([(7, 3), (7, 3), (8, 3)], "possible"),  # a save has reset the count
+    ],
+)
+def test_an_amount_that_hellos_explain_is_judged_by_the_count_of_changes(
+    counts: list[tuple[int, int] | None], verdict: str
+) -> None:
+    kit = replace_master(healthy(changes=counts[0]))
+    readings = old_master(FORK + 200, changes=counts[1]), follower("A", FORK + 400, changes=counts[2])
+    loss = after(kit, *readings, follower("B", 5000))
+    assert (loss.verdict, loss.bytes) == (verdict, 400)
+
+
+def test_changes_that_may_be_from_before_the_fork_prove_no_loss() -> None:
+    kit = given()
+    kit.hello(P1)
+    kit.info(MASTER, old_master(FORK - 100, replicas=(R1, R2), changes=(7, 3)))
+    loss = after(replace_master(kit), follower("A", FORK + 400, changes=(7, 4)), follower("B", 5000))
+    assert loss.verdict == "possible"
+
+
+def test_a_master_without_a_backlog_does_not_count_its_writes() -> None:
+    kit = given()
+    kit.hello(P1)
+    kit.info(MASTER, old_master(FORK))
+    assert after(replace_master(kit), follower("A", FORK), follower("B", 5000)).verdict == "unknown"
+
+
+def test_a_dead_master_is_reported_once_as_unknown_and_again_when_it_is_back() -> None:
+    kit = healthy()
+    kit.master_down()
+    replace_master(kit).wait(60_000)
+    (first,) = losses(kit)
+    assert (first.pending, first.summary) == (True, f"unknown: {divergence.IS_DOWN}")
+    kit.servers[MASTER].info = follower("A", 900_000)
+    kit.find(MASTER)
+    kit.info(MASTER, follower("B", 5000))
+    assert [(one.pending, one.verdict) for one in losses(kit)] == [(True, "unknown"), (False, "lost")]
+
+
+def test_a_replica_is_reported_only_if_it_was_ahead() -> None:
+    ahead, behind = replace_master(healthy()), replace_master(healthy())
+    loss = after(ahead, follower("A", 61_000, run_id=SECOND), follower("B", 5000, run_id=SECOND), server=R2)
+    assert (loss.verdict, loss.bytes, loss.exact) == ("lost", 60_000, True)
+    behind.info(R2, follower("B", 5000, run_id=SECOND))
+    assert not losses(behind, R2)
+
+
+def test_the_report_waits_for_a_sentinel_that_learns_of_the_failover_late() -> None:
+    kit = healthy()
+    kit.info(MASTER, follower("A", 118_000))
+    kit.info(MASTER, follower("B", 5000))
+    assert not losses(kit)
+    assert after(replace_master(kit), follower("B", 5000)).bytes == 117_000
+
+
+def test_writes_before_and_after_a_restart_of_the_old_master_add_up() -> None:
+    again = old_master(20_500, run_id=RESTARTED, replid="C", replid2="A", replid2_until=501)
+    loss = after(replace_master(healthy()), old_master(31_000), again, follower("B", 5000, run_id=RESTARTED))
+    assert (loss.verdict, loss.bytes, loss.exact) == ("lost", 30_000 + 20_000, False)
+
+
+@pytest.mark.parametrize(
+    ("now", "summary"),
+    [
+        ({"replid2": "A", "replid2_until": 501}, "at least 89,500 bytes of replication stream lost"),
+        ({"keys": 0}, f"an unknown amount was lost: {divergence.RESTARTED_EMPTY}"),
+        ({"aof_bytes": 77}, f"unknown: {divergence.UNPLACED}"),
+    ],
+)
+def test_a_master_that_restarts_with_less_and_stays_is_reported(now: dict[str, object], summary: str) -> None:
+    kit = given(replicas=0)
+    kit.info(MASTER, old_master(90_000, uptime_ms=60_000))
+    assert after(kit, old_master(500, run_id=RESTARTED, replid="C", **now)).summary.startswith(summary)
+
+
+def test_a_master_that_changes_its_id_for_its_first_replica_has_lost_nothing() -> None:
+    kit = given()
+    kit.info(MASTER, old_master(0))
+    kit.info(MASTER, old_master(0, replid="C", replicas=(R1,)))
+    assert not losses(kit)

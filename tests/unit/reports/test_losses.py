@@ -1,0 +1,119 @@
+"""A loss on its way from the model to people: the journal, `history`, `status`, metrics and notifications."""
+
+from __future__ import annotations
+
+from datetime import UTC, datetime, timedelta
+from functools import cache, partial
+from pathlib import Path
+
+from msgspec.structs import replace
+
+from tests.unit.cli.test_history_page import shown
+from tests.unit.reports.journals import journal
+from tests.unit.reports.test_failovers import MASTER, after_a_crash
+from trio_sentinel.adapters.journal_file import JournalFile
+from trio_sentinel.cli.screens.history import history_page
+from trio_sentinel.model.values import RunId
+from trio_sentinel.notify.messages import Notice
+from trio_sentinel.notify.notices import Notices
+from trio_sentinel.reports.failovers import failovers
+from trio_sentinel.reports.history import DataLoss, HistoryReport
+from trio_sentinel.reports.losses import best_losses, loss_in
+from trio_sentinel.reports.merged import SentinelHistory, merged
+from trio_sentinel.reports.status import MasterReport, report_of_master
+from trio_sentinel.sim.fast.cluster import Cluster, simple_cluster
+from trio_sentinel.sim.fast.sentinel import SimSentinel
+from trio_sentinel.sim.fast.stream import WRITE_BYTES
+from trio_sentinel.web.metrics import Counters, LossCounts
+
+WRITES = 2000
+NOW = datetime(2026, 1, 1, tzinfo=UTC)
+LOSS = DataLoss(master="m", server="a:1", at=NOW, verdict="lost", summary="", replid="A", bytes=10)
+
+
+@cache
+def after_a_partition() -> Cluster:
+    """The master was partitioned from everybody, accepted WRITES writes, and was resynchronised."""
+    cluster = simple_cluster(1, down_after_ms=2000)
+    cluster.world.run_for(15_000)
+    others = ("10.0.0.2", "10.0.0.3", "10.0.1.1", "10.0.1.2", "10.0.1.3")
+    cluster.network.cut |= {pair for host in others for pair in ((MASTER.host, host), (host, MASTER.host))}
+    cluster.world.run_for(20_000)
+    assert all(cluster.servers[MASTER].write() for _ in range(WRITES))
+    cluster.network.heal()
+    cluster.world.run_for(40_000)
+    return cluster
+
+
+def history(cluster: Cluster) -> str:
+    histories = []
+    for one in cluster.each_up():
+        entries, my_id = tuple(journal(cluster, one)), one.engine.state.my_id
+        losses = best_losses(filter(None, map(loss_in, entries)))
+        report = HistoryReport(failovers=failovers(entries, my_id), entries=entries, data_losses=losses)
+        histories.append(SentinelHistory(address=one.name, id=my_id, report=report))
+    return shown(history_page(merged(histories), 3, (), limit=20))
+
+
+def notices(cluster: Cluster) -> list[Notice]:
+    def look(sentinel: SimSentinel, name: str) -> MasterReport:
+        state = sentinel.engine.state
+        return report_of_master(state, sentinel.engine.observations, state.masters[name], cluster.world.now_ms)
+
+    found = []
+    for one in cluster.each_up():
+        reader = Notices(one.engine.state.my_id, ("loss",), partial(look, one))
+        for entry in journal(cluster, one):
+            reader.read(entry, 0)
+        found += reader.take(0)
+    return found
+
+
+def test_history_shows_the_amount_and_the_times_once_with_the_failover() -> None:
+    text = history(after_a_partition())
+    assert text.count("data loss") == 1
+    assert f"data loss {WRITES * WRITE_BYTES // 1000}," in text
+    assert "bytes of replication stream lost written between 1970" in text
+
+
+def test_history_says_unknown_while_the_old_master_is_dead() -> None:
+    cluster = after_a_crash(simple_cluster(1, down_after_ms=2000))
+    assert "data loss unknown: the server has not come back" in history(cluster)
+    assert not notices(cluster)
+
+
+def test_a_loss_is_a_notification_of_the_highest_level() -> None:
+    found = notices(after_a_partition())
+    assert {(one.level, one.title) for one in found} == {("failure", "mymaster: writes were lost on 10.0.0.1:6379")}
+    assert any(one.data_loss is not None and one.data_loss.exact for one in found)
+
+
+def test_the_best_report_wins_and_keeps_what_others_add() -> None:
+    pending = replace(LOSS, verdict="unknown", pending=True, since=NOW - timedelta(seconds=9))
+    exact, saved = replace(LOSS, bytes=30, exact=True, not_salvaged="disk full"), replace(LOSS, salvaged="/there")
+    (best,) = best_losses([pending, exact, saved])
+    assert (best.bytes, best.since, best.salvaged, best.not_salvaged) == (30, pending.since, "/there", None)
+    assert len(best_losses([LOSS, replace(LOSS, server="b:1"), replace(LOSS, replid="B")])) == 3
+
+
+def test_metrics_count_the_same_bytes_once() -> None:
+    counts = LossCounts()
+    for loss in (LOSS, replace(LOSS, server="b:1", bytes=25), replace(LOSS, replid="B", verdict="possible")):
+        counts.add(loss)
+    assert (counts.bytes, counts.reports) == (25, {"lost": 2, "possible": 1})
+    cluster, counters = after_a_partition(), Counters(RunId("a" * 40))
+    counters.receive(entry for one in cluster.each_up() for entry in journal(cluster, one))
+    assert counters.losses["mymaster"].bytes // 1000 == WRITES * WRITE_BYTES // 1000
+
+
+def test_the_journal_file_finds_losses_among_other_entries(tmp_path: Path) -> None:
+    cluster = after_a_partition()
+    entries = journal(cluster, cluster.each_up()[0])
+    store = JournalFile(path=str(tmp_path / "journal"), max_bytes=10**8, max_age_ms=10**15)
+    store.open()
+    try:
+        store.write(entries, ())
+        assert store.data_losses("mymaster", 10) == [one for one in entries if loss_in(one)] != []
+        assert store.data_losses("other", 10) == []
+    finally:
+        store.close()

@@ -1,0 +1,87 @@
+"""Data loss as values: what a server has held, and what became of it (docs/durability.md)."""
+
+from __future__ import annotations
+
+from typing import Literal, TypeAlias
+
+from msgspec import Struct
+
+from trio_sentinel.model.structs import often_set
+from trio_sentinel.model.values import Epoch, Millis
+
+Verdict: TypeAlias = Literal["none", "possible", "lost", "unknown"]
+"""``possible``: the amount is known, and is small enough to be only hellos and PINGs."""
+
+
+@often_set
+class Holding(Struct, eq=False, kw_only=True):
+    """The most that one server was seen to have under one replication ID."""
+
+    offset: int
+    process: str | None
+    reached_at_ms: Millis
+    """When it first reported this offset."""
+    started_at_ms: Millis = 0
+    """When the process started that first reported it."""
+    left_at_ms: Millis | None = None
+    """When it first reported another replication ID or process."""
+    wrote: bool = False
+    """Whether it was the master of this ID."""
+    had_keys: bool = False
+    restarted: bool = False
+    """Whether another process has loaded it from a dump, which keeps the ID."""
+    counted: bool = False
+    """Whether `offset` covers all its writes. Not so after a restart, or for a master without a backlog."""
+    final: bool = False
+    """Whether it had stopped writing and replicating this ID when it reported `offset`."""
+    changes: tuple[int, int] | None = None
+    """As in `InfoReading`."""
+    no_writes_after: int | None = None
+    """By `changes`, the stream after this offset has no write ..."""
+    writes_after: int | None = None
+    """... and the stream after this one has some."""
+    announced: bool = False
+    """Whether its loss was reported as unknown because the server is down."""
+
+
+class Loss(Struct, frozen=True, kw_only=True):
+    """What one server had that the master does not have."""
+
+    verdict: Verdict
+    replid: str
+    """The replication ID under which it was written. Reports with the same ID are about the same writes."""
+    epoch: Epoch | None = None
+    """The last configuration epoch in which the master wrote that ID; None if it never did."""
+    bytes: int | None = None
+    """Of the replication stream; None if the two datasets cannot be compared."""
+    exact: bool = False
+    """False: `bytes` is a lower bound."""
+    commands: int | None = None
+    since_ms: Millis | None = None
+    until_ms: Millis | None = None
+    """The writes were accepted between these moments; None: not known."""
+    pending: bool = False
+    """The server is down. Another report follows if it is resynchronised."""
+    why: str = ""
+    """Why the amount is not known."""
+    salvaged: str = ""
+    """Where this sentinel has saved the writes ..."""
+    not_salvaged: str = ""
+    """... or why it could not."""
+
+    @property
+    def summary(self) -> str:
+        """The verdict and the amount, for people."""
+        stream = f"{self.bytes or 0:,} bytes of replication stream"
+        if self.verdict == "none":
+            return "none" + (f" (the {stream} that were discarded had no writes)" if self.bytes else "")
+        if self.verdict == "possible":
+            return f"at most {stream}, which may be only hellos and PINGs"
+        if self.verdict == "unknown":
+            seen = f". It was {stream} ahead, which may be only hellos and PINGs" if self.bytes else ""
+            return f"unknown: {self.why}{seen}"
+        if not self.bytes:
+            return f"an unknown amount was lost: {self.why}"
+        if self.commands is not None:
+            stream += f" ({self.commands:,} command{'' if self.commands == 1 else 's'})"
+        return f"{stream} lost" if self.exact else f"at least {stream} lost: {self.why}"

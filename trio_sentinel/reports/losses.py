@@ -1,0 +1,88 @@
+"""Entries of the journal -> reports of data loss, and the best one where several are about the same writes."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from datetime import datetime, timedelta
+from typing import Final
+
+from msgspec.structs import replace
+
+from trio_sentinel.model.values import Address
+from trio_sentinel.reports.history import DataLoss, FailoverRecord, JournalEntry
+
+DATA_LOSS: Final = "data-loss"
+"""The event of these entries."""
+
+
+def loss_in(entry: JournalEntry) -> DataLoss | None:
+    """The report in an entry; None for any other event."""
+    if entry.event != DATA_LOSS or entry.master is None:
+        return None
+    fields = entry.fields
+
+    def moment(name: str) -> datetime | None:
+        return entry.at - timedelta(milliseconds=fields[name]) if name in fields else None
+
+    return DataLoss(
+        master=entry.master,
+        server=str(Address(fields["host"], fields["port"])),
+        at=entry.at,
+        verdict=fields["verdict"],
+        summary=fields["summary"],
+        replid=fields["replid"],
+        epoch=fields.get("config_epoch"),
+        bytes=fields.get("lost_bytes"),
+        exact=fields["exact"],
+        commands=fields.get("lost_commands"),
+        since=moment("since_ms_ago"),
+        until=moment("until_ms_ago"),
+        pending=fields["pending"],
+        salvaged=fields.get("salvaged"),
+        not_salvaged=fields.get("not_salvaged"),
+    )
+
+
+def located(loss: DataLoss, sentinel: str) -> DataLoss:
+    """A report of the sentinel at this address, for readers who get those of others too."""
+    return replace(loss, salvaged_by=sentinel) if loss.salvaged else loss
+
+
+def best_losses(losses: Iterable[DataLoss]) -> tuple[DataLoss, ...]:
+    """One report for each server and replication ID, oldest first: the best informed of all sentinels and times."""
+    groups: dict[tuple[str, str, str], list[DataLoss]] = {}
+    for loss in losses:
+        groups.setdefault((loss.master, loss.server, loss.replid), []).append(loss)
+    return tuple(sorted(map(_best, groups.values()), key=lambda loss: loss.at))
+
+
+def _best(reports: list[DataLoss]) -> DataLoss:
+    best = max(reports, key=_knowledge)
+    saved = next((one for one in (best, *reports) if one.salvaged), None)
+    failed = next((one.not_salvaged for one in (best, *reports) if one.not_salvaged), None)
+    return replace(
+        best,
+        since=None if best.verdict == "none" else max(filter(None, (one.since for one in reports)), default=None),
+        salvaged=saved and saved.salvaged,
+        salvaged_by=saved and saved.salvaged_by,
+        not_salvaged=None if saved else failed,
+    )
+
+
+def _knowledge(loss: DataLoss) -> tuple[bool, bool, bool, bool, int, bool]:
+    certain = loss.verdict in ("lost", "none")
+    return loss.exact and certain, loss.commands is not None, certain, loss.exact, loss.bytes or 0, not loss.pending
+
+
+def loss_of(record: FailoverRecord, losses: Iterable[DataLoss]) -> DataLoss | None:
+    """The report on the master that a failover replaced."""
+    found = [
+        loss
+        for loss in losses
+        if record.result == "switched"
+        and (loss.master, loss.server) == (record.master, record.old_address)
+        and loss.epoch is not None
+        and loss.epoch < record.epoch
+        and loss.at >= record.started_at
+    ]
+    return max(found, key=lambda loss: loss.epoch or 0, default=None)

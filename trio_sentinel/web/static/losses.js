@@ -1,0 +1,36 @@
+// What servers of one master lost when they were resynchronised, newest first.
+
+import { html } from "./vendor/preact-htm.js";
+import { Icon } from "./icons.js";
+import { clock } from "./words.js";
+
+const SHOWN = 5;
+
+export function Losses({ losses }) {
+  if (!losses?.length) return null;
+  const items = losses.slice(-SHOWN).reverse();
+  return html`<h3>Data loss</h3>
+    <ol class="failovers losses">
+      ${items.map((it) => html`<${Loss} key=${`${it.server} ${it.replid}`} it=${it} />`)}
+    </ol>`;
+}
+
+const when = (at) => (at ? clock(at) : "an unknown time");
+
+function Loss({ it }) {
+  const facts = [
+    (it.since || it.until) && `written between ${when(it.since)} and ${when(it.until)}`,
+    it.salvaged && `salvaged to ${it.salvaged}`,
+    it.not_salvaged && `not salvaged: ${it.not_salvaged}`,
+  ].filter(Boolean);
+  return html`<li>
+    <p class="title">
+      <time datetime=${it.at}>${clock(it.at)}</time>
+      <span class="address">${it.server}</span>
+      ${it.verdict === "lost"
+        ? html`<strong class="warning"><${Icon} name="warning" />${it.summary}</strong>`
+        : html`<span>${it.summary}</span>`}
+    </p>
+    ${facts.length > 0 && html`<p class="quiet">${facts.join(" · ")}</p>`}
+  </li>`;
+}
