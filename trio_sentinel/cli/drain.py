@@ -56,7 +56,7 @@ async def _order(connection: Connection, given: argparse.Namespace) -> OrderRepo
     try:
         await ordering.send(connection, given, wait_s=given.timeout_ms / 1000)
     except NoAnswer as error:
-        if not error.reason.text.startswith("GIVENUP"):
+        if not ordering.error_reply(error.reason).startswith("GIVENUP"):
             raise
     text = str(drain_of(given.machine))
     return next((one for one in await ordering.ask_orders(connection) if one.order == text), None)
@@ -79,7 +79,7 @@ async def return_(given: argparse.Namespace, wheres: Sequence[Where], login: Acc
         try:
             order = await ordering.send(connection, given, machine=machine)
         except NoAnswer as error:
-            if error.reason.text != NOT_ORDERED:
+            if ordering.error_reply(error.reason) != NOT_ORDERED:
                 raise
             orders = await ordering.ask_orders(connection)
             drained = ", ".join(one.order.partition(" ")[2] for one in orders if one.kind == "drain")

@@ -74,7 +74,7 @@ async def _follow(where: Where, login: Access, output: _Output) -> None:
     import trio
 
     from trio_sentinel.client.connection import NoAnswer, denial, open_connection
-    from trio_sentinel.model.diagnosis.reasons import Reason
+    from trio_sentinel.model.diagnosis.reasons import Code, because
     from trio_sentinel.wire.replies import ErrorText
 
     lost = False
@@ -83,7 +83,7 @@ async def _follow(where: Where, login: Access, output: _Output) -> None:
             async with open_connection(where, login, resp3=False, endless=True) as connection:
                 reply = await connection.ask("PSUBSCRIBE", "*")
                 if isinstance(reply, ErrorText):
-                    raise NoAnswer(where, denial(reply) or Reason(code="refused-command", text=reply.text))
+                    raise NoAnswer(where, denial(reply) or because(Code.REFUSED_COMMAND, error=reply.text))
                 output.note(f"{where}: following its events until Ctrl-C")
                 lost = False
                 await _listen(connection, output)

@@ -8,7 +8,7 @@ from collections.abc import Sequence
 from trio_sentinel.cli.client import ordering
 from trio_sentinel.client.access import Access, Where
 from trio_sentinel.client.connection import NoAnswer
-from trio_sentinel.model.diagnosis.reasons import Reason
+from trio_sentinel.model.diagnosis.reasons import Code, because
 from trio_sentinel.reports.standing import OrderReport
 from trio_sentinel.reports.status import StatusReport
 
@@ -23,9 +23,8 @@ class _Forget(ordering.Wording):
         replicas = [one.address for one in master.replicas if one.state == "down"]
         sentinels = [name for one in master.sentinels if one.state == "down" for name in (one.id, one.address)]
         if self.given.member not in (*replicas, *sentinels):
-            text = f"{self.given.member} is no replica or sentinel of {self.given.name} that is down"
-            hint = f"See: trio-sentinel status {self.where}"
-            raise NoAnswer(self.where, Reason(code="not-down", text=text, hint=hint))
+            reason = because(Code.NOT_DOWN, member=self.given.member, master=self.given.name, sentinel=self.where)
+            raise NoAnswer(self.where, reason)
 
     def planned(self, override: str) -> str:
         return f"{self.given.name}: {self.given.member} would be forgotten until it is back"
@@ -34,8 +33,7 @@ class _Forget(ordering.Wording):
         return f"{self.given.name}: {self.given.member} is forgotten until it is back"
 
     def ended(self) -> str:
-        text = f"{self.given.member} answers one of the other sentinels, so nobody forgets it"
-        raise NoAnswer(self.where, Reason(code="answers", text=text, hint="Stop it first"))
+        raise NoAnswer(self.where, because(Code.STILL_ANSWERS, member=self.given.member))
 
 
 async def forget(given: argparse.Namespace, wheres: Sequence[Where], login: Access) -> int:

@@ -13,12 +13,13 @@ from msgspec.structs import replace
 from trio_sentinel.adapters.system import NAME
 from trio_sentinel.cli.client.cluster import require_master
 from trio_sentinel.cli.client.names import other_names
-from trio_sentinel.cli.client.ordering import who
+from trio_sentinel.cli.client.ordering import error_reply, who
 from trio_sentinel.cli.client.run import tell, under_way
 from trio_sentinel.cli.screens.switchover import rescue_page, switchover_page
 from trio_sentinel.client.access import Access, Where
 from trio_sentinel.client.connection import SERVER, Connection, NoAnswer, denial, open_connection
-from trio_sentinel.model.diagnosis.reasons import Reason
+from trio_sentinel.model.diagnosis.reasons import Code, because, noted
+from trio_sentinel.model.diagnosis.wording import Note
 from trio_sentinel.reports.switchover import SwitchoverReport
 from trio_sentinel.wire import documents
 from trio_sentinel.wire.replies import ErrorText
@@ -56,10 +57,11 @@ async def _send(given: argparse.Namespace, wheres: Sequence[Where], login: Acces
                     with under_way(where, "" if given.plan else WHAT_HOLDS):
                         reply = await connection.ask_and_wait(words, within_s + MORE_S)
                     report = _read(given.name, reply, connection)
-                    if _is_not_found_yet(report) and (addresses := await other_names(values["to"])):
+                    unknown = values.get("to") is not None and _is_not_found_yet(report)
+                    if unknown and (addresses := await other_names(values["to"])):
                         values["to"] = addresses[0]
                         continue
-                    if not _is_not_found_yet(report) or trio.current_time() >= end:
+                    if not unknown or trio.current_time() >= end:
                         return await _with_names(report, connection)
                     await trio.sleep(LOOK_AGAIN_S)
         except NoAnswer:
@@ -69,14 +71,14 @@ async def _send(given: argparse.Namespace, wheres: Sequence[Where], login: Acces
 
 
 def _is_not_found_yet(report: SwitchoverReport) -> bool:
-    """Whether the replica is unknown to this sentinel. Others may have found a new one already, and `status` shows what
-    they know."""
-    return any(" is no replica of " in reason.text for reason in report.reasons)
+    """Whether the replica that was named is unknown to this sentinel. Others may have found a new one already, and
+    `status` shows what they know. A dry run reports the reason; otherwise NOGOODSLAVE has no other cause."""
+    return any(reason.code in (Code.UNKNOWN_REPLICA.value, "nogoodslave") for reason in report.reasons)
 
 
 async def _with_names(report: SwitchoverReport, connection: Connection) -> SwitchoverReport:
     """The names that the sentinel knows, if the order was about another one."""
-    if any("No such master" in reason.text for reason in report.reasons):
+    if any("No such master" in error_reply(reason) for reason in report.reasons):
         try:
             await require_master(connection, report.master)
         except NoAnswer as error:
@@ -90,13 +92,10 @@ def _read(name: str, reply: Any, connection: Connection) -> SwitchoverReport:
         return documents.read(SwitchoverReport, reply)
     if (denied := denial(reply)) is not None:
         if denied is SERVER:  # people forget --to
-            hint = f"To make it the master: {NAME} switchover {name} --to {connection.where}"
-            denied = Reason(code=SERVER.code, text=SERVER.text, hint=hint)
+            denied = noted(SERVER, Note.USE_TO, master=name, address=connection.where)
         raise NoAnswer(connection.where, denied)
     code, _, text = reply.text.partition(" ")
     if re.search("unknown.*sub-?command", reply.text, re.IGNORECASE):
-        text = f"This sentinel is not {NAME}, or is older"
-        hint = f"Name one that runs {NAME}: HOST:PORT. The votes of the others count as well"
-        raise NoAnswer(connection.where, Reason(code="stock", text=text, hint=hint))
-    reason = Reason(code=code.lower(), text=text)
+        raise NoAnswer(connection.where, because(Code.STOCK))
+    reason = replace(because(Code.ERROR_REPLY, error=text), code=code.lower())
     return SwitchoverReport(master=name, result="given-up" if code == "GIVENUP" else "refused", reasons=(reason,))

@@ -11,11 +11,12 @@ from contextlib import asynccontextmanager
 from typing import Any, Final, TypeVar
 
 import trio
+from msgspec.structs import replace
 
 from trio_sentinel.adapters.tls import OUT_OF_DATE
 from trio_sentinel.client.access import PASSWORD_VARIABLES, Access, Where
 from trio_sentinel.errors import ProtocolError, SentinelError
-from trio_sentinel.model.diagnosis.reasons import Code, Reason, hint_about
+from trio_sentinel.model.diagnosis.reasons import Code, Reason, because, hint_about
 from trio_sentinel.model.observations import is_turned_away
 from trio_sentinel.model.values import Address
 from trio_sentinel.wire import resp
@@ -97,7 +98,7 @@ class Connection:
         """A process without a free place says so, and closes the connection before it reads. Raises NoAnswer."""
         reply = await self.hear(self.timeout_s)
         if isinstance(reply, ErrorText):
-            raise NoAnswer(self.where, denial(reply) or Reason(code="closed", text=f"It answers: {reply.text[:300]}"))
+            raise NoAnswer(self.where, denial(reply) or because(Code.CLOSED_WITH_ERROR, error=reply.text[:300]))
 
     async def hear(self, timeout_s: float = float("inf")) -> Any:
         """The next reply or message. Raises NoAnswer."""
@@ -179,56 +180,37 @@ async def _log_in(connection: Connection, access: Access, resp3: bool) -> None:
     login = Handshake(access.user, access.password, resp3=resp3, falls_back=lambda error: denial(error) is None)
     while login.request:
         if (error := login.on_reply(await connection.ask(*login.request))) is not None:
-            raise NoAnswer(connection.where, denial(error) or Reason(code="refused-login", text=error.text))
+            raise NoAnswer(connection.where, denial(error) or because(Code.REFUSED_LOGIN, error=error.text))
 
 
 # ---------------------------------------------------------------- reasons
 
-CLOSED: Final = Reason(
-    code="closed",
-    text="The connection was closed without an answer",
-    hint="If this is a tls-port, add --tls. Too many clients at the sentinel are another possible cause",
-)
-SERVER: Final = Reason(
-    code="no-sentinel",
-    text="This is a server and no sentinel",
-    hint="Sentinels have a port of their own, mostly 26379",
-)
-NOT_RESP: Final = Reason(
-    code="no-sentinel",
-    text="This is no answer of a sentinel",
-    hint="Is this the port of another program? If it is a tls-port, add --tls",
-)
-NO_LOGIN: Final = f"Give it with --password-file FILE or in {PASSWORD_VARIABLES[0]}; with ACL users also --user NAME"
-
-
+CLOSED: Final = because(Code.CLOSED)
+SERVER: Final = because(Code.NO_SENTINEL)
+NOT_RESP: Final = because(Code.NOT_RESP)
 WRONG_LOGIN: Final = (Code.PASSWORD_MISSING.value, Code.WRONG_PASSWORD.value)
 
 
 def _silent(where: Where, timeout_s: float) -> Reason:
-    hint = "Look whether the machine is up, whether a firewall lets this one through, and whether both speak TLS"
-    if str(where).startswith(("127.", "[::1]", "localhost:")):
-        hint = "Its process hangs or is stopped. Another sentinel can be asked by its address"
-    return Reason(code="timeout", text=f"No answer within {timeout_s:g} s", hint=f"{hint}. --timeout S waits longer")
+    local = str(where).startswith(("127.", "[::1]", "localhost:"))
+    return because(Code.LOCAL_TIMEOUT if local else Code.TIMEOUT, seconds=f"{timeout_s:g}")
 
 
 def denial(error: ErrorText) -> Reason | None:
     """Why a login or a command was refused; None for any other error."""
     text = error.text
     if text.startswith("NOAUTH"):
-        return Reason(code=Code.PASSWORD_MISSING.value, text="A password is needed", hint=NO_LOGIN)
+        return because(Code.CLIENT_NEEDS_PASSWORD, variable=PASSWORD_VARIABLES[0])
     if text.startswith("WRONGPASS") or "invalid password" in text:
-        return Reason(code=Code.WRONG_PASSWORD.value, text="The user name or password is wrong", hint=NO_LOGIN)
+        return because(Code.CLIENT_WRONG_PASSWORD, variable=PASSWORD_VARIABLES[0])
     if text.startswith("NOPERM"):
-        hint = "Log in as another user (--user NAME), or give this one the right with ACL SETUSER"
-        return Reason(code=Code.NOT_PERMITTED.value, text=text.removeprefix("NOPERM").strip()[:300], hint=hint)
+        return because(Code.CLIENT_NOT_PERMITTED, error=text.removeprefix("NOPERM").strip()[:300])
     if text.startswith("DENIED"):
-        hint = "Set a password there, or the line protected-mode no"
-        return Reason(code="protected", text="It answers only its own machine (protected-mode)", hint=hint)
+        return because(Code.PROTECTED)
     if re.search("unknown command.*sentinel", text, re.IGNORECASE):
         return SERVER
     if is_turned_away(text):
-        return Reason(code=Code.UNCONNECTED.value, text=f"It turns us away: {text}", hint=hint_about(text))
+        return replace(because(Code.CLIENT_TURNED_AWAY, error=text), hint=hint_about(text))
     return None
 
 
@@ -236,28 +218,20 @@ def reason_of(error: BaseException) -> Reason:
     """What the system says, for an operator."""
     for one in _causes(error):
         if isinstance(one, ssl.SSLCertVerificationError):
-            hint = "Name its authority with --cacert FILE"
-            if one.verify_code in OUT_OF_DATE:
-                hint = "Renew it there, or set the clock of this machine right"
-            return Reason(code="certificate", text=f"Its certificate is refused: {one.verify_message}", hint=hint)
+            row = Code.CERTIFICATE_EXPIRED if one.verify_code in OUT_OF_DATE else Code.CERTIFICATE
+            return because(row, error=one.verify_message)
         if isinstance(one, ssl.SSLError):
             _, alert, words = (one.reason or str(one)).replace("_", " ").lower().rpartition(" alert ")
-            if alert and "certificate" in words:
-                hint = "Renew our certificate, or name another one with --cert and --key"
-                return Reason(code="certificate", text=f"It refuses our certificate: {words}", hint=hint)
-            hint = "Is it a tls-port? If not, leave --tls out. If it asks for a certificate, add --cert and --key"
-            return Reason(code="tls", text=f"No TLS connection: {words}", hint=hint)
+            return because(Code.OUR_CERTIFICATE if alert and "certificate" in words else Code.TLS, error=words)
         if isinstance(one, ConnectionRefusedError):
-            hint = "It does not run, or has another port. Another sentinel can be asked by its address: HOST:PORT"
-            return Reason(code="refused", text="Connection refused", hint=hint)
+            return because(Code.REFUSED)
         if isinstance(one, socket.gaierror):
-            hint = "Is it misspelt? Try the address. The name of a master goes behind --master"
-            return Reason(code="no-name", text="This host name has no address", hint=hint)
+            return because(Code.NO_NAME)
         if isinstance(one, ConnectionResetError):
             return CLOSED
         if isinstance(one, OSError) and one.strerror:
-            return Reason(code="network", text=one.strerror)
-    return Reason(code="network", text=str(error)[:300] or "The connection was lost")
+            return because(Code.NETWORK, error=one.strerror)
+    return because(Code.NETWORK if str(error) else Code.CONNECTION_LOST, error=str(error)[:300])
 
 
 def _causes(error: BaseException) -> Iterable[BaseException]:

@@ -22,7 +22,7 @@ from trio_sentinel.demo.options import Options
 from trio_sentinel.demo.processes import LOOPBACK, Child, Processes
 from trio_sentinel.demo.screen import EventLine, Screen, Status
 from trio_sentinel.demo.writer import Writer
-from trio_sentinel.model.diagnosis.reasons import Reason
+from trio_sentinel.model.diagnosis.reasons import Code, because
 from trio_sentinel.model.values import Address
 from trio_sentinel.wire.fields import info_fields
 from trio_sentinel.wire.replies import ErrorText
@@ -38,7 +38,7 @@ async def ask(child: Child, *words: str, within_s: float = 0.5) -> Any:
     async with open_connection(where, Access(timeout_s=within_s), resp3=False) as connection:
         reply = await connection.ask(*words)
     if isinstance(reply, ErrorText):
-        raise NoAnswer(where, Reason(code="refused", text=reply.text))
+        raise NoAnswer(where, because(Code.ERROR_REPLY, error=reply.text))
     return reply
 
 

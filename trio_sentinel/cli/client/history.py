@@ -19,18 +19,14 @@ from trio_sentinel.cli.client.cluster import (
 )
 from trio_sentinel.client.access import Access, Where, parse_where
 from trio_sentinel.client.connection import FOUND_SENTINEL, Connection, NoAnswer, denial, open_connection
-from trio_sentinel.model.diagnosis.reasons import Reason
+from trio_sentinel.model.diagnosis.reasons import Code, Reason, because
 from trio_sentinel.reports.history import HistoryReport
 from trio_sentinel.reports.merged import SentinelHistory
 from trio_sentinel.wire import documents
 from trio_sentinel.wire.fields import address_of, flags_of, instances_of
 from trio_sentinel.wire.replies import ErrorText
 
-KEEPS_NONE = Reason(
-    code="no-history",
-    text="It keeps no history",
-    hint="redis-sentinel and valkey-sentinel write only logs. trio-sentinel events --follow shows what they publish",
-)
+KEEPS_NONE = because(Code.NO_HISTORY)
 
 
 async def ask_history(where: Where, access: Access, *, limit: int) -> HistoryReport | None:

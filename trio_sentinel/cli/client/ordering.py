@@ -12,6 +12,7 @@ from typing import Any, Final
 
 import trio
 from msgspec import Struct, ValidationError
+from msgspec.structs import replace
 from rich.console import RenderableType
 
 from trio_sentinel.adapters.system import NAME
@@ -21,15 +22,16 @@ from trio_sentinel.cli.client.run import tell, under_way
 from trio_sentinel.cli.screens import page
 from trio_sentinel.client.access import Access, Where, parse_where
 from trio_sentinel.client.connection import Connection, NoAnswer, at_once, denial, open_connection
-from trio_sentinel.model.diagnosis.reasons import Code, Reason
+from trio_sentinel.model.diagnosis.reasons import Code, Reason, because, noted
+from trio_sentinel.model.diagnosis.wording import Note
 from trio_sentinel.model.state import votes_needed
 from trio_sentinel.reports.standing import OrderReport, OrdersReport
 from trio_sentinel.reports.status import StatusReport
 from trio_sentinel.wire import documents
 from trio_sentinel.wire.replies import ErrorText
 
-STOCK: Final = "stock-sentinel"
-NOT_BINDING: Final = "not-binding"
+STOCK: Final = Code.STOCK_SENTINEL.value
+NOT_BINDING: Final = Code.NOT_BINDING.value
 """The codes of problems."""
 SPREAD_S = 3.0
 """The other sentinels usually know an order after some milliseconds. One that does not after this time may be a stock
@@ -132,7 +134,7 @@ async def _plan(where: Where, login: Access, given: argparse.Namespace) -> str:
         async with open_connection(where, login) as connection:
             return str(await send(connection, given))
     except NoAnswer as error:
-        if not error.reason.text.startswith("Unknown or incomplete option"):
+        if not error_reply(error.reason).startswith("Unknown or incomplete option"):
             raise
         return ""  # an older sentinel, which has no PLAN for PAUSE and FORGET
 
@@ -163,10 +165,13 @@ def refusal_of(error: ErrorText) -> Reason:
         return known
     text = error.text.removeprefix("ERR ")
     if "unknown subcommand" in text.lower():
-        hint = "redis-sentinel and valkey-sentinel know no standing orders. Name another sentinel: HOST:PORT"
-        return Reason(code=STOCK, text="This sentinel is not trio-sentinel, or is older", hint=hint)
-    hint = "Free space on its disk, or name another sentinel: HOST:PORT" if "Failed to save" in text else ""
-    return Reason(code="refused", text=text[:300], hint=hint)
+        return because(Code.STOCK_SENTINEL)
+    return because(Code.NOT_SAVED if "Failed to save" in text else Code.ERROR_REPLY, error=text[:300])
+
+
+def error_reply(reason: Reason) -> str:
+    """What the sentinel replied, without ``ERR``, if it refused a command."""
+    return reason.fields.get("error", "")
 
 
 async def ask_orders(connection: Connection) -> tuple[OrderReport, ...]:
@@ -175,8 +180,7 @@ async def ask_orders(connection: Connection) -> tuple[OrderReport, ...]:
     try:
         return documents.read(OrdersReport, reply).orders
     except ValidationError:
-        text = "Its answer cannot be read: it may be of another version"
-        raise NoAnswer(connection.where, Reason(code="other-version", text=text)) from None
+        raise NoAnswer(connection.where, because(Code.OTHER_VERSION)) from None
 
 
 async def wait_until_known(connection: Connection, text: str) -> OrderReport | None:
@@ -216,20 +220,14 @@ def _problems(
 ) -> tuple[Reason, ...]:
     found = []
     if ignorant:
-        text = f"These sentinels know no standing orders: {', '.join(ignorant)}"
-        found.append(Reason(code=STOCK, text=text, hint=stock if binding else ""))
+        found.append(replace(because(Code.STOCK_PEERS, sentinels=", ".join(ignorant)), hint=stock if binding else ""))
     if late:
-        text = f"These sentinels have not confirmed it yet: {', '.join(sorted(late))}"
-        found.append(Reason(code="not-confirmed", text=text, hint="They are told again until they do"))
+        found.append(because(Code.NOT_CONFIRMED, sentinels=", ".join(sorted(late))))
     if away:
-        hint = "They are told as soon as they are back"
-        found.append(Reason(code="sentinel-down", text=f"Down: {', '.join(away)}", hint=hint))
+        found.append(because(Code.PEERS_DOWN, sentinels=", ".join(away)))
     if not binding:
-        text = "Those that do not know it are so many that they could replace a master all the same"
-        hint = (
-            "Stop them meanwhile, or use trio-sentinel there" if ignorant else "Ask for the status when they are back"
-        )
-        found.append(Reason(code=NOT_BINDING, text=text, hint=hint))
+        reason = because(Code.NOT_BINDING)
+        found.append(noted(reason, Note.STOP_STOCK) if ignorant else reason)
     return tuple(found)
 
 

@@ -10,18 +10,19 @@ from contextlib import contextmanager
 from typing import TYPE_CHECKING, Any
 
 import trio
+from msgspec.structs import replace
 
 from trio_sentinel.cli.screens.page import open_console, safe, show
 from trio_sentinel.client.access import Where
 from trio_sentinel.client.connection import NoAnswer
-from trio_sentinel.model.diagnosis.reasons import Reason
+from trio_sentinel.model.diagnosis.reasons import Code, because
 from trio_sentinel.terminal import print_error
 from trio_sentinel.wire.documents import as_json
 
 if TYPE_CHECKING:
     from rich.console import RenderableType
 
-LOST = "lost"
+LOST = Code.LOST.value
 """The code of the reason when a sentinel got an order and did not answer."""
 
 
@@ -44,10 +45,9 @@ def under_way(where: Where, hint: str) -> Iterator[None]:
         print_error(hint)
         raise
     except NoAnswer as error:
-        if error.reason.code not in ("closed", "network", "timeout"):
+        if error.reason.code not in (Code.CLOSED.value, Code.NETWORK.value, Code.TIMEOUT.value):
             raise
-        text = "The connection was lost before the sentinel said what came of the order"
-        raise NoAnswer(where, Reason(code=LOST, text=text, hint=hint)) from None
+        raise NoAnswer(where, replace(because(Code.LOST), hint=hint)) from None
 
 
 def refuse(error: NoAnswer, *, as_json: bool) -> None:

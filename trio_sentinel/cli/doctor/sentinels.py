@@ -25,7 +25,7 @@ from trio_sentinel.wire.conf import Directives
 from trio_sentinel.wire.fields import flags_of, instances_of
 from trio_sentinel.wire.replies import ErrorText
 
-SILENT: Final = "timeout"
+SILENT: Final = Code.TIMEOUT.value
 EVERY: Final = ("*", "::*", "::", "0.0.0.0")
 """How `bind` names all addresses of the machine."""
 
@@ -83,8 +83,10 @@ async def ask_peer(
             reply = await connection.ask("SENTINEL", "SENTINELS", name)
     except NoAnswer as error:
         reason = noted(error.reason, Note.PEER_NOT_REACHED)
-        if reason.code == "tls" or reason.code in WRONG_LOGIN:
-            reason = noted(reason, Note.PEER_TLS if reason.code == "tls" else Note.PEER_PASSWORD)
+        if reason.code == Code.TLS.value:
+            reason = noted(reason, Note.PEER_TLS)
+        elif reason.code in WRONG_LOGIN:
+            reason = noted(reason, Note.PEER_PASSWORD)
         return finding("problem", address, reason)
     if isinstance(reply, ErrorText):
         return finding("warning", address, because(Code.NO_ANSWER, master=name, error=reply.text))

@@ -6,11 +6,12 @@ import re
 from functools import lru_cache
 from typing import Final
 
+from trio_sentinel.model.diagnosis.wording import Phrase
 from trio_sentinel.model.values import canonical_ip
 
 MAX_SHOWN: Final = 64
 """At most this many characters are shown of an address that others chose."""
-NAMES_OFF: Final = "it is a host name, and resolve-hostnames is off"
+NAMES_OFF: Final = Phrase.NAMES_OFF()
 _NO_MACHINE: Final = ("0.0.0.0", "::", "::ffff:0.0.0.0")
 _NAME: Final = re.compile(r"(?=.*[^0-9.])[0-9A-Za-z_]([0-9A-Za-z_.-]*[0-9A-Za-z_.])?")
 _WITH_PORT: Final = re.compile(r"([^:]+|\[.*\]):[0-9]+")
@@ -20,17 +21,17 @@ def fault_of(host: str, *, names: bool = True) -> str | None:
     """Why nobody can be reached at `host`, or None. `names`: whether host names are resolved."""
     ip = canonical_ip(host)
     if ip:
-        return "it means no machine" if ip in _NO_MACHINE else None
+        return Phrase.NO_MACHINE() if ip in _NO_MACHINE else None
     if not host.strip():
-        return "it is empty"
+        return Phrase.EMPTY_HOST()
     if canonical_ip(host.strip()):
-        return "it has a space beside the address"
+        return Phrase.SPACE_IN_HOST()
     if "$" in host or "{" in host:
-        return "a variable was not filled in"
+        return Phrase.VARIABLE_IN_HOST()
     if _WITH_PORT.fullmatch(host):
-        return "it contains a port, which has a line of its own"
+        return Phrase.PORT_IN_HOST()
     if _NAME.fullmatch(host) is None:
-        return "it is neither an IP address nor a host name"
+        return Phrase.NO_HOST()
     return None if names else NAMES_OFF
 
 

@@ -79,9 +79,9 @@ def _unreachable(master: MasterSnapshot, address: Address, reason: Reason) -> Re
     """The reason of a failed connection, with the next step for a server instead of the one for a sentinel."""
     if reason.code in LOGIN:
         reason = noted(reason, Note.AUTH_PASS_IN_FILE, master=master.name)
-    elif reason.code == "no-name":
+    elif reason.code == Code.NO_NAME.value:
         reason = replace(reason, hint=Code.NAME_UNRESOLVED.hint)
-    elif reason.code == "refused":
+    elif reason.code == Code.REFUSED.value:
         reason = noted(reason, Note.SERVER_REFUSES)
     return noted(reason, Note.IS_THE_MASTER) if address == master.address else reason
 

@@ -28,13 +28,14 @@ _LOWER: Final = ": SENTINEL SET {master} quorum {majority}"
 _FIND_DOWN: Final = "{agreed} of {voters} sentinels find the master down"
 _COPIED: Final = (
     "One sentinel.conf was copied after its first start. Stop one, remove its line sentinel myid, start it again")
+_GIVE_PASSWORD: Final = "Give it with --password-file FILE or in {variable}; with ACL users also --user NAME"
 _ALIVE: Final = ", and the master is alive: it only refuses the password of this sentinel"
 
 
 class Code(enum.Enum):
     """A row is a code, a sentence and a next step. A code is for programs, and never changes its meaning.
 
-    ``code/case`` is another sentence for the code above it. It has that row's next step unless it gives its own.
+    ``code/case`` is another sentence for a code further up. It has that row's next step unless it gives its own.
     """
 
     _value_: str
@@ -417,6 +418,72 @@ class Code(enum.Enum):
         "A save takes {ms} ms, and each vote waits for one",
         "Put the file on a faster disk, or keep the state there: --state-dir DIR")
 
+    # ---- Why a command cannot reach a sentinel
+    TIMEOUT = ("timeout",
+        "No answer within {seconds} s",
+        "Look whether the machine is up, whether a firewall lets this one through, and whether both speak TLS. "
+        "--timeout S waits longer")
+    LOCAL_TIMEOUT = ("timeout/local",
+        "No answer within {seconds} s",
+        "Its process hangs or is stopped. Another sentinel can be asked by its address. --timeout S waits longer")
+    REFUSED = ("refused",
+        "Connection refused",
+        "It does not run, or has another port. Another sentinel can be asked by its address: HOST:PORT")
+    ERROR_REPLY = ("refused/error", "{error}", "")
+    NOT_SAVED = ("refused/disk", "{error}", "Free space on its disk, or name another sentinel: HOST:PORT")
+    NO_NAME = ("no-name",
+        "This host name has no address", "Is it misspelt? Try the address. The name of a master goes behind --master")
+    NETWORK = ("network", "{error}", "")
+    CONNECTION_LOST = ("network/lost", "The connection was lost")
+    CLOSED = ("closed",
+        "The connection was closed without an answer",
+        "If this is a tls-port, add --tls. Too many clients at the sentinel are another possible cause")
+    CLOSED_WITH_ERROR = ("closed/error", "It answers: {error}", "")
+    TLS = ("tls",
+        "No TLS connection: {error}",
+        "Is it a tls-port? If not, leave --tls out. If it asks for a certificate, add --cert and --key")
+    CERTIFICATE = ("certificate", "Its certificate is refused: {error}", "Name its authority with --cacert FILE")
+    CERTIFICATE_EXPIRED = ("certificate/expired",
+        "Its certificate is refused: {error}", "Renew it there, or set the clock of this machine right")
+    OUR_CERTIFICATE = ("certificate/ours",
+        "It refuses our certificate: {error}", "Renew our certificate, or name another one with --cert and --key")
+    PROTECTED = ("protected",
+        "It answers only its own machine (protected-mode)", "Set a password there, or the line protected-mode no")
+    NO_SENTINEL = ("no-sentinel",
+        "This is a server and no sentinel", "Sentinels have a port of their own, mostly 26379")
+    NOT_RESP = ("no-sentinel/protocol",
+        "This is no answer of a sentinel", "Is this the port of another program? If it is a tls-port, add --tls")
+    CLIENT_NEEDS_PASSWORD = ("password-missing/client", "A password is needed", _GIVE_PASSWORD)
+    CLIENT_WRONG_PASSWORD = ("wrong-password/client", "The user name or password is wrong", _GIVE_PASSWORD)
+    CLIENT_NOT_PERMITTED = ("not-permitted/client",
+        "{error}", "Log in as another user (--user NAME), or give this one the right with ACL SETUSER")
+    CLIENT_TURNED_AWAY = ("unconnected/client", "It turns us away: {error}")
+    REFUSED_LOGIN = ("refused-login", "{error}", "")
+    REFUSED_COMMAND = ("refused-command", "{error}", "")
+
+    # ---- Why a command is not carried out, or not by all sentinels
+    LOST = ("lost", "The connection was lost before the sentinel said what came of the order", "")
+    NO_HISTORY = ("no-history",
+        "It keeps no history",
+        "redis-sentinel and valkey-sentinel write only logs. trio-sentinel events --follow shows what they publish")
+    STOCK = ("stock",
+        "This sentinel is not trio-sentinel, or is older",
+        "Name one that runs trio-sentinel: HOST:PORT. The votes of the others count as well")
+    STOCK_SENTINEL = ("stock-sentinel",
+        "This sentinel is not trio-sentinel, or is older",
+        "redis-sentinel and valkey-sentinel know no standing orders. Name another sentinel: HOST:PORT")
+    STOCK_PEERS = ("stock-sentinel/peers", "These sentinels know no standing orders: {sentinels}", "")
+    OTHER_VERSION = ("other-version", "Its answer cannot be read: it may be of another version", "")
+    NOT_CONFIRMED = ("not-confirmed",
+        "These sentinels have not confirmed it yet: {sentinels}", "They are told again until they do")
+    PEERS_DOWN = ("sentinel-down/override", "Down: {sentinels}", "They are told as soon as they are back")
+    NOT_BINDING = ("not-binding",
+        "Those that do not know it are so many that they could replace a master all the same",
+        "Ask for the status when they are back")
+    NOT_DOWN = ("not-down",
+        "{member} is no replica or sentinel of {master} that is down", "See: trio-sentinel status {sentinel}")
+    STILL_ANSWERS = ("answers", "{member} answers one of the other sentinels, so nobody forgets it", "Stop it first")
+
 
 class Note(enum.Enum):
     """What a rule adds to a reason: a row is the new sentence and the new next step. ``{text}`` and ``{hint}`` stand
@@ -497,6 +564,10 @@ class Note(enum.Enum):
     ASK_THERE = ("{text}", "What to do: trio-sentinel explain MASTER {sentinel}")
     WATCHES = ("{text}", "It watches {masters}")
     WATCHES_NONE = ("{text}", "It watches none. SENTINEL MONITOR adds one")
+
+    # ---- Commands
+    USE_TO = ("{text}", "To make it the master: trio-sentinel switchover {master} --to {address}")
+    STOP_STOCK = ("{text}", "Stop them meanwhile, or use trio-sentinel there")
 
     # ---- A connection of `doctor` has failed
     IS_THE_MASTER = ("{text}. This is the master",)
@@ -609,6 +680,15 @@ class Phrase(_Words):
     SENTINEL_ANNOUNCE_IP = "sentinel announce-ip in its file"
     QUORUM_OF = "{quorum} for {sentinels}"
     NO_REPLICAS = "no replicas"
+
+    # ---- Why an address cannot be used
+    NO_MACHINE = "it means no machine"
+    EMPTY_HOST = "it is empty"
+    SPACE_IN_HOST = "it has a space beside the address"
+    VARIABLE_IN_HOST = "a variable was not filled in"
+    PORT_IN_HOST = "it contains a port, which has a line of its own"
+    NO_HOST = "it is neither an IP address nor a host name"
+    NAMES_OFF = "it is a host name, and resolve-hostnames is off"
 
 
 ERROR_HINTS: Final = {
