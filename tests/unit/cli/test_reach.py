@@ -14,7 +14,7 @@ from trio_sentinel.cli.screens.explain import explain_page
 from trio_sentinel.cli.screens.status import status_page, worst
 from trio_sentinel.model.diagnosis import partitions
 from trio_sentinel.model.diagnosis.problems import refusal as refused
-from trio_sentinel.model.diagnosis.reasons import Code, Reason, because, hint_about
+from trio_sentinel.model.diagnosis.reasons import Code, Reason, because, hint_about, with_error
 from trio_sentinel.model.settings import MasterSettings
 from trio_sentinel.model.state import Master
 from trio_sentinel.model.values import Address
@@ -113,14 +113,25 @@ def test_a_sentinel_with_another_secret_is_not_cut_off() -> None:
     assert not list(cuts({A: replace(stranger, sentinels=tuple(rows)), C: told_by(C)}))
 
 
-def test_an_error_is_quoted_that_only_one_sentinel_gets() -> None:
+FULL = "ERR max number of clients reached"
+TURNED_AWAY = with_error(because(Code.REPLICA_DOWN, silent="4 s"), FULL)
+
+
+@pytest.mark.parametrize(
+    "reason",
+    [
+        TURNED_AWAY,
+        replace(TURNED_AWAY, text=f"In other words: {FULL}"),
+        Reason(code="replica-down", text=f"It is down. It answers with an error: {FULL}", hint=hint_about(FULL)),
+    ],
+    ids=["this version", "another wording", "an older sentinel without fields"],
+)
+def test_an_error_is_quoted_that_only_one_sentinel_gets(reason: Reason) -> None:
     """The server has no place for it, and still talks with the others."""
-    text, error = "It is down: no good answer for 4 s", "ERR max number of clients reached"
-    reason = Reason(code="replica-down", text=f"{text}. It answers with an error: {error}", hint=hint_about(error))
     full = replace(WELL.replicas[0], address="10.1.0.1:6379", state="down", reasons=(reason,))
     well = replace(told_by(A), replicas=(replace(full, state="ok", reasons=()),))
     (found,) = cuts({A: well, B: replace(told_by(B), replicas=(full,))})
-    assert error in found.text
+    assert FULL in found.text
     assert "maxclients" in found.hint
 
 
@@ -152,6 +163,19 @@ def page(
     console.print(show(report))
     assert isinstance(console.file, io.StringIO)
     return console.file.getvalue(), worst(report)
+
+
+@pytest.mark.parametrize(
+    ("hint", "fields"),
+    [("See SENTINEL EXPLAIN one", {"explain": "one"}), ("Repair. What each of them needs: SENTINEL EXPLAIN one", {})],
+    ids=["another wording", "an older sentinel without fields"],
+)
+def test_explain_does_not_refer_to_itself(hint: str, fields: dict[str, str]) -> None:
+    reason = Reason(code="no-good-replica", text="None", hint=hint, fields=fields)
+    failover = replace(WELL.failover, possible=False, reasons=(reason,))
+    text, _ = page(replace(WELL, failover=failover), show=explain_page)
+    assert Code.NO_GOOD_REPLICA.hint in text
+    assert "SENTINEL EXPLAIN" not in text
 
 
 def test_a_cut_off_machine_with_the_old_master_says_so() -> None:
