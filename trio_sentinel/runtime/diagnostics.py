@@ -16,7 +16,7 @@ from trio_sentinel.model.decide.topology import MAX_REPLICAS
 from trio_sentinel.model.diagnosis.explain import next_attempt_at_ms
 from trio_sentinel.model.diagnosis.hosts import fault_of
 from trio_sentinel.model.diagnosis.problems import refusal, refused_orders
-from trio_sentinel.model.diagnosis.reasons import Code, because, hint_about
+from trio_sentinel.model.diagnosis.reasons import hint_about
 from trio_sentinel.model.events import AgreedDown, Event, FailoverAborted, MasterRemoved, VoteCast, WentDown
 from trio_sentinel.model.heard import MAX_STRANGERS
 from trio_sentinel.model.identity import trust
@@ -198,9 +198,7 @@ class Diagnostics:
         if observed is None or subject is None or heard.text in (*observed.denied, observed.complaint):
             return
         if heard.text.startswith(REFUSED):
-            self._log(
-                Level.WARNING, because(Code.PROOF_REFUSED, who=str(subject), error=heard.text[len(REFUSED) :]).text
-            )
+            self._log(Level.WARNING, refusal(heard.text, None, str(subject)).text)
         elif not (is_login_error(heard.text) and observed.refuses_login):
             master = None if isinstance(heard.link, PeerLink) else self._state.masters[heard.link.master]
             reason = refusal(heard.text, master, str(subject))

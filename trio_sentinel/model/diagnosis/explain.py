@@ -14,11 +14,7 @@ from trio_sentinel.model.diagnosis.members import ReplicaOutlook, of_peer, of_re
 from trio_sentinel.model.diagnosis.reasons import NO_VOTES, Code, Reason, can_vote
 from trio_sentinel.model.observations import Observations
 from trio_sentinel.model.situation import Situation
-from trio_sentinel.model.state import (
-    FailoverMode,
-    Master,
-    SentinelState,
-)
+from trio_sentinel.model.state import FailoverMode, Master, SentinelState
 from trio_sentinel.model.timing import candidacy
 from trio_sentinel.model.values import Address, Millis, RunId
 

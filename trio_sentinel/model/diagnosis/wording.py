@@ -7,7 +7,7 @@ the caller names the subject. docs/reasons.md explains each code.
 from __future__ import annotations
 
 import enum
-from typing import Final
+from typing import Final, cast
 
 # fmt: off
 # ruff: noqa: ISC004
@@ -47,7 +47,7 @@ class Code(enum.Enum):
         """Make a row."""
         row = object.__new__(cls)
         row._value_, row.code, row.text = key, key.partition("/")[0], text
-        row.hint = next(one.hint for one in cls if one.value == row.code) if hint is None else hint
+        row.hint = cast("Code", cls._value2member_map_[row.code]).hint if hint is None else hint
         return row
 
     # ---- This sentinel alone
