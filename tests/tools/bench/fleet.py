@@ -134,8 +134,9 @@ def discovery(side: Side, masters: int) -> Sample:
         }
 
 
-def three_sentinels(here: Lab, side: Side, masters: int, farm_port: int) -> dict[int, Child]:
-    """Three running sentinels, by port. From their files they know each master, its replica and each other."""
+def three_sentinels(here: Lab, side: Side, masters: int, farm_port: int, peers: Side | None = None) -> dict[int, Child]:
+    """Three running sentinels, by port. From their files they know each master, its replica and each other. All
+    but the first run `peers`, if that is given."""
     ports = [here.ports.claim() for _ in range(3)]
     ids = [hashlib.sha1(str(port).encode()).hexdigest() for port in ports]
     children = {}
@@ -148,7 +149,8 @@ def three_sentinels(here: Lab, side: Side, masters: int, farm_port: int) -> dict
                 for other, other_id in zip(ports, ids, strict=True)
                 if other != port
             ]
-        children[port] = here.spawn_sentinel(side.argv, port, lines)
+        program = peers if peers is not None and children else side
+        children[port] = here.spawn_sentinel(program.argv, port, lines)
     for port in ports:
         connect_when_up(port, 120.0).close()
     return children

@@ -1,60 +1,119 @@
-"""``python -m tests.tools.bench.together [--masters 1,10,100]``: the CPU of sentinels at rest, all programs at the same
-time.
+"""``python -m tests.tools.bench.together [--masters 1,10,100] [--mixed]``: the CPU and memory of sentinels while
+nothing fails, all programs at the same time.
 
 So they can be compared on a machine that other programs use, too. Three sentinels of each program watch masters with a
-replica each, or with `--replicas`, and no client is there.
+replica each, or with `--replicas`, and no client is there. With `--mixed`, one sentinel of each program has two stock
+peers, and a client that asks it for the address of a master 100 times a second.
 """
 
 from __future__ import annotations
 
 import argparse
+import random
 import statistics
 import time
-from contextlib import ExitStack
+from collections.abc import Sequence
+from contextlib import ExitStack, closing
 
+from attrs import Factory, define
+
+from tests.lab.harness.processes import Child
 from tests.tools.bench.fleet import farm, three_sentinels
-from tests.tools.bench.harness import compile_all, cpu_s, sandbox, sides
+from tests.tools.bench.harness import Conn, Side, compile_all, connect_when_up, cpu_s, rss_kib, sandbox, sides
 
 SETTLE_S = 20.0
 """The first save, and the first INFO of everybody."""
 PERIOD_S = 10.0
 """In this time every server is asked for INFO once."""
+REQUESTS_PER_S = 100
+STOCK = "valkey"
+"""The side that the others are compared with."""
+
+
+@define
+class Deployment:
+    """The measured sentinels of one program and size."""
+
+    masters: int
+    sentinels: list[Child]
+    client: Conn | None = None
+    cpu: list[float] = Factory(list)
+    """Of one sentinel in each period, in percent of a core."""
+    rss_mib: float = 0.0
+
+    def cpu_s(self) -> float:
+        """Of one sentinel since its start."""
+        return statistics.mean(cpu_s(child.pid) for child in self.sentinels)
+
+
+def deploy(running: ExitStack, side: Side, masters: int, replicas: int, peers: Side | None) -> Deployment:
+    """Start servers and sentinels that end with `running`. With `peers`, only the first sentinel is of `side`."""
+    here = running.enter_context(sandbox())
+    fakes = running.enter_context(farm(here, masters, replicas))
+    children = three_sentinels(here, side, masters, fakes.port, peers)
+    if peers is None:
+        return Deployment(masters, list(children.values()))
+    port, child = next(iter(children.items()))
+    client = running.enter_context(closing(connect_when_up(port)))
+    client.sock.settimeout(60.0)
+    return Deployment(masters, [child], client)
+
+
+def run_clients(deployments: Sequence[Deployment], seconds: float) -> None:
+    """All clients ask at the same moments, so each sentinel gets the same number of requests."""
+    clients = [(one.client, one.masters) for one in deployments if one.client is not None]
+    due_s = time.monotonic()
+    end_s = due_s + seconds
+    while time.monotonic() < end_s:
+        for client, masters in clients:
+            client.send("SENTINEL", "GET-MASTER-ADDR-BY-NAME", f"m{random.randrange(masters)}")
+        for client, _ in clients:
+            assert isinstance(client.read(), list)
+        due_s += 1 / REQUESTS_PER_S if clients else seconds
+        time.sleep(max(0, due_s - time.monotonic()))
+
+
+def print_table(found: dict[tuple[int, str], Deployment]) -> None:
+    """Medians, and their ratios to stock."""
+    print("| masters | program | CPU, % of a core | to stock | RSS, MiB | to stock |\n" + "|---" * 6 + "|")
+    for (masters, name), one in found.items():
+        cpu, cpu_ratio, rss_ratio = statistics.median(one.cpu), "", ""
+        if (stock := found.get((masters, STOCK))) is not None:
+            cpu_ratio, rss_ratio = f"{cpu / statistics.median(stock.cpu):.2f}", f"{one.rss_mib / stock.rss_mib:.2f}"
+        print(f"| {masters:,} | {name} | {cpu:.2f} | {cpu_ratio} | {one.rss_mib:.0f} | {rss_ratio} |")
 
 
 def main() -> None:
-    """Print a table: medians, in percent of a core."""
+    """Measure, and print the table."""
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--masters", default="1,10,100")
     parser.add_argument("--replicas", type=int, default=1, help="of each master")
+    parser.add_argument("--mixed", action="store_true", help="with two stock peers and a client")
     parser.add_argument("--periods", type=int, default=6, help=f"of {PERIOD_S:.0f} s")
     parser.add_argument("--side", action="append", default=[], help="one more: 'name=command with {conf}'")
     parser.add_argument("--without", nargs="+", default=[], help="leave these sides out")
     words = parser.parse_args()
-    competitors = sides(words.side, words.without)
+    peers = next(side for side in sides([], []) if side.name == STOCK) if words.mixed else None
     compile_all()
     with ExitStack() as running:
-        found: dict[tuple[int, str], list[float]] = {}
-        pids: dict[tuple[int, str], list[int]] = {}
-        for masters in map(int, words.masters.split(",")):
-            for side in competitors:
-                here = running.enter_context(sandbox())
-                fakes = running.enter_context(farm(here, masters, words.replicas))
-                children = three_sentinels(here, side, masters, fakes.port)
-                found[masters, side.name] = []
-                pids[masters, side.name] = [child.pid for child in children.values()]
-        time.sleep(SETTLE_S)
+        found = {
+            (masters, side.name): deploy(running, side, masters, words.replicas, peers)
+            for masters in map(int, words.masters.split(","))
+            for side in sides(words.side, words.without)
+        }
+        deployments = list(found.values())
+        run_clients(deployments, SETTLE_S)
         for _ in range(words.periods):
-            before, began = {one: sum(map(cpu_s, them)) for one, them in pids.items()}, time.monotonic()
-            time.sleep(PERIOD_S)
-            took_s = time.monotonic() - began
-            for one, them in pids.items():
-                found[one].append(100 * (sum(map(cpu_s, them)) - before[one]) / took_s / len(them))
-    names = [side.name for side in competitors]
-    print("| masters | " + " | ".join(names) + " |\n" + "|---" * (1 + len(names)) + "|")
-    for masters in dict.fromkeys(masters for masters, _ in found):
-        print(
-            f"| {masters:,} | " + " | ".join(f"{statistics.median(found[masters, name]):.2f}" for name in names) + " |"
-        )
+            before, began_s = [one.cpu_s() for one in deployments], time.monotonic()
+            run_clients(deployments, PERIOD_S)
+            took_s = time.monotonic() - began_s
+            for one, used_s in zip(deployments, before, strict=True):
+                one.cpu.append(100 * (one.cpu_s() - used_s) / took_s)
+        for (masters, name), one in found.items():
+            one.rss_mib = statistics.mean(rss_kib(child.pid) for child in one.sentinels) / 1024
+            if any("+sdown" in child.output() for child in one.sentinels):
+                print(f"Overload: {name} with {masters:,} masters marked an instance as down. Its figures are invalid.")
+    print_table(found)
 
 
 if __name__ == "__main__":
