@@ -26,12 +26,14 @@ Source: TypeAlias = Callable[[str], T | None]
 """Computes a value for a master, on the monitoring loop. Returns None if the master is not monitored."""
 
 MAX_AGE_S: Final = 1.0
+BATCH: Final = 32
+"""How many masters one call to the monitoring loop covers. Requests take turns with their batches."""
 SLICE_S: Final = 0.002
 """After this much CPU time, the other tasks of the monitoring loop run."""
 REST: Final = 4
 """The pause after a slice is this many times as long as the slice: reports take at most a fifth of that loop."""
 PATIENCE_S: Final = 10.0
-"""How long a request waits for one slice, or for the history."""
+"""How long a request waits for one batch, or for the history."""
 HISTORY_CALLS: Final = 4
 """At most this many requests read the history at the same time."""
 OVERVIEW: Final = ""
@@ -63,8 +65,7 @@ class Reports:
     """By source and master: when the value was computed, and the value."""
     _changed_at_s: dict[str, float] = field(factory=dict, init=False)
     _names: Collection[str] = field(default=(), init=False)
-    _slicing: trio.StrictFIFOLock = field(factory=trio.StrictFIFOLock, init=False)
-    _next_slice_s: float = field(default=-math.inf, init=False)
+    _fetching: trio.StrictFIFOLock = field(factory=trio.StrictFIFOLock, init=False)
     _history_calls: trio.CapacityLimiter = field(factory=lambda: trio.CapacityLimiter(HISTORY_CALLS), init=False)
 
     def invalidate(self, names: Iterable[str]) -> None:
@@ -130,15 +131,13 @@ class Reports:
             ]
 
         while missing := stale(names):
-            with trio.move_on_after(PATIENCE_S) as waiting:
-                async with self._slicing:
-                    if missing := stale(missing):  # other requests may have fetched them meanwhile
-                        await trio.sleep_until(self._next_slice_s)
-                        values, took_s = await self._call(partial(_slice, source, missing))
-                        cached.update(values)
-                        self._next_slice_s = trio.current_time() + REST * took_s
-            if waiting.cancelled_caught:
-                raise NoReport
+            for start in range(0, len(missing), BATCH):
+                with trio.move_on_after(PATIENCE_S) as waiting:
+                    async with self._fetching:
+                        if batch := stale(missing[start : start + BATCH]):  # other requests may have fetched them
+                            cached.update(await self._call(partial(_compute, source, batch)))
+                if waiting.cancelled_caught:
+                    raise NoReport
         return {name: value for name in names if (value := cached[name][1]) is not None}
 
     async def _call(self, function: Callable[[], Awaitable[T]]) -> T:
@@ -158,11 +157,12 @@ class Reports:
         return Overview(status, it.process_figures(), dict.fromkeys(it.masters))
 
 
-async def _slice(source: Source[T], names: Sequence[str]) -> tuple[dict[str, tuple[float, T | None]], float]:
-    """Cache entries for the first of `names`, and the CPU time that they took. Runs on the monitoring loop."""
+async def _compute(source: Source[T], names: Sequence[str]) -> dict[str, tuple[float, T | None]]:
+    """Cache entries for these masters. Runs on the monitoring loop, and pauses after each slice."""
     values, began_s = {}, time.thread_time()
     for name in names:
         values[name] = time.monotonic(), source(name)
-        if time.thread_time() - began_s > SLICE_S:
-            break
-    return values, time.thread_time() - began_s
+        if (took_s := time.thread_time() - began_s) > SLICE_S or name == names[-1]:
+            await trio.sleep(REST * took_s)
+            began_s = time.thread_time()
+    return values

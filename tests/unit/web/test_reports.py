@@ -22,7 +22,7 @@ HOUR_S = 3600.0
 
 @pytest.fixture
 def computed(monkeypatch: pytest.MonkeyPatch) -> Counter[str]:
-    """How often the report on each master was computed. A slice holds one report."""
+    """How often the report on each master was computed. A batch holds one report."""
     counts: Counter[str] = Counter()
     report, monitoring = Running.report, threading.current_thread()
 
@@ -32,7 +32,7 @@ def computed(monkeypatch: pytest.MonkeyPatch) -> Counter[str]:
         return report(self, name)
 
     monkeypatch.setattr(Running, "report", counted)
-    monkeypatch.setattr(module, "SLICE_S", -1)
+    monkeypatch.setattr(module, "BATCH", 1)
     return counts
 
 
@@ -68,16 +68,15 @@ async def test_a_master_that_is_removed_during_a_request_is_left_out(tmp_path: P
 async def test_a_request_waits_as_long_as_reports_come(
     tmp_path: Path, computed: Counter[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """Each slice takes almost too long, as where other programs need the cores."""
+    """Each batch takes almost too long, as where other programs need the cores."""
     clock = trio.testing.MockClock()
-    compute = module._slice
+    compute = module._compute
 
     async def slowly(*arguments: object) -> object:
         clock.jump(module.PATIENCE_S - 1)
         return await compute(*arguments)  # type: ignore[arg-type]
 
-    monkeypatch.setattr(module, "_slice", slowly)
-    monkeypatch.setattr(module, "REST", 0)
+    monkeypatch.setattr(module, "_compute", slowly)
     async with open_port(tmp_path, *MORE) as port:
         reports = Reports(port.running, trio.lowlevel.current_trio_token())
         found = await trio.to_thread.run_sync(lambda: trio.run(reports.masters, HOUR_S, clock=clock))
