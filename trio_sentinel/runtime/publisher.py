@@ -12,7 +12,7 @@ from __future__ import annotations
 
 import time
 from collections import deque
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator
 from itertools import islice
 from typing import Any, Final, Generic, Protocol, TypeAlias, TypeVar
 
@@ -106,11 +106,6 @@ class Subscriptions(Struct, eq=False):
         return len(self.channels) + len(self.patterns)
 
 
-def _deliver_to_each(message: Message, subscribers: Sequence[Any]) -> None:
-    for subscriber in subscribers:
-        subscriber.deliver(message)
-
-
 _NO_SUBSCRIPTIONS: Final = Subscriptions()
 _Index: TypeAlias = dict[bytes, dict[Subscriber, None]]
 
@@ -190,8 +185,6 @@ class EventPublisher:
     call_soon: Callable[[Callable[[], None]], None] = lambda callback: callback()
     """Calls something after the clients' sockets were served (`Reactor.call_after_round`)."""
     stopwatch_s: Callable[[], float] = time.perf_counter
-    deliver_to_all: Callable[[Message, Sequence[Any]], None] = _deliver_to_each
-    """Sends a message to some subscribers."""
     _channels: _Index = Factory(dict)
     _patterns: _Index = Factory(dict)
     _numbers: dict[bytes, int] = Factory(dict)  # pattern -> its number; a later one has a higher number
@@ -290,7 +283,8 @@ class EventPublisher:
     def _in_steps(self, message: Message, subscribers: Iterable[Subscriber]) -> Iterator[None]:
         waiting = iter(tuple(subscribers))
         while some := tuple(islice(waiting, STEP)):
-            self.deliver_to_all(message, some)
+            for subscriber in some:
+                subscriber.deliver(message)
             yield
 
     def _compare(self, channel: bytes, fitting: Fitting) -> Iterator[None]:

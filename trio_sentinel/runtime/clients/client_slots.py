@@ -20,7 +20,7 @@ from attrs import Factory, define
 
 from trio_sentinel.model.values import Millis
 
-if TYPE_CHECKING:
+if TYPE_CHECKING:  # a cycle of types only: the registry passes the sessions in
     from trio_sentinel.runtime.clients.session import Session
 
 LOGIN_MS: Final = 60_000

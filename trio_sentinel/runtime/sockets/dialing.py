@@ -14,7 +14,7 @@ from trio_sentinel.runtime.sockets.poller import WRITE
 from trio_sentinel.runtime.sockets.tls import TlsTransport
 from trio_sentinel.runtime.sockets.transport import reason_of
 
-if TYPE_CHECKING:
+if TYPE_CHECKING:  # a cycle of types only: the reactor creates these objects, and passes itself to them
     from trio_sentinel.runtime.sockets.reactor import Reactor
 
 MakeHandler: TypeAlias = Callable[[Transport], Handler]

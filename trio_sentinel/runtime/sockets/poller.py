@@ -1,4 +1,4 @@
-"""Finds the sockets that are ready, with epoll or what the system has instead; and makes the system's sockets.
+"""Finds the sockets that are ready, with epoll, and makes the system's sockets.
 
 A poll set is itself a file descriptor that Trio can wait for, so one task can wait for thousands of sockets.
 """
@@ -8,9 +8,8 @@ from __future__ import annotations
 import io
 import os
 import select
-import selectors
 import socket
-from typing import Any, Final, Protocol
+from typing import Final, Protocol
 
 import trio
 
@@ -71,57 +70,6 @@ class EpollPoller:
 
     def close(self) -> None:
         self._epoll.close()
-
-
-class SelectorPoller:
-    """`Poller` with the default selector, for systems without epoll. Trio can wait for kqueue as well."""
-
-    def __init__(self) -> None:
-        self._selector: Any = selectors.DefaultSelector()
-        self._idle: set[int] = set()
-
-    def watch(self, fd: int, interest: int, *, known: bool) -> None:
-        """See `Poller`. A selector does not allow an empty interest, so such a descriptor is not registered."""
-        events = (selectors.EVENT_READ if interest & READ else 0) | (selectors.EVENT_WRITE if interest & WRITE else 0)
-        inside = known and fd not in self._idle
-        if not events:
-            self._idle.add(fd)
-            if inside:
-                self._selector.unregister(fd)
-            return
-        self._idle.discard(fd)
-        if inside:
-            self._selector.modify(fd, events)
-        else:
-            self._selector.register(fd, events)
-
-    def watch_end(self, fd: int) -> None:
-        """A selector cannot tell: the end is found when the connection is read next."""
-        self._idle.add(fd)
-
-    def forget(self, fd: int) -> None:
-        if fd in self._idle:
-            self._idle.discard(fd)
-        else:
-            self._selector.unregister(fd)
-
-    def ready(self, limit: int) -> list[tuple[int, int]]:
-        found = []
-        for key, events in self._selector.select(0)[:limit]:
-            bits = (READ if events & selectors.EVENT_READ else 0) | (WRITE if events & selectors.EVENT_WRITE else 0)
-            found.append((key.fd, bits))
-        return found
-
-    async def wait(self) -> None:
-        await trio.lowlevel.wait_readable(self._selector.fileno())
-
-    def close(self) -> None:
-        self._selector.close()
-
-
-def make_poller() -> Poller:
-    """The best `Poller` of this system."""
-    return EpollPoller() if hasattr(select, "epoll") else SelectorPoller()
 
 
 class SystemSockets:

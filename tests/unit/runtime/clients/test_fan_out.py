@@ -1,4 +1,4 @@
-"""One message for many clients over real sockets: the same as one after the other."""
+"""One message for many clients over real sockets."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ import pytest
 
 from tests.unit.runtime.clients.port import ClientPort
 from trio_sentinel.runtime.clients.admission import admit
-from trio_sentinel.runtime.clients.session import Session, deliver_to_all
+from trio_sentinel.runtime.clients.session import Session
 from trio_sentinel.runtime.publisher import STEP
 from trio_sentinel.runtime.sockets.reactor import Reactor
 
@@ -21,7 +21,6 @@ class Crowd:
 
     def __init__(self) -> None:
         self.port = ClientPort()
-        self.port.context.publisher.deliver_to_all = deliver_to_all
         self.reactor = Reactor()
         self.sessions: list[Session] = []
         self.ends: list[socket.socket] = []

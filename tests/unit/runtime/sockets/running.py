@@ -12,9 +12,9 @@ from trio_sentinel.runtime.sockets.reactor import Reactor
 
 
 @contextlib.asynccontextmanager
-async def open_reactor(*, poller: Poller | None = None, later: Poller | None = None) -> AsyncIterator[Reactor]:
+async def open_reactor(*, later: Poller | None = None) -> AsyncIterator[Reactor]:
     """A running reactor. At the end of the block it is closed with all its connections."""
-    reactor = Reactor(poller=poller, later=later)
+    reactor = Reactor(later=later)
     async with trio.open_nursery() as nursery:
         nursery.start_soon(reactor.run, name="reactor")
         try:

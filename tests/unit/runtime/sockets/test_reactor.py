@@ -20,15 +20,7 @@ import trio.testing
 from tests.unit.runtime.sockets.running import open_reactor
 from trio_sentinel.interfaces import Socket, Transport
 from trio_sentinel.runtime.sockets import dialing
-from trio_sentinel.runtime.sockets.poller import (
-    READ,
-    WRITE,
-    EpollPoller,
-    Poller,
-    SelectorPoller,
-    SystemSockets,
-    make_poller,
-)
+from trio_sentinel.runtime.sockets.poller import READ, WRITE, EpollPoller, SystemSockets
 from trio_sentinel.runtime.sockets.reactor import DIALS_AT_ONCE, TURN_S, Reactor
 from trio_sentinel.runtime.sockets.transport import CHUNK, HIGH_WATER, SocketTransport
 
@@ -111,22 +103,8 @@ async def read_exactly(stream: trio.SocketStream, size: int) -> bytes:
     return bytes(data)
 
 
-@pytest.fixture(params=[EpollPoller, SelectorPoller])
-def poller(request: pytest.FixtureRequest) -> Poller:
-    if request.param is EpollPoller and not hasattr(__import__("select"), "epoll"):
-        pytest.skip("no epoll here")
-    poller: Poller = request.param()
-    return poller
-
-
-def test_a_system_without_epoll_gets_the_other_poller(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.delattr("select.epoll", raising=False)
-    made = make_poller()
-    assert isinstance(made, SelectorPoller)
-    made.close()
-
-
-def test_a_poller_reports_only_what_was_asked_for(poller: Poller) -> None:
+def test_a_poller_reports_only_what_was_asked_for() -> None:
+    poller = EpollPoller()
     near, far = socket.socketpair()
     with near, far:
         far.send(b"x")  # so `near` is readable and writable
@@ -137,8 +115,8 @@ def test_a_poller_reports_only_what_was_asked_for(poller: Poller) -> None:
         poller.close()
 
 
-async def test_every_client_gets_its_answer(poller: Poller) -> None:
-    async with open_reactor(poller=poller) as reactor:
+async def test_every_client_gets_its_answer() -> None:
+    async with open_reactor() as reactor:
         server = LocalServer(reactor)
         streams = [await server.connect() for _ in range(150)]
         for number, stream in enumerate(streams):
@@ -183,9 +161,9 @@ async def test_unix_clients_are_known_by_the_path_of_the_listener(tmp_path: obje
         await stream.aclose()
 
 
-async def test_a_connection_with_many_unsent_bytes_is_not_read(poller: Poller) -> None:
+async def test_a_connection_with_many_unsent_bytes_is_not_read() -> None:
     """Unsent replies stop at the high water mark; all of them arrive once the client reads."""
-    async with open_reactor(poller=poller) as reactor:
+    async with open_reactor() as reactor:
         server = LocalServer(reactor)
         hog = await server.connect()
         total = 24 * 1024 * 1024
@@ -292,11 +270,9 @@ async def test_a_reset_is_reported_once_and_other_connections_stay_open() -> Non
         assert events == [["lost Connection reset by peer"]]
 
 
-async def test_a_reset_is_noticed_while_reading_is_paused(poller: Poller) -> None:
+async def test_a_reset_is_noticed_while_reading_is_paused() -> None:
     """epoll always reports the error, so otherwise the reactor would run in a busy loop."""
-    if isinstance(poller, SelectorPoller):
-        pytest.skip("a selector without interest reports nothing, and does not spin")
-    async with open_reactor(poller=poller) as reactor:
+    async with open_reactor() as reactor:
         server = LocalServer(reactor, lambda handler, data: handler.transport.pause())
         stream = await server.connect()
         await stream.send_all(b"a")
@@ -546,8 +522,8 @@ class Calls:
         return bool(self.handlers or self.failures)
 
 
-async def test_dialing_connects_and_talks(poller: Poller) -> None:
-    async with open_reactor(poller=poller) as reactor:
+async def test_dialing_connects_and_talks() -> None:
+    async with open_reactor() as reactor:
         server, calls = LocalServer(reactor), Calls()
         dialing = reactor.dial(server.address, calls.made, on_failed=calls.failures.append)
         assert not calls.called
@@ -752,7 +728,7 @@ async def test_a_connection_reset_before_its_first_use_counts_as_failed() -> Non
 
 
 async def test_what_is_not_urgent_waits_to_be_read_together() -> None:
-    async with open_reactor(later=make_poller()) as reactor:
+    async with open_reactor(later=EpollPoller()) as reactor:
         patient, usual = LocalServer(reactor, urgent=False), LocalServer(reactor)
         streams = [await patient.connect() for _ in range(20)]
         hasty = await usual.connect()
@@ -773,7 +749,7 @@ async def test_sockets_that_are_too_many_for_one_look_are_read_in_the_next_turns
 ) -> None:
     """Otherwise the replies of thousands of servers would pile up: only some would be read at a time."""
     monkeypatch.setattr("trio_sentinel.runtime.sockets.reactor.EVENTS_PER_TURN", 4)
-    async with open_reactor(later=make_poller()) as reactor:
+    async with open_reactor(later=EpollPoller()) as reactor:
         server = LocalServer(reactor, urgent=False)
         streams = [await server.connect() for _ in range(20)]
         await wait_until(lambda: len(server.handlers) == 20)
@@ -785,7 +761,7 @@ async def test_sockets_that_are_too_many_for_one_look_are_read_in_the_next_turns
 
 async def test_a_long_reply_is_read_to_its_end() -> None:
     """The reply to a PING may wait behind it."""
-    async with open_reactor(later=make_poller()) as reactor:
+    async with open_reactor(later=EpollPoller()) as reactor:
         server = LocalServer(reactor, lambda echo, data: None, urgent=False)
         stream = await server.connect()
         await wait_until(lambda: server.handlers)
@@ -798,7 +774,7 @@ async def test_urgent_connections_come_first_and_leave_time_for_the_others() -> 
     """However much they bring: a server whose replies are never read would seem to be down."""
     clock = iter(range(10**9))
     order: list[str] = []
-    reactor = Reactor(later=make_poller(), stopwatch_s=lambda: next(clock) * TURN_S * 0.3)
+    reactor = Reactor(later=EpollPoller(), stopwatch_s=lambda: next(clock) * TURN_S * 0.3)
     patient = LocalServer(reactor, lambda echo, data: order.append("patient"), urgent=False)
     usual = LocalServer(reactor, lambda echo, data: order.append("urgent"))
     streams = [await server.connect() for server in 10 * (patient, usual)]
