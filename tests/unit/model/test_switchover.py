@@ -378,6 +378,19 @@ def test_what_was_late_is_tried_again_until_the_time_is_up() -> None:
     assert hand_over(kit, R2).one(fx.Answer).moved is not None
 
 
+def test_a_retry_is_not_aborted_because_of_the_role_that_the_last_attempt_gave_the_master() -> None:
+    """An INFO saw the old master as a replica just before it was made the master again."""
+    kit = old()
+    kit.servers[MASTER].stops_at = 1001
+    order(kit)
+    kit.wait(20)
+    kit.info(MASTER, replica_info(R2, failover_state=None))
+    kit.servers[MASTER].info, kit.servers[MASTER].stops_at = master_info(failover_state=None), 1000
+    assert kit.info(R2, replica_info(failover_state=None, master_link_up=False)).one(fx.UnpauseWriters).restore
+    kit.servers[R2].info = replica_info(failover_state=None)
+    assert kit.wait(1500).has(fx.Promote)
+
+
 def test_the_clients_of_an_old_master_are_held_back_for_a_short_time_only() -> None:
     """Nothing can end such a pause before its time, so it is short, and goes on only while the replica catches up."""
     kit = old(behind=True)

@@ -298,13 +298,14 @@ def _hand_over(s: Situation, master: Master, failover: Failover, phase: SendingP
     """
     left_ms = _ends_ms(master, failover) - s.now_ms
     observed, linked = s.server(master), s.server(master, phase.candidate).master_link_up
-    if master.o_down or (master.role is not Role.MASTER and phase.demoted_at_ms is None):
+    is_replica = master.role is not Role.MASTER and phase.demoted_at_ms is None
+    if master.o_down or (is_replica and not _may_be_restored(s, master, failover)):
         yield _abort(s, master, Abort.MASTER_TIMEOUT, "it went down" if master.o_down else "it is a replica")
     elif left_ms < HANDOVER_MIN_MS:
         behind = _bytes_behind(s, master, phase.candidate)
         why = f"{phase.candidate} was {behind} bytes behind" if behind else ""
         yield _abort(s, master, Abort.MASTER_TIMEOUT, why if linked else f"{phase.candidate} had no link to it")
-    elif phase.demoted_at_ms is None and not (observed.command.open and linked):
+    elif is_replica or (phase.demoted_at_ms is None and not (observed.command.open and linked)):
         return  # A master aborts a FAILOVER to a replica that has not finished its synchronisation.
     elif phase.paused_at_ms is None:
         subject, old = s.state.subject_of_master(master), not _knows_failover(s, master)
@@ -323,6 +324,12 @@ def _hand_over(s: Situation, master: Master, failover: Failover, phase: SendingP
                 caught_up=caught_up,
                 at_ms=s.now_ms,
             )
+
+
+def _may_be_restored(s: Situation, master: Master, failover: Failover) -> bool:
+    """Whether the master's last INFO predates a retry. The attempt before made it a replica, then the master again."""
+    is_retry = failover.order is not None and failover.order.attempt > 1
+    return is_retry and (s.server(master).info_at_ms or 0) < failover.phase_since_ms
 
 
 def _knows_failover(s: Situation, master: Master) -> bool:
