@@ -71,6 +71,6 @@ async def _history(given: argparse.Namespace, wheres: Sequence[Where], login: Ac
     whole = merged(histories, since=since)
     most = max(given.limit, 1)
     found = {"failovers": whole.failovers[-most:], "entries": whole.entries[-most:]}
-    document = {**found, "silent": silent, "gaps": whole.gaps}
+    document = {**found, "silent": silent, "gaps": whole.gaps, "data_losses": whole.data_losses[-most:]}
     tell(given, document, lambda: history_page(whole, len(histories), silent, limit=most))
     return GOOD if histories else UNKNOWN

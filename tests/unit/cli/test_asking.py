@@ -18,7 +18,7 @@ from trio_sentinel.client.access import PASSWORD_VARIABLES, Unusable, parse_wher
 from trio_sentinel.client.connection import Connection
 from trio_sentinel.model.diagnosis.reasons import Reason
 from trio_sentinel.model.values import Address
-from trio_sentinel.reports.history import HistoryReport, JournalEntry
+from trio_sentinel.reports.history import DataLoss, HistoryReport, JournalEntry
 from trio_sentinel.reports.status import FailoverReport, MasterReport, OwnReport, SentinelReport, StatusReport
 from trio_sentinel.terminal import print_error
 from trio_sentinel.wire import documents, resp
@@ -237,6 +237,13 @@ def test_a_history_for_programs_has_a_limit_too(fake: Fake, capsys: pytest.Captu
     history = {"SENTINEL HISTORY": documents.write(HistoryReport(entries=entries), 3)}
     assert main(["history", "--only", "--json", "-n", "2", fake(answers("mm", "") | history)]) == 0
     assert len(json.loads(capsys.readouterr().out)["entries"]) == 2
+
+
+def test_a_history_for_programs_has_the_loss_reports(fake: Fake, capsys: pytest.CaptureFixture[str]) -> None:
+    loss = DataLoss(master="mm", server="10.0.0.1:6379", at=datetime.now(UTC), verdict="lost", summary="", replid="1")
+    history = {"SENTINEL HISTORY": documents.write(HistoryReport(entries=(), data_losses=(loss,)), 3)}
+    assert main(["history", "--only", "--json", fake(answers("mm", "") | history)]) == 0
+    assert [one["server"] for one in json.loads(capsys.readouterr().out)["data_losses"]] == ["10.0.0.1:6379"]
 
 
 def test_a_sentinel_that_the_first_one_does_not_believe_gets_no_password(
