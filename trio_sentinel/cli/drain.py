@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from typing import Final
 
 from trio_sentinel.adapters.system import NAME
-from trio_sentinel.cli.client import access, names, ordering
+from trio_sentinel.cli.client import access, names, overrides
 from trio_sentinel.cli.client.cluster import look
 from trio_sentinel.cli.client.run import LOST, under_way
 from trio_sentinel.client.access import Access, Where
@@ -23,7 +23,7 @@ OF_STOCK: Final = "They may promote a server there all the same, with the votes 
 
 async def drain(given: argparse.Namespace, wheres: Sequence[Where], login: Access) -> int:
     """Drain the machine, and wait until it may stop; the exit status."""
-    where = await ordering.reach(wheres, login)
+    where = await overrides.reach(wheres, login)
     async with open_connection(where, login) as connection:
         given.machine = await names.machine(connection, given.machine)
     if given.plan:
@@ -40,50 +40,50 @@ async def drain(given: argparse.Namespace, wheres: Sequence[Where], login: Acces
         return await drain(given, others, login)
     if known is None:
         text = f"{given.machine} is drained no longer: somebody took the order back, or it was started again"
-        return max(ordering.show(given, ordering.Ordered(text=text)), access.WARNING)
+        return max(overrides.show(given, overrides.Ordered(text=text)), access.WARNING)
     if known.awaits:
         text = f"{given.machine} must not stop yet. {back}"
-        done = ordering.Ordered(text=text, orders=(known,), problems=known.awaits)
-        return max(ordering.show(given, done), access.WARNING)
-    problems = await ordering.problems_of(known, login, OF_STOCK)
+        done = overrides.Ordered(text=text, orders=(known,), problems=known.awaits)
+        return max(overrides.show(given, done), access.WARNING)
+    problems = await overrides.problems_of(known, login, OF_STOCK)
     text = f"{given.machine} may stop: no master is there, and none will be until it has been started again"
-    return ordering.show(given, ordering.Ordered(text=text, orders=(known,), problems=problems))
+    return overrides.show(given, overrides.Ordered(text=text, orders=(known,), problems=problems))
 
 
 async def _order(connection: Connection, given: argparse.Namespace) -> OrderReport | None:
     """Give the order, and wait until the machine may stop, or the time is over. The order, unless it is over already.
     Raises NoAnswer."""
     try:
-        await ordering.send(connection, given, wait_s=given.timeout_ms / 1000)
+        await overrides.send(connection, given, wait_s=given.timeout_ms / 1000)
     except NoAnswer as error:
-        if not ordering.error_reply(error.reason).startswith("GIVENUP"):
+        if not overrides.error_reply(error.reason).startswith("GIVENUP"):
             raise
     text = str(drain_of(given.machine))
-    return next((one for one in await ordering.ask_orders(connection) if one.order == text), None)
+    return next((one for one in await overrides.ask_orders(connection) if one.order == text), None)
 
 
 async def _foresee(given: argparse.Namespace, where: Where, login: Access) -> int:
     """Tell what a sentinel would do; the exit status is that of the order itself."""
     async with open_connection(where, login) as connection:
-        plan = documents.read(DrainPlan, await ordering.send(connection, given))
-    others = await ordering.foresee(await look([where], login, others=False), login, OF_STOCK)
+        plan = documents.read(DrainPlan, await overrides.send(connection, given))
+    others = await overrides.foresee(await look([where], login, others=False), login, OF_STOCK)
     text = f"{given.machine}: masters that would move: {', '.join(plan.moving) or 'none'}"
-    done = ordering.Ordered(plan=True, text=text, problems=(*plan.staying, *others))
-    return max(ordering.show(given, done), access.WARNING if plan.staying else access.GOOD)
+    done = overrides.Ordered(plan=True, text=text, problems=(*plan.staying, *others))
+    return max(overrides.show(given, done), access.WARNING if plan.staying else access.GOOD)
 
 
 async def return_(given: argparse.Namespace, wheres: Sequence[Where], login: Access) -> int:
     """End the drain; the exit status."""
-    async with open_connection(await ordering.reach(wheres, login), login) as connection:
+    async with open_connection(await overrides.reach(wheres, login), login) as connection:
         machine = await names.machine(connection, given.machine)
         try:
-            order = await ordering.send(connection, given, machine=machine)
+            order = await overrides.send(connection, given, machine=machine)
         except NoAnswer as error:
-            if ordering.error_reply(error.reason) != NOT_ORDERED:
+            if overrides.error_reply(error.reason) != NOT_ORDERED:
                 raise
-            orders = await ordering.ask_orders(connection)
+            orders = await overrides.ask_orders(connection)
             drained = ", ".join(one.order.partition(" ")[2] for one in orders if one.kind == "drain")
             text = f"{machine} was not drained, or was started again" + (f". Drained are: {drained}" if drained else "")
-            return ordering.show(given, ordering.Ordered(plan=given.plan, text=text))
+            return overrides.show(given, overrides.Ordered(plan=given.plan, text=text))
     text = f"{order.partition(' ')[2]} {'would be' if given.plan else 'is'} back: servers there may be promoted"
-    return ordering.show(given, ordering.Ordered(plan=given.plan, text=text))
+    return overrides.show(given, overrides.Ordered(plan=given.plan, text=text))

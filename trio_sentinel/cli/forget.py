@@ -5,7 +5,7 @@ from __future__ import annotations
 import argparse
 from collections.abc import Sequence
 
-from trio_sentinel.cli.client import ordering
+from trio_sentinel.cli.client import overrides
 from trio_sentinel.client.access import Access, Where
 from trio_sentinel.client.connection import NoAnswer
 from trio_sentinel.model.diagnosis.reasons import Code, because
@@ -13,7 +13,7 @@ from trio_sentinel.reports.standing import OrderReport
 from trio_sentinel.reports.status import StatusReport
 
 
-class _Forget(ordering.Wording):
+class _Forget(overrides.Wording):
     def __init__(self, given: argparse.Namespace, where: Where) -> None:
         super().__init__(given, where)
         self.of_stock = f"They keep it in their lists. There: SENTINEL RESET {given.name}"
@@ -38,4 +38,4 @@ class _Forget(ordering.Wording):
 
 async def forget(given: argparse.Namespace, wheres: Sequence[Where], login: Access) -> int:
     """Make all sentinels forget it; the exit status."""
-    return await ordering.set_override(given, wheres, login, _Forget)
+    return await overrides.set_override(given, wheres, login, _Forget)

@@ -18,8 +18,8 @@ from trio_sentinel.wire.operator.value_types import Flag, NameOrAll, ValueType
 
 WIDTH: Final = 79
 RUNNERS: Final[dict[object, str]] = {
-    SetOverride: "client.ordering:set_override",
-    EndOverride: "client.ordering:end_override",
+    SetOverride: "client.overrides:set_override",
+    EndOverride: "client.overrides:end_override",
     Promote: "switchover:promote",
     "drain": "drain:drain",
     "forget": "forget:forget",

@@ -6,7 +6,7 @@ import argparse
 from collections.abc import Sequence
 from datetime import UTC, datetime
 
-from trio_sentinel.cli.client import ordering
+from trio_sentinel.cli.client import overrides
 from trio_sentinel.cli.client.access import GOOD, WARNING
 from trio_sentinel.cli.client.cluster import require_master
 from trio_sentinel.client.access import Access, Where
@@ -15,7 +15,7 @@ from trio_sentinel.reports.standing import OrderReport
 from trio_sentinel.wire.operator.commands import LENGTH
 
 
-class _Pause(ordering.Wording):
+class _Pause(overrides.Wording):
     of_stock = "They get no votes from the others, so they cannot act against it"
     binds = True
 
@@ -32,29 +32,29 @@ class _Pause(ordering.Wording):
 
 async def pause(given: argparse.Namespace, wheres: Sequence[Where], login: Access) -> int:
     """Set the pause; the exit status."""
-    return await ordering.set_override(given, wheres, login, _Pause)
+    return await overrides.set_override(given, wheres, login, _Pause)
 
 
 async def resume(given: argparse.Namespace, wheres: Sequence[Where], login: Access) -> int:
     """End the pause of one master, or all pauses; the exit status."""
-    async with open_connection(await ordering.reach(wheres, login), login) as connection:
+    async with open_connection(await overrides.reach(wheres, login), login) as connection:
         if given.name is not None:
             await require_master(connection, given.name)
-        pauses = [one for one in await ordering.ask_orders(connection) if one.kind == "pause"]
+        pauses = [one for one in await overrides.ask_orders(connection) if one.kind == "pause"]
         found = [one for one in pauses if given.name in (None, one.master)]
         if given.plan or not found:
             text = f"{_masters(given)} {'a dead master would be replaced again' if found else 'not paused'}"
             left = [one for one in pauses if one.master is None and one not in found]
         else:
             for one in found:
-                await ordering.send(connection, given, name=one.master)
+                await overrides.send(connection, given, name=one.master)
             text = f"{_masters(given)} no longer paused: a dead master is replaced again"
-            left = [one for one in await ordering.ask_orders(connection) if one.kind == "pause"]
+            left = [one for one in await overrides.ask_orders(connection) if one.kind == "pause"]
             left = [one for one in left if given.name is None or one.master in (None, given.name)]
     if left:
         text = f"{_masters(given)} still paused by an order for all masters. To end that: trio-sentinel resume --all"
-    done = ordering.Ordered(plan=given.plan, text=text, orders=tuple(left or (found if given.plan else ())))
-    return max(ordering.show(given, done), WARNING if left else GOOD)
+    done = overrides.Ordered(plan=given.plan, text=text, orders=tuple(left or (found if given.plan else ())))
+    return max(overrides.show(given, done), WARNING if left else GOOD)
 
 
 def _masters(given: argparse.Namespace) -> str:

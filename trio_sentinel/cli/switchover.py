@@ -13,7 +13,7 @@ from msgspec.structs import replace
 from trio_sentinel.adapters.system import NAME
 from trio_sentinel.cli.client.cluster import require_master
 from trio_sentinel.cli.client.names import other_names
-from trio_sentinel.cli.client.ordering import error_reply, who
+from trio_sentinel.cli.client.overrides import error_reply, who
 from trio_sentinel.cli.client.run import tell, under_way
 from trio_sentinel.cli.screens.switchover import rescue_page, switchover_page
 from trio_sentinel.client.access import Access, Where

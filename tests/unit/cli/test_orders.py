@@ -11,7 +11,7 @@ import pytest
 import trio
 
 from trio_sentinel.cli import main, switchover
-from trio_sentinel.cli.client import names, ordering
+from trio_sentinel.cli.client import names, overrides
 from trio_sentinel.client.connection import Connection, NoAnswer
 from trio_sentinel.model.diagnosis.reasons import Reason
 from trio_sentinel.model.values import Address
@@ -154,7 +154,7 @@ def test_a_machine_can_be_given_by_name(monkeypatch: pytest.MonkeyPatch) -> None
 
     found = {"shop2": ("10.0.0.2",), "shop6": ("fd00::9", "fd00::2"), "localhost": ("127.0.0.1",)}
     monkeypatch.setattr(names, "ask_system_for_all", lambda host: found.get(host, ()))
-    monkeypatch.setattr(ordering, "ask", ask)
+    monkeypatch.setattr(overrides, "ask", ask)
     assert trio.run(known_as, "shop2") == "10.0.0.2"
     assert trio.run(known_as, "shop2:6379") == "10.0.0.2:6379"
     assert trio.run(known_as, "shop6:6379") == "[fd00::2]:6379"

@@ -5,7 +5,7 @@ from __future__ import annotations
 import trio
 
 from trio_sentinel.adapters.lookup import ask_system_for_all
-from trio_sentinel.cli.client import ordering
+from trio_sentinel.cli.client import overrides
 from trio_sentinel.client.connection import Connection, NoAnswer
 from trio_sentinel.model.values import Address, is_ip, is_loopback
 from trio_sentinel.wire.operator.commands import DRAIN
@@ -22,13 +22,13 @@ async def other_names(address: Address) -> list[Address]:
 async def machine(connection: Connection, word: str) -> str:
     """How the sentinels know a machine, or a server there. Raises NoAnswer if they do not."""
     try:
-        await ordering.ask(connection, *DRAIN.words({"machine": word, "plan": True}))
+        await overrides.ask(connection, *DRAIN.words({"machine": word, "plan": True}))
     except NoAnswer:
         given = Address.read(word, 0)
         for other in [] if given is None else await other_names(given):
             name = str(other) if other.port else other.host
             try:
-                await ordering.ask(connection, *DRAIN.words({"machine": name, "plan": True}))
+                await overrides.ask(connection, *DRAIN.words({"machine": name, "plan": True}))
             except NoAnswer:
                 continue
             return name
