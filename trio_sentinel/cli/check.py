@@ -76,6 +76,9 @@ class Checked:
                 yield f"leads the Service {service} to {master}"
         if (crash_after := self.extras.detect.crash_after) is not None:
             yield f"a master that refuses connections for {crash_after:g} s counts as down"
+        for name in (one.name for one in self.configuration.snapshot.masters):
+            if replicas := self.extras.confirmations(name):
+                yield f"durable mode for {name}: writes confirmed by WAIT {replicas} survive a failover"
         for port in self.taken:
             yield f"note: port {port} is taken now, by this sentinel if it runs"
 
@@ -140,6 +143,7 @@ def read(words: Sequence[str], command: str) -> Checked | None:
     from trio_sentinel.adapters.extras_file import load_proofs
     from trio_sentinel.adapters.logs import Log, LogOptions
     from trio_sentinel.adapters.lookup import asking_until
+    from trio_sentinel.model.diagnosis.config_warnings import about_durable_mode
     from trio_sentinel.wire.conf import full_report
 
     try:
@@ -166,6 +170,7 @@ def read(words: Sequence[str], command: str) -> Checked | None:
             *_wrong_file(line.path),
             *warnings_of(configuration, asking_until(NAMES_S)),
             *_services_of_nobody(configuration, extras),
+            *about_durable_mode(configuration.snapshot, extras),
             *_doubts_about_tls(configuration.directives),
             *(f"bind {host}: this machine does not have that address now, so a start fails here" for host in elsewhere),
         ),

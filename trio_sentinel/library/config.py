@@ -180,6 +180,8 @@ class SentinelConfig:
     """The Services that lead to the masters, and the cluster in which the servers are."""
     detect: Detect = field(factory=Detect)
     """By what a master is found down, besides its silence."""
+    durable: Mapping[str, int] = field(factory=dict)
+    """Durable mode: name of a master, or ``"*"``, -> how many replicas must confirm a write."""
 
 
 LONG_S: Final = {"down_after": 600, "failover_timeout": 7200}

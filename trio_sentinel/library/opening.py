@@ -150,6 +150,7 @@ def _load_code(config: SentinelConfig) -> _Loaded:
         notify=config.notify,
         kubernetes=config.kubernetes,
         detect=config.detect,
+        durable=dict(config.durable),
     )
     state = disk.absolute(config.state)
     with suppress(OSError):  # `claim` says what is wrong

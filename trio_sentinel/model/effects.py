@@ -64,6 +64,25 @@ class TryOrders(Struct, frozen=True):
     link: ServerLink
 
 
+class ReadSettings(Struct, frozen=True):
+    """CONFIG GET for each name; each is answered by SettingHeard."""
+
+    audible: ClassVar[bool] = False
+    link: ServerLink
+    names: tuple[str, ...]
+
+
+class SetFence(Struct, frozen=True):
+    """CONFIG SET for each setting. A replica saves them. A master is told where it is to replicate from after a
+    restart, or else saves nothing: its file would make it restart as a master."""
+
+    audible: ClassVar[bool] = False
+    link: ServerLink
+    settings: tuple[tuple[str, str], ...]
+    saves: bool
+    restarts_from: Address | None = None
+
+
 class KillScript(Struct, frozen=True):
     """SCRIPT KILL to a server that is down and says BUSY."""
 
@@ -153,6 +172,8 @@ class Promote(Struct, frozen=True):
     """Whether the connections of clients stay. The old master connects already where it does not know FAILOVER, and
     until it has asked for the data, it counts as a client. Cut off then, it forgets its place in the history, and must
     copy everything."""
+    saves_role: bool = True
+    """False in durable mode, where a master restarts as a replica, until an election has compared the servers."""
 
 
 class Repoint(Struct, frozen=True):
@@ -200,6 +221,7 @@ class KillClients(Struct, frozen=True):
     keeps_clients: bool = False
     """As in Promote: then only the new role is saved. Writers wait until clients hear of the promotion, and would wait
     for the disk of the server as well."""
+    saves_role: bool = True
 
 
 # ---------------------------------------------------------------- audible: to clients, operators and the process
@@ -266,6 +288,8 @@ Effect: TypeAlias = (
     | PollInfo
     | TryLogin
     | TryOrders
+    | ReadSettings
+    | SetFence
     | KillScript
     | ResolveName
     | SaveConfig

@@ -556,6 +556,56 @@ class FailoverAborted(Struct, frozen=True, kw_only=True):
     at_ms: Millis
 
 
+class ServerDetached(Struct, frozen=True, kw_only=True):
+    """Durable mode: a server was told to stop replicating, so that its position no longer changes."""
+
+    durable: ClassVar[bool] = False
+    subject: Subject
+    address: Address
+    epoch: Epoch
+
+
+class PositionsFrozen(Struct, frozen=True, kw_only=True):
+    """Durable mode: enough servers are detached, and have reported their positions. ``subject`` is the master."""
+
+    durable: ClassVar[bool] = False
+    subject: Subject
+    servers: tuple[Address, ...]
+    at_ms: Millis
+
+
+class MasterReinstated(Struct, frozen=True, kw_only=True):
+    """Durable mode: the detached master has the best data itself. It is promoted under `epoch`, which ends the
+    failover."""
+
+    durable: ClassVar[bool] = True
+    subject: Subject
+    epoch: Epoch
+    retry_at_ms: Millis
+    """When I may stand again if it is still down."""
+
+
+class ServerAttached(Struct, frozen=True, kw_only=True):
+    """Durable mode: a server was told to replicate from the master of `epoch`, which is at `to`."""
+
+    durable: ClassVar[bool] = False
+    subject: Subject
+    address: Address
+    to: Address
+    epoch: Epoch
+
+
+class FenceSet(Struct, frozen=True, kw_only=True):
+    """Durable mode: a server was told to refuse writes with fewer than this many replicas."""
+
+    durable: ClassVar[bool] = False
+    subject: Subject
+    address: Address
+    replicas: int
+    restarts_detached: bool
+    """Whether a master's file is also changed, so that it restarts as a detached replica."""
+
+
 class ReplicaSelected(Struct, frozen=True, kw_only=True):
     """The best replica was chosen; ``not_chosen`` says of each other one why it was not."""
 
@@ -732,6 +782,11 @@ Event: TypeAlias = (
     | LeaderElected
     | SelectionBegun
     | FailoverAborted
+    | ServerDetached
+    | PositionsFrozen
+    | MasterReinstated
+    | ServerAttached
+    | FenceSet
     | ReplicaSelected
     | WritersPaused
     | MasterDemoted

@@ -32,7 +32,7 @@ from trio_sentinel.model.values import Epoch, Kind, Millis, Role
 
 ALLOWED_TRANSITIONS: dict[type[Phase], tuple[type[Phase], ...]] = {
     WaitingForVotes: (WaitingForVotes, SelectingReplica),
-    SelectingReplica: (SendingPromotion,),
+    SelectingReplica: (SelectingReplica, SendingPromotion),
     SendingPromotion: (SendingPromotion, WaitingForPromotion),
     WaitingForPromotion: (ReconfiguringReplicas,),
     ReconfiguringReplicas: (ReconfiguringReplicas, UpdatingConfig),
@@ -386,6 +386,16 @@ def _failover_aborted(state: SentinelState, event: e.FailoverAborted) -> None:
         master.attempt_at_ms = None  # what an operator ordered keeps nobody from replacing a dead master
 
 
+def _positions_frozen(state: SentinelState, event: e.PositionsFrozen) -> None:
+    _enter_phase(_master(state, event), SelectingReplica(event.servers), event.at_ms)
+
+
+def _master_reinstated(state: SentinelState, event: e.MasterReinstated) -> None:
+    master = _master(state, event)
+    master.failover, master.config_epoch, master.failed_attempts = None, event.epoch, 0
+    master.stand_at_ms = event.retry_at_ms if master.o_down else None
+
+
 def _replica_selected(state: SentinelState, event: e.ReplicaSelected) -> None:
     _enter_phase(_master(state, event), SendingPromotion(event.address), event.at_ms)
 
@@ -503,6 +513,11 @@ EVOLVE: dict[type[e.Event], Callable[[SentinelState, Any], None]] = {
     e.LeaderElected: _leader_elected,
     e.SelectionBegun: _nothing,
     e.FailoverAborted: _failover_aborted,
+    e.ServerDetached: _nothing,
+    e.PositionsFrozen: _positions_frozen,
+    e.MasterReinstated: _master_reinstated,
+    e.ServerAttached: _nothing,
+    e.FenceSet: _nothing,
     e.ReplicaSelected: _replica_selected,
     e.WritersPaused: _writers_paused,
     e.MasterDemoted: _master_demoted,

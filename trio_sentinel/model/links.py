@@ -129,6 +129,7 @@ def opened(s: Situation, heard: i.LinkOpened) -> tuple[str, ...] | None:
             observed.denied = tuple([error for error in observed.denied if is_login_error(error)])
             observed.writers_paused = observed.paused_at_offset = None
             observed.identified = False
+            observed.durability.begin_connection()
             observed.login_tried_at_ms, observed.next_login = s.now_ms, ""
             observed.orders_tried_at_ms = None
             names.begin_trial(s, observed)
@@ -193,6 +194,7 @@ def lost(s: Situation, heard: i.LinkLost) -> tuple[str, ...] | None:
     if not was_open:
         if isinstance(observed, ServerObservation) and heard.channel is Channel.COMMAND:
             crash.note_failed_attempt(s, observed, refused=heard.refused)
+            observed.durability.refuses_connections = heard.refused
             if observed.refused_since_ms is not None:
                 return (observed.master,)
         return NO_MASTERS if observed.address.host in s.observations.addresses else None

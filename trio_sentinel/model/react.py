@@ -10,6 +10,7 @@ from collections.abc import Callable, Iterator
 from typing import Any
 
 from trio_sentinel.model import events as e
+from trio_sentinel.model.durable import fence, marks
 from trio_sentinel.model.effects import (
     Announce,
     Crash,
@@ -18,8 +19,10 @@ from trio_sentinel.model.effects import (
     KillClients,
     PauseWriters,
     Promote,
+    ReadSettings,
     Repoint,
     RunReconfigScript,
+    SetFence,
     UnpauseWriters,
 )
 from trio_sentinel.model.identity import belonging
@@ -50,7 +53,7 @@ def _leader_elected(s: Situation, event: e.LeaderElected) -> Iterator[Effect]:
 def _promotion_sent(s: Situation, event: e.PromotionSent) -> Iterator[Effect]:
     master = _master(s, event)
     if event.handover_ms is None:
-        yield Promote(master.link(event.address), keeps_clients=event.caught_up)
+        yield Promote(master.link(event.address), keeps_clients=event.caught_up, saves_role=not s.confirmations(master))
     else:
         host = s.state.announced_host(event.address.host)
         yield HandOver(master.link(), host, event.address.port, event.handover_ms, at_once=event.caught_up)
@@ -84,13 +87,41 @@ def _promotion_published(s: Situation, event: e.PromotionPublished) -> Iterator[
     if failover.mode is FailoverMode.COORDINATED:
         yield KillClients(master.link())
         old = s.server(master).failover_state is None
-        yield KillClients(master.link(failover.promoted), keeps_clients=old)
-    elif belonging.is_ours(s.server(master)):
+        yield KillClients(master.link(failover.promoted), keeps_clients=old, saves_role=not s.confirmations(master))
+    elif belonging.is_ours(s.server(master)) and _may_demote(s, master, failover.promoted):
         # Nothing can stop the switch now, so the old master must not accept another write if it still runs: stock
         # lets it go on for eight seconds and more, and all these writes are lost. The order also closes the connections
         # of its clients, so that they ask for the master again.
         yield _repoint(s, master, master.address, failover.promoted)
     yield from _reconfig_script(s, master, "leader", master.address, failover.promoted)
+
+
+def _may_demote(s: Situation, master: Master, promoted: Address) -> bool:
+    """In durable mode an old master that answers has been attached with the other servers."""
+    if not s.confirmations(master):
+        return True
+    return s.server(master).durability.as_master and belonging.may_follow(s, master, master.address, promoted)
+
+
+def _server_detached(s: Situation, event: e.ServerDetached) -> Iterator[Effect]:
+    yield _repoint(s, _master(s, event), event.address, marks.mark(event.epoch))
+
+
+def _server_attached(s: Situation, event: e.ServerAttached) -> Iterator[Effect]:
+    yield _repoint(s, _master(s, event), event.address, event.to)
+
+
+def _master_reinstated(s: Situation, event: e.MasterReinstated) -> Iterator[Effect]:
+    yield Promote(_master(s, event).link(), saves_role=False)
+
+
+def _fence_set(s: Situation, event: e.FenceSet) -> Iterator[Effect]:
+    master, settings = _master(s, event), fence.settings(event.replicas)
+    known = s.server(master, event.address).durability
+    restarts_from = marks.mark(master.config_epoch) if event.restarts_detached else None
+    saves = known.has_config_file and not known.as_master
+    yield SetFence(master.link(event.address), tuple(settings.items()), saves, restarts_from)
+    yield ReadSettings(master.link(event.address), tuple(settings))
 
 
 def _reconfig_script(s: Situation, master: Master, role: str, old: Address, new: Address) -> Iterator[Effect]:
@@ -126,6 +157,10 @@ REACT: dict[type[e.Event], Callable[[Situation, Any], Iterator[Effect]]] = {
     e.LeaderElected: _leader_elected,
     e.WritersPaused: _writers_paused,
     e.FailoverAborted: _failover_aborted,
+    e.ServerDetached: _server_detached,
+    e.ServerAttached: _server_attached,
+    e.MasterReinstated: _master_reinstated,
+    e.FenceSet: _fence_set,
     e.MasterDemoted: _master_demoted,
     e.PromotionSent: _promotion_sent,
     e.PromotionPublished: _promotion_published,

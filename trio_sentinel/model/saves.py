@@ -26,6 +26,7 @@ from trio_sentinel.model.effects import (
     Effect,
     HandOver,
     PauseWriters,
+    Promote,
     Repoint,
     SaveConfig,
     SayHello,
@@ -132,6 +133,12 @@ class Saves:
                 isinstance(x, Repoint) or (isinstance(x, PauseWriters) and not x.everybody) for x in dropped
             ):
                 observed.take_back(observed.polling)
+
+    def drop_commands(self, link: ServerLink) -> None:
+        """A server has a new connection. In durable mode the commands that were decided over the last one must not be
+        sent: another sentinel may have closed it to change the server (``durable/marks.py``)."""
+        for _, effects in self.held:
+            effects[:] = [x for x in effects if not (isinstance(x, Promote | Repoint | HandOver) and x.link == link)]
 
     def hold_all(self, effects: tuple[Effect, ...]) -> tuple[Effect, ...]:
         """Of the first outcome of a new sentinel: only its save. All other effects wait for that, audible or not."""

@@ -13,6 +13,7 @@ from trio_sentinel.model.values import Address, Millis, RunId
 
 DEFAULT_DOWN_AFTER_MS = 30_000
 DEFAULT_FAILOVER_TIMEOUT_MS = 180_000
+MOST_CONFIRMATIONS: Final = 16
 CRASH_AFTER_S: Final = (0.05, 60)
 """In less time no connection is tried twice. A larger number is probably meant in milliseconds."""
 
@@ -98,6 +99,18 @@ class ExtraSettings(Struct, frozen=True, kw_only=True):
     that file. All of them reach ``SentinelState.extras`` together."""
 
     detect: Detect = Detect()
+    durable: dict[str, int] = {}
+    """The table ``[durable]``: name of a master -> how many replicas must confirm a write. ``"*"`` stands for all other
+    masters, and 0 turns durable mode off."""
+
+    def __post_init__(self) -> None:
+        for name, replicas in self.durable.items():
+            if not 0 <= replicas <= MOST_CONFIRMATIONS:
+                raise ValueError(f"'durable.{name}' must be 0 to {MOST_CONFIRMATIONS} replicas: {replicas}")
+
+    def confirmations(self, master: str) -> int:
+        """How many replicas must confirm a write to this master; 0 without durable mode."""
+        return self.durable.get(master, self.durable.get("*", 0)) if self.durable else 0
 
 
 class PeerRules(Struct, frozen=True, kw_only=True):

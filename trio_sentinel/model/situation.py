@@ -134,6 +134,10 @@ class Situation(Struct, eq=False):
         """What is observed of the server at `address`, by default of the master itself."""
         return self.observations.servers[master.name, master.address if address is None else address]
 
+    def confirmations(self, master: Master) -> int:
+        """How many replicas must confirm a write in durable mode (W); 0 without it."""
+        return self.state.extras.confirmations(master.name)
+
     def lineage(self, master: Master) -> Lineage:
         """The replication IDs and processes that were seen with `master`."""
         return self.observations.masters[master.name].lineage

@@ -75,7 +75,10 @@ class WaitingForVotes(Struct, frozen=True):
 
 
 class SelectingReplica(Struct, frozen=True):
-    """`select_slave`: elected; choosing whom to promote. Passed through at once."""
+    """`select_slave`: elected; choosing whom to promote. Passed through at once, except in durable mode."""
+
+    frozen: tuple[Address, ...] = ()
+    """Durable mode: the detached servers whose positions were read. The voters are asked again from then on."""
 
 
 class SendingPromotion(Struct, frozen=True):
@@ -132,6 +135,11 @@ class Failover(Struct, frozen=True, kw_only=True):
     phase: Phase
     phase_since_ms: Millis
     order: Switchover | None = None
+
+    @property
+    def is_switchover(self) -> bool:
+        """Whether the master works, and hands over."""
+        return self.mode is FailoverMode.COORDINATED
 
     @property
     def pauses_writers(self) -> bool:
@@ -388,6 +396,10 @@ class SentinelState(Struct, kw_only=True):
             master_host=self.named_host(master.address.host),
             master_port=master.address.port,
         )
+
+    def subject_of_server(self, master: Master, address: Address) -> Subject:
+        """`master` or one of its replicas as events name it."""
+        return self.subject_of_master(master) if address == master.address else self.subject_of_replica(master, address)
 
     def subject_of_peer(self, master: Master, run_id: RunId, address: Address) -> Subject:
         """Another sentinel of `master` as events name it."""

@@ -255,6 +255,11 @@ class InfoReading(Struct, frozen=True, kw_only=True):
     """The length of its append-only file (`aof_current_size`); None without one."""
     aof_rewriting: bool = False
     """Whether that file is about to be replaced, as after a full resynchronisation."""
+    master_silent_ms: Millis = 0
+    """Of a replica with a link: for how long it has received nothing (`master_last_io_seconds_ago`)."""
+    good_replicas: int | None = None
+    """How many replicas count for ``min-replicas-to-write``; None where that is not set."""
+    has_config_file: bool = True
     loaded_keys: int | None = None
     """How many keys it loaded from its last snapshot (`rdb_last_load_keys_loaded`, since Redis 7.0)."""
     changes: tuple[int, int] | None = None

@@ -10,6 +10,7 @@ from typing import Any
 
 from trio_sentinel.model import events as e
 from trio_sentinel.model import links
+from trio_sentinel.model.durable import fence
 from trio_sentinel.model.effects import (
     CloseLink,
     Effect,
@@ -393,6 +394,44 @@ def _master_demoted(s: Situation, event: e.MasterDemoted) -> Iterator[Effect]:
     return iter(())
 
 
+def _server_detached(s: Situation, event: e.ServerDetached) -> Iterator[Effect]:
+    expect_info(s, event.subject.master, event.address)
+    s.observations.servers[event.subject.master, event.address].durability.commanded_in = event.epoch
+    return iter(())
+
+
+def _server_attached(s: Situation, event: e.ServerAttached) -> Iterator[Effect]:
+    expect_info(s, event.subject.master, event.address)
+    observed = s.observations.servers[event.subject.master, event.address]
+    observed.durability.attached_in, observed.corrected_at_ms = event.epoch, s.now_ms
+    return iter(())
+
+
+def _master_reinstated(s: Situation, event: e.MasterReinstated | e.ConfigEpochAdopted) -> Iterator[Effect]:
+    """In durable mode a new epoch for the same address means that an election has compared the master with the rest."""
+    master = s.state.masters[event.subject.master]
+    if s.confirmations(master):
+        observed = s.server(master)
+        observed.restart, s.observations.masters[master.name].followed_at_ms = None, s.now_ms
+        make_hellos_due(s, master.name)
+        if isinstance(event, e.MasterReinstated):
+            expect_info(s, master.name, master.address)
+        else:
+            observed.identified = False  # its last INFO is from before the election
+            observed.polling.make_due()
+    return iter(())
+
+
+def _fence_set(s: Situation, event: e.FenceSet) -> Iterator[Effect]:
+    known = s.observations.servers[event.subject.master, event.address].durability
+    set_at_ms = known.settings_set_at_ms
+    again = set_at_ms is not None and known.seen_at_ms <= set_at_ms > s.now_ms - fence.DISPUTED_MS
+    known.changed_to = known.settings[fence.REQUIRED] if again and not known.settings_error else ""
+    known.settings_are_current, known.settings_set_at_ms, known.settings_asked_at_ms = False, s.now_ms, s.now_ms
+    known.settings_error = ""
+    return iter(())
+
+
 def _orders_changed(
     s: Situation, event: e.StandingOrderTaken | e.StandingOrderEnded | e.StandingOrderExpired
 ) -> Iterator[Effect]:
@@ -427,6 +466,11 @@ OBSERVATION_UPDATES: dict[type[e.Event], Callable[[Situation, Any], Iterator[Eff
     e.ReplicaConverted: _corrected,
     e.ReplicaRepointed: _corrected,
     e.WritersPaused: _writers_paused,
+    e.ServerDetached: _server_detached,
+    e.ServerAttached: _server_attached,
+    e.MasterReinstated: _master_reinstated,
+    e.ConfigEpochAdopted: _master_reinstated,
+    e.FenceSet: _fence_set,
     e.MasterDemoted: _master_demoted,
     e.PromotionSent: _ordered,
     e.ReconfSent: _ordered,

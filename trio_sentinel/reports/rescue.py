@@ -8,11 +8,13 @@ from trio_sentinel.model.data.ranking import rank
 from trio_sentinel.model.decide import rescue
 from trio_sentinel.model.diagnosis.explain import situation_at
 from trio_sentinel.model.diagnosis.members import shown
+from trio_sentinel.model.durable import choice
 from trio_sentinel.model.observations import Observations, lag_bytes
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master, SentinelState
 from trio_sentinel.model.values import Address, Millis
 from trio_sentinel.reports.switchover import SwitchoverReport
+from trio_sentinel.terminal import counted
 
 
 def plan_of_rescue(
@@ -39,12 +41,16 @@ def _steps(s: Situation, master: Master, best: Address) -> Iterator[str]:
     refused = rank(s, master).refused.get(best)
     why = "" if refused is None else f". Against it: {refused.text}"
     yield f"{name} becomes the master, with {keys} keys{why}"
+    if replicas := s.confirmations(master):
+        if (refusal := choice.expected(s, master).refusal) is not None:
+            yield f"This overrides durable mode. {refusal.text}"
+        yield f"It refuses writes until it has {counted(replicas, 'replica')}"
     lag, same = lag_bytes(s.server(master), observed), observed.replid in (s.server(master).replid, None)
     if lag is None or not same:
         yield "Nobody knows what is lost: the data of the last master cannot be compared"
     elif lag:
         yield f"Lost: at least the last {lag:,} bytes that the master had written"
-    else:
+    elif not replicas:
         yield "Nothing that is known is lost"
     for address in (master.address, *master.replicas):
         other = s.server(master, address)

@@ -105,6 +105,8 @@ class MasterReport(Struct, frozen=True, kw_only=True):
     """``ok``, ``sdown``, ``odown``, or ``failover`` while one runs."""
     quorum: int
     config_epoch: int = 0
+    durable: int = 0
+    """How many replicas must confirm a write in durable mode; 0 without it."""
     failover: FailoverReport
     replicas: tuple[ReplicaReport, ...] = ()
     sentinels: tuple[SentinelReport, ...] = ()
@@ -252,6 +254,7 @@ def report_of_master(
         state=views.status_of(master) if master.failover is None else "failover",
         quorum=master.settings.quorum,
         config_epoch=master.config_epoch,
+        durable=state.extras.confirmations(master.name),
         failover=FailoverReport(
             possible=not outlook.reasons,
             reasons=outlook.reasons,

@@ -90,6 +90,7 @@ class Deployment:
         failover_timeout_s: float = 10.0,
         latency_ms: tuple[int, int] = (0, 2),
         min_replicas_to_write: int = 0,
+        durable: int = 0,
         stock: Sequence[str | None] = (),
         name: str = "mymaster",
         seed: int = 0,
@@ -100,6 +101,7 @@ class Deployment:
             quorum: by default a majority of the sentinels.
             crash_after_s: ``crash_after`` of sentinel.toml: for how long a master must refuse connections to be down.
             latency_ms: the shortest and the longest time that a packet takes.
+            durable: how many replicas must confirm a write in durable mode; 0 turns it off.
             stock: a kind for each sentinel: ``None`` for ours, ``"redis 7"`` or ``"valkey 9"`` for a stock one.
             name: the name under which the sentinels watch the master.
             seed: chooses the delays, and the order of events where it is random.
@@ -118,10 +120,14 @@ class Deployment:
         self.cluster = Cluster(World(seed), latency_ms)
         """The simulated processes themselves, for what this class does not offer."""
         self.cluster.pings_a_second = PINGS_A_SECOND
-        self.cluster.extras = ExtraSettings(detect=Detect(crash_after=crash_after_s))
+        self.cluster.extras = ExtraSettings(
+            detect=Detect(crash_after=crash_after_s), durable={name: durable} if durable else {}
+        )
         master = self._add_server(1, None, min_replicas_to_write)
         for n in range(replicas):
             self._add_server(n + 2, master.address, min_replicas_to_write)
+        for server in self.cluster.servers.values():
+            server.wait_replicas = max(1, durable)
         self.settings = MasterSettings(
             quorum=sentinels // 2 + 1 if quorum is None else quorum,
             down_after_ms=round(down_after_s * 1000),

@@ -45,6 +45,10 @@ class Sample(OldFields):
     lost: int
     lost_on_return: int
     """How many of the lost writes were acknowledged after the repair had begun."""
+    lost_confirmed: int = 0
+    """How many of them WAIT had confirmed, for one replica or as many as durable mode requires."""
+    split_brain_ms: int = 0
+    """The longest time for which two masters accepted writes."""
     false_failover: bool
     """The master was replaced although nothing was wrong with it."""
     needs_operator: bool
@@ -76,6 +80,8 @@ class Trial:
     """Zones whose clients are cut off by the incident."""
     branch: int = 0
     """The replication history of the first master when the incident began."""
+    split_brain_ms: int = 0
+    _two_masters_ms: int = 0
 
     @property
     def master(self) -> FakeServer:
@@ -89,6 +95,12 @@ class Trial:
     def outside(self) -> list[Writer]:
         """The clients that the incident has not cut off."""
         return [writer for zone, writer in self.writers.items() if zone not in self.out]
+
+    def count_masters(self) -> None:
+        """Called every LOOK_MS."""
+        two = sum(server.accepts_writes for server in self.cluster.servers.values()) > 1
+        self._two_masters_ms = self._two_masters_ms + LOOK_MS if two else 0
+        self.split_brain_ms = max(self.split_brain_ms, self._two_masters_ms)
 
     def hosts(self, zone: int) -> list[str]:
         """The machines of a zone, with that of its client."""
@@ -133,7 +145,7 @@ def build(plan: Plan, seed: int) -> Trial:
     for n, zone in enumerate(plan.servers):
         host = f"10.{zone + 1}.0.{n + 1}"
         server = cluster.add_server(host, trial.master.address if n else None, master_name=plan.name)
-        server.min_replicas = plan.min_replicas
+        server.min_replicas, server.wait_replicas = plan.min_replicas, max(1, plan.durable)
         trial.zones[host] = zone
     for n, zone in enumerate(plan.sentinels):
         host = f"10.{zone + 1}.1.{n + 1}"
@@ -272,6 +284,8 @@ def sample(task: Task) -> Sample:
     for writer in writers:
         writer.longest_gap_ms = 0
     trial.branch = trial.master.branch
+    meter = trial.cluster.add_meter()
+    world.every(LOOK_MS, trial.count_masters)
     incident.begin(trial)
     began_ms = world.now_ms
     recovered_ms = _await_writes(trial, incident, began_ms)
@@ -293,6 +307,8 @@ def sample(task: Task) -> Sample:
         acknowledged=len(writes),
         lost=len(lost),
         lost_on_return=sum(1 for write in lost if write.at_ms >= repaired_ms),
+        lost_confirmed=sum(loss.confirmed for loss in meter.losses()),
+        split_brain_ms=trial.split_brain_ms,
         false_failover=incident.harmless and replaced,
         needs_operator=recovered_ms is None and not incident.harmless and not incident.planned,
     )
@@ -367,17 +383,22 @@ def recommendations(results: IncidentResults) -> Iterator[str]:
 
 
 def _about_lost_writes(results: IncidentResults) -> Iterator[str]:
+    is_fenced = results.plan.min_replicas or results.plan.durable
     every = [sample for samples in results.samples.values() for sample in samples]
     worst = max(every, key=lambda s: s.lost - s.lost_on_return, default=None)
     if worst is not None and worst.lost > worst.lost_on_return:
         title, count = INCIDENTS[worst.incident].title, worst.lost - worst.lost_on_return
         cut_off = worst.incident in ("cut off", "zone cut off")
-        reducible = cut_off and not results.plan.min_replicas
+        reducible = cut_off and not is_fenced
         advice = "; min-replicas-to-write reduces that, try --min-replicas 1" if reducible else ""
         yield f"{title}: up to {count} of {worst.acknowledged} acknowledged writes were lost{advice}"
     worst = max(every, key=lambda s: s.lost_on_return, default=None)
     if worst is not None and worst.lost_on_return:
-        advice = "" if results.plan.min_replicas else "; min-replicas-to-write helps too, try --min-replicas 1"
+        advice = (
+            ""
+            if results.plan.min_replicas or results.plan.durable
+            else "; min-replicas-to-write helps too, try --min-replicas 1"
+        )
         yield (
             f"{INCIDENTS[worst.incident].title}: up to {worst.lost_on_return} writes were lost after the repair, "
             "because a restarted sentinel reports the old master until another sentinel tells it of the new one; start "

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from attrs import field, frozen
+from attrs import evolve, field, frozen
+from msgspec.structs import replace
 
 from trio_sentinel.model.diagnosis.layout import Layout
 from trio_sentinel.model.diagnosis.layout import warnings as warnings
@@ -19,6 +20,15 @@ class Plan(Layout):
     name: str = "mymaster"
     extras: ExtraSettings = field(factory=ExtraSettings)
     """What the sentinels read in ``sentinel.toml``."""
+
+    @property
+    def durable(self) -> int:
+        """How many replicas must confirm a write in durable mode; 0 without it."""
+        return self.extras.confirmations(self.name)
+
+    def with_durable(self, replicas: int) -> Plan:
+        """The same deployment with another setting of durable mode."""
+        return evolve(self, extras=replace(self.extras, durable={self.name: replicas} if replicas else {}))
 
     def __attrs_post_init__(self) -> None:
         """Raises ValueError for a deployment that cannot exist."""

@@ -287,6 +287,11 @@ def _failover_aborted(event: e.FailoverAborted) -> Notifications:
     return (notification(WARNING, f"-failover-abort-{event.reason.value}", str(event.subject)),)
 
 
+def _fence_set(event: e.FenceSet) -> Notifications:
+    text = f"Durable mode: setting min-replicas-to-write {event.replicas} on {event.subject}"
+    return (log_line(NOTICE, f"{text}. It will restart as a detached replica" if event.restarts_detached else text),)
+
+
 def _reconf_timed_out(event: e.ReconfTimedOut) -> Notifications:
     late = notification(NOTICE, "-slave-reconf-sent-timeout", str(event.subject))
     return (late, notification(NOTICE, "+slave-reconf-sent", str(event.subject))) if event.repeated else (late,)
@@ -362,6 +367,11 @@ TABLE: Final[dict[type[e.Event], _Row]] = {
     e.SelectionBegun: _about_subject((WARNING, "+failover-state-select-slave")),
     e.FailoverAborted: _failover_aborted,
     e.ReplicaSelected: _about_subject((WARNING, "+selected-slave"), (NOTICE, "+failover-state-send-slaveof-noone")),
+    e.ServerDetached: _about_subject((NOTICE, "+detach")),
+    e.PositionsFrozen: _not_published,
+    e.MasterReinstated: _about_subject((WARNING, "+reinstate-master")),
+    e.ServerAttached: _about_subject((NOTICE, "+attach")),
+    e.FenceSet: _fence_set,
     e.WritersPaused: _not_published,
     e.MasterDemoted: _not_published,
     e.PromotionSent: _about_subject((NOTICE, "+failover-state-wait-promotion")),

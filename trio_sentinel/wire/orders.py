@@ -24,9 +24,11 @@ from trio_sentinel.model.effects import (
     PauseWriters,
     PollInfo,
     Promote,
+    ReadSettings,
     Repoint,
     SayHello,
     SendPing,
+    SetFence,
     TellOrders,
     UnpauseWriters,
 )
@@ -48,6 +50,7 @@ class Awaited(enum.Enum):
     INFO = "the reply to INFO"
     PAUSE = "the reply to CLIENT PAUSE"
     PROOF = "the reply to SENTINEL PROVE"
+    SETTING = "the reply to CONFIG GET or CONFIG SET"
     LOGIN = "the reply to a login over a connection that works"
 
 
@@ -170,13 +173,33 @@ def tell_orders(effect: TellOrders) -> Order:
     return Order(_publish(overrides.message(effect.sender, effect.orders, effect.left_ms)), (effect,))
 
 
-def promote(renamed: Renamed | None, *, keeps_clients: bool = False) -> Order:
+def promote(renamed: Renamed | None, *, keeps_clients: bool = False, saves_role: bool = True) -> Order:
     """Make the server a master, save that, and close the connections of its clients. INFO follows, to see the new role
     at once. With `keeps_clients`, `kill_clients` saves it later."""
     if keeps_clients:
         return _followed_by_info(renamed, (("SLAVEOF", "NO", "ONE"), ("INFO",)))
-    lines = (("MULTI",), ("SLAVEOF", "NO", "ONE"), ("CONFIG", "REWRITE"), *_KILL_CLIENTS, ("EXEC",), ("INFO",))
+    lines = (("MULTI",), ("SLAVEOF", "NO", "ONE"), *_saved(saves_role), *_KILL_CLIENTS, ("EXEC",), ("INFO",))
     return _followed_by_info(renamed, lines)
+
+
+def _saved(saves: bool) -> tuple[tuple[str, ...], ...]:
+    return (("CONFIG", "REWRITE"),) if saves else ()
+
+
+def read_settings(effect: ReadSettings, renamed: Renamed | None) -> Order:
+    """CONFIG GET, one name at a time: servers before Redis 7 accept no more."""
+    lines = [("CONFIG", "GET", name) for name in effect.names]
+    return Order(commands(renamed, *lines), (Awaited.SETTING,) * len(lines))
+
+
+def set_fence(effect: SetFence, renamed: Renamed | None) -> Order:
+    """CONFIG SET. To get ``replicaof`` into its file, a master is a replica for the length of one transaction. Its
+    replicas reconnect and continue where they were."""
+    lines = [*(("CONFIG", "SET", *setting) for setting in effect.settings), *_saved(effect.saves)]
+    if (source := effect.restarts_from) is not None:
+        lines += [("SLAVEOF", source.host, str(source.port)), *_saved(True), ("SLAVEOF", "NO", "ONE")]
+        lines = [("MULTI",), *lines, _KILL_CLIENTS[0], ("EXEC",)]
+    return Order(commands(renamed, *lines), (Awaited.SETTING,) * len(lines))
 
 
 def repoint(effect: Repoint, renamed: Renamed | None) -> Order:
@@ -227,11 +250,11 @@ def hand_over(effect: HandOver, renamed: Renamed | None) -> Order:
     return Order(commands(renamed, *lines), _NOTHING * len(lines))
 
 
-def kill_clients(renamed: Renamed | None, *, keeps_clients: bool = False) -> Order:
+def kill_clients(renamed: Renamed | None, *, keeps_clients: bool = False, saves_role: bool = True) -> Order:
     """After a handover: save the new role, close the connections of clients, and unpause the writers."""
     if keeps_clients:
-        return Order(commands(renamed, ("CONFIG", "REWRITE")), _NOTHING)
-    lines = (("MULTI",), ("CONFIG", "REWRITE"), *_KILL_CLIENTS, ("CLIENT", "UNPAUSE"), ("EXEC",))
+        return Order(commands(renamed, *_saved(saves_role)), _NOTHING * saves_role)
+    lines = (("MULTI",), *_saved(saves_role), *_KILL_CLIENTS, ("CLIENT", "UNPAUSE"), ("EXEC",))
     return Order(commands(renamed, *lines), _NOTHING * len(lines))
 
 
@@ -240,18 +263,28 @@ def kill_script(renamed: Renamed | None) -> Order:
     return Order(commands(renamed, ("SCRIPT", "KILL")), _NOTHING)
 
 
+def _options(effect: Promote | KillClients) -> dict[str, bool]:
+    return {"keeps_clients": effect.keeps_clients, "saves_role": effect.saves_role}
+
+
 ORDERS: Final[dict[type, Callable[[Any, str, Renamed | None], Order]]] = {
     SendPing: lambda effect, local_host, renamed: ping(renamed),
     PollInfo: lambda effect, local_host, renamed: info(renamed),
     SayHello: say_hello,
     AskPeer: lambda effect, local_host, renamed: ask(effect),
     TellOrders: lambda effect, local_host, renamed: tell_orders(effect),
-    Promote: lambda effect, local_host, renamed: promote(renamed, keeps_clients=effect.keeps_clients),
+    Promote: lambda effect, local_host, renamed: promote(
+        renamed, keeps_clients=effect.keeps_clients, saves_role=effect.saves_role
+    ),
     Repoint: lambda effect, local_host, renamed: repoint(effect, renamed),
     PauseWriters: lambda effect, local_host, renamed: pause_writers(effect, renamed),
     UnpauseWriters: lambda effect, local_host, renamed: unpause_writers(effect, renamed),
     HandOver: lambda effect, local_host, renamed: hand_over(effect, renamed),
-    KillClients: lambda effect, local_host, renamed: kill_clients(renamed, keeps_clients=effect.keeps_clients),
+    KillClients: lambda effect, local_host, renamed: kill_clients(
+        renamed, keeps_clients=effect.keeps_clients, saves_role=effect.saves_role
+    ),
+    ReadSettings: lambda effect, local_host, renamed: read_settings(effect, renamed),
+    SetFence: lambda effect, local_host, renamed: set_fence(effect, renamed),
     KillScript: lambda effect, local_host, renamed: kill_script(renamed),
 }
 """Effect -> order, for every effect that is sent over an open connection. `local_host` is the address of our end."""

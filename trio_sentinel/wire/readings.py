@@ -52,6 +52,7 @@ _CHANGES_KEY: Final = b"\r\nrdb_changes_since_last_save:"
 _PERSISTENCE_SECTION: Final = 4096  # bytes, at most
 _KEYSPACE: Final = b"# Keyspace\r\n"
 _RUN_ID_KEY: Final = b"run_id:"
+_NO_CONFIG_FILE: Final = b"\nconfig_file:\r"
 _RUN_ID_SIZE: Final = 40
 _UPTIME: Final = re.compile(rb"\nuptime_in_seconds:([0-9]{1,12})\r")
 
@@ -103,6 +104,7 @@ _OF_ALL: Final = frozenset(
         b"master_replid",
         b"master_replid2",
         b"second_repl_offset",
+        b"min_slaves_good_slaves",
     }
 )
 _OF_MASTERS: Final = _OF_ALL | {b"master_repl_offset"}
@@ -110,6 +112,7 @@ _OF_REPLICAS: Final = _OF_ALL | {
     b"master_host",
     b"master_port",
     b"master_link_status",
+    b"master_last_io_seconds_ago",
     b"slave_priority",
     b"slave_repl_offset",
     b"replica_announced",
@@ -150,6 +153,9 @@ def _reading(fields: dict[bytes, bytes], replicas: dict[Address, int], text: byt
         loading=None if persistence < 0 else text.startswith(b"1", persistence + len(_LOADING_KEY)),
         aof_bytes=aof_bytes,
         aof_rewriting=aof_bytes is not None and any(_persisted(text, persistence, key) for key in _REWRITE_KEYS),
+        master_silent_ms=max(0, _number(fields.get(b"master_last_io_seconds_ago")) or 0) * 1000,
+        good_replicas=_number(fields.get(b"min_slaves_good_slaves")),
+        has_config_file=text.find(_NO_CONFIG_FILE, 0, SERVER_SECTION) < 0,
         loaded_keys=_persisted(text, persistence, _LOADED_KEY),
         changes=None if saved is None or changes is None else (saved, changes),
     )
@@ -302,6 +308,15 @@ def opinion(reply: Reply) -> tuple[bool, RunId | None, Epoch] | None:
     if voted_for is None and leader != b"*":
         return None
     return down == 1, voted_for, epoch
+
+
+def setting(reply: Reply) -> tuple[str, str, str] | None:
+    """Read a reply to CONFIG: (name, value, error); None for one that says neither."""
+    if isinstance(reply, ErrorReply):
+        return None if reply.text.startswith(b"EXECABORT") else ("", "", ping_text(reply))
+    if isinstance(reply, list) and len(reply) == 2 and isinstance(reply[0], bytes) and isinstance(reply[1], bytes):
+        return _text(reply[0]), _text(reply[1]), ""
+    return None
 
 
 _DENIALS: Final = (

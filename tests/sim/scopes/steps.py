@@ -28,10 +28,12 @@ class Fate(enum.Enum):
     VERY_LATE = "400 ms late"
     LOST = "lost"
     """With its connection. A save cannot be lost; it fails."""
+    OVERTAKEN = "7 s late"
+    """Longer than voters wait for a leader in durable mode. Only there is it tried."""
     LAST = "the last one of its sender"
 
 
-DELAYS_MS: Final = {Fate.LATE: 40, Fate.VERY_LATE: 400}
+DELAYS_MS: Final = {Fate.LATE: 40, Fate.VERY_LATE: 400, Fate.OVERTAKEN: 7000}
 Fates = dict[int, Fate]
 
 
@@ -58,10 +60,12 @@ class SteppedNetwork(Network):
     """A network whose important messages are steps. Order within a connection is kept, as TCP does."""
 
     steps: Steps
+    durable: bool = False
+    """Then the commands that detach and attach are steps. The INFO of the master is not: it comes too often."""
 
     def send(self, connection: Connection, item: Any, *, back: bool = False) -> None:
         """See `Network`."""
-        word = _word(item)
+        word = _word(item, durable=self.durable)
         if word is not None:
             sender, receiver = (connection.far, connection.owner) if back else (connection.owner, connection.far)
             fate = self.steps.take(f"{word} {_name(sender)}>{_name(receiver)}", sender)
@@ -75,7 +79,7 @@ class SteppedNetwork(Network):
         super().send(connection, item, back=back)
 
 
-def _word(item: Any) -> str | None:
+def _word(item: Any, *, durable: bool) -> str | None:
     match item:
         case fx.AskPeer():
             return "question"
@@ -83,7 +87,9 @@ def _word(item: Any) -> str | None:
             return "answer"
         case fx.Promote():
             return "promotion"
-        case i.InfoHeard() if item.reading is not None and item.reading.role is Role.MASTER:
+        case fx.Repoint() if durable:
+            return "attach" if item.port else "detach"
+        case i.InfoHeard() if item.reading is not None and item.reading.role is Role.MASTER and not durable:
             return "role"
         case fx.SayHello() if item.hello.config_epoch > 0:
             return "hello"

@@ -8,6 +8,7 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
+from tests.unit.model import durable_situations
 from tests.unit.model.given import (
     DOWN_AFTER_MS,
     MASTER,
@@ -48,7 +49,7 @@ from trio_sentinel.reports.rescue import plan_of_rescue
 from trio_sentinel.reports.status import StatusReport, status
 from trio_sentinel.reports.switchover import plan_of
 
-SITUATIONS: dict[Code, tuple[str, Callable[[], Given]]] = {}
+SITUATIONS: dict[Code, tuple[str, Callable[[], Given]]] = {**durable_situations.SITUATIONS}
 """What the operator reads, with its place, and what has happened."""
 
 

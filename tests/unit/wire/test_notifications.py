@@ -229,6 +229,9 @@ CASES: list[tuple[e.Event, list[Line]]] = [
     (role(MASTER, Role.REPLICA), [(V, "-role-change", f"{MASTER_TEXT} new reported role is slave")]),
     (role(REPLICA, Role.REPLICA), [(V, "+role-change", f"{REPLICA_TEXT} new reported role is slave")]),
     (role(REPLICA, Role.MASTER), [(V, "-role-change", f"{REPLICA_TEXT} new reported role is master")]),
+    (e.ServerDetached(subject=REPLICA, address=TWO, epoch=1), [(N, "+detach", REPLICA_TEXT)]),
+    (e.ServerAttached(subject=REPLICA, address=TWO, to=TWO, epoch=1), [(N, "+attach", REPLICA_TEXT)]),
+    (e.MasterReinstated(subject=MASTER, epoch=1, retry_at_ms=0), [(W, "+reinstate-master", MASTER_TEXT)]),
     (e.ReplicaConverted(subject=REPLICA, address=TWO), [(N, "+convert-to-slave", REPLICA_TEXT)]),
     (e.ReplicaRepointed(subject=REPLICA, address=TWO), [(N, "+fix-slave-config", REPLICA_TEXT)]),
     (switched(None), SWITCH_LINES),  # type: ignore[list-item]
@@ -313,7 +316,15 @@ STOCK_CHANNELS = """
 """
 
 
-OWN_CHANNELS = {"+standing-order", "-standing-order", "+failover-held", "-failover-held"}
+OWN_CHANNELS = {
+    "+standing-order",
+    "-standing-order",
+    "+failover-held",
+    "-failover-held",
+    "+detach",
+    "+attach",
+    "+reinstate-master",
+}
 
 
 def test_the_cases_cover_every_event_name_that_is_no_script_or_link_line() -> None:

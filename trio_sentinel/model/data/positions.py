@@ -99,7 +99,7 @@ def _unreported_fork(s: Situation, master: Master, observed: ServerObservation, 
 
     - A running master changes its ID when it creates or frees its backlog. Its data stay the same.
     - A server that starts from an append-only file has what it had at its last INFO, and what the file has grown by.
-      A shorter file is an older one, or was rewritten: then nothing is known.
+      A shorter file is an older one, or was rewritten: then nothing is known. Durable mode takes only this lower bound.
     """
     before, (replid, offset) = observed.data, data.point
     if replid in master.ledger.replids or (before is not None and before.point.replid == replid):
@@ -112,11 +112,11 @@ def _unreported_fork(s: Situation, master: Master, observed: ServerObservation, 
         return None
     base = 0 if data.as_master else offset
     if before is None:  # this sentinel was restarted too. A master needs better proof than the ledger's lower bound
-        recorded = None if observed.is_master else _recorded_point(master, observed)
+        recorded = None if observed.is_master or s.confirmations(master) else _recorded_point(master, observed)
         return None if recorded is None else Fork(*recorded, base)
     if (grown := file_growth(before, data.aof_bytes)) is None:
         return None
-    if grown and observed.is_master:  # hellos are in the stream, and not in the file
+    if grown and observed.is_master and not s.confirmations(master):  # hellos are in the stream, and not in the file
         grown += hello_bytes(s, master, (observed.command.lost_at_ms or s.now_ms) - before.at_ms)
     return Fork(before.point.replid, before.point.offset + grown, base)
 

@@ -194,14 +194,22 @@ def has_the_only_data(s: Situation, master: Master) -> bool:
     return bool(replicas) and not leads and all(s.server(master, one.address).keys == 0 for one in replicas)
 
 
-def rank(s: Situation, master: Master, *, ordered: bool = False, rescue: bool = False, moved: bool = False) -> Ranking:
+def rank(
+    s: Situation,
+    master: Master,
+    *,
+    ordered: bool = False,
+    rescue: bool = False,
+    moved: bool = False,
+    down: bool | None = None,
+) -> Ranking:
     """Choose among the replicas of `master` as they are known now. `ordered`, `rescue`: an operator wants it. `moved`:
-    the master works, and hands over."""
+    the master works, and hands over. `down`: as if the master were down, or were not."""
     timeline = positions.timeline_of(s, master)
     refused: dict[Address, Reason] = {}
     ranks: dict[Address, Rank] = {}
     for replica in master.replicas.values():
-        if (reason := disqualified(s, master, replica, ordered=ordered, rescue=rescue)) is not None:
+        if (reason := disqualified(s, master, replica, ordered=ordered, down=down, rescue=rescue)) is not None:
             refused[replica.address] = reason
         else:
             key = _rank_of(s, master, replica, timeline)

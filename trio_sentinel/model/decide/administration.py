@@ -12,6 +12,8 @@ from msgspec.structs import replace
 
 from trio_sentinel.model.data.ranking import rank
 from trio_sentinel.model.diagnosis.refusals import Refusal
+from trio_sentinel.model.durable import choice
+from trio_sentinel.model.durable.membership import may_leave
 from trio_sentinel.model.events import (
     CrashPointsSet,
     Event,
@@ -22,6 +24,7 @@ from trio_sentinel.model.events import (
     MasterRemoved,
     MasterReset,
     PeerForgotten,
+    ReplicaFound,
     SettingChanged,
     TimingChanged,
 )
@@ -41,7 +44,7 @@ from trio_sentinel.model.settings import MasterSettings
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.snapshot import MasterSnapshot
 from trio_sentinel.model.state import FailoverMode, Master
-from trio_sentinel.model.values import MAX_EPOCH, Kind, Subject
+from trio_sentinel.model.values import MAX_EPOCH, Kind, Origin, Subject
 
 Verdict: TypeAlias = tuple[Event, ...] | Refusal
 Start = Callable[[Situation, Master, FailoverMode], Iterator[Event]]
@@ -96,11 +99,16 @@ def remove(s: Situation, asked: RemoveAsked, transfer_vote: Callable[[Situation,
 def reset(s: Situation, asked: ResetAsked) -> Verdict:
     """Forget the replicas and peers of some masters, and a running failover."""
     masters = [s.state.masters[name] for name in asked.names if name in s.state.masters]
+    return tuple(event for master in masters for event in _reset(s, master, asked.origin))
+
+
+def _reset(s: Situation, master: Master, origin: Origin) -> Iterator[Event]:
+    """In durable mode a replica stays while it may be the only one with a confirmed write."""
     keeps = s.state.peer_rules.required
-    return tuple(
-        MasterReset(subject=s.state.subject_of_master(m), at_ms=s.now_ms, keeps_peers=keeps, origin=asked.origin)
-        for m in masters
-    )
+    yield MasterReset(subject=s.state.subject_of_master(master), at_ms=s.now_ms, keeps_peers=keeps, origin=origin)
+    for address in master.replicas:
+        if not may_leave(s, master, address):
+            yield ReplicaFound(subject=s.state.subject_of_replica(master, address), address=address, at_ms=s.now_ms)
 
 
 def forget(s: Situation, asked: ForgetAsked) -> Verdict:
@@ -185,7 +193,10 @@ def failover(s: Situation, asked: FailoverAsked, start: Start) -> Verdict:
         return Refusal.NO_MORE_EPOCHS
     if rank(s, master, ordered=not asked.coordinated).best is None:
         return Refusal.NO_GOOD_REPLICA
+    if s.confirmations(master) and master.s_down and choice.expected(s, master).address is None:
+        return Refusal.NO_GOOD_REPLICA
     if s.state.disk_failing:
         return Refusal.NOT_SAVED
-    events = start(s, master, FailoverMode.COORDINATED if asked.coordinated else FailoverMode.FORCED)
+    coordinated = asked.coordinated or (s.confirmations(master) > 0 and not master.s_down)
+    events = start(s, master, FailoverMode.COORDINATED if coordinated else FailoverMode.FORCED)
     return tuple([replace(one, origin=asked.origin) if isinstance(one, FailoverStarted) else one for one in events])

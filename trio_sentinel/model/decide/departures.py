@@ -25,6 +25,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from typing import Final, Generic, NamedTuple, TypeVar
 
+from trio_sentinel.model.durable.membership import may_leave
 from trio_sentinel.model.events import Event, PeerForgotten, ReplicaForgotten
 from trio_sentinel.model.identity.belonging import is_ours
 from trio_sentinel.model.observations import NEVER_MS, LinkObservation, ServerObservation
@@ -79,7 +80,7 @@ def check(s: Situation, master: Master) -> Iterator[Event]:
     if s.now_ms - _first_down_ms(master) < REPLACED_MS or not _is_whole(s, master):
         return
     for address, heir, at_ms in replicas(s, master):
-        if s.now_ms >= at_ms:
+        if s.now_ms >= at_ms and may_leave(s, master, address):
             subject = s.state.subject_of_replica(master, address)
             yield ReplicaForgotten(subject=subject, address=address, successor=heir, why=_why(heir))
     forgotten_at_ms = s.observations.masters[master.name].peer_forgotten_at_ms
@@ -100,7 +101,7 @@ def obey(s: Situation, master: Master) -> Iterator[Event]:
     for known, what in [*forgotten(s, master.name)]:
         why = f"an operator wants it, {known.order.origin}"
         match _named(s, master, what):
-            case Replica() as replica if replica.s_down:
+            case Replica() as replica if replica.s_down and may_leave(s, master, replica.address):
                 subject = s.state.subject_of_replica(master, replica.address)
                 yield ReplicaForgotten(subject=subject, address=replica.address, why=why)
             case Peer() as peer if peer.s_down:

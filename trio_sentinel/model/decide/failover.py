@@ -12,6 +12,7 @@ from msgspec.structs import replace
 
 from trio_sentinel.model.data import restarts
 from trio_sentinel.model.data.ranking import SOON_BYTES, Ranking, awaited, has_the_only_data, is_ready_soon, rank
+from trio_sentinel.model.durable import fence, membership
 from trio_sentinel.model.events import (
     Abort,
     ConfigEpochAdopted,
@@ -55,6 +56,8 @@ FRESH_INFO_WAIT_MS = 300
 PROMOTION_MS = 5000
 """A replica that was told to become the master of a dead one, and does not say so after this time, hangs or refuses:
 another one is tried. If it is promoted late all the same, it is told to follow the other one."""
+ATTACH_MS = 2000
+"""How long a promoted replica may take to get its W replicas in durable mode, before it is published without them."""
 LOST_MS = 2000
 """A candidate that answers nothing for longer is taken for dead."""
 HANDOVER_MIN_MS = 1000
@@ -155,6 +158,8 @@ def _was_lost_just_now(s: Situation, master: Master, replica: Replica) -> bool:
 
 
 def _select(s: Situation, master: Master, failover: Failover, phase: SelectingReplica) -> Iterator[Event]:
+    if s.confirmations(master) and not failover.is_switchover:
+        return  # ``durable.py`` chooses
     waited = s.now_ms - failover.phase_since_ms >= FRESH_INFO_WAIT_MS
     if not waited and any(awaited_info(s, master, failover)):
         return
@@ -466,6 +471,8 @@ def _defers_until_ms(s: Situation, master: Master, failover: Failover) -> Millis
 def awaited_replicas(s: Situation, master: Master, promoted: Address) -> Iterator[Address]:
     """The replicas that must still follow the promoted one before the failover ends."""
     for replica in _others(s, master, promoted):
+        if s.confirmations(master) and not membership.may_attach(s, master, replica.address, promoted):
+            continue  # it is attached later, or after another election
         if not (replica.s_down or replica.reconf in (Reconf.DONE, Reconf.SENT_AGAIN)):
             yield replica.address
 
@@ -583,6 +590,7 @@ def hear_info(s: Situation, master: Master, replica: Replica, reading: InfoReadi
     phase = failover.phase
     if isinstance(phase, WaitingForPromotion):
         promoted = phase.candidate == replica.address and reading.role is Role.MASTER
+        promoted = promoted and not _awaits_replicas(s, master, replica)
         if promoted and not belonging.was_exchanged(s, master, replica.address, failover.phase_since_ms):
             yield PromotionSeen(
                 subject=s.state.subject_of_replica(master, replica.address),
@@ -592,6 +600,18 @@ def hear_info(s: Situation, master: Master, replica: Replica, reading: InfoReadi
             )
     elif isinstance(phase, ReconfiguringReplicas) and reading.role is Role.REPLICA:
         yield from _follow_progress(s, master, replica, phase.promoted)
+
+
+def _awaits_replicas(s: Situation, master: Master, promoted: Replica) -> bool:
+    """In durable mode clients get the new address when it accepts writes, unless that takes a full resynchronisation or
+    a server that is away."""
+    replicas = s.confirmations(master)
+    if not replicas or fence.is_writable(s, master, s.server(master, promoted.address)):
+        return False
+    others = (one for one in membership.members(master) if one != promoted.address)
+    wait_ms = min(ATTACH_MS, master.settings.failover_timeout_ms // 2)
+    coming = sum(belonging.is_ours(s.server(master, one)) for one in others)
+    return coming >= replicas and s.now_ms - promoted.role_since_ms < wait_ms
 
 
 def _follow_progress(s: Situation, master: Master, replica: Replica, promoted: Address) -> Iterator[Event]:

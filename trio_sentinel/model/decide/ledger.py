@@ -6,6 +6,7 @@ from collections.abc import Iterator
 
 from trio_sentinel.model.data import positions, restarts
 from trio_sentinel.model.data.ledger import Point, ancestry
+from trio_sentinel.model.durable import fence
 from trio_sentinel.model.events import Event, HistoryFound, InSyncChanged
 from trio_sentinel.model.identity import belonging
 from trio_sentinel.model.observations import NEVER_SYNCED_MS, ServerObservation
@@ -20,6 +21,8 @@ def hear_info(s: Situation, master: Master, observed: ServerObservation, reading
     running, at_master = master.failover, s.server(master)
     if observed.data is None or observed.replid is None or observed.loading or not belonging.is_ours(observed):
         return
+    if s.confirmations(master) and master.ledger.entries and not fence.is_writable(s, master, observed):
+        return  # in durable mode an entry shows that a master has had W replicas (``durable/choice.py``)
     if running is not None and running.promoted is not None:
         if isinstance(running.phase, ReconfiguringReplicas) and running.promoted == observed.address:
             if observed.data.as_master and not belonging.was_exchanged(

@@ -9,6 +9,7 @@ from msgspec.structs import replace
 from trio_sentinel.model import crash
 from trio_sentinel.model.data import positions, restarts
 from trio_sentinel.model.diagnosis.reasons import Code, because, length
+from trio_sentinel.model.durable import choice
 from trio_sentinel.model.events import CameBack, Event, WentDown
 from trio_sentinel.model.observations import NEVER_MS, LinkObservation, ServerObservation, is_login_error
 from trio_sentinel.model.situation import Situation
@@ -79,6 +80,8 @@ def doubts(s: Situation, master: Master) -> Iterator[tuple[Code, Millis, Millis]
         yield Code.MASTER_IS_REPLICA, master.role_since_ms, wrong_role_ms
     if observed.restart is not None and restarts.successor(s, master) is not None:
         yield Code.MASTER_LOST_DATA, observed.restart.seen_at_ms, 0
+    if s.confirmations(master) and (at_ms := choice.unsettled_at_ms(s, master)) < NEVER_MS:
+        yield Code.UNSETTLED, at_ms, 0
     if observed.loading and (since_ms := restarts.loading_since_ms(s, master)) is not None:
         yield Code.LOADING, since_ms, master.settings.down_after_ms
     if master.rebooting_since_ms is not None:
@@ -110,6 +113,8 @@ def _why_down(s: Situation, master: Master) -> str:
         return f"it answers with an error: {complaint}"
     if Code.FOREIGN_MASTER in found:
         return f"another server is at its address: {s.server(master).foreign}"
+    if Code.UNSETTLED in found:
+        return "it has restarted, or a failover has left servers detached"
     if Code.MASTER_IS_REPLICA in found:
         return "it says that it is a replica"
     if Code.MASTER_LOST_DATA in found:

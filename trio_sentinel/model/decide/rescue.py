@@ -13,6 +13,7 @@ from trio_sentinel.model.data.ranking import has_the_only_data, rank
 from trio_sentinel.model.diagnosis.reasons import Code, Reason, because, noted
 from trio_sentinel.model.diagnosis.refusals import Refusal, Refused
 from trio_sentinel.model.diagnosis.wording import Note
+from trio_sentinel.model.durable import choice
 from trio_sentinel.model.events import Event
 from trio_sentinel.model.inputs import SwitchoverAsked
 from trio_sentinel.model.situation import Situation
@@ -47,8 +48,13 @@ def best(s: Situation, master: Master) -> Address | None:
 
 def is_needed(s: Situation, master: Master) -> bool:
     """Whether there is no master, and the sentinels may choose none, and a person could."""
-    found = master.s_down and rank(s, master).best is None and best(s, master) is not None
+    found = master.s_down and not _can_choose(s, master) and best(s, master) is not None
     return found and not has_the_only_data(s, master)
+
+
+def _can_choose(s: Situation, master: Master) -> bool:
+    """Whether the sentinels need no operator."""
+    return (choice.expected(s, master).address if s.confirmations(master) else rank(s, master).best) is not None
 
 
 def are_all_replicas(s: Situation, master: Master) -> bool:
@@ -69,7 +75,7 @@ def in_the_way(s: Situation, master: Master) -> Iterator[Reason]:
         yield because(Code.FAILOVER_RUNNING)
     if not master.s_down:
         yield because(Code.NOT_DOWN_YET if master.role is Role.REPLICA else Code.NOT_NEEDED, master=master.name)
-    elif rank(s, master).best is not None:
+    elif _can_choose(s, master):
         yield because(Code.CAN_CHOOSE, master=master.name)
     elif has_the_only_data(s, master):
         yield because(Code.ONLY_DATA, address=master.address, master=master.name)

@@ -8,7 +8,7 @@ from msgspec.structs import replace
 
 from trio_sentinel.model.data.ranking import Ranking, awaited, has_the_only_data
 from trio_sentinel.model.decide import agreement, rescue
-from trio_sentinel.model.diagnosis import advice, votes
+from trio_sentinel.model.diagnosis import advice, durability, votes
 from trio_sentinel.model.diagnosis.members import shown
 from trio_sentinel.model.diagnosis.problems import locked_out
 from trio_sentinel.model.diagnosis.reasons import (
@@ -42,7 +42,9 @@ def in_the_way(s: Situation, master: Master, ranking: Ranking, quorum: QuorumVie
         reason = rescue.no_replica(master)
         unusable = [one for one in advice.announced_badly(s, master) if one.run_id is None]
         yield advice.correct_address(reason, unusable[0]) if unusable else reason
-    elif ranking.best is None:
+    elif s.confirmations(master) and (refusal := durability.refusal(s, master)) is not None:
+        yield refusal
+    elif ranking.best is None and not (s.confirmations(master) and master.s_down):
         yield _no_good_replica(s, master, ranking)
     may_begin = quorum.quorum_reached and quorum.majority_reached and ranking.best is not None
     yield from _too_early(s, master, may_begin=may_begin)
@@ -72,7 +74,7 @@ def _too_early(s: Situation, master: Master, *, may_begin: bool) -> Iterator[Rea
     down_after_ms = min(down_after_ms, s.state.extras.detect.crash_after_ms or down_after_ms)
     begins_ms = s.now_ms if master.s_down else s.now_ms + down_after_ms
     for code, until_ms in agreement.blockers(s, master):
-        if code is Code.DISK or until_ms <= begins_ms:  # the disk is reported as a problem of this sentinel
+        if code in (Code.DISK, Code.MISSING_REPLICA) or until_ms <= begins_ms:  # these two are reported above
             continue
         left = length(until_ms - s.now_ms)
         if code is Code.PAUSED:

@@ -10,8 +10,8 @@ from trio_sentinel.model.decide.topology import MAX_PEERS
 from trio_sentinel.model.diagnosis.hosts import fault_of
 from trio_sentinel.model.diagnosis.quorum import Fit, fit, majority
 from trio_sentinel.model.diagnosis.wording import Caution
-from trio_sentinel.model.settings import GlobalSettings
-from trio_sentinel.model.snapshot import MasterSnapshot
+from trio_sentinel.model.settings import ExtraSettings, GlobalSettings
+from trio_sentinel.model.snapshot import MasterSnapshot, Snapshot
 from trio_sentinel.model.values import is_ip
 
 LEAST_DOWN_AFTER_MS: Final = 100
@@ -34,6 +34,17 @@ def about_master(master: MasterSnapshot, resolve: Callable[[str], str | None], *
     if times:
         yield from _times(master)
     yield from _address(master, resolve)
+
+
+def about_durable_mode(snapshot: Snapshot, extras: ExtraSettings) -> Iterator[str]:
+    """Where the table ``[durable]`` has no effect, or would stop writes. A new file lists no replicas yet."""
+    for name in sorted(extras.durable.keys() - {"*", *(master.name for master in snapshot.masters)}):
+        yield Caution.DURABLE_UNKNOWN(master=name)
+    for master in snapshot.masters:
+        needed, known = extras.confirmations(master.name), len(master.replicas)
+        if 0 < known <= needed:
+            caution = Caution.DURABLE_NO_SPARE if known == needed else Caution.DURABLE_TOO_FEW
+            yield caution(master=master.name, needed=needed, known=known)
 
 
 def _quorum(master: MasterSnapshot) -> Iterator[str]:

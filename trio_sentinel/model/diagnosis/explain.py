@@ -9,9 +9,10 @@ from msgspec import Struct
 from trio_sentinel.model import views
 from trio_sentinel.model.data.ranking import rank
 from trio_sentinel.model.decide import departures, liveness
-from trio_sentinel.model.diagnosis import blockers, master_health, progress, votes
+from trio_sentinel.model.diagnosis import blockers, durability, master_health, progress, votes
 from trio_sentinel.model.diagnosis.members import ReplicaOutlook, of_peer, of_replica
 from trio_sentinel.model.diagnosis.reasons import NO_VOTES, Code, Reason, can_vote
+from trio_sentinel.model.durable import choice
 from trio_sentinel.model.observations import Observations
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import FailoverMode, Master, SentinelState
@@ -79,11 +80,19 @@ def outlook(state: SentinelState, observations: Observations, master: Master, no
             *master_health.problems(s, master, quorum),
         ),
         awaits=None if master.failover is None else progress.awaited(s, master, master.failover),
-        successor=(master.failover and master.failover.promoted) or ranking.best,
+        successor=(master.failover and master.failover.promoted) or _successor(s, master, ranking.best),
         led_elsewhere=led_elsewhere,
         replicas={one.address: of_replica(s, master, one, ranking, leaving) for one in master.replicas.values()},
         sentinels={run_id: tuple(of_peer(s, master, peer, quorum, leaving)) for run_id, peer in master.peers.items()},
     )
+
+
+def _successor(s: Situation, master: Master, best: Address | None) -> Address | None:
+    if not s.confirmations(master):
+        return best
+    if master.s_down:
+        return choice.expected(s, master).address
+    return best if durability.refusal(s, master) is None else None
 
 
 def down_ms(state: SentinelState, observations: Observations, master: Master, now_ms: Millis) -> Millis | None:

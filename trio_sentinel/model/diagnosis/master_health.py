@@ -8,7 +8,7 @@ from msgspec.structs import replace
 
 from trio_sentinel.model.data import positions
 from trio_sentinel.model.decide import conflicts, liveness
-from trio_sentinel.model.diagnosis import advice, votes
+from trio_sentinel.model.diagnosis import advice, durability, votes
 from trio_sentinel.model.diagnosis.members import RECENT_MS, is_elsewhere, shown, unresolved
 from trio_sentinel.model.diagnosis.problems import refusals
 from trio_sentinel.model.diagnosis.reasons import (
@@ -29,12 +29,15 @@ from trio_sentinel.model.state import (
 from trio_sentinel.model.values import Address, Millis, Role, is_loopback
 from trio_sentinel.model.views import QuorumView
 
+_FOLLOWS_FROM = {Code.MASTER_SILENT: Code.MASTER_GONE, Code.MASTER_IS_REPLICA: Code.UNSETTLED}
+
 
 def problems(s: Situation, master: Master, found: QuorumView) -> Iterator[Reason]:
     """The problems of the master itself come first."""
     yield from _of_master(s, master)
     for replica in master.replicas.values() if master.failover is None else ():
         yield from _takes_writes(s, master, replica)
+    yield from durability.problems(s, master)
     yield from _stuck_leaders(s, master)
     yield from _of_addresses(s, master)
     yield from votes.no_spare(s, master, found)
@@ -45,8 +48,8 @@ def _of_master(s: Situation, master: Master) -> Iterator[Reason]:
     doubts = [*liveness.doubts(s, master)]
     codes = {code for code, _, _ in doubts}
     for code, since_ms, limit_ms in doubts:
-        if (Code.MASTER_GONE in codes and code is Code.MASTER_SILENT) or code is Code.LOADING:
-            continue  # it follows from the other one, or is reported below
+        if _FOLLOWS_FROM.get(code) in codes or code is Code.LOADING:
+            continue  # loading is reported below
         quiet_ms = (2 if observed.command.open else 1) * s.state.timing.ping_period_ms
         if code in (Code.MASTER_GONE, Code.MASTER_LOST_DATA) or s.now_ms - since_ms > quiet_ms:
             yield _doubt(s, master, code, s.now_ms - since_ms, limit_ms)

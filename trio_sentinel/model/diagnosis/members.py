@@ -21,6 +21,7 @@ from trio_sentinel.model.diagnosis.reasons import (
     with_error,
 )
 from trio_sentinel.model.diagnosis.wording import Note
+from trio_sentinel.model.durable import marks
 from trio_sentinel.model.identity import trust
 from trio_sentinel.model.observations import MOVES_KEPT, NEVER_SYNCED_MS, Opinion
 from trio_sentinel.model.situation import Situation
@@ -123,7 +124,9 @@ def _of_replication(s: Situation, master: Master, replica: Replica) -> Iterator[
         return
     if observed.loading or s.server(master).loading:
         return  # before that is done there is no link
-    if positions.follows_another(s, master, observed):
+    if marks.is_detached(observed):
+        yield because(Code.DETACHED)
+    elif positions.follows_another(s, master, observed):
         yield because(Code.FOLLOWS_ANOTHER, leader=observed.leader)
     elif not observed.master_link_up:
         for_ms = observed.master_link_down_ms

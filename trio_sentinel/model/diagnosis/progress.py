@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from trio_sentinel.model.decide import agreement, failover
+from trio_sentinel.model.diagnosis import durability
 from trio_sentinel.model.diagnosis.members import shown
 from trio_sentinel.model.diagnosis.reasons import (
     Code,
@@ -31,6 +32,8 @@ def awaited(s: Situation, master: Master, running: Failover) -> Reason | None:
             votes = agreement.votes_for_me(s, master, running)
             row = Code.AWAITS_VOTES if vote_saved else Code.AWAITS_SAVE
             return because(row, votes=votes, needed=master.votes_needed, since=since, epoch=running.epoch)
+        case SelectingReplica(frozen) if s.confirmations(master) and not running.is_switchover:
+            return durability.awaited(s, master, frozen)
         case SelectingReplica():
             missing = [shown(s.state, address) for address in failover.awaited_info(s, master, running)]
             return because(Code.AWAITS_INFO, replicas=listed(missing)) if missing else None

@@ -293,11 +293,55 @@ class Code(enum.Enum):
     LESS_DATA = ("less-data",
         "Its replication offset is {offset}, and that of the chosen one {best}",
         "Nothing to do: the replica with the newest data is chosen")
+    LACKS_CONFIRMED = ("less-data/confirmed", "It may lack confirmed writes")
     EMPTY = ("less-data/empty", "It has no data: its first copy is not complete")
     NO_RUN_ID = ("no-run-id", "Its run id is not known yet", "Nothing to do: its first INFO is still missing")
     HIGHER_RUN_ID = ("higher-run-id",
         "It is as good as the chosen one, whose run id comes first in the alphabet",
         "Nothing to do: both are equally good")
+
+    # ---- Durable mode
+    MISSING_REPLICA = ("missing-replica",
+        "Confirmed writes may be only on {servers}: {needed} servers with intact data must answer, and {count} can",
+        "Start or reconnect {servers}. To fail over now and accept data loss: trio-sentinel rescue {master}")
+    DIVERGED = ("diverged",
+        "The data of {servers} has diverged or cannot be compared, and each may have confirmed writes",
+        "Back up each of them. Then, to continue with the most advanced one: trio-sentinel rescue {master}")
+    UNPROMOTABLE = ("unpromotable",
+        "Only {servers} is known to have every confirmed write, and it may not be promoted",
+        "See why with trio-sentinel explain {master}. To override replica-priority 0: trio-sentinel rescue {master}")
+    UNSETTLED = ("unsettled",
+        "The master has restarted, or a failover has left servers detached",
+        "An election compares all servers and chooses the master. No action is needed")
+    NOT_WRITABLE = ("not-writable",
+        "The master refuses writes: it has {count} of the {needed} replicas that durable mode requires",
+        "Start or reconnect a replica. To accept unconfirmed writes meanwhile: trio-sentinel pause {master}, then "
+        "CONFIG SET min-replicas-to-write 0 on the master")
+    NO_SPARE_REPLICA = ("no-spare-replica",
+        "The master has only as many replicas as durable mode requires ({needed}). Losing any server stops writes",
+        "Add a replica, or repair one that is down")
+    NO_FENCE = ("no-fence",
+        "The sentinels cannot fence {address}, so a split brain is possible: {error}",
+        "On that server: ACL SETUSER {user} +config|get +config|set +config|rewrite, then ACL SAVE or CONFIG REWRITE")
+    FENCE_NOT_SAVED = ("no-fence/file",
+        "{address} cannot save its fence, so a restart can lose confirmed writes: {error}",
+        "Make its configuration file and that directory writable, and allow CONFIG REWRITE")
+    FENCE_DISPUTED = ("no-fence/changed",
+        "Something keeps setting min-replicas-to-write to {value} on {address}, and this sentinel requires {needed}",
+        "Give all sentinels the same [durable] table, and remove the setting from your configuration management")
+    NO_CONFIG_FILE = ("no-config-file",
+        "No configuration file at {servers}: a master that restarts there is not fenced, and can lose confirmed writes",
+        "Start each server with a writable configuration file")
+    NOT_DURABLE = ("not-durable",
+        "Not in durable mode: {sentinels}. As the leader of a failover, such a sentinel can lose confirmed writes",
+        "Run trio-sentinel on each sentinel host, with the same [durable] table in sentinel.toml")
+    DETACHED = ("detached",
+        "It was detached for a failover, and replicates nothing", "The sentinels attach it when a master is chosen")
+    AWAITS_DETACH = ("awaits-detach",
+        "The servers are being detached, so that their positions can be compared",
+        "This takes milliseconds. If it lasts, check the network and the sentinels' logs")
+    AWAITS_FENCE = ("awaits-fence",
+        "The old master may accept writes for another {left}", "No action is needed: the promotion follows then")
 
     # ---- Why an operator need not help
     NOT_NEEDED = ("not-needed", "The master answers", "See: trio-sentinel explain {master}")
@@ -600,6 +644,12 @@ class Caution(_Words):
     QUORUM_ABOVE_KNOWN = (
         "{master}: a quorum of {quorum} is not reached, because only {known} sentinels are known, this one included; "
         "set it to {majority}, or start more sentinels")
+    DURABLE_UNKNOWN = "durable mode is set for {master}, but no master of that name is monitored"
+    DURABLE_TOO_FEW = (
+        "{master}: durable mode requires {needed} replicas and only {known} are known, so the master refuses writes; "
+        "add replicas, or lower the number")
+    DURABLE_NO_SPARE = (
+        "{master}: durable mode requires all {known} known replicas, so losing any server stops writes; add a replica")
     SECONDS_MEANT = "{master}: {setting} is {ms} milliseconds; {meant} was probably meant"
     PORT_ZERO = "{master}: port 0 is never connected to"
     NAME_UNRESOLVED = "{master}: the name {host} has no address now; the sentinel will ask for it again"

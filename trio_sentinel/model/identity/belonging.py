@@ -21,6 +21,7 @@ from __future__ import annotations
 
 from trio_sentinel.model.data import positions
 from trio_sentinel.model.diagnosis.reasons import IT, Code, Reason, because, length
+from trio_sentinel.model.durable import marks, membership
 from trio_sentinel.model.inputs import HelloHeard
 from trio_sentinel.model.observations import Claim, Lineage, ServerObservation
 from trio_sentinel.model.situation import Situation
@@ -44,7 +45,8 @@ MAX_NAMED = 3
 def may_follow(s: Situation, master: Master, server: Address, to: Address) -> bool:
     """Whether the server at `server` can be ordered to follow the one at `to`, which may delete its data: both must be
     ours, by what they said on their present connections."""
-    return all(is_ours(s.server(master, address)) for address in (server, to))
+    ours = all(is_ours(s.server(master, address)) for address in (server, to))
+    return ours and (not s.confirmations(master) or membership.may_attach(s, master, server, to))
 
 
 def is_ours(observed: ServerObservation) -> bool:
@@ -256,7 +258,8 @@ def _leader(reading: InfoReading) -> Address:
 
 
 def _follows_ours(s: Situation, master: Master, reading: InfoReading) -> bool:
-    return any(s.state.same_address(_leader(reading), address) for address in (master.address, *master.replicas))
+    leader = _leader(reading)
+    return marks.is_mark(leader) or any(s.state.same_address(leader, one) for one in (master.address, *master.replicas))
 
 
 def _unknown_replicas(s: Situation, master: Master, reading: InfoReading) -> list[Address]:

@@ -10,6 +10,7 @@ from trio_sentinel.model.decide import (
     failover,
     topology,
 )
+from trio_sentinel.model.durable import fence, membership
 from trio_sentinel.model.effects import (
     Effect,
     TryLogin,
@@ -121,16 +122,18 @@ def _info_due_ms(s: Situation, master: Master, observed: ServerObservation) -> M
 def _info_period_ms(s: Situation, master: Master, observed: ServerObservation) -> Millis:
     info_period_ms = s.state.timing.info_period_ms
     if observed.is_master and not _hands_over(master):
-        well = master.role is Role.MASTER and observed.identified
+        well = master.role is Role.MASTER and observed.identified and not s.confirmations(master)
         return info_period_ms if well else min(FAST_INFO_MS, info_period_ms)
     eager_since_ms = _eager_since_ms(s, master, observed)
     if eager_since_ms is not None:
         assert observed.info_at_ms is not None
-        least_ms = PAUSED_INFO_MS if _hands_over(master) else EAGER_INFO_MS
+        least_ms = PAUSED_INFO_MS if _hands_over(master) or s.confirmations(master) else EAGER_INFO_MS
         return min(max((observed.info_at_ms - eager_since_ms) // 10, least_ms), FAST_INFO_MS)
     if master.o_down or master.s_down or master.failover is not None or observed.master_link_down_ms != 0:
         return min(FAST_INFO_MS, info_period_ms)
     if (restart := s.server(master).restart) is not None and s.now_ms - restart.seen_at_ms <= WAIT_MS:
+        return min(FAST_INFO_MS, info_period_ms)
+    if s.confirmations(master) and membership.needs_fresh_info(observed):
         return min(FAST_INFO_MS, info_period_ms)
     replica = None if observed.is_master else master.replicas[observed.address]
     if replica is not None and replica.role is Role.MASTER and not s.same_server(replica, master):
@@ -188,6 +191,10 @@ def answered(s: Situation, heard: i.InfoHeard) -> tuple[str, ...] | None:
     observed.info_at_ms = s.now_ms
     _note_link(s, master, observed, reading)
     _note_restart(s, observed, reading)
+    durable = s.confirmations(master) > 0
+    if durable:
+        membership.note_process(s, master, observed, reading)
+        fence.note_info(s, observed, reading)
     if reading.loading is not None:
         observed.set_loading(reading.loading, s.now_ms)
     belonging.note_info(s, master, observed, reading)
@@ -200,6 +207,9 @@ def answered(s: Situation, heard: i.InfoHeard) -> tuple[str, ...] | None:
     _note_replication(s, observed, reading)
     if not observed.loading:  # a server that loads its file has no replication ID yet
         _note_data(s, master, observed, reading)
+    if durable:
+        membership.note_data(s, master, observed)
+        return (master.name,)  # a server may have to be attached, or an election be needed
     at_master = s.server(master)
     if at_master.restart is not None or at_master.loading:
         return (master.name,)  # this server may have to replace it

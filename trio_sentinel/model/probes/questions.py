@@ -18,6 +18,7 @@ from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import (
     FailoverMode,
     Master,
+    SelectingReplica,
     WaitingForVotes,
 )
 from trio_sentinel.model.values import (
@@ -35,11 +36,17 @@ def _asking(s: Situation, master: Master) -> bool:
         if not running.phase.vote_saved:
             return False
         return master.s_down or running.mode is not FailoverMode.AUTOMATIC
-    return master.s_down
+    return master.s_down or _confirms(master)
 
 
-def _matter(master: Master) -> tuple[Millis | None, int | None]:
-    return master.s_down_since_ms, None if master.failover is None else master.failover.epoch
+def _confirms(master: Master) -> bool:
+    """Whether a leader in durable mode asks its voters again (``decide/durable.py``)."""
+    running = master.failover
+    return running is not None and isinstance(running.phase, SelectingReplica) and bool(running.phase.frozen)
+
+
+def _matter(master: Master) -> tuple[Millis | None, int | None, bool]:
+    return master.s_down_since_ms, None if master.failover is None else master.failover.epoch, _confirms(master)
 
 
 def _ask_due_ms(s: Situation, master: Master, opinion: Opinion) -> Millis:
@@ -97,4 +104,7 @@ def answered(s: Situation, heard: i.OpinionHeard) -> tuple[str, ...] | None:
         if heard.leader is not None:
             opinion.voted_for = heard.leader
             opinion.vote_epoch = heard.leader_epoch
+        asked_about = opinion.asked_about
+        if heard.leader == s.state.my_id and asked_about is not None and asked_about[1:] == (heard.leader_epoch, True):
+            opinion.confirmed = heard.leader_epoch
     return (heard.master,)

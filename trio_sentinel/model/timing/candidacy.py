@@ -18,6 +18,7 @@ from typing import Final
 
 from trio_sentinel.model.data.ranking import disqualified, has_the_only_data
 from trio_sentinel.model.diagnosis.reasons import Code
+from trio_sentinel.model.durable import choice
 from trio_sentinel.model.observations import NEVER_MS
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Failover, FailoverMode, Master, WaitingForVotes
@@ -150,6 +151,8 @@ def silence_due(s: Situation, master: Master) -> Iterator[Millis]:
 def sees_a_successor(s: Situation, master: Master) -> bool:
     """Whether there is a replica that I could promote, or a master that must be one again. How fresh an INFO is does
     not matter at first: a leader asks for the newest one."""
+    if s.confirmations(master):
+        return choice.blocker(s, master) is None
     just_fell = s.now_ms - (master.s_down_since_ms or s.now_ms) <= INFO_MS
     for replica in master.replicas.values():
         reason = disqualified(s, master, replica)

@@ -21,6 +21,7 @@ from trio_sentinel.model import links
 from trio_sentinel.model.decide import (
     agreement,
     departures,
+    durable,
     failover,
     liveness,
     switchover,
@@ -37,7 +38,7 @@ from trio_sentinel.model.observations import (
     ServerObservation,
     Timer,
 )
-from trio_sentinel.model.probes import hellos, info, overrides, ping, questions
+from trio_sentinel.model.probes import fence, hellos, info, overrides, ping, questions
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import (
     Master,
@@ -140,7 +141,7 @@ def _run_master_timer(s: Situation, timer: MasterTimer) -> Millis:
     master = s.state.masters[timer.master]
     timer.rules_due_ms = NEVER_MS
     if s.state.tilt_since_ms is None:
-        for due in (liveness.due, agreement.due, failover.due, departures.due, switchover.due):
+        for due in (liveness.due, agreement.due, durable.due, failover.due, departures.due, switchover.due):
             timer.rules_due_ms = min(timer.rules_due_ms, *due(s, master), NEVER_MS)
     return timer.rules_due_ms
 
@@ -176,6 +177,8 @@ def _run_server_timer(s: Situation, observed: ServerObservation, effects: list[E
         look_ms = min(look_ms, ping.send(s, observed, down_after_ms, effects))
     elif observed.command.open and observed.pending < links.PENDING_LIMIT:
         poll_ms = info.poll(s, master, observed, effects)
+        if s.confirmations(master):
+            poll_ms = min(poll_ms, fence.ask(s, observed, effects))
         hello_ms = hellos.server_due_ms(s, master, observed)
         covered_ms = hellos.covers_ms(s, master, observed) if hello_ms <= s.now_ms else 0
         with_info = observed.polling.sent_at_ms == s.now_ms and _was_long_ago(s, observed.last_ping_at_ms)

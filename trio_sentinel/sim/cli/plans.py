@@ -4,10 +4,13 @@ from __future__ import annotations
 
 import argparse
 import glob
+import json
 import statistics
 from collections import Counter
 from collections.abc import Callable
 from pathlib import Path
+
+from attrs import evolve
 
 from trio_sentinel.errors import StartupError
 from trio_sentinel.model.diagnosis.layout import warnings
@@ -17,7 +20,7 @@ from trio_sentinel.model.values import is_ip
 from trio_sentinel.sim import incidents
 from trio_sentinel.sim.cli.arguments import INTERRUPTED
 from trio_sentinel.sim.cli.screen import Screen
-from trio_sentinel.sim.incidents import INCIDENTS, IncidentResults, Sample
+from trio_sentinel.sim.incidents import INCIDENTS, IncidentResults, Sample, Task
 from trio_sentinel.sim.plan import Plan, distribute, parse_zones
 from trio_sentinel.sim.search.pool import in_parallel
 from trio_sentinel.terminal import counted
@@ -30,6 +33,8 @@ LONGEST_MS = 6 * 3_600_000
 """The longest virtual time of a run. It takes some ten minutes."""
 OWN_SETTINGS = "sentinel.toml"
 """Beside the configuration."""
+COMPARED = ("dies", "power", "cut off", "zone power", "zone cut off")
+MODES_HEADER = ("", "no writes", "2 masters", "lost", "confirmed")
 NEVER = "never"
 NEVER_MS = 10**12
 """Takes the place of the time when there was no failover."""
@@ -52,7 +57,7 @@ def try_deployment(args: argparse.Namespace, screen: Screen) -> int:
             "--replicas and --sentinels."
         )
     screen.title("Warnings")
-    found = list(warnings(plan))
+    found = list(warnings(evolve(plan, min_replicas=plan.durable or plan.min_replicas)))
     for warning in found:
         screen.warn(warning)
     if not found:
@@ -84,7 +89,44 @@ def _simulate(plan: Plan, args: argparse.Namespace, screen: Screen) -> int:
         screen.warn(f"{reason} after {results.count:,} of {counted(total, 'run')}")
     if results.count:
         show_results(results, screen)
+    if results.count == total and len(plan.servers) > 1:
+        try:
+            _compare_modes(results, args, screen)
+        except KeyboardInterrupt:
+            interrupted = True
     return INTERRUPTED if interrupted else 0
+
+
+def _compare_modes(results: IncidentResults, args: argparse.Namespace, screen: Screen) -> None:
+    """Repeat the incidents in which the master fails, with durable mode if it is off, and without it otherwise."""
+    plan = results.plan
+    other = IncidentResults(plan.with_durable(0 if plan.durable else 1))
+    names = [name for name in results.samples if name in COMPARED]
+    tasks = [Task(other.plan, name, one.seed) for name in names for one in results.samples[name]]
+    default, durable = (other, results) if plan.durable else (results, other)
+    screen.title(f"Default mode and durable mode (WAIT {durable.plan.durable})")
+    for sample in in_parallel(incidents.sample, iter(tasks), args.jobs, seconds=args.seconds):
+        other.add(sample)
+        screen.progress(other.count, len(tasks), INCIDENTS[sample.incident].title)
+    rows = []
+    for name in (name for name in names if name in other.samples):
+        rows += [(INCIDENTS[name].title, "", "", "", "")]
+        rows += [_mode_row("  default", default.samples[name]), _mode_row("  durable", durable.samples[name])]
+    screen.table(MODES_HEADER, rows)
+    screen.say("")
+    screen.note("Figures: maximum of the runs. Confirmed: lost writes for which WAIT had returned.")
+    if not plan.durable:
+        screen.note(f"To enable durable mode, add this to {OWN_SETTINGS}: durable = {{ {json.dumps(plan.name)} = 1 }}")
+
+
+def _mode_row(mode: str, samples: list[Sample]) -> tuple[str, str, str, str, str]:
+    return (
+        mode,
+        _seconds(max(NEVER_MS if one.needs_operator else one.unavailable_ms for one in samples)),
+        _seconds(max(one.split_brain_ms for one in samples)),
+        str(max(one.lost for one in samples)),
+        str(max(one.lost_confirmed for one in samples)),
+    )
 
 
 # ---------------------------------------------------------------- the deployment
@@ -170,6 +212,7 @@ def _show_plan(plan: Plan, screen: Screen) -> None:
         ("quorum", f"{settings.quorum}; a leader needs {plan.votes_needed} of {counted(len(plan.sentinels), 'vote')}"),
         ("down-after-milliseconds", f"{settings.down_after_ms}"),
         *(() if crash_after is None else [("crash_after", f"{crash_after:g} s")]),
+        *([("durable", f"{counted(plan.durable, 'replica')} must confirm a write")] if plan.durable else ()),
         ("failover-timeout", f"{settings.failover_timeout_ms}"),
         ("parallel-syncs", f"{settings.parallel_syncs}"),
     ]

@@ -219,6 +219,11 @@ EVENT_TEXTS: dict[type[e.Event], Callable[[Names, Any], str]] = {
         f"data loss on {names.server(Address(event.subject.host, event.subject.port))}: {event.loss.verdict}"
     ),
     e.RoleReported: lambda names, event: f"{names.server(event.address)} reports role {event.role.name.lower()}",
+    e.ServerDetached: lambda names, event: f"detaches {names.server(event.address)}",
+    e.PositionsFrozen: lambda names, event: f"has read {', '.join(map(names.server, event.servers))}",
+    e.MasterReinstated: lambda names, event: f"REINSTATES the master, epoch {event.epoch}",
+    e.ServerAttached: lambda names, event: f"attaches {names.server(event.address)} to {names.server(event.to)}",
+    e.FenceSet: lambda names, event: f"fences {names.server(event.address)}",
     e.ReplicaConverted: lambda names, event: f"makes {names.server(event.address)} a replica",
     e.ReplicaRepointed: lambda names, event: f"corrects the master of {names.server(event.address)}",
     e.MasterSwitched: lambda names, event: (

@@ -350,7 +350,8 @@ class Cluster:
     def is_migrating(self, name: str) -> bool:
         """Whether the first master of `name` still replicates from a service outside the deployment."""
         first = next(self.servers[address] for address, home in self.master_names.items() if home == name)
-        return first.up and first.master is not None and self.master_names.get(first.master) not in self.settings
+        source = first.master if first.up and first.master is not None and first.master.port else None  # 0: detached
+        return source is not None and self.master_names.get(source) not in self.settings
 
     def switches(self) -> int:
         """How many failovers were completed."""

@@ -103,6 +103,12 @@ class Node:
     """The connection to its master. The link is up when the answer to PSYNC has arrived."""
     feeds: dict[Address, Feed] = Factory(dict)
     """The connections to its replicas."""
+    heard_at_ms: dict[Address, int] = Factory(dict)
+    """When it last had an acknowledgement from each replica. It does not notice a close that a cut has taken."""
+    unconfirmed: list[Write] = Factory(list)
+    """The writes for which a client's WAIT has not returned yet ..."""
+    wait_replicas: int = 1
+    """... and how many replicas that asks for."""
     syncing: bool = False
     """Whether the master is sending a full copy."""
     resync_ms: tuple[int, int] = (0, 0)
@@ -154,6 +160,11 @@ class Node:
     def starting(self) -> bool:
         """Whether it still loads its file after a start."""
         return self.load is not None and self.load.at_start
+
+    @property
+    def has_position(self) -> bool:
+        """Whether its replication ID and offset tell which data it has."""
+        return self.disk.mode is not Persistence.AOF or self.stream.has_backlog
 
     @property
     def replid(self) -> str:
@@ -235,11 +246,25 @@ class Node:
         loading_ms = self.world.random.randint(*replica.resync_ms) // LOADING_SHARE
         return Start(self.data, stream.replid, stream.offset, full=True, loading_ms=loading_ms)
 
+    def hear_acknowledgement(self, replica: Node) -> None:
+        """A replica reports its offset. A write counts as confirmed as soon as enough replicas have it, even if their
+        reports or the reply to WAIT would be lost: that is more than any client can know."""
+        if self.runs and self.network.reaches(replica.address.host, self.address.host):
+            self.heard_at_ms[replica.address] = self.world.now_ms
+        while self.unconfirmed and self._holders(self.unconfirmed[0]) >= self.wait_replicas:
+            write = self.unconfirmed.pop(0)
+            if self.network.meter is not None:
+                self.network.meter.confirmed(write)
+
+    def _holders(self, write: Write) -> int:
+        return sum(feed.replica.link_up and feed.replica.has(write) for feed in self.feeds.values())
+
     def _dismiss_replicas(self) -> None:
         """Close the links to all replicas. They will connect again."""
         for feed in self.feeds.values():
             feed.end()
         self.feeds.clear()
+        self.heard_at_ms.clear()
 
     def _master_cron(self) -> None:
         now_ms = self.world.now_ms
@@ -272,6 +297,7 @@ class Node:
         if master == self.master:
             return
         self.lose_link()  # one that was lost before keeps its time
+        self.unconfirmed.clear()
         if master is None:
             self.never_linked, self._backlog_used_at_ms = True, self.world.now_ms
             self.data = self.data.forked(self._new_branch())
@@ -328,6 +354,13 @@ class Node:
         else:
             self.lose_link()
             self.plan_sync()
+        self._acknowledge()
+
+    def _acknowledge(self) -> None:
+        feed = self.feed
+        if feed is not None and self.link_up and feed.life == feed.source.life:
+            if feed.source.feeds.get(self.address) is feed:
+                feed.source.hear_acknowledgement(self)
 
     @metered(Change.SYNC)
     def _begin(self, start: Start) -> None:
@@ -354,6 +387,7 @@ class Node:
     def _link_comes_up(self) -> None:
         self.link_up, self.never_linked, self.syncing = True, False, False
         self.linked_at_ms = self.world.now_ms
+        self._acknowledge()
 
     @property
     def reads_nothing(self) -> bool:
@@ -370,6 +404,7 @@ class Node:
                 self.lose_link()
             else:
                 self.master_seen_at_ms = self.world.now_ms
+                self._acknowledge()
         elif self.world.now_ms - self.master_seen_at_ms > self.repl_timeout_ms:
             self.lose_link()
 
@@ -462,6 +497,8 @@ class Node:
         for feed in self.feeds.values():
             feed.source_dies(quietly=with_host)
         self.feeds.clear()
+        self.heard_at_ms.clear()
+        self.unconfirmed.clear()
         if self.feed is not None:
             self.feed.close()
 

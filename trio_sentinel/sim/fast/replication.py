@@ -90,6 +90,10 @@ class Feed:
         self._on_its_way.clear()
         if self.source.feeds.get(self.replica.address) is self:
             del self.source.feeds[self.replica.address]
+            if self.replica.host_up and self.source.network.reaches(
+                self.replica.address.host, self.source.address.host
+            ):
+                self.source.heard_at_ms.pop(self.replica.address, None)
 
     def end(self) -> None:
         """The source closes the connection."""

@@ -682,6 +682,8 @@ EFFECT_HANDLERS: dict[type[fx.Effect], Callable[[SimSentinel, Any], None]] = {  
     fx.PollInfo: SimSentinel._send,
     fx.TryLogin: SimSentinel._ignore,
     fx.TryOrders: SimSentinel._try_orders,
+    fx.ReadSettings: SimSentinel._send,
+    fx.SetFence: SimSentinel._send,
     fx.KillScript: SimSentinel._send,
     fx.ResolveName: SimSentinel._resolve_name,
     fx.SaveConfig: SimSentinel._save,

@@ -4,7 +4,7 @@ instead of bytes. Its data, replication and files are in `node.py`.
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from typing import Any
 
 from attrs import Factory, define, frozen
@@ -25,8 +25,8 @@ __all__ = ["Condition", "Copy", "FakeServer", "Left", "Write"]
 HANDOVER_STEP_MS = 5
 LATE_SHARE, LATE_MS = 0.2, (1, 50)
 """How often clients of an old server come before the order to become a replica, and by how much."""
-MAX_LAG_MS = 10_000
-"""``min-replicas-max-lag``, by default."""
+LAG_NOTICED_MS = 2000
+"""A master counts whole seconds once a second, so it may notice this late that ``min-replicas-max-lag`` is over."""
 
 
 @frozen
@@ -55,6 +55,10 @@ class FakeServer(Node):
     """When the last CLIENT PAUSE of a sentinel arrived. None after UNPAUSE."""
     min_replicas: int = 0
     """``min-replicas-to-write``: with fewer connected replicas no write is accepted."""
+    max_lag_s: int = 10
+    """``min-replicas-max-lag``"""
+    saved_settings: dict[str, str] | None = None
+    """The `settings` in its configuration file, if CONFIG SET has changed any."""
     guests: tuple[Address, ...] = ()
     """Replicas that strangers have announced: a master lists them like its own."""
     refuses_orders: bool = False
@@ -94,6 +98,35 @@ class FakeServer(Node):
         """Whether a client that reaches it can write now."""
         return self.runs and self.master is None and self.condition is Condition.WELL and not self.paused
 
+    @property
+    def accepts_writes(self) -> bool:
+        """Whether it is writable, and has the replicas that ``min-replicas-to-write`` requires."""
+        return self.writable and (not self.min_replicas or self.good_replicas() >= self.min_replicas)
+
+    # ------------------------------------------------------------ CONFIG
+
+    @property
+    def settings(self) -> dict[str, str]:
+        """What CONFIG GET knows."""
+        return {
+            "min-replicas-to-write": str(self.min_replicas),
+            "min-replicas-max-lag": str(self.max_lag_s),
+            "repl-ping-replica-period": str(self.ping_ms // 1000),
+        }
+
+    def configure(self, changes: Mapping[str, str]) -> None:
+        """CONFIG SET."""
+        if self.saved_settings is None:
+            self.saved_settings = self.settings
+        self.min_replicas, self.max_lag_s, ping_s = map(int, {**self.settings, **changes}.values())
+        self.ping_ms = 1000 * ping_s
+
+    def rewrite_config(self) -> None:
+        """CONFIG REWRITE."""
+        self.configured_master = self.master
+        if self.saved_settings is not None:
+            self.saved_settings = self.settings
+
     # ------------------------------------------------------------ commands of sentinels
 
     def take(self, connection: Connection, item: Any) -> Delivery:
@@ -128,6 +161,10 @@ class FakeServer(Node):
             assert isinstance(link, ServerLink)
             refused = ("NOPERM No permissions to run the 'slaveof' command",) if self.refuses_orders else ()
             self.network.send(connection, i.OrdersTried(link, refused), back=True)
+        elif kind is fx.ReadSettings:
+            assert isinstance(link, ServerLink)
+            for name in item.names if self.obeys else ():
+                self.network.send(connection, i.SettingHeard(link, name, self.settings[name]), back=True)
         elif kind is fx.KillScript:
             self.condition = Condition.WELL if self.condition is Condition.BUSY else self.condition
         elif self.condition in (Condition.WELL, Condition.STALE) and not self.refuses_orders:
@@ -154,6 +191,9 @@ class FakeServer(Node):
             if not self.old:
                 self.hand_over(Address(item.host, item.port), item.timeout_ms, forced=item.at_once)
             return
+        if isinstance(item, fx.SetFence):
+            self._set_fence(connection, item)
+            return
         if isinstance(item, fx.UnpauseWriters):
             if item.abort_handover:
                 self.end_handover()
@@ -168,17 +208,33 @@ class FakeServer(Node):
             if self.handing_over:
                 return
             self.obey_replicaof(Address(item.host, item.port) if isinstance(item, fx.Repoint) else None)
-        elif item.keeps_clients:
-            return
-        elif not self.old:
-            self.pause(0)
+        if isinstance(item, fx.Repoint) or item.saves_role:
+            self.rewrite_config()
+        if isinstance(item, fx.KillClients):
+            if item.keeps_clients:
+                return
+            if not self.old:
+                self.pause(0)
         self.kill_clients(caller=connection)
+
+    def _set_fence(self, connection: Connection, item: fx.SetFence) -> None:
+        self.configure(dict(item.settings))
+        if item.saves:
+            self.rewrite_config()
+        if item.restarts_from is not None and not self.handing_over:
+            self.obey_replicaof(item.restarts_from)
+            self.rewrite_config()
+            self.obey_replicaof(None)
+            self.kill_clients(caller=connection)
 
     @metered(Change.COMMAND)
     def obey_replicaof(self, master: Address | None) -> None:
-        """`follow` on the command of a sentinel."""
+        """`follow` on the command of a sentinel. In durable mode, that does not imply CONFIG REWRITE."""
         self._report_command("REPLICAOF")
+        configured = self.configured_master
         self.follow(master)
+        if self.saved_settings is not None:
+            self.configured_master = configured
 
     def _report_command(self, command: str) -> None:
         if self.network.meter is not None:
@@ -217,17 +273,18 @@ class FakeServer(Node):
 
     def write(self) -> Write | None:
         """Accept a write of a client, or return None. Replicas get it after the delay of the network."""
-        if not self.writable or (self.min_replicas and self._connected_replicas() < self.min_replicas):
+        if not self.accepts_writes:
             return None
         write = self._apply_write()
+        self.unconfirmed.append(write)
         if self.network.meter is not None:
             self.network.meter.accepted(self, write)
         return write
 
-    def _connected_replicas(self) -> int:
-        """How many replicas sent something within ``min-replicas-max-lag``."""
-        fresh_ms = self.world.now_ms - MAX_LAG_MS
-        return sum(1 for other in self.replicas() if other.link_up and other.master_seen_at_ms >= fresh_ms)
+    def good_replicas(self) -> int:
+        """How many replicas it has heard within ``min-replicas-max-lag``, by the latest that it can notice."""
+        fresh_ms = self.world.now_ms - 1000 * self.max_lag_s - LAG_NOTICED_MS
+        return sum(heard_at_ms > fresh_ms for heard_at_ms in self.heard_at_ms.values())
 
     def has_all(self, left: Left) -> bool:
         """Whether this server has what another one had written when it handed over."""
@@ -287,6 +344,8 @@ class FakeServer(Node):
     def restart(self, run_id: str, *, empty: bool = False, loading_ms: int = 0, unsaved: int = 0) -> None:
         """See `Node.restart`."""
         self.paused_until_ms, self._shown = 0, None
+        if self.saved_settings is not None:
+            self.configure(self.saved_settings)
         super().restart(run_id, empty=empty, loading_ms=loading_ms, unsaved=unsaved)
 
     def thaw(self) -> None:

@@ -58,6 +58,8 @@ def _replication(reading: InfoReading, offset: int, *, syncing: bool) -> Iterato
     yield f"connected_slaves:{len(reading.replicas)}"
     for number, replica in enumerate(reading.replicas):
         yield f"slave{number}:ip={replica.host},port={replica.port},state=online,offset={offset},lag=0"
+    if reading.good_replicas is not None:
+        yield f"min_slaves_good_slaves:{reading.good_replicas}"
     if reading.failover_state is not None:  # servers before Redis 6.2 have no such line
         yield f"master_failover_state:{reading.failover_state}"
 
@@ -75,7 +77,7 @@ def _of_replica(reading: InfoReading, *, syncing: bool) -> Iterator[str]:
     yield f"master_host:{reading.master_host}"
     yield f"master_port:{reading.master_port}"
     yield f"master_link_status:{'up' if up else 'down'}"
-    yield f"master_last_io_seconds_ago:{0 if up else -1}"
+    yield f"master_last_io_seconds_ago:{reading.master_silent_ms // 1000 if up else -1}"
     yield f"master_sync_in_progress:{int(syncing)}"
     yield f"slave_read_repl_offset:{reading.repl_offset}"
     yield f"slave_repl_offset:{reading.repl_offset}"

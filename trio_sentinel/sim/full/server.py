@@ -328,7 +328,13 @@ def _config(client: ClientConnection, argv: Argv) -> Reply:
     if len(argv) == 1:
         return error("ERR wrong number of arguments for 'config' command")
     if argv[1].lower() == b"rewrite":
-        client.server.configured_master = client.server.master
+        client.server.rewrite_config()
+        return OK
+    name = decode(argv[2]) if len(argv) > 2 else ""
+    if argv[1].lower() == b"get" and name in client.server.settings:
+        return array([bulk(argv[2]), bulk(client.server.settings[name].encode())])
+    if argv[1].lower() == b"set" and name in client.server.settings:
+        client.server.configure({name: decode(argv[3])})
         return OK
     return error("ERR unknown subcommand. Try CONFIG HELP.")
 

@@ -67,6 +67,10 @@ class Loss(OldFields):
     """The final master."""
     verdict: Verdict | None = None
     """The class of the loss and its cause. The simulator always sets it."""
+    confirmed: int = 0
+    """How many of them WAIT had confirmed, although a server kept them until it was overwritten, or to the end."""
+    only_in_files: int = 0
+    """How many of those were kept only by servers that had restarted from append-only files, without a position."""
 
     def text(self, short: Callable[[Address], str] = str) -> str:
         """One line, with `short` names of servers."""
@@ -103,6 +107,7 @@ def losses(record: Record, final_master: Address, final: Tenure) -> Iterator[Los
             groups.setdefault((write.tenure, classify(record, write, final)), []).append(write)
     for (tenure, verdict), lost in groups.items():
         first_ms, last_ms = lost[0].at_ms, lost[-1].at_ms
+        confirmed = [servers for one in lost if one.confirmed and (servers := _keepers(record, one))]
         yield Loss(
             name=record.name,
             count=len(lost),
@@ -112,7 +117,15 @@ def losses(record: Record, final_master: Address, final: Tenure) -> Iterator[Los
             accepted_by=tenure.address,
             missed_by=final_master,
             verdict=verdict,
+            confirmed=len(confirmed),
+            only_in_files=sum(not any(server.has_position for server in servers) for servers in confirmed),
         )
+
+
+def _keepers(record: Record, write: Accepted) -> list[ServerState]:
+    """The servers that had a write, and did not lose it by a restart of their own."""
+    overwritten = (record.moments[one.position - 1].servers[one.address] for one in record.overwrites)
+    return [server for server in (*overwritten, *record.moments[-1].servers.values()) if server.has(write)]
 
 
 def classify(record: Record, write: Accepted, final: Tenure) -> Verdict:

@@ -32,6 +32,7 @@ class Meter:
         self._ranks: dict[Server, int] = {}
         self._newest_rank = 0
         self._unacknowledged: dict[int, Accepted] = {}
+        self._unconfirmed: dict[int, Accepted] = {}
         self._failover_kinds: dict[str, Origin] = {}
         self._in_office: dict[str, list[Server]] = {name: list(reversed(servers[name])) for name in servers}
         """The servers in the order in which they last accepted a write or were promoted by a sentinel."""
@@ -61,13 +62,18 @@ class Meter:
         number, now_ms = len(record.writes), self._truth.now_ms
         entry = Accepted(write=write, number=number, at_ms=now_ms, tenure=tenure, newest_rank=self._newest_rank)
         record.writes.append(entry)
-        self._unacknowledged[id(write)] = entry
+        self._unacknowledged[id(write)] = self._unconfirmed[id(write)] = entry
         self._takes_office(server)
 
     def acknowledged(self, write: Any) -> None:
         """A client gets the reply to its write."""
         if (entry := self._unacknowledged.pop(id(write), None)) is not None:
             entry.acknowledged = True
+
+    def confirmed(self, write: Any) -> None:
+        """As many replicas have a write as its client waits for."""
+        if (entry := self._unconfirmed.pop(id(write), None)) is not None:
+            entry.confirmed = True
 
     def commanded(self, server: Server, command: str) -> None:
         """A sentinel sends a command that changes a server, and the server accepts it."""
@@ -107,7 +113,7 @@ class Meter:
             for server in servers:
                 if not is_reachable(self._truth, server):
                     self._unreachable_at_ms[server] = now_ms
-                elif server.writable and current.writable and 0 <= self._rank(server) < self._rank(current):
+                elif server.accepts_writes and current.accepts_writes and 0 <= self._rank(server) < self._rank(current):
                     since_ms = self._replaced_since_ms[server] = before.get(server, now_ms)
                     self.split_brain_ms = max(self.split_brain_ms, now_ms - since_ms)
 
@@ -174,6 +180,7 @@ class Meter:
             up=server.up,
             is_master=server.master is None,
             reachable=reachable,
+            has_position=server.has_position,
             writes=sum(1 << entry.number for entry in record.writes if server.has(entry.write)),
             remarks=tuple(remark for remark, holds in remarks.items() if holds),
         )

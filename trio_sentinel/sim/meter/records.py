@@ -38,6 +38,7 @@ class ServerState:
     up: bool
     is_master: bool
     reachable: bool
+    has_position: bool = True
     writes: int
     """A bit for each write that it has, by `Accepted.number`."""
     remarks: tuple[str, ...]
@@ -97,6 +98,8 @@ class Accepted:
     newest_rank: int
     """The highest `Tenure.rank` at that time."""
     acknowledged: bool = False
+    confirmed: bool = False
+    """Whether WAIT can have returned for it."""
 
 
 @frozen(kw_only=True)

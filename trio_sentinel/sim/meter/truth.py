@@ -34,8 +34,12 @@ class Server(Protocol):
         """Whether it accepts the commands of sentinels."""
 
     @property
-    def writable(self) -> bool:
+    def accepts_writes(self) -> bool:
         """Whether it accepts writes."""
+
+    @property
+    def has_position(self) -> bool:
+        """False after a start from an append-only file, until it has synchronised or has replicas."""
 
     def has(self, write: Any) -> bool:
         """Whether its data contains `write`."""

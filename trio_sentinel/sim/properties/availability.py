@@ -13,6 +13,7 @@ from attrs import frozen
 
 from trio_sentinel.model.events import MasterMonitored
 from trio_sentinel.model.values import Address
+from trio_sentinel.sim.properties import durable
 from trio_sentinel.sim.properties.broken import SHARED_ID, abstain, require
 from trio_sentinel.sim.properties.failovers import CUT_OFF_MS
 from trio_sentinel.sim.properties.standing import is_drained, is_paused
@@ -57,6 +58,8 @@ class Availability:
                 abstain(35, why)
             elif not (deciding := self._deciding(name, working)):
                 abstain(35, "too few working sentinels reach each other and a usable server")
+            elif (why := durable.why_no_failover(self.cluster, name, deciding)) is not None:
+                abstain(35, why)
             elif not self._has_master(name, deciding):
                 self._is_missing(name, deciding)
                 continue

@@ -9,6 +9,7 @@ from trio_sentinel.model.crash import GONE
 from trio_sentinel.model.state import Master, SentinelState
 from trio_sentinel.model.values import Address, PeerLink, Role, is_ip
 from trio_sentinel.sim.properties.broken import abstain, require
+from trio_sentinel.sim.properties.failovers import INFO_MS
 from trio_sentinel.sim.properties.records import History, ReplayedSentinel, Rules
 
 if TYPE_CHECKING:
@@ -48,6 +49,8 @@ def _answers_in_vain(history: History, sentinel: SimSentinel, master: Master) ->
     server = cluster.servers.get(place)
     if master.role is Role.REPLICA:
         return "the master reports that it is a replica"
+    if cluster.extras.confirmations(master.name) and _was_unsettled(history, master):
+        return "in durable mode, a server has not replicated from the master"
     just_ms = cluster.world.now_ms - 1000  # it may have died again while the INFO of a replica was in flight
     restarted = server is not None and server.life > 1 and (server.runs or server.touched_at_ms > just_ms)
     if master.rebooting_since_ms is not None or restarted:
@@ -60,6 +63,17 @@ def _answers_in_vain(history: History, sentinel: SimSentinel, master: Master) ->
         if place in cluster.tenants or history.duplicate_ids or _looks_foreign(history, sentinel, master):
             return "the master looks like that of another deployment"
     return None
+
+
+def _was_unsettled(history: History, master: Master) -> bool:
+    """Whether a server has had another master since it may last have been asked for INFO."""
+    cluster = history.cluster
+    servers = (cluster.servers[address] for address, home in cluster.master_names.items() if home == master.name)
+    return any(
+        one.master != (None if one.address == master.address else master.address)
+        or any(cluster.world.now_ms - at_ms <= INFO_MS for at_ms, _ in one.history)
+        for one in servers
+    )
 
 
 def _looks_foreign(history: History, sentinel: SimSentinel, master: Master) -> bool:

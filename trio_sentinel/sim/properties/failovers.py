@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from trio_sentinel.model import effects as fx
 from trio_sentinel.model import events as e
+from trio_sentinel.model.durable.marks import is_mark
 from trio_sentinel.model.inputs import HelloHeard, InfoHeard, OpinionHeard
 from trio_sentinel.model.state import (
     FailoverMode,
@@ -280,7 +281,7 @@ def _unpause(history: History, sentinel: SimSentinel, replayed: ReplayedSentinel
 def _repoint(history: History, sentinel: SimSentinel, replayed: ReplayedSentinel, effect: fx.Repoint) -> None:
     to = Address(effect.host, effect.port)
     require(to != effect.link.address, 14, f"{sentinel.name} orders {to} to follow itself")
-    usable = effect.port > 0 and effect.host != ""
+    usable = (effect.port > 0 and effect.host != "") or (is_mark(to) and bool(replayed.state.extras.durable))
     require(usable, 14, f"{sentinel.name} orders a replica to follow an unusable address")
     _order(history, sentinel, replayed, effect)
 

@@ -11,6 +11,7 @@ from attrs import Factory, define, frozen
 
 from trio_sentinel.model import effects as fx
 from trio_sentinel.model import events as e
+from trio_sentinel.model.durable.marks import mark
 from trio_sentinel.model.state import FailoverMode, SentinelState
 from trio_sentinel.model.values import Address, InfoReading, LinkId, Millis, Role, ServerLink
 from trio_sentinel.sim.properties.broken import require
@@ -21,6 +22,9 @@ Order: TypeAlias = tuple[type[fx.Effect], ServerLink, str, int]
 DECISIONS: frozenset[type[e.Event]] = frozenset(
     {
         e.MasterDemoted,
+        e.MasterReinstated,
+        e.ServerDetached,
+        e.ServerAttached,
         e.PromotionSent,
         e.PromotionPublished,
         e.ReconfSent,
@@ -92,6 +96,12 @@ def _explained(state: SentinelState, event: Any) -> Iterator[Order]:
     match event:
         case e.MasterDemoted():
             yield _repoint(state, master.link(), event.address)
+        case e.ServerDetached():
+            yield _repoint(state, master.link(event.address), mark(event.epoch))
+        case e.ServerAttached():
+            yield _repoint(state, master.link(event.address), event.to)
+        case e.MasterReinstated():
+            yield fx.Promote, master.link(), "", 0
         case e.PromotionSent(handover_ms=None):
             yield fx.Promote, master.link(event.address), "", 0
         case e.PromotionSent():

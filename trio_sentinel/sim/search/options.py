@@ -16,7 +16,7 @@ from trio_sentinel.model.situation import MANY_MASTERS
 from trio_sentinel.model.timing.pace import PINGS_A_SECOND
 from trio_sentinel.sim.search.faults.injector import FAULT_ACTIONS
 
-Profile: TypeAlias = Literal["mixed", "servers"]
+Profile: TypeAlias = Literal["mixed", "servers", "durable"]
 PROFILES: tuple[Profile, ...] = get_args(Profile)
 SERVERS_SHARE = 1 / 3
 """How many of the runs have the profile "servers"."""
@@ -131,6 +131,18 @@ SERVER_FAULTS = {
 }
 """How many of the runs with the profile "servers" have each fault. The last four leave a server behind the others, or
 make a sentinel miss a restart."""
+NOT_DURABLE: frozenset[str] = frozenset(
+    {
+        *("replica follows another", "replica restarts as master", "restored backup", "old copy", "operator rescue"),
+        *("operator interferes", "operator remove", "operator forgets handover", "first file", "copied file"),
+        *("new identity", "second name", "bad hello", "address of others", "address of others, unseen", "info lag"),
+        *NAME_FAULTS,
+    }
+)
+"""The faults that the profile "durable" leaves out: a person changes roles, data or identities by hand, an address
+leads to another server, or INFO reports old offsets, which no real server does."""
+SPARE_SHARE = 0.8
+"""How many of its runs with one replica get a second one, without which a promoted replica accepts no writes."""
 
 
 @frozen(kw_only=True)
@@ -188,6 +200,8 @@ class Options:
     """With this many masters our sentinels save probes. 1: they always do."""
     crash_after_ms: int = 0
     """For how long a master must refuse connections to be down for our sentinels. 0: only its silence counts."""
+    durable: int = 0
+    """How many replicas must confirm a write in durable mode. 0: it is off."""
     unannounced: bool = False
     """Whether each master's first replica has ``replica-announced no``."""
     old_servers: bool = False
@@ -235,6 +249,8 @@ def _frozen(value: Any) -> Any:
 def draw(seed: int, profile: Profile | None = None) -> Options:
     """The options of a seed. Most runs are short: sixty seconds of the same faults seldom find more than ten seconds,
     and more seeds have more combinations of faults. `profile` replaces the profile that the seed would draw."""
+    if profile == "durable":
+        return _in_durable_mode(draw(seed))
     rng = random.Random(f"options {seed}")
     sentinels = rng.choice((1, 2, *[3] * 14, 4, 4, 5, 5, 5, 5, 5, 7))
     majority = sentinels // 2 + 1
@@ -271,6 +287,27 @@ def draw(seed: int, profile: Profile | None = None) -> Options:
     if profile == "servers":
         plain = _with_server_faults(plain)
     return _with_quiet_time(_with_long_faults(_with_data(_with_replication(plain))))
+
+
+def _in_durable_mode(options: Options) -> Options:
+    """The same run in durable mode: only our sentinels, and no operator who overrides them."""
+    rng = random.Random(f"durable {options.seed}")
+    weights = tuple((name, share) for name, share in options.weights if name not in NOT_DURABLE)
+    if FAILOVER_MAKERS.isdisjoint(dict(weights)):
+        weights += (("kill server", 1),)
+    replicas = max(2, options.replicas) if rng.random() < SPARE_SHARE else options.replicas
+    return evolve(
+        options,
+        profile="durable",
+        durable=rng.choice((1, 1, max(1, replicas // 2), max(1, replicas - 1))),
+        replicas=replicas,
+        weights=weights,
+        masters=1,
+        members=(),
+        cutover_ms=0,
+        old_servers=False,
+        named=False,
+    )
 
 
 def _with_server_faults(options: Options) -> Options:

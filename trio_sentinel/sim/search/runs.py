@@ -6,11 +6,14 @@ from collections.abc import Callable, Iterator
 from string import ascii_lowercase
 from typing import TypeAlias
 
+from msgspec.structs import replace
+
 from trio_sentinel.model.settings import Detect, ExtraSettings, MasterSettings
 from trio_sentinel.model.values import Address
 from trio_sentinel.sim.fast.cluster import Cluster
 from trio_sentinel.sim.fast.following_client import add_following_client
 from trio_sentinel.sim.fast.world import World
+from trio_sentinel.sim.properties import durable
 from trio_sentinel.sim.search.faults.injector import FaultInjector
 from trio_sentinel.sim.search.options import OURS, Options, draw
 from trio_sentinel.sim.search.recovery import await_recovery, final_failover, require_no_lost_answers
@@ -45,6 +48,8 @@ def populate(cluster: Cluster, options: Options) -> None:
     cluster.pings_a_second, cluster.many_masters = options.pings_a_second, options.many_masters
     if options.crash_after_ms:
         cluster.extras = ExtraSettings(detect=Detect(crash_after=options.crash_after_ms / 1000))
+    if options.durable:
+        cluster.extras = replace(cluster.extras, durable={"*": options.durable})
     cluster.network.proven = options.proven
     masters: dict[str, Address] = {}
     for n in range(options.masters):
@@ -120,6 +125,9 @@ def play(cluster: Cluster, options: Options, report: Report, *, settle_ms: int =
     """The phases of a run. Yields how many ms of virtual time the caller must let pass before the next step. A running
     sentinel needs `settle_ms` to carry out an operator's request. Raises what it finds."""
     yield WARM_UP_MS
+    if options.durable:
+        yield WARM_UP_MS  # the sentinels set the fence when they know each other
+    durable.begin(cluster)
     cluster.checker.deadlines.begin()
     cluster.checker.availability.begin()
     FaultInjector(cluster, options).begin()
@@ -131,7 +139,10 @@ def play(cluster: Cluster, options: Options, report: Report, *, settle_ms: int =
     for sentinel in cluster.each_up():
         require_no_lost_answers(sentinel)
     if report.recovery_ms is not None:
+        durable.end(cluster)
         report.final_failover_ms = yield from final_failover(cluster, options)
+        if report.final_failover_ms is not None:
+            durable.end(cluster)
     for sentinel in cluster.each_up():
         sentinel.checker.ended(sentinel)
 

@@ -17,7 +17,7 @@ def set_up_servers(cluster: Cluster, options: Options) -> None:
         server.old, server.valkey = options.old_servers, options.valkey and not options.old_servers
         server.resync_ms, server.sync_delay_ms = options.resync_ms, options.sync_delay_ms
         server.backlog_writes, server.backlog_ttl_ms = options.backlog_writes, options.backlog_ttl_ms
-        server.key_range = options.keys
+        server.key_range, server.wait_replicas = options.keys, max(1, options.durable)
         server.disk.mode, server.disk.period_ms = Persistence(mode), options.dump_ms
         if server.disk.mode is not Persistence.NONE:
             server.save()

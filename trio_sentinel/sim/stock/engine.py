@@ -388,6 +388,7 @@ HANDLERS: Final[dict[type[i.Input], Callable[[StockEngine, Any], None]]] = {
     i.LinkOpened: links.opened,
     i.LinkLost: links.lost,
     i.AccessDenied: StockEngine._unheard,
+    i.SettingHeard: StockEngine._unheard,
     i.LoginTried: StockEngine._unheard,
     i.OrdersTried: StockEngine._unheard,
     i.PingAnswered: replies.ping_answered,

@@ -137,6 +137,7 @@ class Extras(ExtraSettings, frozen=True, kw_only=True):
     kubernetes: Kubernetes | None = None
 
     def __post_init__(self) -> None:
+        super().__post_init__()
         _refuse_empty(state_dir=self.state_dir)
 
     def for_rules(self) -> ExtraSettings:

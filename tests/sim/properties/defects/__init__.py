@@ -8,6 +8,7 @@ from tests.sim.properties.defects import (
     crashes,
     detection,
     disk,
+    durable,
     failovers,
     orders,
     strangers,
@@ -29,4 +30,5 @@ DEFECTS: dict[str, Defect] = {
     **clients.DEFECTS,
     **addresses.DEFECTS,
     **waits.DEFECTS,
+    **durable.DEFECTS,
 }

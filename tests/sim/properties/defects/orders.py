@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from tests.sim.properties.defects.planting import FAILOVERS, Defect, Patch
+from trio_sentinel.model import engine
 from trio_sentinel.model.decide import agreement, departures, topology
 from trio_sentinel.model.operator import overrides
 
@@ -19,7 +20,7 @@ def _ignored_pause(patch: Patch) -> None:
 
 def _votes_for_everybody(patch: Patch) -> None:
     """During a pause, candidates that know nothing of it get votes."""
-    patch.setattr(overrides, "keeps_vote_from", lambda s, master, candidate: False)
+    patch.setattr(engine, "keeps_vote_from", lambda s, master, candidate: False)
 
 
 def _listed_is_alive(patch: Patch) -> None:

@@ -1,0 +1,98 @@
+"""Each part of durable mode, taken out."""
+
+from __future__ import annotations
+
+from tests.sim.properties.defects.planting import Defect, Patch
+from trio_sentinel.model import react
+from trio_sentinel.model.decide import administration, departures, durable
+from trio_sentinel.model.durable import choice, fence, marks, membership
+from trio_sentinel.model.events import ServerDetached
+
+DURABLE = (("durable", 1), ("stable_ms", 2000), ("faults_ms", 15_000))
+LAGS = (("preferred replica lags", 4), ("kill server", 3), ("cut", 4), ("freeze server", 2))
+PARTITIONS = (("isolate host", 4), ("partition", 4), ("cut", 4))
+RESTARTS = (("master restarts with older data", 4), ("older file", 3), ("preferred replica lags", 4))
+
+
+def _no_detaching(patch: Patch) -> None:
+    """Positions are read while the replicas go on replicating."""
+
+    def detached_in(observed, near):
+        return observed.durability.commanded_in if observed.durability.attached_in != near else None
+
+    patch.setitem(
+        react.REACT,
+        ServerDetached,
+        lambda s, event: iter([s.server(s.state.masters[event.subject.master], event.address).poll]),
+    )
+    patch.setattr(marks, "detached_in", detached_in)
+
+
+def _no_overlap(patch: Patch) -> None:
+    """The best of the servers that answer is promoted, however few they are."""
+    patch.setattr(choice, "_too_few", lambda s, master, missing, witnesses: None)
+    choose = choice.choose
+
+    def anyway(s, master, detached):
+        found = choose(s, master, detached)
+        return choice._best(s, master, list(detached)) if found.address is None and detached else found
+
+    patch.setattr(choice, "choose", anyway)
+
+
+def _priority_first(patch: Patch) -> None:
+    """The replica with the best priority is promoted, whatever it has."""
+
+    def best(s, master, complete):
+        replicas = [
+            one for one in choice.reachable(s, master) if one != master.address and s.server(master, one).priority
+        ]
+        return choice.Choice(min(replicas, key=lambda one: s.server(master, one).priority, default=complete[0]))
+
+    patch.setattr(choice, "_best", best)
+
+
+def _restarts_count(patch: Patch) -> None:
+    """A restarted server is taken to have what it confirmed."""
+    patch.setattr(membership, "note_data", lambda s, master, observed: setattr(observed.durability, "intact", True))
+
+
+def _no_wait(patch: Patch) -> None:
+    """The leader does not wait for the fence."""
+    patch.setattr(fence, "closed_at_ms", lambda s, master, detached: 0)
+
+
+def _no_fence(patch: Patch) -> None:
+    """The servers are not told to refuse writes."""
+    patch.setattr(fence, "settings", lambda replicas: {fence.REQUIRED: "0", **fence.TIMING})
+
+
+def _restarts_as_master(patch: Patch) -> None:
+    """The file of the first master stays as it is."""
+    patch.setattr(durable, "_needs_safe_restart", lambda s, master, observed: False)
+
+
+def _anybody_attaches(patch: Patch) -> None:
+    """Every sentinel attaches a detached server to the master that it knows."""
+    patch.setattr(membership, "may_attach", lambda s, master, server, to: True)
+
+
+def _forgotten_at_once(patch: Patch) -> None:
+    """A replica is forgotten although no other one has its writes."""
+    for module in (departures, administration):
+        patch.setattr(module, "may_leave", lambda s, master, address: True)
+
+
+DEFECTS: dict[str, Defect] = {
+    "durable: servers are not detached": Defect(_no_detaching, ("46", "47"), PARTITIONS, DURABLE),
+    "durable: too few servers are read": Defect(_no_overlap, ("46", "47"), LAGS, DURABLE),
+    "durable: priority comes first": Defect(_priority_first, ("46",), LAGS, DURABLE),
+    "durable: a restarted server counts": Defect(_restarts_count, ("46",), (*LAGS, *RESTARTS), DURABLE),
+    "durable: no wait for the fence": Defect(_no_wait, ("47",), PARTITIONS, DURABLE),
+    "durable: no fence": Defect(_no_fence, ("47",), PARTITIONS, DURABLE),
+    "durable: the master restarts as one": Defect(_restarts_as_master, ("46",), RESTARTS, DURABLE),
+    "durable: any sentinel attaches": Defect(_anybody_attaches, ("46", "47"), PARTITIONS, DURABLE),
+    "durable: a replica is forgotten too soon": Defect(
+        _forgotten_at_once, ("46", "47"), (*LAGS, ("operator forget", 8), ("operator reset", 4)), DURABLE
+    ),
+}

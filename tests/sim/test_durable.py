@@ -1,0 +1,339 @@
+"""Durable mode in whole simulated deployments: one story for each part of the rule."""
+
+from __future__ import annotations
+
+import pytest
+
+from trio_sentinel.model import effects as fx
+from trio_sentinel.model import events as e
+from trio_sentinel.model import inputs as i
+from trio_sentinel.model.durable import marks
+from trio_sentinel.model.operator.override_kinds import Forget, Pause
+from trio_sentinel.model.values import Address, Origin
+from trio_sentinel.reports.status import MasterReport, status
+from trio_sentinel.sim import Deployment
+from trio_sentinel.sim.fast.persistence import Persistence
+from trio_sentinel.sim.fast.server import FakeServer
+from trio_sentinel.sim.properties import durable
+
+
+def deployment(*, replicas: int = 2, durable_replicas: int = 1, **options) -> Deployment:
+    """A client writes, and the run fails as soon as two masters accept writes."""
+    made = Deployment(replicas=replicas, durable=durable_replicas, **options)
+    made.cluster.add_meter()
+    durable.begin(made.cluster)
+    made.start_writing()
+    made.advance(2)
+    return made
+
+
+def servers(made: Deployment) -> list[FakeServer]:
+    return list(made.cluster.servers.values())
+
+
+def master(made: Deployment) -> FakeServer:
+    return made.cluster.servers[made.master_address("s2")]
+
+
+def cut(made: Deployment, one: str, other: str) -> None:
+    made.cluster.cut.update({(one, other), (other, one)})
+
+
+def report(made: Deployment, name: str = "s1") -> MasterReport:
+    sentinel = made._sentinel(name)
+    return status(sentinel.engine.state, sentinel.engine.observations, sentinel.clock_ms()).masters[0]
+
+
+def override(made: Deployment, what) -> None:
+    ask = made._sentinel("s1").ask
+    ask(lambda n: i.StandingOrderAsked(request=n, what=what, length_ms=600_000, origin=Origin(), wall_ms=1))
+
+
+def happened(made: Deployment, kind: type) -> list:
+    return [one.event for one in made.events if isinstance(one.event, kind)]
+
+
+def assert_recovers(made: Deployment) -> None:
+    """All servers replicate from one master that accepts writes, and has every confirmed one."""
+
+    def is_whole() -> bool:
+        chosen = master(made)
+        others = (one for one in servers(made) if one is not chosen and one.up)
+        return chosen.accepts_writes and all(one.master == chosen.address and one.link_up for one in others)
+
+    made.advance_until(is_whole, 60)
+    made.advance(1)
+    assert [loss.text() for loss in made.cluster.network.meter.losses() if loss.confirmed] == []
+
+
+def with_a_lagging_replica(**options) -> tuple[Deployment, FakeServer, FakeServer, FakeServer]:
+    made = deployment(**options)
+    first, confirming, lagging = servers(made)
+    cut(made, first.address.host, lagging.address.host)
+    made.advance(2)
+    return made, first, confirming, lagging
+
+
+# ---------------------------------------------------------------- the fence
+
+
+def test_every_server_is_fenced_and_restarts_as_a_replica() -> None:
+    made = deployment()
+    assert {(one.min_replicas, one.max_lag_s, one.ping_ms) for one in servers(made)} == {(1, 2, 1000)}
+    assert all(one.configured_master is not None for one in servers(made))
+    assert sum(event.restarts_detached for event in happened(made, e.FenceSet)) >= 1
+    assert report(made).durable == 1
+    assert not report(made).degraded
+
+
+def test_without_the_setting_no_server_is_configured(monkeypatch: pytest.MonkeyPatch) -> None:
+    sent = set()
+    take = FakeServer.take
+    monkeypatch.setattr(FakeServer, "take", lambda self, *args: (sent.add(type(args[1])), take(self, *args))[1])
+    deployment(durable_replicas=0).advance(30)
+    assert sent == {fx.SendPing, fx.PollInfo, fx.SayHello}
+
+
+def test_a_fence_that_somebody_removes_is_set_again_but_not_during_a_pause() -> None:
+    made = deployment()
+    master(made).configure({"min-replicas-to-write": "0"})
+    made.advance(11)
+    assert master(made).min_replicas == 1
+    override(made, Pause(master=made.name))
+    made.advance(1)
+    master(made).configure({"min-replicas-to-write": "0"})
+    made.advance(30)
+    assert master(made).min_replicas == 0
+
+
+@pytest.mark.parametrize(("down_after_s", "longest_s"), [(1, 5.6), (5, 7.5), (10, 11)])
+def test_a_partitioned_master_refuses_writes_before_another_is_promoted(down_after_s: float, longest_s: float) -> None:
+    made = deployment(down_after_s=down_after_s)
+    old = master(made)
+    made.partition([old.address, "s1"])
+    took_s = made.advance_until(lambda: master(made) is not old)
+    assert not old.accepts_writes
+    assert master(made).accepts_writes, "clients get the address when it accepts writes"
+    assert took_s <= longest_s
+    made.heal()
+    assert_recovers(made)
+
+
+def test_a_master_whose_process_is_gone_is_not_waited_for() -> None:
+    made = deployment()
+    old = master(made)
+    made.kill(old.address)
+    assert made.advance_until(lambda: master(made) is not old) < 1.3
+
+
+def test_a_master_that_only_the_sentinels_cannot_reach_is_cut_off_from_its_replicas() -> None:
+    made = deployment()
+    old = master(made)
+    for sentinel in made.cluster.sentinels:
+        cut(made, sentinel, old.address.host)
+    made.advance_until(lambda: master(made) is not old)
+    made.heal()
+    assert_recovers(made)
+
+
+# ---------------------------------------------------------------- the choice
+
+
+def test_no_failover_while_the_replica_that_confirmed_is_away() -> None:
+    made, first, confirming, _ = with_a_lagging_replica()
+    made.freeze(confirming.address)
+    made.advance(1.5)
+    made.kill(first.address)
+    made.advance(120)
+    (reason,) = report(made).failover.reasons
+    assert (reason.code, reason.fields["servers"]) == ("missing-replica", str(confirming.address))
+    assert not happened(made, e.FailoverStarted)
+    made.thaw(confirming.address)
+    assert made.advance_until(lambda: master(made) is confirming) < 7
+    assert_recovers(made)
+
+
+def test_rescue_accepts_the_loss() -> None:
+    made, first, confirming, lagging = with_a_lagging_replica()
+    made.kill(confirming.address)
+    made.kill(first.address)
+    made.advance(10)
+    made._sentinel("s1").ask(lambda n: i.SwitchoverAsked(n, made.name, None, 10_000, Origin(), rescue=True))
+    made.advance_until(lambda: master(made) is lagging, 10)
+    made.advance(2)
+    assert "not-writable" in [problem.code for problem in report(made).problems]
+
+
+def test_the_furthest_replica_wins_and_hands_over_to_the_preferred_one() -> None:
+    made, first, confirming, lagging = with_a_lagging_replica()
+    lagging.priority = 1
+    made.kill(first.address)
+    made.advance_until(lambda: master(made) is lagging)
+    assert [event.address for event in happened(made, e.PromotionSeen)] == [confirming.address, lagging.address]
+    assert_recovers(made)
+
+
+def test_a_person_decides_if_the_furthest_replica_has_priority_zero() -> None:
+    made, first, confirming, _ = with_a_lagging_replica()
+    confirming.priority = 0
+    made.kill(first.address)
+    made.advance(60)
+    assert [reason.code for reason in report(made).failover.reasons] == ["unpromotable"]
+    assert not happened(made, e.PromotionSent)
+
+
+def test_a_restarted_replica_does_not_count_until_the_master_is_back() -> None:
+    made, first, confirming, _ = with_a_lagging_replica()
+    made.kill(first.address)
+    made.kill(confirming.address)
+    made.restart(confirming.address, empty=True)
+    made.advance(60)
+    assert not happened(made, e.PromotionSent)
+    assert report(made).failover.reasons[0].fields["servers"] == f"{confirming.address} (restarted)"
+    made.heal()
+    made.restart(first.address)
+    assert_recovers(made)
+    assert master(made) is first
+
+
+def test_a_replica_counts_again_when_it_has_caught_up() -> None:
+    made = deployment()
+    first, second, _ = servers(made)
+    made.kill(second.address)
+    made.restart(second.address, empty=True)
+    made.advance(3)
+    made.kill(first.address)
+    assert made.advance_until(lambda: master(made) is not first) < 1.3
+
+
+@pytest.mark.parametrize("lost", [{"empty": True}, {"unsaved": 5}])
+def test_replicas_do_not_copy_a_master_that_restarts_with_less(lost: dict) -> None:
+    """Even without any sentinel, and without a delay before a full resynchronisation."""
+    made = deployment()
+    for name in made.sentinels:
+        made.kill(name)
+    master_server = servers(made)[0]
+    master_server.kill()
+    master_server.restart(made.cluster.new_id(), **lost)
+    made.advance(10)
+    for name in made.sentinels:
+        made.restart(name)
+    assert_recovers(made)
+
+
+@pytest.mark.parametrize("mode", [Persistence.RDB, Persistence.AOF])
+@pytest.mark.parametrize("with_sentinels", [False, True])
+def test_a_cold_start_needs_no_operator(mode: Persistence, with_sentinels: bool) -> None:
+    made = Deployment(durable=1)
+    for server in servers(made):
+        server.disk.mode = mode
+    made.cluster.add_meter()
+    made.start_writing()
+    made.advance(12)
+    places = [*made.servers, *(made.sentinels if with_sentinels else ())]
+    for place in places:
+        made.kill(place, power=True)
+    made.advance(5)
+    for place in places:
+        made.restart(place)
+    assert_recovers(made)
+
+
+def test_with_five_servers_and_two_confirmations_one_more_may_be_away() -> None:
+    made = deployment(replicas=4, durable_replicas=2)
+    first, second, *_ = servers(made)
+    made.kill(second.address)
+    made.kill(first.address)
+    made.advance_until(lambda: master(made) is not first, 5)
+    assert_recovers(made)
+
+
+# ---------------------------------------------------------------- leaders
+
+
+def until_detached(made: Deployment) -> str:
+    """The sentinels cannot reach the master, which works. Returns the leader, which waits for the fence."""
+    for sentinel in made.cluster.sentinels:
+        cut(made, sentinel, servers(made)[0].address.host)
+    made.advance_until(lambda: happened(made, e.PositionsFrozen))
+    assert all(marks.is_mark(one.master) for one in servers(made)[1:])
+    return next(one.sentinel for one in made.events if isinstance(one.event, e.PositionsFrozen))
+
+
+def test_a_dead_leader_leaves_no_server_detached() -> None:
+    made = deployment()
+    leader = until_detached(made)
+    made.kill(leader)
+    made.heal()
+    made.advance(5)
+    made.restart(leader)
+    assert_recovers(made)
+    assert happened(made, e.MasterReinstated)
+
+
+def test_a_leader_that_wakes_up_late_changes_nothing() -> None:
+    made = deployment()
+    leader = until_detached(made)
+    made.freeze(leader)
+    made.heal()
+    made.advance(20)
+    before = [list(one.history) for one in servers(made)]
+    made.thaw(leader)
+    made.advance(30)
+    assert [one.history for one in servers(made)] == before
+    assert_recovers(made)
+
+
+def test_sentinels_that_have_lost_their_epochs_continue_above_those_of_the_servers() -> None:
+    made = deployment()
+    for server in servers(made):
+        server.follow(marks.mark(700))
+    assert_recovers(made)
+    assert made._sentinel("s1").master(made.name).config_epoch > 700
+
+
+@pytest.mark.parametrize(("replicas", "confirmations"), [(2, 1), (4, 2)])
+@pytest.mark.parametrize("coordinated", [False, True])
+def test_a_manual_failover_is_a_switchover(replicas: int, confirmations: int, coordinated: bool) -> None:
+    made = deployment(replicas=replicas, durable_replicas=confirmations)
+    old = master(made)
+    made.failover(coordinated=coordinated)
+    made.advance_until(lambda: master(made) is not old, 1)
+    assert master(made).accepts_writes
+    assert_recovers(made)
+    assert made.writes.lost == 0
+    assert master(made).configured_master is not None
+
+
+# ---------------------------------------------------------------- forgetting
+
+
+def knows(made: Deployment, address: Address) -> bool:
+    return address in made._sentinel("s1").master(made.name).replicas
+
+
+@pytest.mark.parametrize("how", ["forget", "reset"])
+def test_a_replica_is_not_forgotten_while_no_other_has_its_writes(how: str) -> None:
+    made, _, confirming, _ = with_a_lagging_replica()
+    made.kill(confirming.address)
+    made.advance(3)
+    if how == "forget":
+        override(made, Forget(master=made.name, replica=confirming.address))
+    else:
+        made._sentinel("s1").ask(lambda n: i.ResetAsked(n, (made.name,)))
+    made.advance(15)
+    assert knows(made, confirming.address)
+    made.heal()
+    made.advance(15)
+    if how == "reset":
+        made._sentinel("s1").ask(lambda n: i.ResetAsked(n, (made.name,)))
+        made.advance(3)
+    assert not knows(made, confirming.address)
+
+
+@pytest.mark.parametrize("epoch", [0, 1, 255, 256, 2**24 - 1, 2**24, 2**40 + 5])
+def test_an_epoch_is_read_back_from_its_address(epoch: int) -> None:
+    made = Deployment(durable=1)
+    observed = made._sentinel("s1").engine.observations.servers[made.name, made.servers[1]]
+    observed.master_host, observed.master_port = marks.mark(epoch)
+    assert [marks.detached_in(observed, max(0, epoch + off)) for off in (-3, 0, 3)] == [epoch] * 3

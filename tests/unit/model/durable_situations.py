@@ -1,0 +1,163 @@
+"""For `test_reasons.py`: what operators read in durable mode. These situations need servers that replicate."""
+
+from __future__ import annotations
+
+from types import SimpleNamespace
+
+from tests.sim.test_durable import cut, deployment, servers, until_detached, with_a_lagging_replica
+from trio_sentinel.model import inputs as i
+from trio_sentinel.model.diagnosis.reasons import Code
+from trio_sentinel.model.durable import marks
+from trio_sentinel.model.state import SelectingReplica
+from trio_sentinel.model.values import ServerLink
+
+SITUATIONS = {}
+
+
+def situation(code, told):
+    """The function returns the deployment, or that and the sentinel that is asked."""
+
+    def keep(make):
+        def kit():
+            made = make()
+            made, name = made if isinstance(made, tuple) else (made, "s1")
+            one = made._sentinel(name)
+            return SimpleNamespace(engine=one.engine, now_ms=one.clock_ms(), master=one.master(made.name))
+
+        SITUATIONS[code] = told, kit
+
+    return keep
+
+
+def after_death(*numbers, wait_s=5):
+    made = deployment()
+    for number in numbers:
+        made.kill(made.servers[number])
+    made.advance(wait_s)
+    return made
+
+
+@situation(
+    Code.MISSING_REPLICA,
+    "failover: Confirmed writes may be only on 192.0.2.2:6379: 2 servers with intact data must answer, and 1 can",
+)
+def a_replica_is_down():
+    return after_death(1)
+
+
+@situation(
+    Code.DIVERGED,
+    "failover: The data of 192.0.2.2:6379, 192.0.2.3:6379 has diverged or cannot be compared, and each may have "
+    "confirmed writes",
+)
+def both_replicas_were_promoted_by_hand():
+    made = after_death(0, wait_s=0)
+    for server in servers(made)[1:]:
+        server.follow(None)
+        server.propagate(100)
+    made.advance(5)
+    return made
+
+
+@situation(
+    Code.UNPROMOTABLE,
+    "failover: Only 192.0.2.2:6379 is known to have every confirmed write, and it may not be promoted",
+)
+def the_furthest_replica_has_priority_zero():
+    made, first, confirming, _ = with_a_lagging_replica()
+    confirming.priority = 0
+    made.kill(first.address)
+    made.advance(5)
+    return made
+
+
+@situation(
+    Code.UNSETTLED, "master: The master has restarted, or a failover has left servers detached. It counts as down"
+)
+def the_master_restarts_while_two_sentinels_are_down():
+    made = after_death(0, wait_s=0)
+    made.kill("s2")
+    made.kill("s3")
+    made.restart(made.servers[0])
+    made.advance(5)
+    return made
+
+
+@situation(
+    Code.NOT_WRITABLE, "master: The master refuses writes: it has 0 of the 1 replicas that durable mode requires"
+)
+def both_replicas_are_down():
+    return after_death(1, 2)
+
+
+@situation(
+    Code.NO_SPARE_REPLICA,
+    "master: The master has only as many replicas as durable mode requires (1). Losing any server stops writes",
+)
+def one_replica_is_left():
+    return after_death(2)
+
+
+@situation(Code.NO_FENCE, "master: The sentinels cannot fence 192.0.2.2:6379, so a split brain is possible: NOPERM no")
+def config_set_is_forbidden():
+    made = deployment()
+    link = ServerLink(made.name, made.servers[1])
+    made._sentinel("s1").feed(i.SettingHeard(link, "min-replicas-to-write", "0"))
+    made._sentinel("s1").feed(i.SettingHeard(link, error="NOPERM no"))
+    return made
+
+
+@situation(
+    Code.NO_CONFIG_FILE,
+    "master: No configuration file at 192.0.2.1:6379: a master that restarts there is not fenced, and can lose "
+    "confirmed writes",
+)
+def the_master_has_only_a_command_line():
+    made = deployment()
+    made._sentinel("s1").engine.observations.servers[made.name, made.servers[0]].durability.has_config_file = False
+    return made
+
+
+@situation(
+    Code.NOT_DURABLE,
+    "master: Not in durable mode: 198.51.100.3:26379. As the leader of a failover, such a sentinel can lose confirmed "
+    "writes",
+)
+def one_sentinel_is_stock():
+    made = deployment(stock=(None, None, "redis 7"))
+    made.advance(15)
+    return made
+
+
+@situation(Code.DETACHED, "192.0.2.2:6379: It was detached for a failover, and replicates nothing")
+def a_replica_is_detached():
+    made = deployment()
+    servers(made)[1].follow(marks.mark(5))
+    made.kill(made.servers[2])
+    made.kill("s2")
+    made.kill("s3")
+    sentinel = made._sentinel("s1")
+    made.advance_until(lambda: marks.is_detached(sentinel.engine.observations.servers[made.name, made.servers[1]]))
+    return made
+
+
+@situation(Code.AWAITS_DETACH, "awaits: The servers are being detached, so that their positions can be compared")
+def the_leader_detaches_over_slow_links():
+    made = deployment(latency_ms=(20, 20))
+    made.kill(made.servers[0])
+
+    def leaders():
+        running = {name: made._sentinel(name).master(made.name).failover for name in made.sentinels}
+        return [name for name, one in running.items() if one is not None and isinstance(one.phase, SelectingReplica)]
+
+    made.advance_until(leaders)
+    return made, leaders()[0]
+
+
+@situation(Code.AWAITS_FENCE, "awaits: The old master may accept writes for another 3 s")
+def the_leader_waits_for_the_fence():
+    made = deployment()
+    cut(made, *(one.address.host for one in servers(made)[:2]))
+    leader = until_detached(made)
+    made.advance(0.5)
+    return made, leader

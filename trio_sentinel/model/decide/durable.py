@@ -1,0 +1,232 @@
+"""A failover in durable mode, and the upkeep between failovers (``model/durable/``, decisions/0021).
+
+The leader replaces the usual choice of a replica by these steps:
+
+1. Detach every server that answers, the master included.
+2. Ask the voters again. If a newer leader has been elected, this one may have read outdated positions, and stops.
+3. Choose a server that has every confirmed write.
+4. Wait until the old master must be refusing writes, and promote.
+5. Attach the detached servers, so that the new master accepts writes when clients get its address.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Final
+
+from trio_sentinel.model.data import restarts
+from trio_sentinel.model.data.ranking import rank
+from trio_sentinel.model.durable import choice, fence, marks, membership
+from trio_sentinel.model.events import (
+    Abort,
+    Event,
+    FailoverAborted,
+    FenceSet,
+    MasterReinstated,
+    PositionsFrozen,
+    ReplicaSelected,
+    ServerAttached,
+    ServerDetached,
+)
+from trio_sentinel.model.identity import belonging, trust
+from trio_sentinel.model.observations import ServerObservation, lag_bytes
+from trio_sentinel.model.operator.overrides import pause_of
+from trio_sentinel.model.situation import Situation
+from trio_sentinel.model.state import Failover, FailoverMode, Master, SelectingReplica, WaitingForPromotion
+from trio_sentinel.model.timing import candidacy
+from trio_sentinel.model.values import Address, Millis
+
+STRAGGLER_MS: Final = 300
+"""How long a leader that has detached enough servers waits for the others."""
+ANSWERS_MS: Final = 3000
+"""How long it waits for enough servers, and for the voters."""
+REINSTATED_MS: Final = 1000
+"""A master that was reinstated has this long to report that it is one, before another election."""
+AGAIN_MS: Final = 1000
+"""A server that ignores a command to attach gets the next one no sooner."""
+REFUSED_MS: Final = 30_000
+"""The same for a server that has refused the fence."""
+
+
+def check(s: Situation, master: Master) -> Iterator[Event]:
+    """The next step of a failover; without one, fence and attach the servers."""
+    if not s.state.extras.durable or not s.confirmations(master):
+        return
+    running = master.failover
+    if running is None:
+        yield from _learn_epochs(s, master)
+        yield from _keep_fence(s, master)
+        yield from _attach_strays(s, master)
+    elif isinstance(running.phase, SelectingReplica) and not running.is_switchover:
+        yield from _select(s, master, running, running.phase)
+    elif isinstance(running.phase, WaitingForPromotion):
+        yield from _attach_to_promoted(s, master, running, running.phase.candidate)
+
+
+def due(s: Situation, master: Master) -> Iterator[Millis]:
+    """When a leader stops waiting."""
+    running = master.failover
+    if running is not None and isinstance(running.phase, SelectingReplica) and s.confirmations(master):
+        waits = (running.phase_since_ms + STRAGGLER_MS, running.phase_since_ms + ANSWERS_MS)
+        fenced_at_ms = fence.closed_at_ms(s, master, _still_detached(s, master, running, running.phase.frozen))
+        yield from (at_ms for at_ms in (*waits, fenced_at_ms) if at_ms > s.now_ms)
+
+
+# ---------------------------------------------------------------- the failover
+
+
+def _select(s: Situation, master: Master, running: Failover, phase: SelectingReplica) -> Iterator[Event]:
+    ours = (observed for one in membership.members(master) if belonging.is_ours(observed := s.server(master, one)))
+    newer = any((marks.detached_in(observed, running.epoch) or 0) > running.epoch for observed in ours)
+    if newer or master.leader_epoch > running.epoch:
+        yield _abort(s, master, running, Abort.NOT_ELECTED, "a newer leader has been elected")
+    elif not phase.frozen:
+        yield from _detach(s, master, running)
+    elif _has_been_confirmed(s, master, running):
+        yield from _promote(s, master, running, _still_detached(s, master, running, phase.frozen))
+    elif s.now_ms - running.phase_since_ms >= ANSWERS_MS:
+        yield _abort(s, master, running, Abort.NOT_ELECTED, "too few sentinels confirmed their votes")
+
+
+def _detach(s: Situation, master: Master, running: Failover) -> Iterator[Event]:
+    servers = [s.server(master, address) for address in choice.reachable(s, master)]
+    begun = any(s.server(master, one).durability.commanded_in == running.epoch for one in membership.members(master))
+    if not begun and not master.s_down and running.mode is FailoverMode.AUTOMATIC:
+        yield _abort(s, master, running, Abort.NO_GOOD_REPLICA, "the master is back")
+        return
+    waiting = [one for one in servers if marks.detached_in(one, running.epoch) != running.epoch]
+    unsent = [one for one in waiting if one.durability.commanded_in != running.epoch]
+    for observed in unsent:
+        subject = s.state.subject_of_server(master, observed.address)
+        yield ServerDetached(subject=subject, address=observed.address, epoch=running.epoch)
+    if unsent:
+        return
+    done, waited_ms = [one.address for one in servers if one not in waiting], s.now_ms - running.phase_since_ms
+    found = _choose(s, master, running, done)
+    if found.address is not None and (not waiting or waited_ms >= STRAGGLER_MS):
+        yield PositionsFrozen(subject=s.state.subject_of_master(master), servers=tuple(done), at_ms=s.now_ms)
+    elif waited_ms >= (ANSWERS_MS if waiting else STRAGGLER_MS):
+        yield _refuse(s, master, running, found)
+
+
+def _still_detached(s: Situation, master: Master, running: Failover, frozen: tuple[Address, ...]) -> list[Address]:
+    servers = (s.server(master, one) for one in membership.members(master) if one in frozen)
+    ours = (one for one in servers if belonging.is_ours(one) and not one.loading)
+    return [one.address for one in ours if marks.detached_in(one, running.epoch) == running.epoch]
+
+
+def _has_been_confirmed(s: Situation, master: Master, running: Failover) -> bool:
+    """Whether enough voters have repeated their votes since the positions were read."""
+    confirming = (peer for peer in master.peers.values() if s.opinion(master, peer.run_id).confirmed == running.epoch)
+    return 1 + len({s.state.address_key(peer.address) for peer in confirming}) >= master.votes_needed
+
+
+def _choose(s: Situation, master: Master, running: Failover, detached: list[Address]) -> choice.Choice:
+    """An operator who orders a rescue accepts that confirmed writes may be lost."""
+    to = running.order.to if running.order is not None and running.order.rescue else None
+    if to is None or to not in detached:
+        return choice.choose(s, master, detached)
+    others = rank(s, master, ordered=True, rescue=True).not_chosen
+    return choice.Choice(to, None, {address: why for address, why in others.items() if address != to})
+
+
+def _promote(s: Situation, master: Master, running: Failover, detached: list[Address]) -> Iterator[Event]:
+    found = _choose(s, master, running, detached)
+    if found.address is None:
+        yield _refuse(s, master, running, found)
+    elif s.now_ms < fence.closed_at_ms(s, master, detached):
+        return
+    elif found.address == master.address:
+        subject = s.state.subject_of_master(master)
+        yield MasterReinstated(subject=subject, epoch=running.epoch, retry_at_ms=s.now_ms + REINSTATED_MS)
+    else:
+        yield ReplicaSelected(
+            subject=s.state.subject_of_replica(master, found.address),
+            address=found.address,
+            not_chosen=tuple((address, reason.text) for address, reason in found.not_chosen.items()),
+            lag_bytes=lag_bytes(s.server(master), s.server(master, found.address)),
+            preferred=found.preferred,
+            at_ms=s.now_ms,
+        )
+
+
+def _refuse(s: Situation, master: Master, running: Failover, found: choice.Choice) -> Event:
+    return _abort(s, master, running, Abort.NO_GOOD_REPLICA, "" if found.refusal is None else found.refusal.text)
+
+
+def _abort(s: Situation, master: Master, running: Failover, reason: Abort, why: str) -> Event:
+    """Detached servers stay detached: only the next leader can know which master they belong to."""
+    automatic = running.mode is FailoverMode.AUTOMATIC
+    retry_at_ms = candidacy.after_failed_promotion_ms(s, master, tried=False) if automatic else None
+    subject = s.state.subject_of_master(master)
+    return FailoverAborted(subject=subject, reason=reason, retry_at_ms=retry_at_ms, why=why, at_ms=s.now_ms)
+
+
+def _attach_to_promoted(s: Situation, master: Master, running: Failover, promoted: Address) -> Iterator[Event]:
+    """All at once, whatever ``parallel-syncs`` says: the master accepts no writes without them."""
+    target = s.server(master, promoted)
+    if not target.durability.as_master or belonging.was_exchanged(s, master, promoted, running.phase_since_ms):
+        return
+    for address in membership.members(master):
+        observed = s.server(master, address)
+        handing_over = running.is_switchover and address == master.address
+        if observed.durability.attached_in != running.epoch and observed.process != target.process and not handing_over:
+            if not observed.durability.as_master and belonging.may_follow(s, master, address, promoted):
+                yield _attach(s, master, observed, promoted, running.epoch)
+
+
+def _attach(s: Situation, master: Master, observed: ServerObservation, to: Address, epoch: int) -> Event:
+    subject = s.state.subject_of_server(master, observed.address)
+    return ServerAttached(subject=subject, address=observed.address, to=to, epoch=epoch)
+
+
+# ---------------------------------------------------------------- between failovers
+
+
+def _learn_epochs(s: Situation, master: Master) -> Iterator[Event]:
+    """The next leader needs a higher epoch than any detached server has, even if the sentinels lost their files."""
+    ours = (observed for one in membership.members(master) if belonging.is_ours(observed := s.server(master, one)))
+    newest = max((marks.detached_in(observed, s.state.current_epoch) or 0 for observed in ours), default=0)
+    yield from trust.raised(s.state, newest, s.state.subject_of_master(master), s.now_ms)
+
+
+def _attach_strays(s: Situation, master: Master) -> Iterator[Event]:
+    """Servers that report the role of a master are left to ``topology.correct``."""
+    for observed in membership.strays(s, master) if s.sane(master) else ():
+        recent = observed.corrected_at_ms is not None and s.now_ms - observed.corrected_at_ms < AGAIN_MS
+        if recent or observed.durability.as_master or observed.handing_over:
+            continue
+        sure = marks.is_detached(observed) or membership.is_confirmed_by_peers(s, master)
+        if sure and belonging.may_follow(s, master, observed.address, master.address):
+            yield _attach(s, master, observed, master.address, master.config_epoch)
+
+
+def _keep_fence(s: Situation, master: Master) -> Iterator[Event]:
+    """During a pause the settings belong to the operator. A replaced master is not touched until it is a replica."""
+    replicas = s.confirmations(master)
+    for address in membership.members(master) if pause_of(s, master) is None else ():
+        observed = s.server(master, address)
+        known = observed.durability
+        if known.settings_error:
+            is_due = s.now_ms - (known.settings_set_at_ms or 0) >= REFUSED_MS
+        else:
+            is_due = not fence.is_set(s, master, observed)
+        if not (is_due and known.settings_are_current and belonging.is_ours(observed)):
+            continue
+        if known.as_master and not (observed.is_master and membership.is_confirmed_by_peers(s, master)):
+            continue
+        yield FenceSet(
+            subject=s.state.subject_of_server(master, address),
+            address=address,
+            replicas=replicas,
+            restarts_detached=_needs_safe_restart(s, master, observed),
+        )
+
+
+def _needs_safe_restart(s: Situation, master: Master, observed: ServerObservation) -> bool:
+    """Whether this is a master that gets the fence for the first time. Its file must make it restart as a detached
+    replica, as that of a promoted server does. Otherwise its replicas could copy it before an election."""
+    known = observed.durability
+    is_new = any(known.settings.get(name) != value for name, value in fence.TIMING.items())
+    settled = s.sane(master) and not (observed.handing_over or restarts.is_on_trial(s, master))
+    return is_new and known.as_master and known.has_config_file and settled

@@ -1,0 +1,67 @@
+"""Where durable mode prevents a failover, and where its promise does not hold (``model/durable/``)."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Final
+
+from trio_sentinel.model.diagnosis.members import shown
+from trio_sentinel.model.diagnosis.reasons import Code, Reason, because, length, listed
+from trio_sentinel.model.durable import choice, fence, membership
+from trio_sentinel.model.identity import belonging
+from trio_sentinel.model.situation import Situation
+from trio_sentinel.model.state import Master
+from trio_sentinel.model.values import Address, RunId
+
+UNANNOUNCED_MS: Final = 25_000
+"""A sentinel in durable mode sends its overrides every ten seconds, even if it has none (``probes/overrides.py``)."""
+
+
+def refusal(s: Situation, master: Master) -> Reason | None:
+    """Why durable mode would refuse a failover. While the master works, the replicas' positions are still moving, so
+    only their number is judged."""
+    found = choice.expected(s, master, master_lost=not master.s_down).refusal
+    return found if found is not None and (master.s_down or found.code == Code.MISSING_REPLICA.code) else None
+
+
+def problems(s: Situation, master: Master) -> Iterator[Reason]:
+    """What weakens the promise, or makes the master refuse writes."""
+    replicas, at_master = s.confirmations(master), s.server(master)
+    if not replicas:
+        return
+    if s.sane(master) and master.failover is None:
+        count = at_master.durability.good_replicas
+        if count < replicas and fence.is_set(s, master, at_master):
+            yield because(Code.NOT_WRITABLE, needed=replicas, count=count, master=master.name)
+        elif count == replicas:
+            yield because(Code.NO_SPARE_REPLICA, needed=replicas)
+    yield from _of_fence(s, master)
+    silent = [shown(s.state, peer.address) for peer in master.peers.values() if _is_unannounced(s, peer.run_id)]
+    if silent:
+        yield because(Code.NOT_DURABLE, sentinels=listed(silent))
+
+
+def _of_fence(s: Situation, master: Master) -> Iterator[Reason]:
+    servers = [observed for one in membership.members(master) if belonging.is_ours(observed := s.server(master, one))]
+    for observed in servers:
+        known, address = observed.durability, shown(s.state, observed.address)
+        if known.settings_error:
+            row = Code.FENCE_NOT_SAVED if fence.is_set(s, master, observed) else Code.NO_FENCE
+            error = master.settings.with_usual_names(known.settings_error)
+            yield because(row, address=address, error=error, user=master.settings.auth_user or "default")
+        elif known.changed_to and s.now_ms - (known.settings_set_at_ms or 0) < fence.DISPUTED_MS:
+            yield because(Code.FENCE_DISPUTED, address=address, value=known.changed_to, needed=s.confirmations(master))
+    if fileless := [shown(s.state, one.address) for one in servers if not one.durability.has_config_file]:
+        yield because(Code.NO_CONFIG_FILE, servers=listed(fileless))
+
+
+def _is_unannounced(s: Situation, run_id: RunId) -> bool:
+    peer = s.peer(run_id)
+    since_ms = max(peer.command.opened_at_ms or 0, peer.knows_at_ms)
+    return peer.command.open and peer.silent_since_ms is None and s.now_ms - since_ms > UNANNOUNCED_MS
+
+
+def awaited(s: Situation, master: Master, frozen: tuple[Address, ...]) -> Reason:
+    """What a leader waits for before it promotes. `frozen`: the servers whose positions it has read."""
+    left_ms = fence.closed_at_ms(s, master, frozen) - s.now_ms
+    return because(Code.AWAITS_FENCE, left=length(left_ms)) if left_ms > 0 else because(Code.AWAITS_DETACH)

@@ -1,0 +1,149 @@
+"""Which servers count in durable mode, and when one may be attached to a master or forgotten.
+
+Any replica may have confirmed a write, so a leader must account for all of them. One that has restarted may have lost
+what it confirmed: it is not *intact* until it has caught up. One may be forgotten only when others have all its writes.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Final
+
+from trio_sentinel.model.data import positions
+from trio_sentinel.model.data.ledger import Point, ancestry
+from trio_sentinel.model.durable import fence, marks
+from trio_sentinel.model.observations import NEVER_SYNCED_MS, ServerObservation
+from trio_sentinel.model.situation import Situation
+from trio_sentinel.model.state import Master
+from trio_sentinel.model.values import Address, InfoReading, Millis, Role
+
+CAUGHT_UP_MS: Final = 60_000
+"""A replica that has run for this long when it is first seen, and has had a link, has caught up."""
+MAX_PROMOTIONS: Final = 64
+"""At most this many replication IDs are remembered as started by a promotion."""
+
+
+def members(master: Master) -> list[Address]:
+    """All servers that may have a confirmed write, the master first."""
+    return [master.address, *(one.address for one in master.replicas.values() if not one.upstream)]
+
+
+# ---------------------------------------------------------------- restarts
+
+
+def note_process(s: Situation, master: Master, observed: ServerObservation, reading: InfoReading) -> None:
+    """Note a restart, and a promotion. `observed` still has the previous INFO."""
+    known = observed.durability
+    if known.process != reading.run_id:
+        restarted = known.process is not None and (reading.uptime_ms or 0) < CAUGHT_UP_MS
+        known.process, known.intact, known.has_restarted, known.owes = reading.run_id, False, restarted, None
+        known.seen_at_ms = s.now_ms
+        if restarted and not observed.is_master:
+            s.server(master).polling.make_due()
+            s.due_sooner.append(s.server(master))
+    elif reading.role is Role.MASTER and reading.replid:
+        if (observed.is_master and known.intact) or marks.is_detached(observed):
+            promotions = s.lineage(master).promotions
+            promotions[reading.replid] = None
+            if len(promotions) > MAX_PROMOTIONS:
+                del promotions[next(iter(promotions))]
+
+
+def note_data(s: Situation, master: Master, observed: ServerObservation) -> None:
+    """Note whether a server is intact: it still has every write that it may have confirmed."""
+    known, data = observed.durability, observed.data
+    if observed.loading or data is None:
+        known.intact = False  # a full resynchronisation drops the old data first
+    elif data.as_master and data.point.replid == master.ledger.newest:
+        known.intact = True
+        for address in master.replicas:
+            replica = s.server(master, address).durability
+            if replica.owes is None and replica.seen_at_ms <= observed.info_asked_at_ms and not replica.intact:
+                replica.owes = data.point
+    elif not (known.intact or data.as_master or observed.master_link_down_ms == NEVER_SYNCED_MS):
+        known.intact = not known.has_restarted or _has_reached(s, master, observed, known.owes)
+
+
+def needs_fresh_info(observed: ServerObservation) -> bool:
+    """Whether a replica is asked for INFO as often as its master: until it is intact again, and if its append-only file
+    will have to be compared with the master's after a restart of both."""
+    return not observed.durability.intact or (observed.data is not None and observed.data.aof_bytes is not None)
+
+
+def _has_reached(s: Situation, master: Master, observed: ServerObservation, point: Point | None) -> bool:
+    """Whether a server has the master's data up to `point`, or all of it that a later failover has kept."""
+    if point is None or observed.point is None:
+        return False
+    has = ancestry(s.lineage(master).forks, observed.point)
+    return has.get(point.replid, -1) >= point.offset or master.ledger.newest in has.keys() - {point.replid}
+
+
+# ---------------------------------------------------------------- attaching
+
+
+def may_attach(s: Situation, master: Master, server: Address, to: Address) -> bool:
+    """Whether `server` may be made a replica of `to`. That overwrites its data and lets `to` confirm writes, so this
+    sentinel must be sure that no newer leader has chosen another master."""
+    observed, target, running = s.server(master, server), s.server(master, to), master.failover
+    leads = running is not None and running.promoted == to
+    epoch = running.epoch if running is not None and leads else master.config_epoch
+    if (detached_in := marks.detached_in(observed, epoch)) is not None:
+        if detached_in > epoch:
+            return False
+        if detached_in == epoch and (leads or not _has_unknown_data(s, master, observed)):
+            return True  # the leader of this epoch has compared it with the master
+    elif not observed.durability.as_master and s.follows(observed, to):
+        return True
+    elif leads and _has_handed_over(s, master, to) and s.follows(observed, master.address):
+        return not observed.durability.as_master
+    # A master that has W replicas has not been replaced: its successor's leader would have detached some of them.
+    return fence.is_writable(s, master, target) and target.info_asked_at_ms >= stray_since_ms(master, observed)
+
+
+def _has_handed_over(s: Situation, master: Master, to: Address) -> bool:
+    running = master.failover
+    return running is not None and running.is_switchover and s.server(master, to).durability.as_master
+
+
+def _has_unknown_data(s: Situation, master: Master, observed: ServerObservation) -> bool:
+    """Whether an intact server has writes that neither the ledger nor the master knows of."""
+    point, its = observed.point, s.server(master).point
+    if point is None or not observed.durability.intact or positions.timeline_of(s, master).beyond(point) == 0:
+        return False
+    return its is None or point.replid not in ancestry(s.lineage(master).forks, its)
+
+
+def stray_since_ms(master: Master, observed: ServerObservation) -> Millis:
+    """Since when a server has had its present role and its present master."""
+    replica = master.replicas.get(observed.address)
+    return max(observed.conf_changed_at_ms, master.role_since_ms if replica is None else replica.role_since_ms)
+
+
+def strays(s: Situation, master: Master) -> Iterator[ServerObservation]:
+    """The replicas that answer and do not replicate from the master."""
+    for replica in master.replicas.values():
+        observed = s.server(master, replica.address)
+        if observed.info_at_ms is not None:
+            elsewhere = observed.durability.as_master or positions.follows_another(s, master, observed)
+            if elsewhere and not (replica.s_down or observed.loading or s.same_server(replica, master)):
+                yield observed
+
+
+def is_confirmed_by_peers(s: Situation, master: Master) -> bool:
+    """Whether a majority of the sentinels has recently advertised the same master."""
+    return 1 + sum(s.state.same_address(one, master.address) for one in s.named(master)) > master.voters // 2
+
+
+# ---------------------------------------------------------------- forgetting
+
+
+def may_leave(s: Situation, master: Master, address: Address) -> bool:
+    """Whether a replica may be forgotten: W others have passed the point at which the master last heard from it."""
+    replicas = s.confirmations(master)
+    if not replicas or master.replicas[address].upstream:
+        return True
+    left_at = s.server(master, address).left_at
+    if not s.sane(master) or left_at is None:
+        return False
+    others = (s.server(master, one) for one in members(master)[1:] if one != address)
+    return sum(one.durability.intact and _has_reached(s, master, one, left_at) for one in others) >= replicas

@@ -1,0 +1,45 @@
+"""The settings of the fence (``durable/fence.py``): when a server is asked for them, and its answer."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from trio_sentinel.model import inputs as i
+from trio_sentinel.model.durable import fence
+from trio_sentinel.model.effects import Effect, ReadSettings
+from trio_sentinel.model.identity import belonging
+from trio_sentinel.model.observations import NEVER_MS, ServerObservation
+from trio_sentinel.model.situation import Situation
+from trio_sentinel.model.values import Millis
+
+NAMES: Final = tuple(fence.settings(0))
+
+
+def ask(s: Situation, observed: ServerObservation, effects: list[Effect]) -> Millis:
+    """Ask over each new connection, and then once in an INFO period; returns when to look again."""
+    known = observed.durability
+    if not belonging.is_ours(observed) or observed.loading:
+        return NEVER_MS
+    asked_at_ms = known.settings_asked_at_ms
+    if asked_at_ms is None or s.now_ms >= asked_at_ms + s.state.timing.info_period_ms:
+        known.settings_asked_at_ms = asked_at_ms = s.now_ms
+        effects.append(ReadSettings(observed.link, NAMES))
+    return asked_at_ms + s.state.timing.info_period_ms
+
+
+def answered(s: Situation, heard: i.SettingHeard) -> tuple[str, ...] | None:
+    """One setting, or an error. The rules run after the last one."""
+    observed = s.observations.servers.get(heard.link)
+    if observed is None:
+        return None
+    known = observed.durability
+    if heard.error:
+        known.settings_error = heard.error
+        return None
+    known.settings[heard.name] = heard.value
+    if heard.name != NAMES[-1]:
+        return None
+    known.settings_are_current = True
+    if known.settings_set_at_ms is None:
+        known.settings_error = ""  # it was about CONFIG GET
+    return observed.masters

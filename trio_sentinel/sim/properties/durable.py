@@ -1,0 +1,72 @@
+"""Durable mode: no confirmed write is lost (property 46), and two masters never accept writes at once (47)."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import TYPE_CHECKING, Final
+
+from trio_sentinel.sim.properties.broken import abstain, require
+
+if TYPE_CHECKING:
+    from trio_sentinel.sim.fast.cluster import Cluster, FakeServer, SimSentinel
+
+LOOK_EVERY_MS: Final = 100
+CAUGHT_UP_MS: Final = 2500
+AOF_LIMIT: Final = "a confirmed write is lost that only restarted append-only files had"
+"""A known limit (docs/durability.md): such files have no replication position."""
+
+
+def begin(cluster: Cluster) -> None:
+    """Look for a split brain from now on."""
+    if cluster.extras.durable:
+        cluster.world.every(LOOK_EVERY_MS, lambda: one_writable_master(cluster))
+
+
+def one_writable_master(cluster: Cluster) -> None:
+    """Whether clients or sentinels can reach a server does not matter."""
+    for name in filter(cluster.extras.confirmations, cluster.settings):
+        servers = (cluster.servers[address] for address, home in cluster.master_names.items() if home == name)
+        writable = [str(server.address) for server in servers if server.accepts_writes]
+        require(len(writable) <= 1, 47, f"{' and '.join(writable)} accept writes to {name}")
+
+
+def why_no_failover(cluster: Cluster, name: str, deciding: Sequence[SimSentinel]) -> str | None:
+    """Why durable mode need not replace the master, although these sentinels could elect a leader."""
+    replicas = cluster.extras.confirmations(name)
+    if not replicas:
+        return None
+    servers = [cluster.servers[address] for address, home in cluster.master_names.items() if home == name]
+    listed = {address for one in deciding for address in one.engine.state.masters[name].replicas}
+    clear = [
+        server
+        for server in servers
+        if server.runs and server.obeys
+        if all(cluster.network.is_clear(one.address.host, server.address.host) for one in deciding)
+    ]
+    if not listed <= cluster.servers.keys():
+        return "a replica that the master has listed does not exist"
+    if len(clear) < len(servers) and len(servers) - sum(map(_is_intact, clear)) > replicas:
+        return "confirmed writes may be only on servers that are away or have restarted"
+    if sum(not _is_intact(server) for server in clear) > replicas and len({server.replid for server in clear}) > 1:
+        return "too many servers have restarted, with different replication IDs"
+    if any(server.priority == 0 for server in clear):
+        return "the only server with all confirmed writes may have priority 0"
+    return None
+
+
+def _is_intact(server: FakeServer) -> bool:
+    """Whether it has had a link since its start, for long enough that sentinels can know that it has caught up."""
+    stopped_at_ms = server.world.now_ms if server.link_up else server.link_lost_at_ms
+    return not server.never_linked and (server.life == 1 or stopped_at_ms - server.linked_at_ms > CAUGHT_UP_MS)
+
+
+def end(cluster: Cluster) -> None:
+    """Judge the writes of a run that has recovered."""
+    meter = cluster.network.meter
+    if cluster.extras.durable and meter is not None:
+        lost = [loss for loss in meter.losses() if loss.confirmed and cluster.extras.confirmations(loss.name)]
+        if any(loss.only_in_files for loss in lost):
+            cluster.coverage[AOF_LIMIT] += 1
+            abstain(46, AOF_LIMIT)
+        lost = [loss for loss in lost if loss.confirmed > loss.only_in_files]
+        require(not lost, 46, "; ".join(f"{loss.confirmed} confirmed, {loss.text()}" for loss in lost))
