@@ -19,9 +19,11 @@ from trio_sentinel.adapters import disk
 from trio_sentinel.adapters.lookup import ask_system_for_all
 from trio_sentinel.adapters.names import Ask, Resolver
 from trio_sentinel.adapters.processes import start_script
+from trio_sentinel.adapters.salvage_dir import SalvageDirectory
 from trio_sentinel.adapters.system import VERSION, client_limit, growing_client_limit
 from trio_sentinel.adapters.users import ThreadedUserFile
 from trio_sentinel.interfaces import Log
+from trio_sentinel.model.settings import Salvage
 from trio_sentinel.model.snapshot import Snapshot
 from trio_sentinel.model.timing.pace import PINGS_A_SECOND
 from trio_sentinel.model.values import HostProblemKind, Level, Millis, is_ip
@@ -141,6 +143,7 @@ def host(
     log: Log,
     journal: Journal = DEFAULT_JOURNAL,
     *,
+    salvage: Salvage | None = None,
     ask: Ask = ask_system_for_all,
     owns_process: bool = False,
 ) -> Host:
@@ -162,6 +165,7 @@ def host(
         client_limit=growing_client_limit(partial(log, Level.WARNING)) if owns_process else client_limit,
         pings_a_second=PINGS_A_SECOND,
         make_journal=journal_maker(configuration, journal),
+        salvage_store=None if salvage is None else SalvageDirectory(salvage),
         acl_file=ThreadedUserFile(directives, resolving) if directives.aclfile else None,
         restarts_services=True,
     )

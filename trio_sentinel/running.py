@@ -318,7 +318,16 @@ async def run_sentinel(
         async with trio.open_nursery() as resolving:
             parts = assemble(
                 configuration,
-                host(configuration, start.acl, resolving, log, extras.journal, ask=ask, owns_process=owns_process),
+                host(
+                    configuration,
+                    start.acl,
+                    resolving,
+                    log,
+                    extras.journal,
+                    salvage=extras.salvage,
+                    ask=ask,
+                    owns_process=owns_process,
+                ),
                 acl=start.acl,
                 log=log,
                 on_events=lambda events: running.hear(),

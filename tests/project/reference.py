@@ -31,7 +31,7 @@ the rest. The [operator commands](#operator-commands) are at the end.
 SECTIONS: Final = {
     "Run a sentinel": """
         open_sentinel SentinelConfig Monitor Tls BufferLimit ANY_PORT Http Peers peer_proofs Journal Notify
-        Kubernetes Detect
+        Kubernetes Detect Salvage
     """,
     "What it gives": "Sentinel Address MasterView ReplicaView PeerView QuorumView events notifications_of",
     "Follow a master": "follow_master FollowedMaster BlockingMaster MasterAddress",
@@ -88,6 +88,7 @@ EXPLAINED_IN: Final = {
     "Journal": "run.md#the-journal",
     "Notify": "run.md#messages-to-people",
     "Kubernetes": "deploy/kubernetes.md#settings",
+    "Salvage": "durability.md#salvaging-lost-writes",
     "Detect": "run.md#a-master-whose-process-has-died",
     "Reason": "reasons.md#reasons",
 }

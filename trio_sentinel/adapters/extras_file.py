@@ -15,7 +15,13 @@ from trio_sentinel.wire.conf import extras
 if TYPE_CHECKING:
     from trio_sentinel.wire.conf.peers import PeerProofs
 
-PATHS: Final = {"journal": "path", "peers": "secret_file", "notify": "secret_file", "kubernetes": "account_dir"}
+PATHS: Final = {
+    "journal": "path",
+    "peers": "secret_file",
+    "notify": "secret_file",
+    "kubernetes": "account_dir",
+    "salvage": "dir",
+}
 """The settings that name a file or a directory, by their tables."""
 
 

@@ -47,6 +47,9 @@ Run a server:
                                 start it as master or replica, as the sentinels
                                 say, and hand over before it stops
 
+After a data loss:
+  {NAME} salvage PATH    list and export the writes that were salvaged
+
 Planned work:
 {{operator_commands}}
 

@@ -79,6 +79,8 @@ class Checked:
         for name in (one.name for one in self.configuration.snapshot.masters):
             if replicas := self.extras.confirmations(name):
                 yield f"durable mode for {name}: writes confirmed by WAIT {replicas} survive a failover"
+        if (salvage := self.extras.salvage) is not None:
+            yield f"salvages diverged writes to {salvage.dir}: up to {salvage.max_mb} MB, for {salvage.max_days} days"
         for port in self.taken:
             yield f"note: port {port} is taken now, by this sentinel if it runs"
 

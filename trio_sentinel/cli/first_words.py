@@ -22,6 +22,7 @@ COMMANDS: Final = {
     "history": ("trio_sentinel.cli.history", "history"),
     "notify-test": ("trio_sentinel.cli.notify_test", "notify_test"),
     "ping": ("trio_sentinel.cli.ping", "ping"),
+    "salvage": ("trio_sentinel.cli.salvage", "salvage"),
     "serve": ("trio_sentinel.cli.serve", "serve"),
     "simulate": ("trio_sentinel.sim.cli.command", "main"),
     "status": ("trio_sentinel.cli.status", "status"),

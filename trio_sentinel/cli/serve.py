@@ -11,6 +11,7 @@ from trio_sentinel.adapters.system import NAME
 from trio_sentinel.cli.client import access
 from trio_sentinel.client.access import Access, Unusable
 from trio_sentinel.follow.start import settings_of
+from trio_sentinel.model.settings import Salvage
 from trio_sentinel.serve import server_conf
 from trio_sentinel.serve.machine import read_files
 from trio_sentinel.serve.server_conf import ServerConf
@@ -58,6 +59,16 @@ def make_parser() -> access.Parser:
         default=60.0,
         help="how long a restarted master waits for a replica that may have newer data to replace it (default: 60)",
     )
+    parser.add_argument(
+        "--salvage-dir", metavar="DIR", help="keep the data files there before the server starts as a replica"
+    )
+    usual = Salvage(dir=".")
+    for option, kind, default, about in (
+        ("--salvage-max-mb", int, usual.max_mb, "the size limit of that directory"),
+        ("--salvage-max-days", int, usual.max_days, "remove older salvages when a new one is saved"),
+        ("--salvage-timeout", access.seconds, usual.timeout, "start after this time even if the files are not saved"),
+    ):
+        parser.add_argument(option, metavar="N", type=kind, default=default, help=f"{about} (default: {default:g})")
     access.add_login(parser, timeout=False)
     parser.set_defaults(timeout=ANSWER_S)
     parser.add_argument("command", nargs="*", metavar="-- SERVER FILE", help="the server, with its own options")
@@ -114,7 +125,15 @@ def _plan(given: argparse.Namespace, command: Sequence[str], conf: ServerConf) -
         servers=servers,
         failover_timeout_s=given.failover_timeout,
         handover_timeout_s=given.handover_timeout,
+        salvage=None if given.salvage_dir is None else _salvage(given),
     )
+
+
+def _salvage(given: argparse.Namespace) -> Salvage:
+    try:
+        return Salvage(**{name: getattr(given, f"salvage_{name}") for name in Salvage.__struct_fields__})
+    except ValueError as error:
+        raise ValueError(f"salvage: {error}") from None
 
 
 def _access_to_servers(conf: ServerConf) -> Access:

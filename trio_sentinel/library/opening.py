@@ -151,6 +151,7 @@ def _load_code(config: SentinelConfig) -> _Loaded:
         kubernetes=config.kubernetes,
         detect=config.detect,
         durable=dict(config.durable),
+        salvage=config.salvage,
     )
     state = disk.absolute(config.state)
     with suppress(OSError):  # `claim` says what is wrong

@@ -1,5 +1,5 @@
-"""What runs beside a sentinel when its settings say so: the HTTP port, messages to people, and
-Services of Kubernetes."""
+"""What runs beside a sentinel when its settings say so: the HTTP port, messages to people, Services of Kubernetes,
+and the removal of old salvages."""
 
 from __future__ import annotations
 
@@ -7,13 +7,18 @@ import importlib
 from collections.abc import AsyncIterator
 from contextlib import AsyncExitStack, asynccontextmanager
 from functools import partial
+from typing import Final
 
 import trio
 
+from trio_sentinel.adapters.salvage_dir import SalvageDirectory
 from trio_sentinel.interfaces import Log
+from trio_sentinel.model.values import Level
 from trio_sentinel.running import Running
 from trio_sentinel.runtime.as_raised import as_raised
 from trio_sentinel.wire.conf.extras import Extras
+
+PRUNE_S: Final = 3600.0
 
 
 @asynccontextmanager
@@ -37,6 +42,8 @@ async def serving(running: Running, log: Log, extras: Extras) -> AsyncIterator[N
                     importlib.import_module, "trio_sentinel.kubernetes.publishing"
                 )
                 tasks["Kubernetes"] = partial(publishing.lead_clients, running, extras.kubernetes, log)
+            if extras.salvage is not None:
+                tasks["salvage"] = partial(_prune_salvages, SalvageDirectory(extras.salvage), log)
             if tasks:
                 nursery = await stack.enter_async_context(trio.open_nursery())
                 for name, task in tasks.items():
@@ -44,3 +51,14 @@ async def serving(running: Running, log: Log, extras: Extras) -> AsyncIterator[N
                 stack.callback(nursery.cancel_scope.cancel)
             with callers_block:
                 yield
+
+
+async def _prune_salvages(directory: SalvageDirectory, log: Log) -> None:
+    """Remove old salvages. This also finds an unusable directory before it is needed."""
+    while True:
+        try:
+            await trio.to_thread.run_sync(directory.prune, abandon_on_cancel=True)
+            await trio.to_thread.run_sync(directory.check, abandon_on_cancel=True)
+        except OSError as error:
+            log(Level.WARNING, f"Salvage to {directory.settings.dir} would fail: {error.strerror}")
+        await trio.sleep(PRUNE_S)

@@ -10,6 +10,7 @@ from typing import ClassVar, TypeAlias
 
 from msgspec import Struct
 
+from trio_sentinel.model.data.loss import SalvagePlan
 from trio_sentinel.model.diagnosis.refusals import Refusal as Refusal
 from trio_sentinel.model.events import Event
 from trio_sentinel.model.operator.override_kinds import StandingOrder
@@ -187,6 +188,8 @@ class Repoint(Struct, frozen=True):
     abort_handover: bool
     exchange: bool = False
     """To a master without FAILOVER whose clients are paused; answered by MasterStopped."""
+    salvage: SalvagePlan | None = None
+    """Save the server's diverged writes first; answered by SalvageEnded."""
 
 
 class PauseWriters(Struct, frozen=True):

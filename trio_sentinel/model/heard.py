@@ -14,6 +14,7 @@ from msgspec.structs import replace
 
 from trio_sentinel.model import inputs as i
 from trio_sentinel.model import links
+from trio_sentinel.model.data import salvage
 from trio_sentinel.model.decide import (
     conflicts,
     topology,
@@ -211,6 +212,7 @@ PERCEIVE: dict[type[i.Input], Callable[[Situation, Any], tuple[str, ...] | None]
     i.InfoHeard: info.answered,
     i.PauseAnswered: _pause_answered,
     i.MasterStopped: _master_stopped,
+    i.SalvageEnded: salvage.ended,
     i.HelloAccepted: hellos.answered,
     i.PubSubHeard: links.pubsub_heard,
     i.HelloHeard: _hello_heard,

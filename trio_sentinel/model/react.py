@@ -10,6 +10,7 @@ from collections.abc import Callable, Iterator
 from typing import Any
 
 from trio_sentinel.model import events as e
+from trio_sentinel.model.data import salvage
 from trio_sentinel.model.durable import fence, marks
 from trio_sentinel.model.effects import (
     Announce,
@@ -132,8 +133,9 @@ def _reconfig_script(s: Situation, master: Master, role: str, old: Address, new:
 
 
 def _repoint(s: Situation, master: Master, replica: Address, to: Address) -> Effect:
-    observed = s.server(master, replica)
-    return Repoint(master.link(replica), s.state.announced_host(to.host), to.port, abort_handover=observed.handing_over)
+    observed, host = s.server(master, replica), s.state.announced_host(to.host)
+    plan = salvage.plan(s, master, replica, to)
+    return Repoint(master.link(replica), host, to.port, abort_handover=observed.handing_over, salvage=plan)
 
 
 def _follow_promoted(s: Situation, event: e.ReconfSent | e.ReconfTimedOut) -> Iterator[Effect]:

@@ -94,11 +94,33 @@ class Detect(Struct, frozen=True, kw_only=True):
         return None if self.crash_after is None else round(1000 * self.crash_after)
 
 
+class Salvage(Struct, frozen=True, kw_only=True):
+    """The table ``[salvage]``: save a server's diverged writes before it is overwritten."""
+
+    dir: str
+    """Where to save them; a relative path begins where sentinel.toml is."""
+    max_mb: int = 1024
+    max_days: int = 30
+    """The oldest salvages are removed when all together are larger than `max_mb`, and each one after `max_days`."""
+    timeout: float = 10.0
+    """Seconds. After this time the server is overwritten anyway."""
+
+    def __post_init__(self) -> None:
+        if not self.dir or "\0" in self.dir:
+            raise ValueError("'dir' must be the path of a directory")
+        for name, value in (("max_mb", self.max_mb), ("max_days", self.max_days)):
+            if value < 1:
+                raise ValueError(f"'{name}' must be >= 1: {value}")
+        if not 1 <= self.timeout <= 600:
+            raise ValueError(f"'timeout' must be 1 to 600 seconds: {self.timeout:g}")
+
+
 class ExtraSettings(Struct, frozen=True, kw_only=True):
     """What rules read of sentinel.toml, which has the settings that redis-sentinel would refuse. A field is a table of
     that file. All of them reach ``SentinelState.extras`` together."""
 
     detect: Detect = Detect()
+    salvage: Salvage | None = None
     durable: dict[str, int] = {}
     """The table ``[durable]``: name of a master -> how many replicas must confirm a write. ``"*"`` stands for all other
     masters, and 0 turns durable mode off."""

@@ -143,6 +143,15 @@ def lead_of(standing: Standing, replica: Replica, saved: Saved) -> Lead:
     return Lead.POSSIBLE if in_sync or (not saved.is_log and (replica.loading or left_with_it)) else Lead.NONE
 
 
+def master_has(info: Fields, saved: Saved) -> bool:
+    """Whether the master with this INFO is known to have all the data in a server's files."""
+    ends = {
+        info.get("master_replid2"): number(info, "second_repl_offset") - 1,
+        info.get("master_replid"): number(info, "master_repl_offset", -1),
+    }
+    return bool(saved.history) and saved.offset <= ends.get(saved.history, -1)
+
+
 def is_in_sync(standing: Standing, replica: Replica) -> bool:
     """Whether a replica had its link to the master until that ended."""
     return replica.linked or (replica.unlinked_s is not None and replica.unlinked_s <= standing.silent_s + SLACK_S)

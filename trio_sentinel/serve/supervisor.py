@@ -16,6 +16,7 @@ from trio_sentinel.client.connection import NoAnswer
 from trio_sentinel.errors import StartupError
 from trio_sentinel.follow.settings import Settings
 from trio_sentinel.interfaces import Log
+from trio_sentinel.model.settings import Salvage
 from trio_sentinel.model.values import Level
 from trio_sentinel.serve.handover import hand_over
 from trio_sentinel.serve.machine import (
@@ -29,6 +30,7 @@ from trio_sentinel.serve.machine import (
     start_server,
     status_of,
 )
+from trio_sentinel.serve.salvage import keep_files
 from trio_sentinel.serve.sentinels import Sentinels, open_sentinels
 from trio_sentinel.serve.server_conf import ServerConf, with_master
 from trio_sentinel.serve.start import find_master
@@ -59,6 +61,7 @@ class Plan:
     servers: Access
     failover_timeout_s: float
     handover_timeout_s: float
+    salvage: Salvage | None = None
 
 
 class Supervisor:
@@ -91,6 +94,8 @@ class Supervisor:
         async with open_sentinels(plan.settings, plan.sentinels, plan.servers) as sentinels:
             async with move_on_when(self._stop.wait):
                 master = await find_master(sentinels, plan.conf, plan.failover_timeout_s, self._log)
+                if master is not None and plan.salvage is not None:
+                    await keep_files(sentinels, master, plan.conf, plan.salvage, self._log)
             if self._stop.is_set():
                 return 0
             self._use_up_signal_file(is_master=master is None)

@@ -124,6 +124,14 @@ def test_changes_that_may_be_from_before_the_fork_prove_no_loss() -> None:
     assert loss.verdict == "possible"
 
 
+def test_what_an_append_only_file_has_grown_by_is_lost_although_no_info_showed_it() -> None:
+    kit = replace_master(healthy(changes=(7, 3), aof_bytes=100))
+    again = old_master(0, run_id=RESTARTED, replid="C", changes=(9, 0), aof_bytes=70_100, uptime_ms=0)
+    kit.info(MASTER, old_master(FORK + 80_000, changes=(7, 3), aof_bytes=100))  # hellos and messages
+    loss = after(kit, again, follower("B", 5000, run_id=RESTARTED))
+    assert (loss.verdict, loss.bytes) == ("lost", 150_000)
+
+
 def test_a_master_without_a_backlog_does_not_count_its_writes() -> None:
     kit = given()
     kit.hello(P1)

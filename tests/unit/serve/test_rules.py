@@ -13,6 +13,7 @@ from trio_sentinel.serve.rules import (
     Standing,
     can_take_over,
     lead_of,
+    master_has,
     may_force,
     replica_of_info,
     replica_of_sentinel,
@@ -156,3 +157,15 @@ def test_the_answer_of_a_sentinel() -> None:
     assert standing == Standing(
         address=MASTER, silent_s=1.5, down_after_ms=5000, failing_over=True, replicas=(STARTED,)
     )
+
+
+@pytest.mark.parametrize(
+    ("history", "offset", "has"),
+    [("B", 2000, True), ("A", 1000, True), ("A", 1001, False), ("B", 2001, False), ("C", 0, False), ("", 0, False)],
+)
+def test_files_need_no_salvage_only_if_the_master_is_known_to_have_their_data(
+    history: str, offset: int, has: bool
+) -> None:
+    info = {"master_replid": "B", "master_repl_offset": "2000", "master_replid2": "A", "second_repl_offset": "1001"}
+    assert master_has(info, Saved(history=history, offset=offset)) is has
+    assert not master_has({}, Saved(history=history, offset=offset))

@@ -12,7 +12,7 @@ from typing import Final
 
 from trio_sentinel.model.data import positions
 from trio_sentinel.model.data.ledger import MAX_ENTRIES, NO_END, Point, ancestry
-from trio_sentinel.model.data.loss import Holding, Loss, Verdict
+from trio_sentinel.model.data.loss import Holding, Loss, SalvageResult, Verdict
 from trio_sentinel.model.events import DataLossAssessed, Event
 from trio_sentinel.model.observations import ServerObservation
 from trio_sentinel.model.situation import Situation
@@ -111,6 +111,7 @@ def assess(s: Situation, master: Master, observed: ServerObservation) -> Iterato
     if len(observed.holdings) > 1 and _is_fork_known(s, master, newest):
         loss = _loss(s, master, observed, newest, pending=False)
         observed.holdings = {replid: one for replid, one in observed.holdings.items() if replid == newest}
+        observed.salvage, observed.salvage_failures = None, 0
         if loss is not None:
             yield _event(s, master, observed, loss)
     if observed.is_master and master.role is Role.MASTER:
@@ -130,7 +131,8 @@ def _is_fork_known(s: Situation, master: Master, replid: str) -> bool:
 
 def _is_lost_master(s: Situation, master: Master, observed: ServerObservation) -> bool:
     """Whether a replaced master is down, and that has not been reported."""
-    if observed.is_master or not any(one.wrote and not one.announced for one in observed.holdings.values()):
+    holdings = observed.holdings.values()
+    if observed.is_master or not any(one.wrote for one in holdings) or any(one.announced for one in holdings):
         return False
     closed_ms = 0 if observed.command.open else s.now_ms - (observed.command.lost_at_ms or s.now_ms)
     return closed_ms > GONE_MS or master.replicas[observed.address].s_down
@@ -176,24 +178,31 @@ def _loss(s: Situation, master: Master, observed: ServerObservation, newest: str
         return None  # it has only changed its ID
     replid, first = next(iter(old.items()))
     placed = all(diverged_bytes(s, master, kept, [Point(one, 0)]) is not None for one in old)
-    exact = placed and all(one.final and one.counted for one in old.values())
+    salvage = observed.salvage or SalvageResult()
+    final = {replid for replid, one in old.items() if one.final or (salvage.fenced and one.process == observed.process)}
+    exact = placed and len(final) == len(old) and all(one.counted for one in old.values())
     marks = s.lineage(master).marks.get(replid, ()) if replid in kept else ()
     since_ms = max((at_ms for offset, at_ms in marks if offset <= kept[replid]), default=None)
     verdict = _verdict(s, master, old, kept, size, since_ms, exact=exact)
+    if salvage.commands is not None and (salvage.commands or exact):
+        verdict = "lost" if salvage.commands else "none"
     why = IS_DOWN if pending else UNPLACED if not placed else RESTARTED if restarted else UNSEEN
     if size is None and restarted and first.had_keys and _started_empty(observed):
         verdict, why = "lost", RESTARTED_EMPTY
-    ends = [one.reached_at_ms if one.final else one.left_at_ms for one in old.values()]
+    ends = [one.reached_at_ms if replid in final else one.left_at_ms for replid, one in old.items()]
     return Loss(
         verdict=verdict,
         replid=replid,
         epoch=next((entry.epoch for entry in master.ledger.entries if entry.replid == replid), None),
         bytes=size,
         exact=exact,
+        commands=salvage.commands,
         since_ms=None if verdict == "none" else since_ms,
         until_ms=None if verdict == "none" or None in ends else max(filter(None, ends), default=None),
         pending=pending,
         why="" if exact else why,
+        salvaged=salvage.path,
+        not_salvaged="" if verdict == "none" else salvage.problem,
     )
 
 
@@ -215,7 +224,8 @@ def _verdict(
     if size is None:
         return "unknown"
     forked = [(kept.get(replid, 0), one) for replid, one in old.items()]
-    if not size or all(one.no_writes_after is not None and one.no_writes_after <= at for at, one in forked):
+    idle = [(at, one) for at, one in forked if one.no_writes_after is not None and one.no_writes_after <= at]
+    if size <= sum(max(0, one.offset - at) for at, one in idle):
         return "none" if exact else "unknown"
     if any(one.writes_after is not None and one.writes_after >= at for at, one in forked):
         return "lost"

@@ -6,8 +6,9 @@ from typing import Literal, TypeAlias
 
 from msgspec import Struct
 
+from trio_sentinel.model.data.ledger import Point
 from trio_sentinel.model.structs import often_set
-from trio_sentinel.model.values import Epoch, Millis
+from trio_sentinel.model.values import Address, Epoch, Millis
 
 Verdict: TypeAlias = Literal["none", "possible", "lost", "unknown"]
 """``possible``: the amount is known, and is small enough to be only hellos and PINGs."""
@@ -42,6 +43,36 @@ class Holding(Struct, eq=False, kw_only=True):
     """... and the stream after this one has some."""
     announced: bool = False
     """Whether its loss was reported as unknown because the server is down."""
+
+
+class SalvagePlan(Struct, frozen=True, kw_only=True):
+    """What a salvage needs to know, as of the decision to demote the server."""
+
+    process: str | None
+    replid: str
+    follows: Address | None
+    """The server's run ID, its replication ID, and its master if it has one."""
+    kept: tuple[Point, ...]
+    """Up to which offset the master's timeline contains each replication ID."""
+    to: Address
+    to_process: str | None
+    """The master and its run ID."""
+    epochs: tuple[Epoch, Epoch]
+    """The configuration epoch of that master, and that of this sentinel's last vote."""
+
+
+class SalvageResult(Struct, frozen=True, kw_only=True):
+    """How far a salvage has come."""
+
+    point: Point | None = None
+    """The server's dataset; None if it did not answer."""
+    fenced: bool = False
+    """Whether the server accepts no write after `point`."""
+    path: str = ""
+    commands: int | None = None
+    """How many writes it has after the fork; None if they were not counted."""
+    problem: str = ""
+    """Why nothing was saved."""
 
 
 class Loss(Struct, frozen=True, kw_only=True):
@@ -82,6 +113,6 @@ class Loss(Struct, frozen=True, kw_only=True):
             return f"unknown: {self.why}{seen}"
         if not self.bytes:
             return f"an unknown amount was lost: {self.why}"
-        if self.commands is not None:
+        if self.commands:
             stream += f" ({self.commands:,} command{'' if self.commands == 1 else 's'})"
         return f"{stream} lost" if self.exact else f"at least {stream} lost: {self.why}"

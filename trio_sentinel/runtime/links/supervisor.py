@@ -1,7 +1,7 @@
 """One supervisor for each master: the task that owns what is done for it, from the moment it is monitored until it is
 removed. It has three kinds of child scopes:
 
-    probing     the links to the master and its replicas; permission checks
+    probing     the links to the master and its replicas; permission checks; salvages
     gossip      the links to the other sentinels, which masters share; introductions
     failover    one for each attempt, cancelled when the attempt ends: the legacy handover; the log of slow phases
 
@@ -19,7 +19,7 @@ import trio
 from attrs import Factory, define, field
 
 from trio_sentinel.interfaces import Log, Model
-from trio_sentinel.model.effects import Introduce, PauseWriters, Repoint, TryOrders
+from trio_sentinel.model.effects import Introduce, PauseWriters, PollInfo, Repoint, TryOrders
 from trio_sentinel.model.events import Event, MasterRemoved
 from trio_sentinel.model.state import PHASE_WORDS, Failover
 from trio_sentinel.model.values import Epoch, Level, Millis
@@ -27,12 +27,14 @@ from trio_sentinel.runtime.links.legacy_handover import LegacyHandover
 from trio_sentinel.runtime.links.manager import LinkManager
 from trio_sentinel.runtime.links.peers import Prover, introduce
 from trio_sentinel.runtime.links.permission_check import check_permissions
+from trio_sentinel.runtime.links.salvage import SalvageStore, Salvaging
 from trio_sentinel.runtime.links.scope import Scope
 
 SLOW_PHASE_S: Final = 5.0
 """A failover that stays in one phase for longer than this gets a line in the log."""
 MAX_INTRODUCTIONS: Final = 64
 """At most this many introductions are in flight, for all masters together. The model repeats those that are dropped."""
+SALVAGE_THREADS: Final = 4
 
 ConversationEffect: TypeAlias = TryOrders | Introduce | PauseWriters | Repoint
 
@@ -84,7 +86,9 @@ class Supervisors:
     _links: LinkManager
     _log: Log
     _prover: Prover | None = None
+    _salvage_store: SalvageStore | None = None
     nursery: trio.Nursery = field(init=False)
+    _salvage_threads: trio.CapacityLimiter = field(init=False, factory=lambda: trio.CapacityLimiter(SALVAGE_THREADS))
     _by_name: dict[str, Supervisor] = field(init=False, factory=dict)
     _introductions: int = field(init=False, default=0)
 
@@ -125,9 +129,35 @@ class Supervisors:
                 if (attempt := self._current_attempt(name)) is not None and not attempt.scope.is_running(task):
                     attempt.handover = LegacyHandover(self._model, link, pause_ms)
                     attempt.scope.start(task, attempt.handover.run, partial(self._links.connect, link))
+            case Repoint(exchange=False):
+                self._salvage(supervisor, effect)
             case Repoint(_, host, port):
                 if (attempt := self._current_attempt(name)) is not None and attempt.handover is not None:
                     attempt.handover.demote(host, port)
+
+    def _salvage(self, supervisor: Supervisor, effect: Repoint) -> None:
+        """It runs in `probing`, because it outlasts the failover, and sentinels that did not lead it demote too."""
+        settings, store, task = (
+            self._model.state.extras.salvage,
+            self._salvage_store,
+            f"salvage of {effect.link.address}",
+        )
+        if settings is None or store is None or effect.salvage is None:
+            self._links.execute(effect)
+            return
+        self._links.execute(PollInfo(effect.link))  # the model expects one after each Repoint
+        if not supervisor.probing.is_running(task):
+            salvaging = Salvaging(
+                model=self._model,
+                effect=effect,
+                plan=effect.salvage,
+                connect=partial(self._links.connect, effect.link),
+                store=store,
+                threads=self._salvage_threads,
+                timeout_s=settings.timeout,
+                log=self._log,
+            )
+            supervisor.probing.start(task, salvaging.run)
 
     def _current_attempt(self, name: str) -> Attempt | None:
         """The attempt that the model's state has now. Cancels the scope of an earlier one, and opens that of a new one.

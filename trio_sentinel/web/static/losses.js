@@ -10,7 +10,7 @@ export function Losses({ losses }) {
   if (!losses?.length) return null;
   const items = losses.slice(-SHOWN).reverse();
   return html`<h3>Data loss</h3>
-    <ol class="failovers losses">
+    <ol class="losses">
       ${items.map((it) => html`<${Loss} key=${`${it.server} ${it.replid}`} it=${it} />`)}
     </ol>`;
 }

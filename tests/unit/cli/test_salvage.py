@@ -1,0 +1,66 @@
+"""``trio-sentinel salvage``."""
+
+from __future__ import annotations
+
+import json
+from pathlib import Path
+
+import pytest
+from msgspec.structs import replace
+
+from tests.unit.adapters.test_salvage_dir import directory, record, save
+from tests.unit.wire.test_replication_stream import stream
+from trio_sentinel.cli.salvage import salvage
+from trio_sentinel.wire.replication_stream import encoded
+
+STREAM = stream("SET a 1,SELECT 0,PUBLISH hello x,SELECT 2,INCR b,INCR b") + encoded((b"DEL", b"\x1b[2J\xff"))
+Capture = pytest.CaptureFixture[bytes]
+
+
+def run(capture: Capture, *words: object) -> tuple[int, str]:
+    status = salvage([*map(str, words)])
+    return status, b"".join(capture.readouterr()).decode("latin-1")
+
+
+def test_the_list_is_found_by_the_configuration(tmp_path: Path, capsysbinary: Capture) -> None:
+    conf = tmp_path / "sentinel.conf"
+    conf.touch()
+    assert "not enabled" in run(capsysbinary, conf)[1]
+    conf.with_suffix(".toml").write_text('[salvage]\ndir = "kept"')
+    assert run(capsysbinary, conf) == (0, "Nothing was salvaged.\n")
+    path = save(directory(tmp_path / "kept"), record(master="m\x1b"), STREAM)
+    _, text = run(capsysbinary, conf.with_suffix(".toml"))
+    assert f"m\\x1b  [::1]:6379  4 commands, {len(STREAM)} bytes\n  {path}\n" in text
+    (found,) = json.loads(run(capsysbinary, conf, "--json")[1])
+    assert (found["path"], found["commands"]) == (str(path), 4)
+
+
+def test_keys_and_commands_are_safe_for_a_terminal(tmp_path: Path, capsysbinary: Capture) -> None:
+    path = save(directory(tmp_path), record(databases=(2,)), STREAM)
+    assert run(capsysbinary, path, "--keys")[1].split()[3:] == '2 1 a 2 2 b 2 1 "\\x1b[2J\\xff"'.split()
+    assert run(capsysbinary, path, "--commands") == (0, 'SELECT 2\nSET a 1\nINCR b\nINCR b\nDEL "\\x1b[2J\\xff"\n')
+
+
+def test_the_first_database_is_not_guessed_among_several(tmp_path: Path, capsysbinary: Capture) -> None:
+    path = save(directory(tmp_path), record(databases=(0, 2)), STREAM)
+    status, text = run(capsysbinary, path, "--pipe")
+    assert status == 1 and "--db N" in text and "SET" not in text
+    assert run(capsysbinary, path, "--pipe", "--db", 5)[1].startswith(stream("SELECT 5,SET a 1,SELECT 2").decode())
+
+
+def test_nothing_of_a_damaged_stream_is_written(tmp_path: Path, capsysbinary: Capture) -> None:
+    path = save(directory(tmp_path), record(), STREAM[:-3])
+    status, text = run(capsysbinary, path, "--pipe")
+    assert status == 1 and "is damaged" in text and "SET" not in text
+    assert "a damaged stream" in run(capsysbinary, tmp_path)[1]
+
+
+def test_a_snapshot_comes_with_instructions(tmp_path: Path, capsysbinary: Capture) -> None:
+    path = save(directory(tmp_path), replace(record(), kind="snapshot"))
+    status, text = run(capsysbinary, path, "--pipe")
+    assert status == 1 and "temporary" in text
+
+
+@pytest.mark.parametrize("words", [["missing"], [".", "--keys"]])
+def test_a_wrong_path_is_an_error(tmp_path: Path, capsysbinary: Capture, words: list[str]) -> None:
+    assert run(capsysbinary, tmp_path / words[0], *words[1:])[0] == 1

@@ -1,0 +1,187 @@
+"""The conversation that salvages a server and demotes it, against a scripted server."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from pathlib import Path
+from types import SimpleNamespace
+from typing import Any
+
+import pytest
+import trio
+from trio.testing import MockClock
+
+from tests.unit.adapters.test_salvage_dir import directory
+from tests.unit.model.given import P1, R1
+from tests.unit.model.test_divergence import FORK, OLD
+from tests.unit.model.test_salvage import LINK, planned
+from tests.unit.wire.test_replication_stream import stream
+from trio_sentinel.model.effects import Repoint
+from trio_sentinel.model.inputs import SalvageEnded
+from trio_sentinel.runtime.links.conversation import Conversation
+from trio_sentinel.runtime.links.salvage import Salvaging
+from trio_sentinel.wire.resp import RequestReader
+
+LOST = stream("SET a 1,PING,SET b 2")
+
+
+class Connection:
+    """A transport that the server answers immediately."""
+
+    def __init__(self, server: OldMaster, connected: Callable[[Any], Any]) -> None:
+        self.server, self.handler = server, connected(self)
+
+    def send(self, data: bytes) -> None:
+        reader = RequestReader(10_000)
+        reader.feed(data)
+        while (argv := reader.next(False)) is not None:
+            if (reply := self.server.answer(b" ".join(argv).decode())) is None:
+                self.handler.lost("reset")
+                return
+            self.handler.received(reply)
+
+    def close(self) -> None:
+        pass
+
+
+class OldMaster:
+    """The server, and the salvage of it."""
+
+    def __init__(self, path: Path) -> None:
+        self.kit, plan = planned()
+        self.commands: list[str] = []
+        self.heard: list[SalvageEnded] = []
+        self.run_id, self.replid, self.role, self.has_reader = OLD, "A", "role:master", False
+        self.psync: list[bytes | None] = [b"+CONTINUE\r\n" + LOST + stream("PING")]
+        """The answers to PSYNC; None closes the connection."""
+        engine = self.kit.engine
+        model: Any = SimpleNamespace(state=engine.state, observations=engine.observations, hear=self.heard.append)
+        model.wall_ms = lambda: 0
+        self.salvaging = Salvaging(
+            model=model,
+            effect=Repoint(LINK, R1.host, R1.port, abort_handover=False, salvage=plan),
+            plan=plan,
+            connect=lambda: Conversation(self.dial),
+            store=directory(path),
+            threads=trio.CapacityLimiter(1),
+            timeout_s=10,
+            log=lambda level, text: None,
+        )
+
+    def dial(self, connected: Callable[[Any], Any], failed: Callable[[str], None]) -> Any:
+        return Connection(self, connected)
+
+    def answer(self, command: str) -> bytes | None:
+        if command == "INFO":
+            lines = [f"run_id:{self.run_id}", self.role, f"master_replid:{self.replid}"]
+            lines.append(f"master_repl_offset:{FORK + len(LOST)}")
+            text = "\r\n".join([*lines, *["slave0:ip=10.0.1.2,port=0"] * self.has_reader, ""]).encode()
+            return b"$%d\r\n%b\r\n" % (len(text), text)
+        self.commands.append(command)
+        if command.startswith("SLAVEOF"):
+            self.role = f"role:slave\r\nmaster_host:{R1.host}\r\nmaster_port:{R1.port}"
+        return self.psync.pop(0) if command.startswith("PSYNC") else b"+OK\r\n"
+
+    @property
+    def is_demoted(self) -> bool:
+        return f"SLAVEOF {R1.host} {R1.port}" in self.commands
+
+
+@pytest.fixture
+def server(tmp_path: Path, autojump_clock: MockClock, monkeypatch: pytest.MonkeyPatch) -> OldMaster:
+    async def in_place(self: Salvaging, work: Callable[..., object], *args: object) -> object:
+        await trio.lowlevel.checkpoint()
+        return work(*args)
+
+    monkeypatch.setattr(Salvaging, "_in_thread", in_place)  # the clock would jump while a thread works
+    return OldMaster(tmp_path)
+
+
+async def test_writes_are_paused_from_before_the_copy_until_after_the_demotion(server: OldMaster) -> None:
+    await server.salvaging.run()
+    assert server.commands[:3] == ["CLIENT PAUSE 13000 WRITE", "CLIENT KILL TYPE normal", f"PSYNC A {FORK + 1}"]
+    assert server.commands[-2:] == ["EXEC", "CLIENT UNPAUSE"]
+    (heard,) = server.heard
+    assert (heard.result.commands, heard.result.fenced, server.is_demoted) == (2, True, True)
+    assert await trio.Path(heard.result.path, "stream.resp").read_bytes() == LOST
+
+
+@pytest.mark.parametrize(("reads_s", "demoted_s"), [(3, 3), (1000, 10)])
+async def test_the_demotion_waits_for_another_sentinel_that_reads(
+    server: OldMaster, reads_s: int, demoted_s: int
+) -> None:
+    server.has_reader = True
+    async with trio.open_nursery() as nursery:
+        nursery.start_soon(server.salvaging.run)
+        await trio.sleep(demoted_s - 0.1)
+        assert not server.is_demoted
+        server.has_reader = reads_s > demoted_s
+        await trio.sleep(0.2)
+        assert server.is_demoted
+
+
+async def test_a_connection_that_another_sentinel_closes_is_opened_again(server: OldMaster) -> None:
+    server.psync.insert(0, None)
+    await server.salvaging.run()
+    assert server.heard[-1].result.commands == 2
+    assert server.commands[: server.commands.index("MULTI")].count("CLIENT KILL TYPE normal") == 1
+
+
+@pytest.mark.parametrize(
+    ("answer", "problem"),
+    [
+        (b"+CONTINUE\r\n" + LOST[:5], "longer than the timeout"),
+        (b"\n+FULLRESYNC A 1\r\n\n$999999999\r\n", "limit of 1 MB"),
+        (b"-NOPERM no\r\n", "ACL SETUSER default +psync"),
+        (b"+FULLRESYNC A 1\r\n$EOF:x\r\n", "answered PSYNC"),
+        (b"x" * 5000, "malformed"),
+    ],
+)
+async def test_a_salvage_that_fails_leaves_no_file_and_still_demotes(
+    server: OldMaster, tmp_path: Path, answer: bytes, problem: str
+) -> None:
+    server.psync = [answer]
+    await server.salvaging.run()
+    assert problem in server.heard[-1].result.problem
+    assert server.is_demoted
+    assert not [*await trio.Path(tmp_path).iterdir()]
+
+
+async def test_a_bug_in_the_store_does_not_stop_the_demotion(server: OldMaster) -> None:
+    server.salvaging.store = SimpleNamespace(begin=lambda record, size: 1 / 0)
+    await server.salvaging.run()
+    assert (server.heard[-1].result.problem, server.is_demoted) == ("it raised ZeroDivisionError", True)
+
+
+async def test_an_election_ends_the_salvage_and_the_pause_without_a_demotion(server: OldMaster) -> None:
+    server.psync = [b"+FULLRESYNC A 1\r\n"]
+    async with trio.open_nursery() as nursery:
+        nursery.start_soon(server.salvaging.run)
+        await trio.sleep(1)
+        server.kit.vote_asked(P1, 6, about=R1)
+        await trio.sleep(0.1)
+        assert (server.commands[-1], server.is_demoted) == ("CLIENT UNPAUSE", False)
+    assert not (server.heard[-1].unreachable or server.heard[-1].result.fenced)
+
+
+@pytest.mark.parametrize(
+    ("role", "replid"),
+    [("role:slave\r\nmaster_host:127.0.0.9\r\nmaster_port:0", "A"), ("role:master", "C")],
+    ids=["detached", "promoted"],
+)
+async def test_a_server_that_an_unknown_leader_has_taken_is_not_demoted(
+    server: OldMaster, role: str, replid: str
+) -> None:
+    server.has_reader = True
+    async with trio.open_nursery() as nursery:
+        nursery.start_soon(server.salvaging.run)
+        await trio.sleep(1)
+        server.role, server.replid, server.has_reader = role, replid, False
+    assert (server.commands[-1], server.is_demoted, server.heard[-1].unreachable) == ("CLIENT UNPAUSE", False, False)
+
+
+async def test_another_process_at_the_address_gets_no_command(server: OldMaster) -> None:
+    server.run_id = "9" * 40
+    await server.salvaging.run()
+    assert not server.commands
+    assert server.heard[-1].unreachable

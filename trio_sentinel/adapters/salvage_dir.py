@@ -1,0 +1,208 @@
+"""The salvage directory: one private subdirectory for each salvage, with its data and ``salvage.json``.
+
+1. A salvage is written under a hidden name, and renamed when it is complete and on disk.
+2. The oldest salvages are removed only after a new one is complete. Nothing else in the directory is ever removed.
+3. Some of the disk stays free, because the sentinel's votes may be on it.
+
+Everything here blocks, and raises OSError.
+"""
+
+from __future__ import annotations
+
+import errno
+import mmap
+import os
+import re
+import shutil
+import tempfile
+import time
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
+from pathlib import Path
+from typing import Final
+
+import msgspec
+from attrs import define, frozen
+
+from trio_sentinel.model.settings import Salvage
+from trio_sentinel.reports.salvage import FILE_NAMES, SalvageRecord
+from trio_sentinel.wire.replication_stream import transactions
+
+RECORD: Final = "salvage.json"
+DRAFT: Final = ".unfinished-salvage-"
+KEEP_FREE_BYTES: Final = 64 * 1024 * 1024
+"""More than the journal leaves free, so that it goes on too."""
+CHUNK: Final = 1024 * 1024
+DAY_S: Final = 24 * 3600
+ABANDONED_S: Final = 3600
+"""A draft that has not been written to for this long belongs to a process that died."""
+
+
+@frozen
+class Salvaged:
+    """One complete salvage."""
+
+    path: Path
+    record: SalvageRecord
+
+    @classmethod
+    def read(cls, path: Path) -> Salvaged | None:
+        """None if `path` is something else."""
+        try:
+            return cls(path, msgspec.json.decode((path / RECORD).read_bytes(), type=SalvageRecord))
+        except (FileNotFoundError, NotADirectoryError, msgspec.DecodeError):
+            return None
+
+    @property
+    def size(self) -> int:
+        """Of its data, in bytes."""
+        return _size(self.path)
+
+    @contextmanager
+    def stream(self) -> Iterator[bytes | mmap.mmap]:
+        """The replication stream, without reading it into memory."""
+        with (self.path / FILE_NAMES["stream"]).open("rb") as file:
+            if not os.fstat(file.fileno()).st_size:
+                yield b""
+                return
+            with mmap.mmap(file.fileno(), 0, access=mmap.ACCESS_READ) as mapped:
+                yield mapped
+
+    def count(self) -> int:
+        """How many writes its stream has. Raises ProtocolError too."""
+        with self.stream() as stream:
+            return sum(map(len, transactions(stream)))
+
+
+def salvages_in(directory: Path) -> list[Salvaged]:
+    """Oldest first. Those of other users cannot be read, and are left out."""
+    found = []
+    for path in directory.iterdir():
+        if not (path.name.startswith(DRAFT) or path.is_symlink()):
+            with suppress(PermissionError):
+                found.append(Salvaged.read(path))
+    return sorted(filter(None, found), key=lambda one: one.record.at)
+
+
+@define(eq=False)
+class SalvageDirectory:
+    """Implements ``runtime.links.salvage.SalvageStore``."""
+
+    settings: Salvage
+    keep_free_bytes: int = KEEP_FREE_BYTES
+    wall_s: Callable[[], float] = time.time
+
+    @property
+    def path(self) -> Path:
+        """The directory; created if it is missing."""
+        path = Path(self.settings.dir).absolute()
+        path.mkdir(mode=0o700, parents=True, exist_ok=True)
+        return path
+
+    def begin(self, record: SalvageRecord, size: int) -> Draft:
+        """Begin a salvage of `size` bytes, if the limits allow it."""
+        limit = self.settings.max_mb * 1024 * 1024
+        if size + sum(map(_size, self.path.glob(f"{DRAFT}*"))) > limit:
+            raise OSError(errno.EFBIG, f"its {size:,} bytes do not fit into the limit of {self.settings.max_mb} MB")
+        self.require_space(size)
+        return Draft(self, record, Path(tempfile.mkdtemp(prefix=DRAFT, dir=self.path)))
+
+    def require_space(self, size: int) -> None:
+        """Raise unless `size` more bytes leave enough of the disk free."""
+        if shutil.disk_usage(self.path).free - size < self.keep_free_bytes:
+            raise OSError(errno.ENOSPC, f"the disk of {self.path} is nearly full")
+
+    def check(self) -> None:
+        """Raise if no salvage could be written now."""
+        self.require_space(0)
+        Path(tempfile.mkdtemp(prefix=DRAFT, dir=self.path)).rmdir()
+
+    def prune(self, keep: Path | None = None) -> None:
+        """Remove abandoned drafts, salvages that are too old, and the oldest ones while all are too large."""
+        now_s = self.wall_s()
+        for draft in self.path.glob(f"{DRAFT}*"):
+            with suppress(FileNotFoundError):
+                if now_s - max(one.lstat().st_mtime for one in (draft, *draft.rglob("*"))) > ABANDONED_S:
+                    shutil.rmtree(draft, ignore_errors=True)
+        sizes = {one: one.size for one in salvages_in(self.path)}
+        excess = sum(sizes.values()) - self.settings.max_mb * 1024 * 1024
+        for one, size in sizes.items():
+            if one.path != keep and (excess > 0 or now_s - one.record.at.timestamp() > self.settings.max_days * DAY_S):
+                shutil.rmtree(one.path, ignore_errors=True)
+                excess -= size
+
+    def count(self, path: str) -> int:
+        """How many writes a salvaged stream has. One without any is removed."""
+        salvaged = Salvaged.read(Path(path))
+        count = 0 if salvaged is None else salvaged.count()  # a sentinel that shares the directory has removed it
+        if salvaged is not None and not count:
+            shutil.rmtree(path, ignore_errors=True)
+        return count
+
+
+@define(eq=False)
+class Draft:
+    """A salvage that is being written. It holds no file open, so a thread that uses it can be abandoned."""
+
+    _directory: SalvageDirectory
+    _record: SalvageRecord
+    _path: Path
+
+    def write(self, name: str, data: bytes) -> None:
+        """Append to one of its files."""
+        self._directory.require_space(len(data))
+        with open(self._path / name, "ab", opener=lambda path, flags: os.open(path, flags, 0o600)) as file:
+            file.write(data)
+
+    def add(self, name: str, source: Path, *, is_immutable: bool) -> None:
+        """Keep an existing file. A hard link is enough for one that is replaced and never modified."""
+        (self._path / name).parent.mkdir(mode=0o700, exist_ok=True)
+        if is_immutable:
+            with suppress(OSError):  # another file system
+                os.link(source, self._path / name)
+                return
+        with source.open("rb") as file:
+            self.write(name, b"")
+            while data := file.read(CHUNK):
+                self.write(name, data)
+
+    def commit(self) -> str:
+        """Complete it; returns its path. The same data of the same server get the same name, and are kept once."""
+        record = self._record
+        self.write(RECORD, msgspec.json.format(msgspec.json.encode(record)) + b"\n")
+        for path in (*self._path.rglob("*"), self._path):
+            _sync(path)
+        which = f"{record.replid[:8]}-{record.offset}" if record.replid else f"{record.at:%Y%m%dT%H%M%S.%f}"
+        name = re.sub(r"[^\w.-]|^[.-]", "_", f"{record.master[:64]}-{record.server[:96]}-{which}", flags=re.ASCII)
+        final = self._path.with_name(f"{name}-{record.kind}")
+        try:
+            self._path.rename(final)
+        except OSError:
+            if Salvaged.read(final) is None:
+                raise
+            self.discard()
+        _sync(final.parent)
+        with suppress(OSError):
+            self._directory.prune(keep=final)
+        return str(final)
+
+    def discard(self) -> None:
+        """Remove it, unless it was committed."""
+        shutil.rmtree(self._path, ignore_errors=True)
+
+
+def _size(directory: Path) -> int:
+    total = 0
+    for parent, _, names in os.walk(directory):
+        for name in set(names) - {RECORD}:
+            with suppress(FileNotFoundError):
+                total += Path(parent, name).lstat().st_size
+    return total
+
+
+def _sync(path: Path) -> None:
+    descriptor = os.open(path, os.O_RDONLY)
+    try:
+        os.fsync(descriptor)
+    finally:
+        os.close(descriptor)

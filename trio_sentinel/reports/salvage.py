@@ -1,0 +1,31 @@
+"""The description of one salvage: ``salvage.json`` in its directory. As in `status.py`, the class is the document."""
+
+from __future__ import annotations
+
+from typing import Final, Literal
+
+from msgspec import Struct
+
+from trio_sentinel.reports.history import Moment
+
+FILE_NAMES: Final = {"stream": "stream.resp", "snapshot": "dump.rdb"}
+"""The file with the data, by the kind of salvage."""
+
+
+class SalvageRecord(Struct, frozen=True, kw_only=True):
+    """What was saved of one server before it was overwritten."""
+
+    master: str
+    server: str
+    at: Moment
+    kind: Literal["stream", "snapshot", "files"]
+    """``stream``: the replication stream after the fork. ``snapshot``: the whole dataset. ``files``: the data files
+    that ``serve`` found."""
+    replid: str = ""
+    """The server's replication ID; empty if it is not known."""
+    fork_offset: int | None = None
+    """The last offset that it had in common with the master."""
+    offset: int | None = None
+    """Its own last offset."""
+    databases: tuple[int, ...] = ()
+    """Those in which it had keys."""
