@@ -73,6 +73,22 @@ def run_clients(deployments: Sequence[Deployment], seconds: float) -> None:
         time.sleep(max(0, due_s - time.monotonic()))
 
 
+def measure(running: dict[tuple[int, str], Deployment], periods: int) -> None:
+    """Fill in the figures of deployments that run at the same time."""
+    deployments = list(running.values())
+    run_clients(deployments, SETTLE_S)
+    for _ in range(periods):
+        before, began_s = [one.cpu_s() for one in deployments], time.monotonic()
+        run_clients(deployments, PERIOD_S)
+        took_s = time.monotonic() - began_s
+        for one, used_s in zip(deployments, before, strict=True):
+            one.cpu.append(100 * (one.cpu_s() - used_s) / took_s)
+    for (masters, name), one in running.items():
+        one.rss_mib = statistics.mean(rss_kib(child.pid) for child in one.sentinels) / 1024
+        if any("+sdown" in child.output() for child in one.sentinels):
+            print(f"Overload: {name} with {masters:,} masters marked an instance as down. Its figures are invalid.")
+
+
 def print_table(found: dict[tuple[int, str], Deployment]) -> None:
     """Medians, and their ratios to stock."""
     print("| masters | program | CPU, % of a core | to stock | RSS, MiB | to stock |\n" + "|---" * 6 + "|")
@@ -89,30 +105,20 @@ def main() -> None:
     parser.add_argument("--masters", default="1,10,100")
     parser.add_argument("--replicas", type=int, default=1, help="of each master")
     parser.add_argument("--mixed", action="store_true", help="with two stock peers and a client")
+    parser.add_argument("--in-turn", action="store_true", help="one deployment at a time, if there are too few cores")
     parser.add_argument("--periods", type=int, default=6, help=f"of {PERIOD_S:.0f} s")
     parser.add_argument("--side", action="append", default=[], help="one more: 'name=command with {conf}'")
     parser.add_argument("--without", nargs="+", default=[], help="leave these sides out")
     words = parser.parse_args()
     peers = next(side for side in sides([], []) if side.name == STOCK) if words.mixed else None
     compile_all()
-    with ExitStack() as running:
-        found = {
-            (masters, side.name): deploy(running, side, masters, words.replicas, peers)
-            for masters in map(int, words.masters.split(","))
-            for side in sides(words.side, words.without)
-        }
-        deployments = list(found.values())
-        run_clients(deployments, SETTLE_S)
-        for _ in range(words.periods):
-            before, began_s = [one.cpu_s() for one in deployments], time.monotonic()
-            run_clients(deployments, PERIOD_S)
-            took_s = time.monotonic() - began_s
-            for one, used_s in zip(deployments, before, strict=True):
-                one.cpu.append(100 * (one.cpu_s() - used_s) / took_s)
-        for (masters, name), one in found.items():
-            one.rss_mib = statistics.mean(rss_kib(child.pid) for child in one.sentinels) / 1024
-            if any("+sdown" in child.output() for child in one.sentinels):
-                print(f"Overload: {name} with {masters:,} masters marked an instance as down. Its figures are invalid.")
+    cases = [(int(masters), side) for masters in words.masters.split(",") for side in sides(words.side, words.without)]
+    found: dict[tuple[int, str], Deployment] = {}
+    for group in [[case] for case in cases] if words.in_turn else [cases]:
+        with ExitStack() as running:
+            started = {(size, side.name): deploy(running, side, size, words.replicas, peers) for size, side in group}
+            measure(started, words.periods)
+        found |= started
     print_table(found)
 
 
