@@ -239,6 +239,27 @@ def test_a_cold_start_needs_no_operator(mode: Persistence, with_sentinels: bool)
     assert_recovers(made)
 
 
+def test_a_shutdown_that_begins_with_the_master_needs_no_operator() -> None:
+    """The master's file has grown since its last INFO, so only the replicas' positions are exact."""
+    made = Deployment(durable=1, down_after_s=30)
+    for server in servers(made):
+        server.disk.mode = Persistence.AOF
+    made.cluster.add_meter()
+    made.start_writing(0.3)
+    made.advance(12)
+    first, *others = servers(made)
+    made.advance(0.9)
+    first.propagate(500)
+    first.write()
+    made.kill(first.address)
+    made.advance(2)
+    for server in others:
+        made.kill(server.address)
+    for server in servers(made):
+        made.restart(server.address)
+    assert_recovers(made)
+
+
 def test_with_five_servers_and_two_confirmations_one_more_may_be_away() -> None:
     made = deployment(replicas=4, durable_replicas=2)
     first, second, *_ = servers(made)
@@ -282,6 +303,32 @@ def test_a_leader_that_wakes_up_late_changes_nothing() -> None:
     made.advance(30)
     assert [one.history for one in servers(made)] == before
     assert_recovers(made)
+
+
+def test_a_leader_that_loses_its_voters_promotes_nobody() -> None:
+    """It cannot know that no newer leader has been elected."""
+    made = deployment(latency_ms=(20, 20))
+    made.kill(made.servers[0])
+    made.advance_until(lambda: happened(made, e.LeaderElected))
+    leader = next(one.sentinel for one in made.events if isinstance(one.event, e.LeaderElected))
+    for other in made.cluster.sentinels:
+        cut(made, made._sentinel(leader).address.host, other)
+    made.advance(20)
+    promoters = {one.sentinel for one in made.events if isinstance(one.event, e.PromotionSent)}
+    assert promoters
+    assert leader not in promoters
+    made.heal()
+    assert_recovers(made)
+
+
+def test_only_a_leader_attaches_what_a_leader_has_detached() -> None:
+    """Another sentinel reaches the master, which works, all the time."""
+    made = deployment()
+    old = master(made)
+    for name in ("s2", "s3"):
+        cut(made, made._sentinel(name).address.host, old.address.host)
+    made.advance_until(lambda: master(made) is not old, 7)
+    assert all(event.to != old.address for event in happened(made, e.ServerAttached))
 
 
 def test_sentinels_that_have_lost_their_epochs_continue_above_those_of_the_servers() -> None:

@@ -66,6 +66,8 @@ class MasterReset(Struct, frozen=True, kw_only=True):
     keeps_peers: bool = False
     """Where sentinels prove themselves, the peers stay: only they could come back, and until then fewer votes would be
     a majority."""
+    kept_replicas: tuple[Address, ...] = ()
+    """In durable mode a replica stays while it may be the only one with a confirmed write."""
     origin: Origin = Origin()
 
 

@@ -124,7 +124,7 @@ def _master_reset(state: SentinelState, event: e.MasterReset) -> None:
     )
     _start_afresh(master, event.at_ms)
     master.changing_since_ms = None
-    master.replicas.clear()
+    master.replicas = {one: Replica(address=one, role_since_ms=event.at_ms) for one in event.kept_replicas}
     if not event.keeps_peers:
         master.peers.clear()
     state.first_epoch = state.current_epoch

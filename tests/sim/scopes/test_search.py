@@ -9,6 +9,8 @@ from tests.sim.scopes.__main__ import text
 from tests.sim.scopes.search import SITUATIONS, search
 from tests.sim.scopes.steps import Fate
 from trio_sentinel.model import events as e
+from trio_sentinel.model.durable import choice
+from trio_sentinel.model.observations import NEVER_MS
 
 
 @pytest.mark.parametrize("fate", Fate)
@@ -30,3 +32,8 @@ def test_a_vote_that_is_told_before_it_is_saved_is_found(monkeypatch: pytest.Mon
         monkeypatch.setattr(kind, "durable", False)
     findings = search("master", 1, count=1)
     assert any(one.startswith("property 4:") for one in findings.wrong), text("master", findings)
+
+
+def test_a_dead_leader_that_leaves_servers_detached_is_found(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(choice, "unsettled_at_ms", lambda s, master: NEVER_MS)
+    assert search("durable-return", 1, count=16, kinds=(Fate.LAST,)).wrong

@@ -24,7 +24,6 @@ from trio_sentinel.model.events import (
     MasterRemoved,
     MasterReset,
     PeerForgotten,
-    ReplicaFound,
     SettingChanged,
     TimingChanged,
 )
@@ -44,7 +43,7 @@ from trio_sentinel.model.settings import MasterSettings
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.snapshot import MasterSnapshot
 from trio_sentinel.model.state import FailoverMode, Master
-from trio_sentinel.model.values import MAX_EPOCH, Kind, Origin, Subject
+from trio_sentinel.model.values import MAX_EPOCH, Kind, Subject
 
 Verdict: TypeAlias = tuple[Event, ...] | Refusal
 Start = Callable[[Situation, Master, FailoverMode], Iterator[Event]]
@@ -99,16 +98,17 @@ def remove(s: Situation, asked: RemoveAsked, transfer_vote: Callable[[Situation,
 def reset(s: Situation, asked: ResetAsked) -> Verdict:
     """Forget the replicas and peers of some masters, and a running failover."""
     masters = [s.state.masters[name] for name in asked.names if name in s.state.masters]
-    return tuple(event for master in masters for event in _reset(s, master, asked.origin))
-
-
-def _reset(s: Situation, master: Master, origin: Origin) -> Iterator[Event]:
-    """In durable mode a replica stays while it may be the only one with a confirmed write."""
     keeps = s.state.peer_rules.required
-    yield MasterReset(subject=s.state.subject_of_master(master), at_ms=s.now_ms, keeps_peers=keeps, origin=origin)
-    for address in master.replicas:
-        if not may_leave(s, master, address):
-            yield ReplicaFound(subject=s.state.subject_of_replica(master, address), address=address, at_ms=s.now_ms)
+    return tuple(
+        MasterReset(
+            subject=s.state.subject_of_master(master),
+            at_ms=s.now_ms,
+            keeps_peers=keeps,
+            kept_replicas=tuple(one for one in master.replicas if not may_leave(s, master, one)),
+            origin=asked.origin,
+        )
+        for master in masters
+    )
 
 
 def forget(s: Situation, asked: ForgetAsked) -> Verdict:

@@ -17,7 +17,7 @@ from trio_sentinel.model.data.ranking import rank
 from trio_sentinel.model.diagnosis.reasons import Code, Reason, because, listed
 from trio_sentinel.model.durable import fence, marks, membership
 from trio_sentinel.model.identity import belonging
-from trio_sentinel.model.observations import NEVER_MS
+from trio_sentinel.model.observations import NEVER_MS, ServerObservation
 from trio_sentinel.model.operator.overrides import pause_of
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master
@@ -85,22 +85,42 @@ def _too_few(s: Situation, master: Master, missing: list[Address], witnesses: li
 
 def _complete(s: Situation, master: Master, detached: Collection[Address], witnesses: list[Address]) -> list[Address]:
     """With too few witnesses all servers have answered, so what any of them has kept is all that is left."""
-    data = {one: found for one in detached if (found := s.server(master, one).data) is not None}
-    unknown, replicas = len(membership.members(master)) - len(witnesses), s.confirmations(master)
-    # A start from an append-only file loses the replication ID. At best a lower bound of the position is known then.
-    exact = [one for one in data if one in witnesses or data[one].aof_bytes is None or data[one].empty]
-    bounded = []
-    if unknown > replicas:
-        timeline = positions.timeline_of(s, master)
-        bounded = [one for one in data if one not in exact and timeline.places(data[one].point)]
-        witnesses = [one for one in exact if one in witnesses or not data[one].empty]
-        if len(data) - len(exact) - len(bounded) > replicas or not (witnesses or bounded or len(exact) == len(data)):
-            # Nothing compares the files. The replicas had theirs from the master, which is the best that is known.
-            return [master.address] if not witnesses and master.address not in exact else []
-    has = {one: ancestry(s.lineage(master).forks, data[one].point) for one in (*exact, *bounded)}
-    held = [has[one] for one in (*witnesses, *bounded)]
-    complete = [one for one in has if not any(_lacks(s, master, has[one], held, unknown))]
-    return [one for one in complete if one in exact] or complete
+    servers = [s.server(master, one) for one in detached]
+    exact = [one for one in servers if one.durability.exact]
+    unknown = len(membership.members(master)) - len(witnesses)
+    if unknown <= s.confirmations(master):
+        return _covering(s, master, exact, [one for one in servers if one.address in witnesses], unknown)
+    holding = [one for one in exact if one.keys != 0]
+    files = [one for one in servers if not one.durability.exact]
+    proven = [
+        address
+        for address in _covering(s, master, exact, holding, unknown)
+        if all(membership.has_reached(s, master, s.server(master, address), one.left_at) for one in files)
+    ]
+    return proven or _best_file(s, master, files, holding)
+
+
+def _best_file(
+    s: Situation, master: Master, files: list[ServerObservation], holding: list[ServerObservation]
+) -> list[Address]:
+    """A start from an append-only file loses the replication ID, and at best a lower bound of the position is known.
+    Such a server may be chosen if it provably has all that the others with a position have. Between two files the
+    bounds decide, and without bounds the master's file, which the others were copied from. That is a guess."""
+    timeline, unknown = positions.timeline_of(s, master), len(membership.members(master))
+    bounded = [one for one in files if timeline.places(one.point)]
+    if bounded and len(files) - len(bounded) <= s.confirmations(master):
+        return _covering(s, master, bounded, [*holding, *bounded], unknown)
+    return [master.address] if not holding and s.server(master) in files else []
+
+
+def _covering(
+    s: Situation, master: Master, candidates: list[ServerObservation], holders: list[ServerObservation], unknown: int
+) -> list[Address]:
+    """The candidates that lack nothing which the holders have, and which may have been confirmed."""
+    forks = s.lineage(master).forks
+    has = {one: ancestry(forks, one.point) for one in (*candidates, *holders) if one.point is not None}
+    held = [has[one] for one in holders]
+    return [one.address for one in candidates if not any(_lacks(s, master, has[one], held, unknown))]
 
 
 def _lacks(

@@ -12,7 +12,7 @@ from typing import Final
 from trio_sentinel.model.data import positions
 from trio_sentinel.model.data.ledger import Point, ancestry
 from trio_sentinel.model.durable import fence, marks
-from trio_sentinel.model.observations import NEVER_SYNCED_MS, ServerObservation
+from trio_sentinel.model.observations import NEVER_SYNCED_MS, Dataset, ServerObservation
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master
 from trio_sentinel.model.values import Address, InfoReading, Millis, Role
@@ -49,9 +49,11 @@ def note_process(s: Situation, master: Master, observed: ServerObservation, read
                 del promotions[next(iter(promotions))]
 
 
-def note_data(s: Situation, master: Master, observed: ServerObservation) -> None:
-    """Note whether a server is intact: it still has every write that it may have confirmed."""
+def note_data(s: Situation, master: Master, observed: ServerObservation, before: Dataset | None) -> None:
+    """Note whether a server is intact, and whether its position is exact. `before` is its previous dataset."""
     known, data = observed.durability, observed.data
+    if data is not None and data is not before:
+        _note_position(master, observed, before, data)
     if observed.loading or data is None:
         known.intact = False  # a full resynchronisation drops the old data first
     elif data.as_master and data.point.replid == master.ledger.newest:
@@ -61,7 +63,20 @@ def note_data(s: Situation, master: Master, observed: ServerObservation) -> None
             if replica.owes is None and replica.seen_at_ms <= observed.info_asked_at_ms and not replica.intact:
                 replica.owes = data.point
     elif not (known.intact or data.as_master or observed.master_link_down_ms == NEVER_SYNCED_MS):
-        known.intact = not known.has_restarted or _has_reached(s, master, observed, known.owes)
+        known.intact = not known.has_restarted or has_reached(s, master, observed, known.owes)
+        known.exact = known.exact or known.intact
+
+
+def _note_position(master: Master, observed: ServerObservation, before: Dataset | None, data: Dataset) -> None:
+    known = observed.durability
+    if data.aof_bytes is None or data.empty or observed.master_link_up or data.point.replid == master.ledger.newest:
+        known.exact = True
+    elif before is None:
+        known.exact = not data.as_master and observed.master_link_down_ms != NEVER_SYNCED_MS
+    elif before.process != data.process:
+        known.exact = known.exact and positions.file_growth(before, data.aof_bytes) == 0
+        known.intact = known.exact and known.was_idle  # it has all that it had, and was receiving nothing more
+    known.was_idle = known.intact and not (data.as_master or observed.master_link_up)
 
 
 def needs_fresh_info(observed: ServerObservation) -> bool:
@@ -70,7 +85,7 @@ def needs_fresh_info(observed: ServerObservation) -> bool:
     return not observed.durability.intact or (observed.data is not None and observed.data.aof_bytes is not None)
 
 
-def _has_reached(s: Situation, master: Master, observed: ServerObservation, point: Point | None) -> bool:
+def has_reached(s: Situation, master: Master, observed: ServerObservation, point: Point | None) -> bool:
     """Whether a server has the master's data up to `point`, or all of it that a later failover has kept."""
     if point is None or observed.point is None:
         return False
@@ -146,4 +161,4 @@ def may_leave(s: Situation, master: Master, address: Address) -> bool:
     if not s.sane(master) or left_at is None:
         return False
     others = (s.server(master, one) for one in members(master)[1:] if one != address)
-    return sum(one.durability.intact and _has_reached(s, master, one, left_at) for one in others) >= replicas
+    return sum(one.durability.intact and has_reached(s, master, one, left_at) for one in others) >= replicas

@@ -191,7 +191,7 @@ def answered(s: Situation, heard: i.InfoHeard) -> tuple[str, ...] | None:
     observed.info_at_ms = s.now_ms
     _note_link(s, master, observed, reading)
     _note_restart(s, observed, reading)
-    durable = s.confirmations(master) > 0
+    durable, before = s.confirmations(master) > 0, observed.data
     if durable:
         membership.note_process(s, master, observed, reading)
         fence.note_info(s, observed, reading)
@@ -208,7 +208,7 @@ def answered(s: Situation, heard: i.InfoHeard) -> tuple[str, ...] | None:
     if not observed.loading:  # a server that loads its file has no replication ID yet
         _note_data(s, master, observed, reading)
     if durable:
-        membership.note_data(s, master, observed)
+        membership.note_data(s, master, observed, before)
         return (master.name,)  # a server may have to be attached, or an election be needed
     at_master = s.server(master)
     if at_master.restart is not None or at_master.loading:

@@ -161,7 +161,8 @@ def _add_search(group: argparse._ArgumentGroup) -> None:
     add(
         "--profile",
         choices=PROFILES,
-        help="faults of all kinds, or server faults in quick succession (default: each seed decides); also with --seed",
+        help="faults of all kinds, server faults in quick succession, or either in durable mode (default: each seed "
+        "decides between the first two); also with --seed",
     )
     add(
         "--against-stock",

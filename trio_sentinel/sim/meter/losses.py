@@ -70,7 +70,7 @@ class Loss(OldFields):
     confirmed: int = 0
     """How many of them WAIT had confirmed, although a server kept them until it was overwritten, or to the end."""
     only_in_files: int = 0
-    """How many of those were kept only by servers that had restarted from append-only files, without a position."""
+    """How many of those were lost in a choice between servers that had all restarted from append-only files."""
 
     def text(self, short: Callable[[Address], str] = str) -> str:
         """One line, with `short` names of servers."""
@@ -108,6 +108,7 @@ def losses(record: Record, final_master: Address, final: Tenure) -> Iterator[Los
     for (tenure, verdict), lost in groups.items():
         first_ms, last_ms = lost[0].at_ms, lost[-1].at_ms
         confirmed = [servers for one in lost if one.confirmed and (servers := _keepers(record, one))]
+        winner = _winner(record, verdict)
         yield Loss(
             name=record.name,
             count=len(lost),
@@ -118,8 +119,14 @@ def losses(record: Record, final_master: Address, final: Tenure) -> Iterator[Los
             missed_by=final_master,
             verdict=verdict,
             confirmed=len(confirmed),
-            only_in_files=sum(not any(server.has_position for server in servers) for servers in confirmed),
+            only_in_files=sum(not any(one.has_position for one in (*servers, *winner)) for servers in confirmed),
         )
+
+
+def _winner(record: Record, verdict: Verdict) -> list[ServerState]:
+    """The server whose data won, as it was then."""
+    then = [moment.servers for moment in record.moments if moment.at_ms <= verdict.at_ms][-1:]
+    return [servers[verdict.winner] for servers in then if verdict.winner in servers]
 
 
 def _keepers(record: Record, write: Accepted) -> list[ServerState]:

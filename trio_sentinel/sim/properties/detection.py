@@ -55,7 +55,8 @@ def _answers_in_vain(history: History, sentinel: SimSentinel, master: Master) ->
     restarted = server is not None and server.life > 1 and (server.runs or server.touched_at_ms > just_ms)
     if master.rebooting_since_ms is not None or restarted:
         return "the master was restarted, and may have lost data"
-    if server is not None and server.loading:
+    heard_loading = sentinel.engine.observations.servers[master.name, master.address].loading
+    if server is not None and (server.loading or (heard_loading and server.touched_at_ms > just_ms)):
         return "the master is loading"
     if (not is_ip(master.address.host) and place != master.address) or _is_elsewhere(sentinel, master):
         return "the name of the master has resolved to another server"

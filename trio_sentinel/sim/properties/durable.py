@@ -12,7 +12,7 @@ if TYPE_CHECKING:
 
 LOOK_EVERY_MS: Final = 100
 CAUGHT_UP_MS: Final = 2500
-AOF_LIMIT: Final = "a confirmed write is lost that only restarted append-only files had"
+AOF_LIMIT: Final = "a confirmed write is lost in a choice between append-only files"
 """A known limit (docs/durability.md): such files have no replication position."""
 
 

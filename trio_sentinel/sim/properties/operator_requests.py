@@ -62,8 +62,9 @@ class OperatorRequests:
         match event:
             case e.ReplicaFound():
                 found.replicas.add(event.address)
-            case e.MasterReset(keeps_peers=True):
-                found.keeps_peers = True
+            case e.MasterReset():
+                found.keeps_peers = found.keeps_peers or event.keeps_peers
+                found.replicas.update(event.kept_replicas)
             case e.PeerFound():
                 found.peers.add(event.run_id)
             case e.PromotionSeen() | e.MasterSwitched() | e.MasterRemoved():

@@ -86,6 +86,8 @@ LATER_FAULTS = {
     "master restarts with older data": 0.05,
     "preferred replica lags": 0.04,
     "long load": 0.04,
+    "confirming replica away": 0.0,
+    "master hidden from sentinels": 0.0,
 }
 """How many of the runs have these faults. They were added later and have their own random numbers. A new fault among
 the others would change the options of every seed."""
@@ -141,6 +143,8 @@ NOT_DURABLE: frozenset[str] = frozenset(
 )
 """The faults that the profile "durable" leaves out: a person changes roles, data or identities by hand, an address
 leads to another server, or INFO reports old offsets, which no real server does."""
+DURABLE_FAULTS = {"confirming replica away": 0.3, "master hidden from sentinels": 0.3}
+"""How many of its runs have these faults, which no other profile has."""
 SPARE_SHARE = 0.8
 """How many of its runs with one replica get a second one, without which a promoted replica accepts no writes."""
 
@@ -290,9 +294,11 @@ def draw(seed: int, profile: Profile | None = None) -> Options:
 
 
 def _in_durable_mode(options: Options) -> Options:
-    """The same run in durable mode: only our sentinels, and no operator who overrides them."""
+    """The same run in durable mode: only our sentinels, and no operator who overrides them. Runs are short and have
+    many writes, because a race loses only those of a few milliseconds."""
     rng = random.Random(f"durable {options.seed}")
     weights = tuple((name, share) for name, share in options.weights if name not in NOT_DURABLE)
+    weights += tuple((name, rng.choice((2, 5))) for name, share in DURABLE_FAULTS.items() if rng.random() < share)
     if FAILOVER_MAKERS.isdisjoint(dict(weights)):
         weights += (("kill server", 1),)
     replicas = max(2, options.replicas) if rng.random() < SPARE_SHARE else options.replicas
@@ -302,6 +308,12 @@ def _in_durable_mode(options: Options) -> Options:
         durable=rng.choice((1, 1, max(1, replicas // 2), max(1, replicas - 1))),
         replicas=replicas,
         weights=weights,
+        faults_ms=min(options.faults_ms, 15_000),
+        pause_ms=min(options.pause_ms, 3000),
+        quiet_ms=0 if rng.random() < 0.9 else options.quiet_ms,
+        stable_ms=2000,
+        write_ms=rng.choice((20, 100, 250)),
+        pings_a_second=0,
         masters=1,
         members=(),
         cutover_ms=0,

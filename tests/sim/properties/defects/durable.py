@@ -3,29 +3,29 @@
 from __future__ import annotations
 
 from tests.sim.properties.defects.planting import Defect, Patch
-from trio_sentinel.model import react
 from trio_sentinel.model.decide import administration, departures, durable
-from trio_sentinel.model.durable import choice, fence, marks, membership
-from trio_sentinel.model.events import ServerDetached
+from trio_sentinel.model.durable import choice, fence, membership
+from trio_sentinel.model.events import PositionsFrozen
 
 DURABLE = (("durable", 1), ("stable_ms", 2000), ("faults_ms", 15_000))
 LAGS = (("preferred replica lags", 4), ("kill server", 3), ("cut", 4), ("freeze server", 2))
 PARTITIONS = (("isolate host", 4), ("partition", 4), ("cut", 4))
+HIDDEN = (("master hidden from sentinels", 1),)
+RACES = (*DURABLE, ("write_ms", 20), ("latency_ms", (0, 120)), ("pause_ms", 4000))
+AWAY = (("confirming replica away", 1),)
 RESTARTS = (("master restarts with older data", 4), ("older file", 3), ("preferred replica lags", 4))
 
 
 def _no_detaching(patch: Patch) -> None:
     """Positions are read while the replicas go on replicating."""
 
-    def detached_in(observed, near):
-        return observed.durability.commanded_in if observed.durability.attached_in != near else None
+    def read(s, master, running):
+        yield PositionsFrozen(subject=s.state.subject_of_master(master), servers=(master.address,), at_ms=s.now_ms)
 
-    patch.setitem(
-        react.REACT,
-        ServerDetached,
-        lambda s, event: iter([s.server(s.state.masters[event.subject.master], event.address).poll]),
-    )
-    patch.setattr(marks, "detached_in", detached_in)
+    patch.setattr(durable, "_detach", read)
+    patch.setattr(durable, "_still_detached", lambda s, master, running, frozen: choice.reachable(s, master))
+    patch.setattr(fence, "closed_at_ms", lambda s, master, detached: master.failover.phase_since_ms + fence.FENCE_MS)
+    _anybody_attaches(patch)
 
 
 def _no_overlap(patch: Patch) -> None:
@@ -54,7 +54,11 @@ def _priority_first(patch: Patch) -> None:
 
 def _restarts_count(patch: Patch) -> None:
     """A restarted server is taken to have what it confirmed."""
-    patch.setattr(membership, "note_data", lambda s, master, observed: setattr(observed.durability, "intact", True))
+
+    def count(s, master, observed, before):
+        observed.durability.intact = observed.durability.exact = True
+
+    patch.setattr(membership, "note_data", count)
 
 
 def _no_wait(patch: Patch) -> None:
@@ -84,15 +88,14 @@ def _forgotten_at_once(patch: Patch) -> None:
 
 
 DEFECTS: dict[str, Defect] = {
-    "durable: servers are not detached": Defect(_no_detaching, ("46", "47"), PARTITIONS, DURABLE),
-    "durable: too few servers are read": Defect(_no_overlap, ("46", "47"), LAGS, DURABLE),
+    "durable: servers are not detached": Defect(_no_detaching, ("46", "47"), HIDDEN, RACES),
+    "durable: too few servers are read": Defect(_no_overlap, ("46", "47"), AWAY, DURABLE),
     "durable: priority comes first": Defect(_priority_first, ("46",), LAGS, DURABLE),
     "durable: a restarted server counts": Defect(_restarts_count, ("46",), (*LAGS, *RESTARTS), DURABLE),
     "durable: no wait for the fence": Defect(_no_wait, ("47",), PARTITIONS, DURABLE),
     "durable: no fence": Defect(_no_fence, ("47",), PARTITIONS, DURABLE),
-    "durable: the master restarts as one": Defect(_restarts_as_master, ("46",), RESTARTS, DURABLE),
-    "durable: any sentinel attaches": Defect(_anybody_attaches, ("46", "47"), PARTITIONS, DURABLE),
+    "durable: the master restarts as one": Defect(_restarts_as_master, ("46", "47"), RESTARTS, DURABLE),
     "durable: a replica is forgotten too soon": Defect(
-        _forgotten_at_once, ("46", "47"), (*LAGS, ("operator forget", 8), ("operator reset", 4)), DURABLE
+        _forgotten_at_once, ("46", "47"), AWAY, (*DURABLE, ("replicas", 3))
     ),
 }

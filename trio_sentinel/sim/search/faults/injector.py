@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 from trio_sentinel.sim.fast.cluster import Cluster
 from trio_sentinel.sim.search.faults import (
     addresses,
+    confirmations,
     network,
     operators,
     orders,
@@ -131,5 +132,7 @@ FAULT_ACTIONS: dict[str, Callable[[Faults], str]] = {
     "master restarts with older data": restarts.restart_with_older_data,
     "preferred replica lags": restarts.lag_preferred_replica,
     "long load": restarts.load_for_long,
+    "confirming replica away": confirmations.lose_confirming_replica,
+    "master hidden from sentinels": confirmations.hide_master,
 }
 """The function of each fault. It returns a text for the reader of the run, or an empty one when nothing happened."""
