@@ -17,6 +17,8 @@ if TYPE_CHECKING:
     from trio_sentinel.errors import FailoverFailed as FailoverFailed
     from trio_sentinel.errors import SentinelError as SentinelError
     from trio_sentinel.errors import StartupError as StartupError
+    from trio_sentinel.follow.confirmation import OutcomeUnknown as OutcomeUnknown
+    from trio_sentinel.follow.confirmation import WriteRefused as WriteRefused
     from trio_sentinel.follow.known import MasterAddress as MasterAddress
     from trio_sentinel.follow.master import FollowedMaster as FollowedMaster
     from trio_sentinel.follow.settings import FollowerClosed as FollowerClosed
@@ -51,6 +53,7 @@ if TYPE_CHECKING:
 if not TYPE_CHECKING:  # a type checker must not take a misspelt name for one that is found here
     _HOMES = {
         "trio_sentinel.errors": "CommandRefused ConfigError FailoverFailed SentinelError StartupError",
+        "trio_sentinel.follow.confirmation": "OutcomeUnknown WriteRefused",
         "trio_sentinel.follow.known": "MasterAddress",
         "trio_sentinel.follow.master": "FollowedMaster",
         "trio_sentinel.follow.settings": "FollowerClosed NoMaster NoReplica",

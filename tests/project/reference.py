@@ -37,7 +37,7 @@ SECTIONS: Final = {
     "Follow a master": "follow_master FollowedMaster BlockingMaster MasterAddress",
     "Errors": """
         SentinelError ConfigError StartupError CommandRefused FailoverFailed EventReaderTooSlow NoMaster NoReplica
-        FollowerClosed
+        FollowerClosed OutcomeUnknown WriteRefused
     """,
 }
 

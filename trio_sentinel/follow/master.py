@@ -4,8 +4,10 @@ from __future__ import annotations
 
 import importlib
 from collections.abc import AsyncIterator
+from types import ModuleType
 from typing import TYPE_CHECKING, Any, Literal, overload
 
+from trio_sentinel.follow.confirmation import Confirmation
 from trio_sentinel.follow.known import MasterAddress
 from trio_sentinel.follow.targets import Followed, ReplicaTarget
 from trio_sentinel.follow.waiting import wait_address, wait_change
@@ -74,6 +76,46 @@ class FollowedMaster(Followed):
         return open_pool(self._target, options)
 
     @overload
+    def confirmed_client(
+        self, library: Literal["redis"] = "redis", *, replicas: int = ..., wait_timeout: float = ..., **options: Any
+    ) -> redis.asyncio.Redis: ...
+    @overload
+    def confirmed_client(
+        self, library: Literal["valkey"], *, replicas: int = ..., wait_timeout: float = ..., **options: Any
+    ) -> valkey.asyncio.Valkey: ...
+    @overload
+    def confirmed_client(
+        self, library: Literal["coredis"], *, replicas: int = ..., wait_timeout: float = ..., **options: Any
+    ) -> coredis.Redis[Any]: ...
+    def confirmed_client(
+        self,
+        library: Literal["redis", "valkey", "coredis"] = "redis",
+        *,
+        replicas: int = 1,
+        wait_timeout: float = 1.0,
+        **options: Any,
+    ) -> Any:
+        """A client whose calls return only after `replicas` replicas have confirmed them: each command, pipeline or
+        transaction is followed by ``WAIT`` on the same connection. Otherwise the call raises `OutcomeUnknown`, or
+        `WriteRefused` if nothing was applied. Nothing is retried. The client has a pool of its own; close it as usual.
+
+        Args:
+            library: whose client it is: ``"redis"``, ``"valkey"`` or ``"coredis"``.
+            replicas: how many must confirm. In durable mode, use the number in ``[durable]``.
+            wait_timeout: seconds to wait for them.
+            options: those of the library's ``ConnectionPool``, as for `redis_pool`, but no retries. The socket timeout
+                must be longer than `wait_timeout`; by default it is five seconds longer.
+        """
+        confirmation = Confirmation(replicas, wait_timeout)
+        if library == "coredis":
+            from trio_sentinel.follow.plugins import coredis_confirmed
+
+            return coredis_confirmed.open_client(self._target, confirmation, options)
+        from trio_sentinel.follow.plugins import asyncio_confirmed
+
+        return asyncio_confirmed.open_client(_on_asyncio(library), self._target, confirmation, options)
+
+    @overload
     def replica_pool(
         self, library: Literal["redis"] = "redis", *, max_lag: float = ..., or_master: bool = ..., **options: Any
     ) -> redis.asyncio.ConnectionPool: ...
@@ -103,13 +145,16 @@ class FollowedMaster(Followed):
                 fails after `timeout` seconds with the library's ``ConnectionError``, which has the reasons.
             options: those of the library's ``ConnectionPool``, as for `redis_pool`.
         """
-        if library not in ("redis", "valkey", "coredis"):
-            raise ValueError(f"library must be 'redis', 'valkey' or 'coredis', not {library!r}")
-        target = ReplicaTarget(self._known, max_lag, or_master)
         if library == "coredis":
             from trio_sentinel.follow.plugins import coredis_pools
 
-            return coredis_pools.open_pool(target, options)
+            return coredis_pools.open_pool(ReplicaTarget(self._known, max_lag, or_master), options)
         from trio_sentinel.follow.plugins import asyncio_pools
 
-        return asyncio_pools.open_pool(importlib.import_module(f"{library}.asyncio"), target, options)
+        return asyncio_pools.open_pool(_on_asyncio(library), ReplicaTarget(self._known, max_lag, or_master), options)
+
+
+def _on_asyncio(library: str) -> ModuleType:
+    if library not in ("redis", "valkey"):
+        raise ValueError(f"library must be 'redis', 'valkey' or 'coredis', not {library!r}")
+    return importlib.import_module(f"{library}.asyncio")

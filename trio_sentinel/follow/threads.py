@@ -4,8 +4,10 @@ from __future__ import annotations
 
 import importlib
 from collections.abc import Iterator
+from types import ModuleType
 from typing import TYPE_CHECKING, Any, Literal, overload
 
+from trio_sentinel.follow.confirmation import Confirmation
 from trio_sentinel.follow.known import MasterAddress
 from trio_sentinel.follow.targets import Followed, ReplicaTarget
 
@@ -68,6 +70,37 @@ class BlockingMaster(Followed):
         return pool
 
     @overload
+    def confirmed_client(
+        self, library: Literal["redis"] = "redis", *, replicas: int = ..., wait_timeout: float = ..., **options: Any
+    ) -> redis.Redis: ...
+    @overload
+    def confirmed_client(
+        self, library: Literal["valkey"], *, replicas: int = ..., wait_timeout: float = ..., **options: Any
+    ) -> valkey.Valkey: ...
+    def confirmed_client(
+        self,
+        library: Literal["redis", "valkey"] = "redis",
+        *,
+        replicas: int = 1,
+        wait_timeout: float = 1.0,
+        **options: Any,
+    ) -> Any:
+        """A client whose calls return only after `replicas` replicas have confirmed them: each command, pipeline or
+        transaction is followed by ``WAIT`` on the same connection. Otherwise the call raises `OutcomeUnknown`, or
+        `WriteRefused` if nothing was applied. Nothing is retried. The client has a pool of its own; close it as usual.
+
+        Args:
+            library: whose client it is: ``"redis"`` or ``"valkey"``.
+            replicas: how many must confirm. In durable mode, use the number in ``[durable]``.
+            wait_timeout: seconds to wait for them.
+            options: those of the library's ``ConnectionPool``, as for `redis_pool`, but no retries. The socket timeout
+                must be longer than `wait_timeout`; by default it is five seconds longer.
+        """
+        from trio_sentinel.follow.plugins.blocking_confirmed import open_client
+
+        return open_client(_library(library), self._target, Confirmation(replicas, wait_timeout), options)
+
+    @overload
     def replica_pool(
         self, library: Literal["redis"] = "redis", *, max_lag: float = ..., or_master: bool = ..., **options: Any
     ) -> redis.ConnectionPool: ...
@@ -95,7 +128,10 @@ class BlockingMaster(Followed):
         """
         from trio_sentinel.follow.plugins.blocking_pools import open_pool
 
-        if library not in ("redis", "valkey"):
-            raise ValueError(f"library must be 'redis' or 'valkey', not {library!r}")
-        target = ReplicaTarget(self._known, max_lag, or_master)
-        return open_pool(importlib.import_module(library), target, options)
+        return open_pool(_library(library), ReplicaTarget(self._known, max_lag, or_master), options)
+
+
+def _library(name: str) -> ModuleType:
+    if name not in ("redis", "valkey"):
+        raise ValueError(f"library must be 'redis' or 'valkey', not {name!r}")
+    return importlib.import_module(name)

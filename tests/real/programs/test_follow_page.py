@@ -35,9 +35,10 @@ def test_clients_of_a_frozen_master_go_on_at_the_new_one(lab: Lab, tmp_path: Pat
     master, first, second = lab.trio_of_servers()
     sentinels = lab.quorum([Kind.OURS, Kind.OURS, Kind.VALKEY], Monitor(master.port))
     ports = [sentinel.port for sentinel in sentinels]
-    *moving, reading = programs()
+    *moving, confirming, reading = programs()
     running = [run(program, tmp_path / f"program{number}.py", ports) for number, program in enumerate(moving)]
     reader = run(reading, tmp_path / "reader.py", ports)
+    writer = run(confirming, tmp_path / "writer.py", ports)
     try:
         for child in running:
             started = f"the master is {LOOPBACK}:{master.port}\n"
@@ -45,11 +46,12 @@ def test_clients_of_a_frozen_master_go_on_at_the_new_one(lab: Lab, tmp_path: Pat
         lab.wait_until(lambda: master.info("clients")["blocked_clients"] == 1, "the third program waits for a job")
         assert reader.wait_exit(60.0) == 0, reader.output()
         assert reader.output() == "a replica says b'hello'\n"
+        assert (writer.wait_exit(60.0), writer.output()) == (0, "order 1 is confirmed\n")
         master.stop()
         for child in running:
             assert child.wait_exit(60.0) == 0, child.output()
     finally:
-        for child in (*running, reader):
+        for child in (*running, reader, writer):
             child.clean_up()
     for child in running:
         moved = [server for server in (first, second) if f"now {LOOPBACK}:{server.port}" in child.output()]

@@ -95,6 +95,7 @@ class FakeSentinel(_Port):
     def __init__(self, master: Address) -> None:
         super().__init__()
         self.master = master
+        self.replicas: list[Address] = []
         self.hangs = False
         self.moved: dict[str, tuple[Address, int]] = {}
         """Where the master of a name is now, and its epoch."""
@@ -111,6 +112,8 @@ class FakeSentinel(_Port):
                 return resp.bulk("id1")
             case ["SENTINEL", "MASTER", name]:
                 return resp.fields([("name", name), ("config-epoch", self._now(name)[1])], 3)
+            case ["SENTINEL", "REPLICAS", _]:
+                return resp.array([resp.fields([("ip", host), ("port", port)], 3) for host, port in self.replicas])
             case ["SENTINEL", "GET-MASTER-ADDR-BY-NAME", name]:
                 return resp.bulks([str(one) for one in self._now(name)[0]])
             case _:

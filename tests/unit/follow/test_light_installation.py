@@ -31,6 +31,7 @@ async def main():
         return await client.incr("orders")
 
 with follow_master(sys.argv[1]) as master:
+    assert master.confirmed_client().incr("orders") == 1
     print(redis.Redis.from_pool(master.redis_pool()).incr("orders"), asyncio.run(main()), trio_sentinel.__file__)
 try:
     trio_sentinel.open_sentinel

@@ -77,10 +77,14 @@ def connection_class(library: ModuleType) -> type[Any]:
             try:
                 return await super().read_response(*args, **options)
             except library.ResponseError as error:
+                self._on_error_reply(error)
                 if self._address is None or not self._target.tells_demotion(error):
                     raise
                 self._target.failed(self._address)
                 await self.disconnect(nowait=True)
                 raise library.ConnectionError("the master has become a replica") from error
+
+        def _on_error_reply(self, error: Exception) -> None:
+            """For subclasses."""
 
     return FollowingConnection

@@ -78,10 +78,14 @@ def connection_class(library: ModuleType) -> type[Any]:
             try:
                 return super().read_response(*args, **options)
             except library.ResponseError as error:
+                self._on_error_reply(error)
                 if self._address is None or not self._target.tells_demotion(error):
                     raise
                 self._target.failed(self._address)
                 self.disconnect()
                 raise library.ConnectionError("the master has become a replica") from error
+
+        def _on_error_reply(self, error: Exception) -> None:
+            """For subclasses."""
 
     return FollowingConnection

@@ -18,10 +18,15 @@ from trio_sentinel.model.values import Address
 
 def open_pool(target: MasterTarget, options: dict[str, Any]) -> ConnectionPool[Any]:
     """A pool whose connections lead to the target."""
+    return FollowingPool(connection_class=FollowingConnection, **pool_options(target, options))
+
+
+def pool_options(target: MasterTarget, given: dict[str, Any]) -> dict[str, Any]:
+    """The options of a pool, with the target and its credentials."""
     settings = target.settings
     login = settings.server_login
     defaults = {"username": login.user, "password": login.password, "ssl_context": login.tls, "db": settings.db}
-    return FollowingPool(connection_class=FollowingConnection, location=Location(target), **(defaults | options))
+    return {**defaults, **given, "location": Location(target)}
 
 
 class Location(TCPLocation):

@@ -12,12 +12,16 @@ from types import ModuleType
 from typing import Any, Final
 
 from trio_sentinel.errors import SentinelError
+from trio_sentinel.follow.confirmation import Confirmation
 from trio_sentinel.follow.settings import FollowerClosed
 from trio_sentinel.follow.targets import MasterTarget
 
 SAME_S: Final = 2.0
 """Retries of one command come after shorter pauses than this."""
 LEAST_S: Final = 0.1
+WRAPPED: Final = ("_send_command_parse_response", "_execute_transaction", "_execute_pipeline")
+"""The methods of clients and pipelines that send commands and read their replies."""
+FOREIGN_PIPELINE: Final = "This pipeline would not be confirmed: get one from pipeline() of the confirmed client itself"
 
 
 def relied_on(one: Any, *names: str) -> Any:
@@ -68,12 +72,25 @@ class Patience:
 def pool_options(library: ModuleType, target: MasterTarget, given: dict[str, Any]) -> dict[str, Any]:
     """The options of a pool. It gets the retries that the client of `library` has without a pool, because a client with
     a pool has those of the pool."""
-    client: Any = getattr(library, "Redis", None) or library.Valkey
     settings = target.settings
     options: dict[str, Any] = {"username": settings.server_login.user, "password": settings.server_login.password}
     if settings.db is not None:
         options["db"] = settings.db
-    retry = inspect.signature(client.__init__).parameters.get("retry")
+    retry = inspect.signature(client_of(library).__init__).parameters.get("retry")
     if retry is not None and retry.default is not None:
         options["retry"] = copy.deepcopy(retry.default)
     return {**options, **given, "target": target}
+
+
+def confirmed_options(
+    library: ModuleType, target: MasterTarget, confirmation: Confirmation, given: dict[str, Any]
+) -> dict[str, Any]:
+    """The options of a pool for confirmed writes, which has no retries. Raises ValueError."""
+    options = pool_options(library, target, confirmation.pool_options(given, "socket_timeout"))
+    options.pop("retry", None)
+    return options
+
+
+def client_of(library: ModuleType) -> Any:
+    """The class of its clients."""
+    return getattr(library, "Redis", None) or library.Valkey

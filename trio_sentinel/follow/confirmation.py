@@ -1,0 +1,103 @@
+"""The rules of a confirmed write, for every client library: what is sent after it, and what the replies mean."""
+
+from __future__ import annotations
+
+import math
+import re
+from typing import Any, Final
+
+from attrs import define, frozen
+
+from trio_sentinel.errors import SentinelError
+
+CHANNEL: Final = "__confirm__"
+"""An empty message is published here before each WAIT. Since Redis 7.2, WAIT covers only what its own connection has
+changed. Without the message, a retried SADD that finds its member would count as confirmed, although no replica has
+the first attempt."""
+REPLY_S: Final = 5.0
+"""By default, the socket timeout is this much longer than that of WAIT."""
+_REFUSAL: Final = re.compile(r"(Transaction discarded because of: )?(NOREPLICAS|READONLY) ")
+
+
+class OutcomeUnknown(SentinelError):
+    """A write was sent but not confirmed. It may or may not have been applied, and a failover may still undo it. Retry
+    it only if it is idempotent. It is not an error of the client library, so that the library's retries ignore it."""
+
+
+class WriteRefused(SentinelError):
+    """A write was definitely not applied, so it is safe to retry: the master has too few replicas (``NOREPLICAS``), it
+    has become a replica, or there was no connection to send it on."""
+
+
+@frozen
+class Confirmation:
+    """How many replicas must confirm a write, and within how many seconds. Raises ValueError."""
+
+    replicas: int
+    timeout: float
+
+    def __attrs_post_init__(self) -> None:
+        if type(self.replicas) is not int or self.replicas < 1:
+            raise ValueError(f"replicas must be an integer, 1 or more, not {self.replicas!r}")
+        if not 0 < self.timeout < math.inf:
+            raise ValueError(f"wait_timeout must be more than 0 seconds, and finite, not {self.timeout!r}")
+
+    @property
+    def commands(self) -> tuple[tuple[Any, ...], ...]:
+        """What follows a write on its connection. The time is rounded up, because WAIT takes 0 to mean forever."""
+        return (b"PUBLISH", CHANNEL, b""), (b"WAIT", self.replicas, math.ceil(self.timeout * 1000))
+
+    def pool_options(self, given: dict[str, Any], read_timeout: str) -> dict[str, Any]:
+        """The options of the pool; `read_timeout` is the library's name for its socket timeout. Raises ValueError."""
+        for name in given:
+            if name.startswith("retry"):
+                raise ValueError(f"{name} is not allowed: retrying a confirmed write could apply it twice")
+        options = {read_timeout: self.timeout + REPLY_S, **given, "confirmation": self}
+        if options[read_timeout] is not None and options[read_timeout] <= self.timeout:
+            raise ValueError(f"{read_timeout} must be longer than wait_timeout ({self.timeout:g} s), or None")
+        return options
+
+
+@define(eq=False)
+class Write:
+    """One command, transaction or pipeline, from sending it to its confirmation."""
+
+    confirmation: Confirmation
+    parts: int
+    """How many parts the server may refuse separately: the commands of a pipeline, otherwise 1."""
+    _refusals: int = 0
+    _refusal: str = ""
+
+    def on_error_reply(self, error: Exception) -> None:
+        """Note an error reply as the server sent it, before the library adds the user's data to its text."""
+        if type(error).__name__ == "ReadOnlyError" or _REFUSAL.match(str(error)):
+            self._refusals += 1
+            self._refusal = self._refusal or str(error)
+
+    def check_not_refused(self) -> None:
+        """Raises WriteRefused if the server has refused all of it."""
+        if self._refusals >= max(self.parts, 1):
+            raise WriteRefused(f"The server refused the write: {self._refusal}")
+
+    def check_confirmed(self, reply: object) -> None:
+        """Raises OutcomeUnknown unless this reply to WAIT confirms the write."""
+        wanted, timeout = self.confirmation.replicas, self.confirmation.timeout
+        if not isinstance(reply, int):  # QUEUED, after a MULTI that the application sent by itself
+            raise unknown(f"WAIT returned {reply!r}")
+        if reply < wanted:
+            raise unknown(f"{reply} of {wanted} replicas confirmed it within {timeout:g} s")
+
+
+def unknown(why: str | Exception) -> OutcomeUnknown:
+    """The error for a write that was sent and not confirmed."""
+    text = why if isinstance(why, str) else f"{type(why).__name__}: {why}"
+    return OutcomeUnknown(f"The outcome of the write is unknown: {text}")
+
+
+def not_sent(error: Exception) -> Exception:
+    """The error for a write that got no connection. A wrong password stays what it is: no retry would help."""
+    if "Auth" in type(error).__name__:
+        return error
+    refused = WriteRefused(f"The write was not sent: {error}")
+    refused.__cause__ = error
+    return refused
