@@ -25,7 +25,9 @@ from trio_sentinel.model import views
 from trio_sentinel.model.diagnosis.problems import problems_of
 from trio_sentinel.model.effects import Answer, AnswerOpinion
 from trio_sentinel.model.inputs import Request
+from trio_sentinel.model.diagnosis.explain import situation_at
 from trio_sentinel.model.location import Location, locate
+from trio_sentinel.model.majority import Support, support_of
 from trio_sentinel.model.values import Address, Level, RunId
 from trio_sentinel.model.views import MasterView
 from trio_sentinel.reports.figures import MasterFigures, ProcessFigures, figures_of_master
@@ -206,6 +208,13 @@ class Running:
         bridge = self.bridge
         master = bridge.state.masters.get(name)
         return None if master is None else locate(bridge.state, bridge.observations, master, bridge.now_ms())
+
+    def support(self, name: str) -> Support | None:
+        """How many sentinels name the same master as this one now; None for an unknown master."""
+        bridge = self.bridge
+        master = bridge.state.masters.get(name)
+        s = situation_at(bridge.state, bridge.observations, bridge.now_ms())
+        return None if master is None else support_of(s, master)
 
     @property
     def size(self) -> int:

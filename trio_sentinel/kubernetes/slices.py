@@ -2,6 +2,9 @@
 
 Each sentinel writes it, and the API server decides which one comes first: a write names the version that was read. The
 configuration epoch is written together with the address, and a lower one never replaces a higher one.
+
+An isolated sentinel cannot tell whether the majority reaches the API server. So it first leaves a challenge in the slice,
+which any sentinel of the majority removes. If the challenge stays, it marks the endpoint as not ready.
 """
 
 from __future__ import annotations
@@ -17,6 +20,7 @@ EPOCH: Final = "trio-sentinel/config-epoch"
 MASTER: Final = "trio-sentinel/master"
 RUN_ID: Final = "trio-sentinel/run-id"
 WRITTEN_BY: Final = "trio-sentinel/written-by"
+CHALLENGE: Final = "trio-sentinel/challenge"
 
 Document = Mapping[str, Any]
 
@@ -25,6 +29,8 @@ class Verdict(enum.Enum):
     """What to do with the slice that is there."""
 
     WRITE = "write"
+    CONFIRM = "confirm"
+    """It is right, and an isolated sentinel has challenged it: write it again."""
     SETTLED = "settled"
     OLDER = "older"
     """It was written under a higher epoch than ours."""
@@ -74,7 +80,33 @@ def judge(known: Document, wanted: Document, *, agreed: bool) -> Verdict:
     if old.get(MASTER) != new[MASTER] and old.get(RUN_ID) != new[RUN_ID] and not agreed:
         return Verdict.DISPUTED
     moved = old.get(RUN_ID) != new[RUN_ID] and _places(known) != _places(wanted)  # one process may have two addresses
-    return Verdict.WRITE if moved or _terms(known) != _terms(wanted) else Verdict.SETTLED
+    if moved or _terms(known) != _terms(wanted) or not _is_ready(known):
+        return Verdict.WRITE
+    return Verdict.CONFIRM if CHALLENGE in old else Verdict.SETTLED
+
+
+def challenge_of(known: Document) -> str | None:
+    """The challenge that the majority has not answered yet."""
+    return _notes(known).get(CHALLENGE)
+
+
+def may_challenge(known: Document, config_epoch: int) -> bool:
+    """Whether an isolated sentinel may doubt the slice. One with a higher epoch was written by the majority."""
+    return _is_ready(known) and int(_notes(known).get(EPOCH, -1)) <= config_epoch
+
+
+def challenged(known: Document, challenge: str) -> dict[str, Any]:
+    """`known` with a challenge. Clients are not affected."""
+    return {**known, "metadata": {**known["metadata"], "annotations": {**_notes(known), CHALLENGE: challenge}}}
+
+
+def closed(known: Document) -> dict[str, Any]:
+    """`known` without a ready endpoint, so that new connections are refused."""
+    return {**known, "endpoints": [{**endpoint, "conditions": {"ready": False}} for endpoint in known["endpoints"]]}
+
+
+def _is_ready(document: Document) -> bool:
+    return any((one.get("conditions") or {}).get("ready", True) for one in document.get("endpoints") or ())
 
 
 def _notes(document: Document) -> Mapping[str, str]:

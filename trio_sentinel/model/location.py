@@ -9,6 +9,7 @@ from trio_sentinel.model.decide import liveness
 from trio_sentinel.model.diagnosis.explain import situation_at
 from trio_sentinel.model.diagnosis.members import master_named_by
 from trio_sentinel.model.diagnosis.reasons import Code
+from trio_sentinel.model.majority import support_of
 from trio_sentinel.model.observations import Observations, ServerObservation
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master, SentinelState
@@ -42,7 +43,7 @@ def locate(state: SentinelState, observations: Observations, master: Master, now
 
     The address alone does not suffice. A server that was started again has the name that it had before, and it may be
     empty: what clients write there is lost when a replica takes its place. So the process must have said over the
-    present connection that it is the master, and nothing may speak against it.
+    present connection that it is the master, and nothing may speak against it. A sentinel in a minority is never sure.
     """
     s, address = situation_at(state, observations, now_ms), master.current_address
     server = master if address == master.address else master.replicas.get(address)
@@ -56,7 +57,7 @@ def locate(state: SentinelState, observations: Observations, master: Master, now
     if server is master and (observed.trial_since_ms is not None or _may_be_replaced(s, master, observed)):
         return None
     ip = state.ip(address.host)
-    if not ip:
+    if not ip or support_of(s, master).in_minority:
         return None
     return Location(
         name=master.name,

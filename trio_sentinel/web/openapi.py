@@ -43,6 +43,7 @@ _CHECKS: Final[dict[str, tuple[str, list[dict[str, Any]]]]] = {
     "/masters/{name}/primary": ("Whether clients should write to this server", [_NAME, _ADDRESS]),
     "/masters/{name}/replica": ("Whether it is a replica that clients can read from", [_NAME, _ADDRESS, _LAG]),
     "/masters/{name}/read-only": ("Whether clients can read from it", [_NAME, _ADDRESS, _LAG]),
+    "/masters/{name}/majority": ("Whether this sentinel speaks for the majority; if not, role checks fail", [_NAME]),
     "/health": ("Whether this sentinel could do its part in a failover", []),
     "/liveness": ("Whether it runs; if not, only a restart helps", []),
     "/readiness": ("Whether it answers clients now", []),

@@ -16,6 +16,7 @@ import trio
 from attrs import define, field, frozen
 from msgspec.structs import replace
 
+from trio_sentinel.model.majority import Support
 from trio_sentinel.reports.figures import MasterFigures, ProcessFigures
 from trio_sentinel.reports.history import HistoryReport
 from trio_sentinel.reports.status import MasterReport, StatusReport
@@ -28,6 +29,8 @@ Source: TypeAlias = Callable[[str], T | None]
 MAX_AGE_S: Final = 1.0
 BATCH: Final = 32
 """How many masters one call to the monitoring loop covers. Requests take turns with their batches."""
+SUPPORT_AGE_S: Final = 0.1
+"""No event marks the loss of the majority, so that is cached only briefly."""
 SLICE_S: Final = 0.002
 """After this much CPU time, the other tasks of the monitoring loop run."""
 REST: Final = 4
@@ -102,6 +105,16 @@ class Reports:
         if name not in (await self.overview()).names:
             return None
         return (await self._get(self._sentinel.report, (name,))).get(name)
+
+    async def support(self, name: str) -> Support | None:
+        """How many sentinels name the same master as this one; None if it is not monitored."""
+        if name not in (await self.overview()).names:
+            return None
+        support = (await self._get(self._sentinel.support, (name,), SUPPORT_AGE_S)).get(name)
+        _, report = self._cache.get(self._sentinel.report, {}).get(name, (0, None))
+        if support is not None and report is not None and report.config_epoch < support.config_epoch:
+            self.invalidate((name,))  # the majority is for a new master, and the journal has not said so yet
+        return support
 
     async def masters(self, max_age_s: float = MAX_AGE_S) -> list[MasterReport]:
         """The reports on all masters."""

@@ -1,4 +1,4 @@
-"""Role checks for load balancers: whether a server has a role now, as this sentinel sees it.
+"""Role checks for load balancers: whether a server has a role now, as the majority of sentinels sees it.
 
 The paths and the statuses are those of Patroni. An address is compared as text, so it must be written as the sentinel
 names it (`SENTINEL GET-MASTER-ADDR-BY-NAME`, `SENTINEL REPLICAS`).
@@ -10,6 +10,7 @@ import re
 from collections.abc import Callable, Mapping
 from typing import Final
 
+from trio_sentinel.model.majority import Support
 from trio_sentinel.reports.status import MasterReport
 from trio_sentinel.web.access import Refused
 
@@ -36,6 +37,18 @@ def address_of(query: Mapping[str, str], headers: Mapping[str, str]) -> str:
         raise Refused(400, "Add the address of the server: ?address=HOST:PORT")
     host = told["address"].strip()
     return f"[{host}]:{told['port'].strip()}" if ":" in host else f"{host}:{told['port'].strip()}"
+
+
+def why_no_majority(name: str, support: Support | None) -> str | None:
+    """Why this sentinel cannot vouch for any server of the master `name`; None if it can."""
+    if support is None:
+        return f"No such master: {name}"
+    if not support.in_minority:
+        return None
+    return (
+        f"This sentinel is in a minority: {support.missing} of {support.voters} sentinels of {name} are unreachable, "
+        "have not been heard yet, or name another master"
+    )
 
 
 def _why_no_primary(master: MasterReport, address: str, lag: int | None = None) -> str | None:

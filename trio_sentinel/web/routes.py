@@ -61,6 +61,7 @@ class Routes:
             "/health": self.health,
             "/metrics": self.metrics,
             **checks,
+            "/masters/{name}/majority": self.majority,
             "/api/v1/status": self.status,
             "/api/v1/masters/{name}": self.master,
             "/api/v1/masters/{name}/explain": self.explain,
@@ -116,8 +117,16 @@ class Routes:
         address = roles.address_of(request.query_params, request.headers)
         lag = request.query_params.get("lag")
         limit = None if lag is None else roles.size_of(lag)
+        if (no_majority := roles.why_no_majority(name, await self.reports.support(name))) is not None:
+            return _verdict(request, no_majority)
         master = await self.reports.master(name)
         return _verdict(request, f"No such master: {name}" if master is None else why_not(master, address, limit))
+
+    async def majority(self, request: Request) -> Response:
+        """Whether this sentinel can answer role checks."""
+        name = request.path_params["name"]
+        self._allow(request, (b"sentinel", b"get-master-addr-by-name", encode(name)))
+        return _verdict(request, roles.why_no_majority(name, await self.reports.support(name)))
 
     # ------------------------------------------------------------ documents
 

@@ -38,12 +38,19 @@ def proxy(lab: Lab) -> Iterator[Child]:
     child.clean_up()
 
 
-def example_for(servers: list[DataServer], master_port: int, replica_port: int) -> str:
+def example_for(
+    servers: list[DataServer], sentinels: list[Sentinel], master_port: int, replica_port: int, votes_port: int
+) -> str:
     """The example with the addresses of this test."""
     text = (DEPLOY / "haproxy.cfg").read_text()
     for number, server in enumerate(servers, 1):
         text, found = re.subn(rf"\b10\.0\.0\.{number}:6379\b", f"{LOOPBACK}:{server.port}", text)
         assert found == 2
+        named = rf"{LOOPBACK}\r\n${len(str(server.port))}\r\n{server.port}"
+        text = text.replace(rf"10.0.0.{number}\r\n$4\r\n6379", named)
+        text = text.replace(f"10.0.0.{number}:26379", f"{LOOPBACK}:{sentinels[number - 1].port}")
+    text = re.sub(r"\b8099\b", str(votes_port), text)
+    assert "10.0.0." not in text
     for usual, port in ((6379, master_port), (6380, replica_port)):
         text, found = re.subn(rf"bind :{usual}\b", f"bind {LOOPBACK}:{port}", text)
         assert found == 1
@@ -52,9 +59,9 @@ def example_for(servers: list[DataServer], master_port: int, replica_port: int) 
 
 def test_haproxy_leads_clients_to_the_new_master(lab: Lab, proxy: Child) -> None:
     servers = list(lab.trio_of_servers())
-    sentinels = lab.quorum([Kind.OURS] * 3, Monitor(servers[0].port))
-    ports = lab.ports.claim(), lab.ports.claim()
-    (lab.directory / "haproxy.cfg").write_text(example_for(servers, *ports))
+    sentinels = lab.quorum([Kind.OURS, Kind.OURS, Kind.VALKEY], Monitor(servers[0].port))
+    ports = [lab.ports.claim() for _ in range(3)]
+    (lab.directory / "haproxy.cfg").write_text(example_for(servers, sentinels, *ports))
     proxy.spawn()
     through, reading = open_client(ports[0]), open_client(ports[1])
 

@@ -51,7 +51,8 @@ class MockApi:
     def leads_to(self, name: str = "redis-master") -> list[str]:
         """The addresses to which a Service leads."""
         known = self.objects.get(("endpointslices", name))
-        return [] if known is None else [ip for one in known["endpoints"] for ip in one["addresses"]]
+        ready = [] if known is None else [one for one in known["endpoints"] if one["conditions"]["ready"]]
+        return [ip for one in ready for ip in one["addresses"]]
 
     def answer(self, method: str, path: str, token: str, sent: Any) -> tuple[int, Any]:
         """Carry out one request."""

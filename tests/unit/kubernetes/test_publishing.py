@@ -16,8 +16,9 @@ from msgspec.structs import replace
 from tests.unit.kubernetes.mock_api import MockApi, mock_api
 from trio_sentinel.adapters.kubernetes_api import ApiError
 from trio_sentinel.kubernetes import publishing
-from trio_sentinel.kubernetes.publishing import Outvoted, lead_clients, publish
+from trio_sentinel.kubernetes.publishing import CLOSED, Outvoted, challenge, lead_clients, publish
 from trio_sentinel.model.location import Location
+from trio_sentinel.model.majority import Support
 from trio_sentinel.model.values import Address, HostProblemKind
 
 SERVICE = "redis-master"
@@ -30,6 +31,7 @@ FIRST = Location(
     agreed=False,
 )
 SECOND = replace(FIRST, address=Address("redis-1.redis.shop.svc", 6379), ip="10.1.0.11", run_id="b" * 40)
+ALL = Support(voters=3, missing=0, unheard=0, config_epoch=3)
 
 
 @pytest.fixture
@@ -171,6 +173,14 @@ class FakeSentinel:
     problems: list[str | None] = Factory(list)
     changed: trio.Event = Factory(trio.Event)
     looked: int = 0
+    backing: Support = ALL
+
+    def support(self, name: str) -> Support:
+        return self.backing
+
+    def isolate(self) -> None:
+        self.backing = replace(ALL, missing=2, unheard=2)
+        self.move(None)
 
     def locate(self, name: str) -> Location | None:
         assert name == "orders"
@@ -258,3 +268,74 @@ async def test_a_sentinel_that_is_the_last_to_hear_of_a_failover_has_no_problem(
     sentinel.move(replace(SECOND, config_epoch=4))
     await until(lambda: sentinel.problems)
     assert sentinel.problems == [None]
+
+
+# ---------------------------------------------------------------- in a partition
+
+
+def test_only_a_challenge_that_stays_unanswered_closes_the_service(api: MockApi) -> None:
+    lead(api, FIRST)
+    first = challenge(api.settings, SERVICE, 3, None)
+    assert lead(api, FIRST) is None  # the majority answers; clients notice nothing, so nothing is logged
+    second = challenge(api.settings, SERVICE, 3, first)
+    assert challenge(api.settings, SERVICE, 3, first) == second != first  # as another isolated sentinel sees it
+    assert api.leads_to() == ["10.1.0.10"]
+    assert (challenge(api.settings, SERVICE, 3, second), api.leads_to()) == (CLOSED, [])
+    assert lead(api, FIRST) is not None
+    assert api.leads_to() == ["10.1.0.10"]
+
+
+def test_a_slice_with_a_higher_epoch_is_not_challenged(api: MockApi) -> None:
+    assert challenge(api.settings, SERVICE, 3, None) is None  # nor one that does not exist
+    lead(api, replace(SECOND, config_epoch=4))
+    assert challenge(api.settings, SERVICE, 3, None) is None
+
+
+@pytest.fixture
+def quick(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(publishing, "WATCH_S", 0.05)
+    monkeypatch.setattr(publishing, "LOOK_S", 3600.0)
+
+
+def is_challenged(api: MockApi) -> bool:
+    return "trio-sentinel/challenge" in api.objects["endpointslices", SERVICE]["metadata"]["annotations"]
+
+
+@pytest.mark.usefixtures("quick")
+async def test_an_isolated_sentinel_closes_the_service_until_it_is_back(api: MockApi, nursery: trio.Nursery) -> None:
+    said: list[str] = []
+    sentinel = FakeSentinel(location=FIRST)
+    nursery.start_soon(lead_clients, sentinel, api.settings, lambda level, text: said.append(text))
+    await until(lambda: said)
+    sentinel.isolate()
+    await until(lambda: len(said) == 2)
+    assert "is closed: 2 of 3 sentinels reach neither" in said[1]
+    assert api.leads_to() == []
+    sentinel.backing = ALL
+    sentinel.move(FIRST)
+    await until(lambda: api.leads_to() == ["10.1.0.10"])
+
+
+@pytest.mark.usefixtures("quick")
+async def test_the_majority_answers_challenges_while_it_misses_a_peer(api: MockApi, nursery: trio.Nursery) -> None:
+    sentinel = FakeSentinel(location=FIRST)
+    nursery.start_soon(lead_clients, sentinel, api.settings, lambda level, text: None)
+    await until(lambda: sentinel.problems)
+    looked = sentinel.looked
+    assert await trio.to_thread.run_sync(challenge, api.settings, SERVICE, 3, None)
+    await until(lambda: sentinel.looked > looked + 5)
+    assert is_challenged(api)  # a healthy deployment makes no additional requests
+    sentinel.backing = replace(ALL, missing=1)
+    await until(lambda: not is_challenged(api))
+
+
+@pytest.mark.usefixtures("quick")
+async def test_a_sentinel_that_starts_isolated_waits_for_the_regular_check(api: MockApi, nursery: trio.Nursery) -> None:
+    """The majority may have forgotten it, and then does not check more often."""
+    await trio.to_thread.run_sync(lead, api, FIRST)
+    sentinel = FakeSentinel()
+    sentinel.isolate()
+    nursery.start_soon(lead_clients, sentinel, api.settings, lambda level, text: None)
+    await until(lambda: is_challenged(api))
+    await trio.sleep(0.6)
+    assert api.leads_to() == ["10.1.0.10"]

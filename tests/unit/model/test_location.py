@@ -5,7 +5,7 @@ from __future__ import annotations
 from tests.unit.model.given import MASTER, ME, NAME, P1, P2, R1, R2, Given, given, master_info, replica_info
 from trio_sentinel.model import inputs as i
 from trio_sentinel.model.location import Location, locate
-from trio_sentinel.model.values import Channel, ServerLink
+from trio_sentinel.model.values import Address, Channel, ServerLink
 
 FIRST, SECOND, THIRD = "1" * 40, "2" * 40, "3" * 40
 
@@ -16,6 +16,7 @@ def located(kit: Given) -> Location | None:
 
 def identified() -> Given:
     kit = given()
+    kit.hello(P1)
     kit.info(MASTER, master_info(run_id=FIRST, replid="old", keys=40))
     for address in (R1, R2):
         kit.info(address, replica_info(run_id=SECOND if address == R1 else None, replid="old", keys=40))
@@ -58,6 +59,7 @@ def test_a_master_that_was_started_again_waits_until_its_replicas_have_told_what
 def test_the_promoted_replica_is_told_with_its_own_epoch() -> None:
     """Not sooner: another address under the old epoch would be a lie."""
     kit = given()
+    kit.hello(P1)
     kit.info(MASTER, master_info(run_id=FIRST))
     kit.info(R1, replica_info(run_id=SECOND))
     kit.wait(1)
@@ -90,8 +92,14 @@ def test_after_the_hello_of_another_sentinel_the_new_master_must_say_so_itself()
 def test_it_is_known_whether_most_sentinels_name_the_master() -> None:
     kit = identified()
     assert len(kit.master.peers) == 2, ME
-    assert not located(kit).agreed
-    kit.hello(P1, master=R1)
+    assert located(kit).agreed
+    kit.hello(P1, master=Address("192.0.2.1", MASTER.port))  # perhaps another address of the same server
     assert not located(kit).agreed
     kit.hello(P2)
     assert located(kit).agreed
+
+
+def test_a_sentinel_in_a_minority_locates_no_master() -> None:
+    kit = identified()
+    kit.hello(P1, master=R1)
+    assert located(kit) is None

@@ -85,3 +85,14 @@ async def test_a_check_is_answered_to_get_head_and_options(tmp_path: Path) -> No
             assert [bool(answer.body) for answer in answers.values()] == [True, False, False]
         assert (await port.ask("/masters/other/primary?address=a:1")).status == 503
         assert (await port.ask("/masters/mymaster/primary?address=a:1", "POST")).status == 405
+
+
+async def test_all_checks_fail_at_a_sentinel_that_has_not_heard_the_majority(tmp_path: Path) -> None:
+    peers = [f"sentinel known-sentinel mymaster 127.0.0.{n} {NOBODY} {str(n) * 40}" for n in (2, 3)]
+    for known, status in ((peers[:1], 200), (peers, 503)):
+        async with open_port(tmp_path, *known) as port:
+            for check in ("primary", "read-only", "majority"):
+                answer = await port.ask(f"/masters/mymaster/{check}?address=127.0.0.1:{NOBODY}")
+                assert answer.status == status
+                assert (b"in a minority: 2 of 3 sentinels" in answer.body) == (status == 503)
+            assert (await port.ask("/masters/other/majority")).status == 503

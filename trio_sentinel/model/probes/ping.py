@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from trio_sentinel.model import inputs as i
-from trio_sentinel.model import links
+from trio_sentinel.model import links, majority
 from trio_sentinel.model.effects import (
     Effect,
     KillScript,
@@ -122,6 +122,8 @@ def note_answer(s: Situation, observed: ServerObservation | PeerObservation, *, 
     since_ms = observed.ping_since_ms
     observed.last_pong_at_ms = s.now_ms
     if well:
+        if isinstance(observed, PeerObservation):
+            majority.note_pong(s, observed)
         observed.last_ok_at_ms = s.now_ms
         observed.ping_since_ms = None
         observed.hello_is_ping = False

@@ -1,0 +1,164 @@
+"""The role checks and both HAProxy examples in a real partition. The files are used as they are."""
+
+from __future__ import annotations
+
+import http.client
+import shutil
+import signal
+import time
+from contextlib import closing
+from typing import Final
+
+import pytest
+
+from tests.lab.harness.connection import Conn
+from tests.lab.harness.lab import LOOPBACK, MASTER, Flavour, Kind, Lab
+from tests.lab.harness.machines import SERVER_PORT, Machine
+from tests.lab.harness.processes import REPOSITORY, Child
+
+pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.ours_only]
+
+HAPROXY: Final = shutil.which("haproxy", path="/usr/sbin:/usr/local/sbin:/usr/bin:/usr/local/bin")
+FILES: Final = ("haproxy.cfg", "haproxy-roles.cfg")
+DOWN_AFTER_MS: Final = 5000
+USERS: Final = ("user default on nopass &* +@all", "user haproxy on >PASSWORD -@all +sentinel|get-master-addr-by-name")
+
+
+def start_hosts(lab: Lab, hosts: list[Machine], kinds: list[Kind]) -> None:
+    master = f"{hosts[0].address} {SERVER_PORT}"
+    monitor = f"sentinel monitor {MASTER} {master} 2", f"sentinel down-after-milliseconds {MASTER} {DOWN_AFTER_MS}"
+    for host, kind in zip(hosts, kinds, strict=True):
+        follow = [] if host is hosts[0] else [f"replicaof {master}"]
+        host.add_server(Flavour.VALKEY9, 'save ""', "repl-diskless-sync-delay 0", *follow).spawn()
+        sentinel = host.add_sentinel(kind, *monitor, *USERS)
+        sentinel.conf_path.with_name("sentinel.toml").write_text('[http]\nlisten = "0.0.0.0:8080"\n')
+        sentinel.spawn()
+    for host in hosts:
+        lab.wait_until(lambda host=host: is_acquainted(host), f"the sentinel on {host} knows the others")
+
+
+def is_acquainted(host: Machine) -> bool:
+    links = [replica["master-link-status"] for replica in host.sentinel.replicas(MASTER).values()]
+    known = host.sentinel.master(MASTER)
+    return (known["num-other-sentinels"], known["num-slaves"], set(links)) == ("2", "2", {"ok"})
+
+
+def check(at: Machine, role: str, server: Machine) -> int:
+    """The status of a role check at the sentinel on `at`."""
+    with at.inside(), closing(http.client.HTTPConnection(LOOPBACK, 8080, timeout=30)) as connection:
+        connection.request("GET", f"/masters/{MASTER}/{role}?address={server.address}:{SERVER_PORT}")
+        return connection.getresponse().status
+
+
+def start_proxy(machine: Machine, file: str, *more: str) -> Child:
+    return machine.run("haproxy", str(HAPROXY), "-db", "-f", str(REPOSITORY / "docs" / "deploy" / file), *more)
+
+
+def connect(proxy: Machine, port: int = 6379) -> Conn:
+    with proxy.inside():
+        return Conn(port, LOOPBACK, 30)
+
+
+def served_by(conn: Conn) -> str | None:
+    """The address of the server behind a connection; None if the proxy has closed it."""
+    try:
+        return str(conn.ask("CLIENT", "INFO")).partition(" laddr=")[2].partition(":")[0] or None
+    except (OSError, EOFError):
+        return None
+
+
+def routes_to(proxy: Machine, port: int = 6379) -> str | None:
+    try:
+        with closing(connect(proxy, port)) as conn:
+            return served_by(conn)
+    except ConnectionError:
+        return None
+
+
+def set_partition(minority: list[Machine], majority: list[Machine], *, healed: bool = False) -> None:
+    for one in minority:
+        for other in majority:
+            for source, target in ((one, other), (other, one)):
+                (source.unblock if healed else source.block)(target)
+
+
+@pytest.mark.skipif(HAPROXY is None, reason="left out: HAProxy in a partition (apt-get install haproxy)")
+def test_the_minority_side_closes_and_the_majority_side_follows_the_failover(lab: Lab) -> None:
+    """Each side has one proxy for each file. One sentinel of the majority is stock, so it has no HTTP port."""
+    a, b, c, *proxies = lab.add_machines("abcdefg")
+    stranded, with_majority = proxies[:2], proxies[2:]
+    start_hosts(lab, [a, b, c], [Kind.OURS, Kind.OURS, Kind.VALKEY])
+    running = [start_proxy(proxy, file) for proxy, file in zip(proxies, FILES * 2, strict=True)]
+    for proxy in proxies:
+        lab.wait_until(lambda proxy=proxy: routes_to(proxy) == a.address, f"the proxy on {proxy} finds the master")
+        lab.wait_until(lambda proxy=proxy: routes_to(proxy, 6380) in (b.address, c.address), "and a replica")
+    sessions = [connect(proxy) for proxy in proxies]
+    assert [served_by(session) for session in sessions] == [a.address] * 4
+    assert (check(a, "primary", a), check(b, "primary", a)) == (200, 200)
+
+    set_partition([a, *stranded], [b, c, *with_majority])
+    began_s, took_s = time.monotonic(), {}
+
+    def note(what: str, is_so: bool) -> None:
+        if is_so:
+            took_s.setdefault(what, round(time.monotonic() - began_s, 1))
+
+    def all_has_happened() -> bool:
+        assert check(b, "majority", a) == 200
+        note("/primary closed", check(a, "primary", a) == 503)
+        note("promotion", "master" in (b.server.role, c.server.role))
+        for file, session, proxy in zip(FILES, sessions, with_majority, strict=False):
+            note(f"{file} closed its session", served_by(session) is None)
+            if "promotion" in took_s:
+                note(f"{file} routes to the new master", routes_to(proxy) in (b.address, c.address))
+        return len(took_s) == 6
+
+    lab.wait_until(all_has_happened, "the minority closes, and the majority fails over")
+    print("seconds after the partition:", took_s)
+    new = b if b.server.role == "master" else c
+    assert a.server.role == "master"
+    assert (check(a, "primary", a), check(a, "read-only", a), check(b, "primary", new)) == (503, 503, 200)
+
+    for proxy, file, old in zip(stranded, FILES, running, strict=False):  # a reload forgets what was checked
+        old.send_signal(signal.SIGUSR1)
+        old.wait_exit()
+        start_proxy(proxy, file)
+        with closing(lab.wait_until(lambda proxy=proxy: connect(proxy), "it listens again", pause=0.001)) as first:
+            assert served_by(first) is None
+
+    set_partition([a, *stranded], [b, c, *with_majority], healed=True)
+
+    def is_back() -> bool:
+        assert check(a, "primary", a) == 503
+        routes = {routes_to(proxy) for proxy in stranded}
+        assert a.address not in routes
+        return routes == {new.address} and check(a, "primary", new) == 200
+
+    lab.wait_until(is_back, "the former minority follows the new master", pause=0.01)
+    for session in sessions:
+        session.close()
+
+
+@pytest.mark.skipif(HAPROXY is None, reason="left out: HAProxy in a partition (apt-get install haproxy)")
+def test_sessions_survive_the_restart_and_the_partition_of_the_first_sentinel(lab: Lab) -> None:
+    """The master is on the second host. The proxies reach everybody, also the sentinel that is in a minority."""
+    a, b, c, *proxies = lab.add_machines("abcde")
+    start_hosts(lab, [b, a, c], [Kind.OURS] * 3)
+    for proxy, file in zip(proxies, FILES, strict=True):
+        start_proxy(proxy, file)
+    for proxy in proxies:
+        lab.wait_until(lambda proxy=proxy: routes_to(proxy) == b.address, f"the proxy on {proxy} finds the master")
+    with closing(connect(proxies[0])) as one, closing(connect(proxies[1])) as other:
+
+        def says(status: int) -> None:
+            lab.wait_until(lambda: check(a, "majority", b) == status, f"the first sentinel answers {status}")
+            time.sleep(2)  # for the checks of the proxies
+            assert (served_by(one), served_by(other)) == (b.address, b.address)
+
+        a.sentinel.kill()
+        a.sentinel.spawn()
+        says(200)
+        set_partition([a], [b, c])
+        says(503)
+        set_partition([a], [b, c], healed=True)
+        says(200)
