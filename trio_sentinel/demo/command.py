@@ -71,8 +71,7 @@ async def _show(options: Options) -> int:
     with open_screen(plain=options.plain) as screen:
         try:
             with open_processes(options) as processes:
-                outcome = await run_demo(options, screen, processes)
-                code = 0 if outcome.good else FAILED
+                code = 0 if await run_demo(options, screen, processes) else FAILED
         except* DemoError as group:
             _explain(screen, group)
     return code

@@ -125,6 +125,8 @@ EVENT_TEXTS: dict[str, Callable[[EventDescriber, str, list[str]], EventText]] = 
     "+try-failover": _plain("asks the others for their votes"),
     "+vote-for-leader": _vote,
     "+elected-leader": _plain("has a majority: it leads the failover", Importance.MAJOR),
+    "+detach": _about("detaches {} from the old master"),
+    "+attach": _about("attaches {} to the master"),
     "+selected-slave": _about("selects {} to become the master", Importance.MAJOR),
     "+failover-state-select-slave": _plain("compares the replicas", Importance.MINOR),
     "+failover-state-send-slaveof-noone": _about("is about to promote {}", Importance.MINOR),

@@ -18,6 +18,8 @@ OUR_SENTINEL = (sys.executable, "-m", "trio_sentinel", "{}")
 class Options:
     """The options of one run. Lengths in ms."""
 
+    partition: bool
+    durable: bool
     stay: bool
     plain: bool
     verbose: bool
@@ -30,9 +32,14 @@ class Options:
 
 def parse(argv: Sequence[str]) -> Options:
     """Read the arguments after ``trio-sentinel demo``. Raises SystemExit for ``--help`` and for unknown arguments."""
-    given = make_parser().parse_args(argv)
+    parser = make_parser()
+    given = parser.parse_args(argv)
+    if given.durable and set(given.sentinel) - {"ours"}:
+        parser.error("--durable needs trio-sentinel for all three sentinels")
     fast: bool = given.fast
     return Options(
+        partition=given.partition,
+        durable=given.durable,
         stay=given.stay,
         plain=given.plain,
         verbose=given.verbose,
@@ -51,6 +58,8 @@ def make_parser() -> argparse.ArgumentParser:
         "master, kill it, and show how the sentinels replace it. Everything ends with the demo.",
     )
     add = parser.add_argument
+    add("--partition", action="store_true", help="partition the master and its clients instead (Redis 7 or later)")
+    add("--durable", action="store_true", help="turn on durable mode: one replica must confirm a write")
     add("--stay", action="store_true", help="keep all processes running at the end, and show how to connect to them")
     add("--fast", action="store_true", help="wait less: --down-after 500, and fewer writes before the master is killed")
     add("--plain", action="store_true", help="no colours")

@@ -22,6 +22,7 @@ from attrs import define, field
 from trio_sentinel.adapters.bundled_server import bundled_server
 from trio_sentinel.demo.options import Options
 from trio_sentinel.errors import StartupError
+from trio_sentinel.testing.network import Entrance, Network
 
 MASTER_NAME = "mymaster"
 QUORUM = 2
@@ -42,6 +43,8 @@ class Child:
     port: int
     directory: Path
     command: tuple[str, ...]
+    entrance: Entrance | None = None
+    """With ``--partition`` the process listens on a unix socket, and this is its port."""
     process: subprocess.Popen[bytes] | None = None
 
     @property
@@ -96,6 +99,7 @@ class Processes:
     directory: Path
     servers: list[Child] = field(factory=list)
     sentinels: list[Child] = field(factory=list)
+    network: Network = field(factory=Network)
     keep: bool = False
     """Keep the directory, because something went wrong and it contains the logs."""
 
@@ -130,49 +134,47 @@ def open_processes(options: Options) -> Iterator[Processes]:
     """Prepare directories, ports and files. At the end of the block every child ends and the directory is removed."""
     processes = Processes(directory=Path(tempfile.mkdtemp(prefix="trio-sentinel-demo-")))
     try:
-        program = str(options.server or _bundled_server())
-        ports = free_ports(6)
-        for letter, port in zip("abc", ports[:3], strict=True):
-            processes.servers.append(_server(processes.directory, f"server-{letter}", port, program, follow=ports[0]))
-        for index, port in enumerate(ports[3:]):
-            words = options.sentinels[index % len(options.sentinels)]
-            processes.sentinels.append(
-                _sentinel(processes.directory, f"sentinel-{index + 1}", port, words, ports[0], options)
-            )
-        yield processes
+        with contextlib.ExitStack() as entrances:
+            _prepare(processes, options, entrances)
+            yield processes
     finally:
         processes.end()
         if not processes.keep:
             shutil.rmtree(processes.directory, ignore_errors=True)
 
 
-def _server(parent: Path, name: str, port: int, program: str, *, follow: int) -> Child:
-    directory = parent / name
-    directory.mkdir()
-    command = [program, "--port", str(port), "--bind", LOOPBACK, "--dir", str(directory)]
-    command += ["--save", "", "--appendonly", "no"]
-    command += ["--repl-diskless-sync", "yes", "--repl-diskless-sync-delay", "0"]
-    if port != follow:
-        command += ["--replicaof", LOOPBACK, str(follow)]
-    return Child(name=name, port=port, directory=directory, command=tuple(command))
+def _prepare(processes: Processes, options: Options, entrances: contextlib.ExitStack) -> None:
+    ports = free_ports(6)
 
+    def add(children: list[Child], name: str, words: tuple[str, ...], file: str, announce: str) -> tuple[Path, str]:
+        """One more child; the path of its configuration file, and the lines that say where it listens."""
+        directory, port, entrance = processes.directory / name, ports.pop(), None
+        directory.mkdir()
+        lines = [f"port {port}", f"bind {LOOPBACK}"]
+        if options.partition:
+            entrance = entrances.enter_context(processes.network.entrance(name, directory / "socket"))
+            port, source = entrance.address.port, processes.network.source(name)
+            lines = ["port 0", f'unixsocket "{entrance.path}"', f"bind-source-addr {source}"]
+            lines += [f"{announce}-ip {LOOPBACK}", f"{announce}-port {port}"]
+        command = tuple(str(directory / file) if word == "{}" else word for word in words)
+        children.append(Child(name=name, port=port, directory=directory, command=command, entrance=entrance))
+        return directory / file, "\n".join([*lines, f'dir "{directory}"', ""])
 
-def _sentinel(parent: Path, name: str, port: int, words: tuple[str, ...], master_port: int, options: Options) -> Child:
-    directory = parent / name
-    directory.mkdir()
-    conf = directory / "sentinel.conf"
-    lines = [
-        f"port {port}",
-        f"bind {LOOPBACK}",
-        f"dir {directory}",
-        f"sentinel monitor {MASTER_NAME} {LOOPBACK} {master_port} {QUORUM}",
-        f"sentinel down-after-milliseconds {MASTER_NAME} {options.down_after_ms}",
-        f"sentinel failover-timeout {MASTER_NAME} 20000",
-    ]
-    conf.write_text("\n".join(lines) + "\n")
-    return Child(
-        name=name, port=port, directory=directory, command=tuple(str(conf) if word == "{}" else word for word in words)
-    )
+    program = str(options.server or _bundled_server())
+    for letter in "abc":
+        conf, text = add(processes.servers, f"server-{letter}", (program, "{}"), "server.conf", "replica-announce")
+        text += 'save ""\nappendonly no\nrepl-diskless-sync yes\nrepl-diskless-sync-delay 0\n'
+        conf.write_text(text if letter == "a" else f"{text}replicaof {LOOPBACK} {processes.servers[0].port}\n")
+    for index in range(3):
+        words = options.sentinels[index % len(options.sentinels)]
+        conf, text = add(processes.sentinels, f"sentinel-{index + 1}", words, "sentinel.conf", "sentinel announce")
+        conf.write_text(
+            f"{text}sentinel monitor {MASTER_NAME} {LOOPBACK} {processes.servers[0].port} {QUORUM}\n"
+            f"sentinel down-after-milliseconds {MASTER_NAME} {options.down_after_ms}\n"
+            f"sentinel failover-timeout {MASTER_NAME} 20000\n"
+        )
+        if options.durable:
+            conf.with_name("sentinel.toml").write_text(f"[durable]\n{MASTER_NAME} = 1\n")
 
 
 def _bundled_server() -> Path:

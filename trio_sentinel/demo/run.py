@@ -10,10 +10,11 @@ import trio
 from trio_sentinel.client.connection import NoAnswer
 from trio_sentinel.demo.event_texts import EventDescriber
 from trio_sentinel.demo.options import Options
+from trio_sentinel.demo.partition import show_partition
 from trio_sentinel.demo.processes import LOOPBACK, MASTER_NAME, QUORUM, Child, DemoError, Processes
 from trio_sentinel.demo.screen import Screen
 from trio_sentinel.demo.state import POLL_S, DemoRun, ask
-from trio_sentinel.demo.summary import Outcome, compare, show_summary
+from trio_sentinel.demo.summary import compare, show_summary
 from trio_sentinel.demo.writer import KEY, Writer
 from trio_sentinel.wire.fields import fields_of
 
@@ -22,38 +23,41 @@ FAILOVER_LIMIT_S = 60.0
 RETURN_LIMIT_S = 60.0
 
 
-async def run_demo(options: Options, screen: Screen, processes: Processes) -> Outcome:
-    """Run the demo. Raises DemoError when the processes cannot be started."""
+async def run_demo(options: Options, screen: Screen, processes: Processes) -> bool:
+    """Run the demo, and return whether it went as it should. Raises DemoError when the processes cannot be started."""
+    known = processes.sentinels[:1] if options.partition else processes.sentinels
     run = DemoRun(
         options=options,
         screen=screen,
         processes=processes,
-        writer=Writer([child.port for child in processes.sentinels]),
+        writer=Writer([child.port for child in known]),
         describer=EventDescriber({s.port: s.name for s in processes.servers}, {}, QUORUM, set()),
     )
     async with trio.open_nursery() as nursery:
+        for child in processes.children:
+            if child.entrance is not None:
+                child.entrance.open(nursery)
         nursery.start_soon(run.poll_servers, name="poll_servers")
-        try:
-            await start_processes(run)
-            for child in processes.sentinels:
-                nursery.start_soon(run.watch, child, name=f"watch {child.name}")
-            nursery.start_soon(_write, run.writer, name="writer")
-            await warm_up(run)
-            await kill_the_master(run)
-            await watch_the_failover(run)
-            await restart_the_old_master(run)
-            outcome = await compare(run)
-            show_summary(run, outcome)
-            if options.stay:
-                await stay(run)
-        finally:
-            run.writer.stop()
+        await start_processes(run)
+        for child in processes.sentinels:
+            nursery.start_soon(run.watch, child, name=f"watch {child.name}")
+        nursery.start_soon(run.write, run.writer, name="writer")
+        await warm_up(run)
+        good = await (show_partition(run) if options.partition else show_crash(run))
+        if options.stay:
+            await stay(run)
         nursery.cancel_scope.cancel()
-    return outcome
+    return good
 
 
-async def _write(writer: Writer) -> None:
-    await trio.to_thread.run_sync(writer.run, abandon_on_cancel=True)
+async def show_crash(run: DemoRun) -> bool:
+    """Kill the master, show the failover, and restart it."""
+    await kill_the_master(run)
+    await watch_the_failover(run)
+    await restart_the_old_master(run)
+    outcome = await compare(run)
+    show_summary(run, outcome)
+    return outcome.good
 
 
 async def start_processes(run: DemoRun) -> None:
@@ -79,6 +83,25 @@ async def start_processes(run: DemoRun) -> None:
         raise DemoError(f"the sentinels have not found each other and the replicas after {START_LIMIT_S:.0f} s")
     screen.facts([(s.name, f"{s.address}  found 2 other sentinels and 2 replicas") for s in processes.sentinels])
     screen.note(f"That took {time.monotonic() - began_at:.1f} s.")
+    if run.options.durable:
+        await _wait_for_the_fence(run)
+
+
+async def _wait_for_the_fence(run: DemoRun) -> None:
+    with trio.move_on_after(START_LIMIT_S):
+        for server in run.processes.servers:
+            while not await _has_fence(server):
+                await trio.sleep(POLL_S)
+        run.screen.note("Durable mode is on: the sentinels have set min-replicas-to-write 1 on all servers.")
+        return
+    raise DemoError(f"the sentinels have not set min-replicas-to-write after {START_LIMIT_S:.0f} s")
+
+
+async def _has_fence(server: Child) -> bool:
+    try:
+        return bool((await ask(server, "CONFIG", "GET", "min-replicas-to-write"))[1] == "1")
+    except NoAnswer:
+        return False
 
 
 async def _knows_everybody(run: DemoRun, sentinel: Child) -> None:
@@ -115,17 +138,17 @@ async def warm_up(run: DemoRun) -> None:
 
 async def kill_the_master(run: DemoRun) -> None:
     """Kill the master with SIGKILL, so that it cannot announce its end."""
-    killed_master = run.processes.servers[0]
-    run.title = f"{killed_master.name} was killed"
+    old_master = run.processes.servers[0]
+    run.title = f"{old_master.name} was killed"
     down_after_s = run.options.down_after_ms / 1000
-    run.screen.title(f"The master, {killed_master.name}, is killed")
+    run.screen.title(f"The master, {old_master.name}, is killed")
     run.screen.note(
         f"A sentinel finds the master down after {down_after_s:g} s without an answer. When {QUORUM} sentinels agree, "
         "they elect one of them, which promotes a replica. Times are seconds after the kill."
     )
-    run.killed_master = killed_master
-    run.killed_at = time.monotonic()
-    killed_master.signal(signal.SIGKILL)
+    run.old_master = old_master
+    run.fault_at = time.monotonic()
+    old_master.signal(signal.SIGKILL)
     await trio.lowlevel.checkpoint()
 
 
@@ -133,11 +156,11 @@ async def watch_the_failover(run: DemoRun) -> None:
     """Wait until every sentinel reports the new master and writes succeed again."""
 
     def all_switched() -> bool:
-        return {event.sentinel for event in run.since_kill() if event.channel == "+switch-master"} == set(run.views)
+        return {event.sentinel for event in run.since_fault() if event.channel == "+switch-master"} == set(run.views)
 
     def writes_succeed() -> bool:
-        assert run.killed_at is not None
-        return run.writer.outage(run.killed_at) is not None
+        assert run.fault_at is not None
+        return run.writer.outage(run.fault_at) is not None
 
     if not await run.wait(lambda: all_switched() and writes_succeed(), FAILOVER_LIMIT_S):
         run.processes.keep = True
@@ -145,7 +168,7 @@ async def watch_the_failover(run: DemoRun) -> None:
         return
     await run.wait(lambda: run.first_ms("+failover-end") is not None, FAILOVER_LIMIT_S / 2)  # after the last switch
     await run.show_events()
-    outage = run.writer.outage(run.killed_at or 0)
+    outage = run.writer.outage(run.fault_at or 0)
     assert outage is not None
     seconds = run.after_ms(outage[1]) / 1000
     run.screen.note(f"The client asked the sentinels again. Its writes succeed again, {seconds:.2f} s after the kill.")
@@ -153,20 +176,21 @@ async def watch_the_failover(run: DemoRun) -> None:
 
 async def restart_the_old_master(run: DemoRun) -> None:
     """Start the killed server again and wait until it is a replica of the new master."""
-    killed_master = run.killed_master
-    if killed_master is None or run.first_ms("+switch-master") is None:
+    old_master = run.old_master
+    if old_master is None or run.first_ms("+switch-master") is None:
         return
-    run.title = f"{killed_master.name} is restarted"
-    run.screen.title(f"The old master, {killed_master.name}, is restarted")
-    run.screen.note("It starts as a master, because it does not know of the failover. A sentinel makes it a replica.")
-    killed_master.start()
+    run.title = f"{old_master.name} is restarted"
+    run.screen.title(f"The old master, {old_master.name}, is restarted")
+    state = "detached, so it accepts no writes" if run.options.durable else "as a master, unaware of the failover"
+    run.screen.note(f"It starts {state}. A sentinel makes it a replica of the new master.")
+    old_master.start()
     began_at = time.monotonic()
-    if await run.wait(lambda: run.roles[killed_master.name] == "replica", RETURN_LIMIT_S):
+    if await run.wait(lambda: run.roles[old_master.name] == "replica", RETURN_LIMIT_S):
         await run.show_events()
-        run.screen.note(f"{killed_master.name} is a replica {time.monotonic() - began_at:.1f} s after its start.")
+        run.screen.note(f"{old_master.name} is a replica {time.monotonic() - began_at:.1f} s after its start.")
     else:
         run.processes.keep = True
-        role = run.roles[killed_master.name]
+        role = run.roles[old_master.name]
         run.screen.note(
             f"It is still '{role}' after {RETURN_LIMIT_S:.0f} s. The logs are in {run.processes.directory}."
         )

@@ -40,11 +40,11 @@ class Status:
 
 
 EventLine: TypeAlias = tuple[int, str, EventText, str]
-"""ms since the kill, the sentinel, the text, and the name of the event."""
+"""ms since the fault, the sentinel, the text, and the name of the event."""
 
 
 def clock(after_ms: int) -> str:
-    """A time since the kill, as ``+1.234 s``."""
+    """A time since the fault, as ``+1.234 s``."""
     return f"{after_ms / 1000:+.3f} s"
 
 

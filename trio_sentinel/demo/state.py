@@ -55,12 +55,14 @@ class DemoRun:
     staying: bool = False
     """The user may end processes now, so that is no error."""
     changes: AsyncValue[int] = field(factory=lambda: AsyncValue(0))
-    killed_at: float | None = None
-    killed_master: Child | None = None
+    fault_at: float | None = None
+    old_master: Child | None = None
     events: list[PublishedEvent] = field(factory=list)
     unshown: list[EventLine] = field(factory=list)
     show_lock: trio.Lock = field(factory=trio.Lock)
     roles: dict[str, str] = field(factory=dict)
+    fenced: set[str] = field(factory=set)
+    """The masters that refuse writes, because they have too few replicas."""
     views: dict[str, str] = field(factory=dict)
     """The master that each sentinel reports."""
     rates: deque[int] = field(factory=lambda: deque([0] * BAR, maxlen=BAR))
@@ -73,7 +75,7 @@ class DemoRun:
         text = self.describer.describe(event)
         if event.channel == "+switch-master":
             self.views[event.sentinel] = self.describer.server(event.payload.split()[4])
-        if self.killed_at is not None and (self.options.verbose or text.importance is not Importance.MINOR):
+        if self.fault_at is not None and (self.options.verbose or text.importance is not Importance.MINOR):
             self.unshown.append((self.after_ms(event.at), event.sentinel, text, event.channel))
         self.changes.value += 1
 
@@ -85,18 +87,18 @@ class DemoRun:
                 await trio.to_thread.run_sync(self.screen.events, lines)
 
     def after_ms(self, at: float) -> int:
-        """The time from the kill to `at`."""
-        assert self.killed_at is not None
-        return round((at - self.killed_at) * 1000)
+        """The time from the fault to `at`."""
+        assert self.fault_at is not None
+        return round((at - self.fault_at) * 1000)
 
     def first_ms(self, *channels: str, kind: str = "") -> int | None:
-        """When the first event of `channels` came after the kill. Its payload must begin with `kind`."""
-        found = (event for event in self.since_kill() if event.channel in channels and event.payload.startswith(kind))
+        """When the first event of `channels` came after the fault. Its payload must begin with `kind`."""
+        found = (event for event in self.since_fault() if event.channel in channels and event.payload.startswith(kind))
         event = next(found, None)
         return None if event is None else self.after_ms(event.at)
 
-    def since_kill(self) -> list[PublishedEvent]:
-        return [] if self.killed_at is None else [event for event in self.events if event.at >= self.killed_at]
+    def since_fault(self) -> list[PublishedEvent]:
+        return [] if self.fault_at is None else [event for event in self.events if event.at >= self.fault_at]
 
     async def wait(self, condition: Callable[[], bool], limit_s: float) -> bool:
         """Wait until `condition` holds. Returns False when that takes longer than `limit_s`."""
@@ -106,6 +108,14 @@ class DemoRun:
         return False
 
     # ------------------------------------------------------------ tasks
+
+    @staticmethod
+    async def write(writer: Writer) -> None:
+        """Run a client in a thread, until it is stopped or this is cancelled."""
+        try:
+            await trio.to_thread.run_sync(writer.run, abandon_on_cancel=True)
+        finally:
+            writer.stop()
 
     async def watch(self, child: Child) -> None:
         """Receive the events of one sentinel."""
@@ -139,6 +149,7 @@ class DemoRun:
             await trio.sleep(POLL_S)
 
     async def _role(self, server: Child) -> str:
+        self.fenced.discard(server.name)
         if server.process is None:
             return "…"
         if server.process.poll() is not None:
@@ -148,15 +159,18 @@ class DemoRun:
         except NoAnswer:
             return "no answer"
         if reply["role"] == "master":
+            if reply.get("min_slaves_good_slaves") == "0":
+                self.fenced.add(server.name)
             return "master"
         return "replica" if reply["master_link_status"] == "up" else "replica, not synced"
 
     def _status(self, written: int) -> Status:
         last = self.writer.last_ok_at
         silence_ms = 0 if last is None else round((time.monotonic() - last) * 1000)
+        roles = self.roles | dict.fromkeys(self.fenced, "master, fenced")
         return Status(
             title=self.title,
-            servers=tuple((s.name, s.address, self.roles.get(s.name, "…")) for s in self.processes.servers),
+            servers=tuple((s.name, s.address, roles.get(s.name, "…")) for s in self.processes.servers),
             sentinels=tuple((s.name, s.address, self.views.get(s.name, "…")) for s in self.processes.sentinels),
             acknowledged=written,
             rates=tuple(self.rates),

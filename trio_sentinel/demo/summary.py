@@ -15,7 +15,7 @@ from trio_sentinel.demo.writer import KEY
 
 @frozen(kw_only=True)
 class Outcome:
-    """The result of the demo. Times in ms since the kill; None for events that did not happen."""
+    """The result of the demo. Times in ms since the fault; None for events that did not happen."""
 
     promoted: str | None
     leader: str | None
@@ -46,17 +46,17 @@ async def compare(run: DemoRun) -> Outcome:
     ``--stay``."""
     acknowledged = list(run.writer.acknowledged)
     promoted = next((name for name, role in run.roles.items() if role == "master"), None)
-    if run.killed_master is not None and promoted == run.killed_master.name:
+    if run.old_master is not None and promoted == run.old_master.name:
         promoted = None
     if not run.options.stay:
         run.writer.stop()
         await trio.sleep(5 * POLL_S)
         acknowledged = list(run.writer.acknowledged)
-    held = {server.name: await _numbers(server) for server in run.processes.servers}
+    held = {server.name: await numbers_at(server) for server in run.processes.servers}
     kept = held.get(promoted or "", set())
-    outage = run.writer.outage(run.killed_at or 0)
-    leader = next((event.sentinel for event in run.since_kill() if event.channel == "+elected-leader"), None)
-    switches = [event for event in run.since_kill() if event.channel == "+switch-master"]
+    outage = run.writer.outage(run.fault_at or 0)
+    leader = next((event.sentinel for event in run.since_fault() if event.channel == "+elected-leader"), None)
+    switches = [event for event in run.since_fault() if event.channel == "+switch-master"]
     return Outcome(
         promoted=promoted,
         leader=leader,
@@ -70,13 +70,14 @@ async def compare(run: DemoRun) -> Outcome:
         acknowledged=len(acknowledged),
         lost=len(set(acknowledged) - kept),
         same=all(numbers >= set(acknowledged) & kept for numbers in held.values()),
-        returned=run.killed_master is not None and run.roles[run.killed_master.name] == "replica",
+        returned=run.old_master is not None and run.roles[run.old_master.name] == "replica",
     )
 
 
-async def _numbers(server: Child) -> set[int]:
+async def numbers_at(server: Child, key: str = KEY) -> set[int]:
+    """The writes of one client that a server has."""
     try:
-        return {int(text) for text in await ask(server, "LRANGE", KEY, "0", "-1", within_s=10)}
+        return {int(text) for text in await ask(server, "LRANGE", key, "0", "-1", within_s=10)}
     except NoAnswer:
         return set()
 
@@ -119,7 +120,7 @@ def show_summary(run: DemoRun, outcome: Outcome) -> None:
 
 def _votes(run: DemoRun) -> str:
     """How many sentinels voted for each candidate in the last epoch."""
-    votes = [event.payload.split() for event in run.since_kill() if event.channel == "+vote-for-leader"]
+    votes = [event.payload.split() for event in run.since_fault() if event.channel == "+vote-for-leader"]
     if not votes:
         return "none"
     last = max(int(epoch) for _, epoch in votes)

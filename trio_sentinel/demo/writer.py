@@ -23,12 +23,15 @@ PACE_S = 0.004
 RETRY_S = 0.010
 """Pause after a failed write. The length of an outage is measured with this precision."""
 TIMEOUT_S = 0.5
+WAIT_MS = 200
 
 
 class Writer:
     """Writes numbers. Any thread may read its attributes, and only its own thread changes them."""
 
-    def __init__(self, sentinel_ports: Sequence[int]) -> None:
+    def __init__(self, sentinel_ports: Sequence[int], key: str = KEY, *, confirm: bool = False) -> None:
+        """With `confirm`, a write counts as acknowledged only if WAIT says that a replica has it."""
+        self.key, self._confirm = key, confirm
         sentinels = [(LOOPBACK, port) for port in sentinel_ports]
         timeouts = {"socket_timeout": TIMEOUT_S, "socket_connect_timeout": TIMEOUT_S}
         finder = Sentinel(
@@ -42,6 +45,10 @@ class Writer:
         self._stop = threading.Event()
         self.next_number = 0
         self.acknowledged: list[int] = []
+        self.acknowledged_at: list[float] = []
+        """When each of them was acknowledged."""
+        self.refused_at: list[float] = []
+        """When a fenced master refused a write."""
         self.errors: dict[str, int] = {}
         """How often a write failed, by the name of the exception."""
         self.last_ok_at: float | None = None
@@ -59,8 +66,10 @@ class Writer:
         while not self._stop.is_set():
             number, self.next_number = self.next_number, self.next_number + 1
             try:
-                self._client.rpush(KEY, number)
+                self._write(number)
             except redis.RedisError as error:
+                if "NOREPLICAS" in str(error):
+                    self.refused_at.append(time.monotonic())
                 name = type(error).__name__
                 self.errors[name] = self.errors.get(name, 0) + 1
                 self._failing = True
@@ -70,11 +79,22 @@ class Writer:
                 self._stop.wait(PACE_S)
         self._client.close()
 
+    def _write(self, number: int) -> None:
+        if not self._confirm:
+            self._client.rpush(self.key, number)
+            return
+        pipeline = self._client.pipeline(transaction=False)  # both on one connection
+        pipeline.rpush(self.key, number)
+        pipeline.wait(1, WAIT_MS)
+        if pipeline.execute()[1] < 1:
+            raise redis.TimeoutError("no replica has confirmed it")
+
     def _succeeded(self, number: int, now: float) -> None:
         if self._failing and self.last_ok_at is not None:
             self.outages.append((self.last_ok_at, now))
         self._failing = False
         self.last_ok_at = now
+        self.acknowledged_at.append(now)
         self.acknowledged.append(number)
 
     def stop(self) -> None:

@@ -148,6 +148,12 @@ class Server:
                 return
             await trio.sleep(POLL_S)
 
+    async def wait_fence(self, replicas: int) -> None:
+        """Wait until the sentinels have set its ``min-replicas-to-write``."""
+        question = command("CONFIG", "GET", "min-replicas-to-write")
+        while not (await self._ask(question)).endswith(b"\n%d\r\n" % replicas):  # noqa: ASYNC110
+            await trio.sleep(POLL_S)
+
     def _last_words(self) -> list[str]:
         """The end of its log, and what it said before it had one."""
         files = [self.directory / name for name in ("log", "output")]

@@ -67,3 +67,30 @@ def test_interrupted_demo_ends_all_its_children(tmp_path: Path) -> None:
     assert "Traceback" not in said
     assert processes_in(tmp_path) == []
     assert list(tmp_path.iterdir()) == []
+
+
+def summary_of(*options: str) -> dict[str, str]:
+    done = subprocess.run([*COMMAND, *options], capture_output=True, text=True, timeout=LIMIT_SECONDS, check=False)
+    assert (done.returncode, done.stderr) == (0, ""), done.stdout
+    return dict(re.findall(r"^  (\S.*?)  +(.+)$", done.stdout.partition("Summary")[2], re.MULTILINE))
+
+
+@pytest.mark.slow
+def test_demo_shows_a_split_brain_and_counts_its_lost_writes() -> None:
+    found = summary_of("--partition")
+    assert (found["old master fenced"], found["two writable masters"][:4]) == ("never", "for ")
+    lost, acknowledged = map(int, found["acknowledged writes lost"].replace(",", "").split(" of "))
+    assert 0 < lost < acknowledged
+
+
+@pytest.mark.slow
+def test_demo_shows_the_fence_of_durable_mode() -> None:
+    found = summary_of("--partition", "--durable")
+    assert found["old master fenced"].endswith("after the partition")
+    assert found["two writable masters"] == "never"
+    assert re.fullmatch(r"0 of [1-9][\d,]+", found["confirmed writes lost"])
+
+
+@pytest.mark.slow
+def test_demo_kills_the_master_in_durable_mode_too() -> None:
+    assert summary_of("--durable")["all servers have the same data"] == "yes"
