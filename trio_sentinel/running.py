@@ -22,10 +22,10 @@ from trio_sentinel.errors import CommandRefused
 from trio_sentinel.host import host, name_service, resolve_names
 from trio_sentinel.interfaces import Log
 from trio_sentinel.model import views
+from trio_sentinel.model.diagnosis.explain import situation_at
 from trio_sentinel.model.diagnosis.problems import problems_of
 from trio_sentinel.model.effects import Answer, AnswerOpinion
 from trio_sentinel.model.inputs import Request
-from trio_sentinel.model.diagnosis.explain import situation_at
 from trio_sentinel.model.location import Location, locate
 from trio_sentinel.model.majority import Support, support_of
 from trio_sentinel.model.values import Address, Level, RunId

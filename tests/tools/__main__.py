@@ -8,6 +8,7 @@ bench.together     CPU at rest, all programs at the same time
 bench.growth       how the cost of an operation grows with masters and replicas
 bench.clients      what client libraries notice of a failover
 bench.reading      what a reader notices when its replica is lost
+bench.majority     whether role checks flap with many masters, and how soon they close and reopen
 bench.switchovers  planned switchovers under 1,000 writes a second
 bench.serving      as root: server restarts with and without `serve`
 bench.simulator    the speed of the simulator

@@ -90,7 +90,7 @@ async def start_processes(run: DemoRun) -> None:
 async def _wait_for_the_fence(run: DemoRun) -> None:
     with trio.move_on_after(START_LIMIT_S):
         for server in run.processes.servers:
-            while not await _has_fence(server):
+            while not await _has_fence(server):  # noqa: ASYNC110
                 await trio.sleep(POLL_S)
         run.screen.note("Durable mode is on: the sentinels have set min-replicas-to-write 1 on all servers.")
         return

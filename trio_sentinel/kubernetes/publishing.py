@@ -246,7 +246,7 @@ class _Leader:
     async def _while_isolated(self, seconds: float) -> None:
         """Sleep, but no longer than this sentinel is isolated."""
         with trio.move_on_after(seconds):
-            while self._is_isolated():
+            while self._is_isolated():  # noqa: ASYNC110
                 await trio.sleep(DOUBTED_S[1])
 
     async def _rest(self, location: Location, seconds: float) -> None:

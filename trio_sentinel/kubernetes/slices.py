@@ -3,8 +3,8 @@
 Each sentinel writes it, and the API server decides which one comes first: a write names the version that was read. The
 configuration epoch is written together with the address, and a lower one never replaces a higher one.
 
-An isolated sentinel cannot tell whether the majority reaches the API server. So it first leaves a challenge in the slice,
-which any sentinel of the majority removes. If the challenge stays, it marks the endpoint as not ready.
+An isolated sentinel cannot tell whether the majority reaches the API server. So it first leaves a challenge in the
+slice, which any sentinel of the majority removes. If the challenge stays, it marks the endpoint as not ready.
 """
 
 from __future__ import annotations

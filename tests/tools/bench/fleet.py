@@ -134,9 +134,11 @@ def discovery(side: Side, masters: int) -> Sample:
         }
 
 
-def three_sentinels(here: Lab, side: Side, masters: int, farm_port: int, peers: Side | None = None) -> dict[int, Child]:
+def three_sentinels(
+    here: Lab, side: Side, masters: int, farm_port: int, peers: Side | None = None, extras: str = ""
+) -> dict[int, Child]:
     """Three running sentinels, by port. From their files they know each master, its replica and each other. All
-    but the first run `peers`, if that is given."""
+    but the first run `peers`, if that is given. `extras` is the sentinel.toml of the first."""
     ports = [here.ports.claim() for _ in range(3)]
     ids = [hashlib.sha1(str(port).encode()).hexdigest() for port in ports]
     children = {}
@@ -150,7 +152,7 @@ def three_sentinels(here: Lab, side: Side, masters: int, farm_port: int, peers: 
                 if other != port
             ]
         program = peers if peers is not None and children else side
-        children[port] = here.spawn_sentinel(program.argv, port, lines)
+        children[port] = here.spawn_sentinel(program.argv, port, lines, "" if children else extras)
     for port in ports:
         connect_when_up(port, 120.0).close()
     return children
