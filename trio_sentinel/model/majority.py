@@ -13,7 +13,7 @@ from msgspec import Struct
 from trio_sentinel.model.decide import conflicts
 from trio_sentinel.model.identity import trust
 from trio_sentinel.model.observations import PeerObservation
-from trio_sentinel.model.situation import Situation
+from trio_sentinel.model.situation import MANY_MASTERS, Situation
 from trio_sentinel.model.state import Master
 from trio_sentinel.model.values import Epoch, Millis, RunId
 
@@ -62,7 +62,7 @@ def _supports(s: Situation, master: Master, run_id: RunId) -> bool:
     peer, opinion = s.peer(run_id), s.opinion(master, run_id)
     if not trust.may_answer(s.state, run_id, peer.address, proven=peer.proven):
         return False
-    if _silent_ms(s, peer) > _patience_ms(master.settings.down_after_ms):
+    if _is_silent(s, master, peer):
         return False
     if opinion.hello_at_ms <= max(opinion.outdated_until_ms, s.observations.masters[master.name].since_ms):
         return False  # there may have been a failover while we were partitioned, frozen or stopped
@@ -76,11 +76,19 @@ def _supports(s: Situation, master: Master, run_id: RunId) -> bool:
 
 def note_pong(s: Situation, peer: PeerObservation) -> None:
     """A peer answers PING. After a long silence, what it said before no longer counts."""
-    silent_ms = _silent_ms(s, peer)
-    if silent_ms > _patience_ms(peer.down_after_ms):
+    if _silent_ms(s, peer) > _patience_ms(peer.down_after_ms):
         for name in peer.known_to:
-            if silent_ms > _patience_ms(s.state.masters[name].settings.down_after_ms):
+            if _is_silent(s, s.state.masters[name], peer):
                 s.observations.opinions[name, peer.run_id].outdated_until_ms = s.now_ms + SETTLE_MS
+
+
+def _is_silent(s: Situation, master: Master, peer: PeerObservation) -> bool:
+    """With many masters, replies can lie unread for seconds when several fail over at once. So the failure detector
+    decides then, which reads them first; a silence twice as long means that this process was frozen."""
+    down_after_ms = master.settings.down_after_ms
+    if len(s.state.masters) >= MANY_MASTERS:
+        return master.peers[peer.run_id].s_down or _silent_ms(s, peer) > 2 * down_after_ms
+    return _silent_ms(s, peer) > _patience_ms(down_after_ms)
 
 
 def _patience_ms(down_after_ms: Millis) -> Millis:

@@ -8,6 +8,7 @@ import pytest
 
 from tests.unit.model.given import DOWN_AFTER_MS, MASTER, NAME, P1, P2, R1, Given, PeerScript, given, master_info
 from trio_sentinel.model import inputs as i
+from trio_sentinel.model import majority
 from trio_sentinel.model.diagnosis.explain import situation_at
 from trio_sentinel.model.majority import Support, support_of
 from trio_sentinel.model.values import Address, Channel, PeerLink
@@ -83,6 +84,16 @@ def test_peers_that_answer_are_never_missing_however_rare_their_hellos(masters: 
     names = (NAME, *(f"other{n}" for n in range(1, masters)))
     kit = acquainted(names=names, many_masters=8, down_after_ms=down_after_ms)
     assert ms_until(kit, lambda found: found.missing > 0, 20_000) is None
+
+
+def test_with_many_masters_a_peer_is_missing_only_when_it_is_down(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(majority, "MANY_MASTERS", 2)
+    kit = acquainted(names=(NAME, "other"))
+    partition(kit)
+    assert DOWN_AFTER_MS <= ms_until(kit, lambda found: found.in_minority) <= DOWN_AFTER_MS + 2050
+    kit.wait(2000)
+    heal(kit)
+    assert support(kit).in_minority  # until the next hello
 
 
 def test_after_a_partition_a_pong_or_a_delayed_hello_is_not_enough() -> None:
