@@ -1,5 +1,6 @@
-"""``python -m tests.tools.bench.majority [--masters 1000] [--stock-peers]``: whether the role checks of one sentinel flap
-while all is well and while a tenth of the masters fail over, and how soon they close and reopen when both peers freeze.
+"""``python -m tests.tools.bench.majority [--masters 1000] [--stock-peers]``: whether the role checks of one sentinel
+flap while all is well and while a tenth of the masters fail over, and how soon they close and reopen when both peers
+freeze.
 """
 
 from __future__ import annotations

@@ -166,6 +166,8 @@ def test_what_is_no_place_and_no_group_is_refused(deployment: LocalDeployment) -
         deployment.partition([master], [master])
     with pytest.raises(RuntimeError, match="with block"):
         LocalDeployment().kill()
+    with pytest.raises(ValueError, match="durable: 0 to 1, not 2"):
+        LocalDeployment(replicas=1, durable=2)
 
 
 KILLED = """

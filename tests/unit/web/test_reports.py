@@ -10,6 +10,7 @@ import pytest
 import trio
 
 from tests.unit.web.http import NOBODY, open_port
+from trio_sentinel.model.majority import Support
 from trio_sentinel.reports.status import MasterReport
 from trio_sentinel.running import Running
 from trio_sentinel.web import reports as module
@@ -100,3 +101,16 @@ def test_a_request_ends_when_the_monitoring_loop_has_ended(tmp_path: Path) -> No
 
     with pytest.raises(NoReport):
         trio.run(trio.run(start_and_stop).status)
+
+
+async def test_a_majority_for_a_newer_epoch_outdates_the_cached_report(
+    tmp_path: Path, computed: Counter[str], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """Otherwise the old master would pass a role check at the moment when a partition heals."""
+    monkeypatch.setattr(Running, "support", lambda *_: Support(voters=3, missing=0, unheard=0, config_epoch=1))
+    async with open_port(tmp_path) as port:
+        reports = Reports(port.running, trio.lowlevel.current_trio_token())
+        await reports.masters(HOUR_S)
+        await reports.support("mymaster")
+        await reports.masters(HOUR_S)
+    assert computed == {"mymaster": 2}
