@@ -11,6 +11,7 @@ bench.reading      what a reader notices when its replica is lost
 bench.majority     whether role checks flap with many masters, and how soon they close and reopen
 bench.switchovers  planned switchovers under 1,000 writes a second
 bench.serving      as root: server restarts with and without `serve`
+bench.durable      as root: the cost of durable mode, next to the default mode
 bench.simulator    the speed of the simulator
 """
 

@@ -50,14 +50,11 @@ def main() -> int:
 
 def table(results: Results, competitors: list[Side]) -> list[str]:
     """Lines of a Markdown table: median [least-most] of each side, and ours over each other's."""
-    stock = [side.name for side in competitors if side.name != "ours"]
+    names = [side.name for side in competitors]
+    stock = [name for name in names if name != "ours"] if "ours" in names else []
     lines = [
         "",
-        "| figure | "
-        + " | ".join(side.name for side in competitors)
-        + " | "
-        + " | ".join(f"ours/{n}" for n in stock)
-        + " |",
+        "| " + " | ".join(["figure", *names, *(f"ours/{name}" for name in stock)]) + " |",
         "|---" * (1 + len(competitors) + len(stock)) + "|",
     ]
     for name, found in results.items():
