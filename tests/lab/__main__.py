@@ -3,7 +3,7 @@ cannot run here.
 
 A scenario is a module with ``add_options(parser)`` and ``run(options)``, which returns the status or raises `Wrong`.
 One that needs hosts runs as root in namespaces of its own, so no host, process or mount outlives it. It also gets the
-options `servers` (a `Flavour`) and `directory` (empty, in memory).
+options `directory` (empty, in memory) and, unless it chooses its own, `servers` (a `Flavour`).
 """
 
 from __future__ import annotations
@@ -29,10 +29,16 @@ class Scenario(NamedTuple):
     module: str
     summary: str
     needs_hosts: bool = True
+    one_flavour: bool = True
 
 
 SCENARIOS = {
     "hosts": Scenario("hosts.run", "as root: five minutes of random faults on three hosts, then a verdict"),
+    "history": Scenario(
+        "history.run",
+        "as root: lost writes and split brain in durable mode, by default and with stock",
+        one_flavour=False,
+    ),
     "situations": Scenario(
         "situations.run", "as root: what operators read on three hosts, from a partition to a full disk"
     ),
@@ -57,8 +63,9 @@ def main(words: list[str]) -> int:
     module.add_options(parser)
     if not scenario.needs_hosts:
         return module.run(parser.parse_args(words[1:]))
-    flavours = ", ".join(one.value for one in Flavour)
-    parser.add_argument("--servers", type=Flavour, default=Flavour.VALKEY9, help=f"{flavours} (default: the first)")
+    if scenario.one_flavour:
+        flavours = ", ".join(one.value for one in Flavour)
+        parser.add_argument("--servers", type=Flavour, default=Flavour.VALKEY9, help=f"{flavours} (default: the first)")
     options = parser.parse_args(words[1:])
     _enter_own_namespaces(words)
     options.directory = Path("/run") / name

@@ -41,6 +41,15 @@ def test_all_agree_after_random_faults_and_no_write_is_lost_that_a_replica_had(t
 
 @pytest.mark.real
 @pytest.mark.slow
+def test_durable_mode_loses_no_confirmed_write_and_has_one_writable_master(tmp_path: Path) -> None:
+    """The master is partitioned while the only replica with the latest writes is frozen. Its successor restarts without
+    data. With ``--sides default``, the same faults cause data loss and a split brain."""
+    words = "history --seed 3 --setups 3-valkey --sides durable --faults holders-away restart-empty --rounds 2"
+    run(words, "--patient", "--logs", str(tmp_path), story=tmp_path / "durable-3-valkey-3" / "timeline.txt")
+
+
+@pytest.mark.real
+@pytest.mark.slow
 def test_two_deployments_that_swap_addresses_never_get_data_or_orders_of_each_other() -> None:
     run("swap --seed 1 --seconds 25")
 

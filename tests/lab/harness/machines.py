@@ -61,9 +61,11 @@ class Machine:
         """The command line that runs `words` here."""
         return ["ip", "netns", "exec", self.namespace, *words]
 
-    def add_server(self, flavour: Flavour, *lines: str, command: Command | None = None) -> DataServer:
+    def add_server(
+        self, flavour: Flavour, *lines: str, command: Command | None = None, kind: type[DataServer] = DataServer
+    ) -> DataServer:
         """Configure its server; `spawn` starts it."""
-        self.server = DataServer(
+        self.server = kind(
             f"server {self.name}", flavour, port=SERVER_PORT, lines=lines, **self._place(command or flavour.command)
         )
         self.children.append(self.server)
@@ -118,6 +120,15 @@ class Machine:
 
     def unblock(self, other: Machine) -> None:
         self._ip(f"neighbour delete {other.address} dev eth0")
+
+    @contextmanager
+    def stalling(self, port: int) -> Iterator[None]:
+        """Drop what it sends to this port of any machine. For a client's port, that stalls a single connection."""
+        self._ip(f"rule add ipproto tcp dport {port} blackhole")
+        try:
+            yield
+        finally:
+            self._ip(f"rule delete ipproto tcp dport {port} blackhole")
 
     def unplug(self) -> None:
         """Take its address away."""

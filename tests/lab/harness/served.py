@@ -46,14 +46,27 @@ class ServedServer(DataServer):
         """As when the power fails."""
         pid = self.server_pid
         super().kill()
-        if pid is not None:
-            with suppress(ProcessLookupError):
-                os.kill(pid, signal.SIGKILL)
+        _signal(pid, signal.SIGKILL)
+
+    def stop(self) -> None:
+        """Freeze ``serve`` and the server."""
+        super().stop()
+        _signal(self.server_pid, signal.SIGSTOP)
+
+    def cont(self) -> None:
+        _signal(self.server_pid, signal.SIGCONT)
+        super().cont()
 
     def clean_up(self) -> None:
         if self.alive:
             self.kill()
         super().clean_up()
+
+
+def _signal(pid: int | None, number: int) -> None:
+    if pid is not None:
+        with suppress(ProcessLookupError):
+            os.kill(pid, number)
 
 
 def served_servers(lab: Lab, *lines: str, count: int = 3, flavour: Flavour = Flavour.VALKEY9) -> list[ServedServer]:

@@ -7,6 +7,7 @@ import threading
 import time
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import closing, nullcontext
+from typing import Any
 
 import redis
 from attrs import define, evolve, field, frozen
@@ -33,6 +34,13 @@ class Write:
     """``host:port``."""
     replicas: int | None
     """How many replicas had it by the answer to WAIT; None if the client did not ask."""
+    sent_at: float = 0.0
+    replid: str = ""
+    """The server's replication ID when it ran the write, if the client asked for that."""
+
+
+class Refused(ConnectionError):
+    """The server answered with an error."""
 
 
 @define(eq=False)
@@ -54,7 +62,10 @@ class Client:
     """Also set the write's bit in the key ``written``, so that one GET shows which writes a server has."""
     retry_s: float = 0.0
     """An additional pause after an error."""
+    asks_replid: bool = False
+    """With `bitmap`: read the server's replication ID in the same transaction."""
     server: str = field(default="", init=False)
+    replid: str = field(default="", init=False)
     _conn: Conn | None = field(default=None, init=False)
     _lookups: Iterator[int] = field(factory=itertools.count, init=False)
 
@@ -62,25 +73,31 @@ class Client:
         """Yields 0 when the write is acknowledged, and then the answer to WAIT if there is to be one."""
         commands: list[tuple[object, ...]] = [("SET", f"write:{number}", number)]
         if self.bitmap:
-            commands = [("MULTI",), *commands, ("SETBIT", "written", number, 1), ("EXEC",)]
+            info = [("INFO", "replication")] if self.asks_replid else []
+            commands = [("MULTI",), *commands, ("SETBIT", "written", number, 1), *info, ("EXEC",)]
         try:
-            self._send(*commands)
+            reply = self._send(*commands)
+            if self.asks_replid:
+                self.replid = reply[-1].partition("master_replid:")[2][:40]
             yield 0
             if wait is not None:
                 yield self._send(("WAIT", *wait))
-        except OSError:
-            self.close()
+        except OSError as error:
+            self._on_error(error)
             raise
 
-    def _send(self, *commands: tuple[object, ...]) -> int:
-        """The last reply. An error reply raises ConnectionError."""
+    def _on_error(self, error: OSError) -> None:
+        self.close()
+
+    def _send(self, *commands: tuple[object, ...]) -> Any:
+        """The last reply. An error reply raises `Refused`."""
         if self._conn is None:
             self._conn = self._connect()
         self._conn.sock.sendall(b"".join(packed(*command) for command in commands))
         replies = [self._conn.read() for _ in commands]
         for reply in (*replies, *(replies[-1] if isinstance(replies[-1], list) else ())):  # EXEC returns a list
             if isinstance(reply, Exception):
-                raise ConnectionError(str(reply))
+                raise Refused(str(reply))
         return replies[-1]
 
     def _connect(self) -> Conn:
@@ -97,6 +114,19 @@ class Client:
         if self._conn is not None:
             self._conn.close()
             self._conn = None
+
+
+class LocalClient(Client):
+    """Asks no sentinel, and writes to the server of its own machine whenever that accepts writes."""
+
+    def _connect(self) -> Conn:
+        host, port = self.machine.server.address
+        self.server = f"{host}:{port}"
+        return Conn(port, host, self.timeout_s)
+
+    def _on_error(self, error: OSError) -> None:
+        if not isinstance(error, Refused):
+            self.close()
 
 
 class RedisPyClient(Client):
@@ -171,10 +201,10 @@ class Writer:
     def _write(self, client: Client, number: int) -> None:
         wait = None if number % client.wait_every else client.wait
         name = client.machine.name if client.machine else ""
-        write = None
+        write, sent_at = None, self._clock()
         try:
             for replicas in client.write(number, wait):
-                write = write or Write(number, self._clock(), name, client.server, None)
+                write = write or Write(number, self._clock(), name, client.server, None, sent_at, client.replid)
                 if wait is not None:
                     write = evolve(write, replicas=replicas)
         except NO_ANSWER as error:

@@ -9,6 +9,14 @@ from tests.lab.harness.connection import packed
 
 LOST = (OSError, trio.TooSlowError, trio.ClosedResourceError, hiredis.HiredisError)
 """What a question may raise when there is no answer, or an error instead of one."""
+PATIENCE_S = 5.0
+
+
+async def ask(node, *words):
+    """The answer of a server or sentinel, whatever the network does. Raises one of `LOST`."""
+    with trio.fail_after(PATIENCE_S):
+        with await Connection.over_unix(node.socket_path) as connection:
+            return (await connection.ask(words))[0]
 
 
 class Connection:
@@ -40,14 +48,15 @@ class Connection:
         data = memoryview(b"".join(packed(*request) for request in requests))
         while data:
             data = data[await self._sock.send(data) :]
-        answers = [await self._read() for _ in requests]
+        answers = [await self.read() for _ in requests]
         for answer in answers:
             for part in (answer, *(answer if isinstance(answer, list) else ())):  # EXEC has a list of answers
                 if isinstance(part, hiredis.ReplyError):
                     raise part
         return answers
 
-    async def _read(self):
+    async def read(self):
+        """The next answer, or the next message of a subscription."""
         while (answer := self._reader.gets()) is False:
             data = await self._sock.recv(65536)
             if not data:

@@ -13,13 +13,12 @@ from attrs import evolve, frozen
 from tests.lab.harness.machines import Machine
 from tests.lab.harness.processes import Node
 from tests.lab.harness.sentinels import MASTER
-from tests.lab.hosts.connection import LOST, Connection
+from tests.lab.hosts.connection import LOST, ask
 from tests.lab.hosts.records import Fault, Records
 from tests.lab.hosts.site import Site
 
 AT_ONCE = 2
 LONGEST_S = 90.0
-PATIENCE_S = 5.0
 
 
 @frozen
@@ -150,13 +149,13 @@ async def _freeze(job: Job, name: str, *children: object) -> None:
 
 
 async def host_cut_off(job: Job) -> None:
-    await _cut(job, f"host {job.machine.name} is cut off from the others", *job.site.around(job.machine.name))
+    await partition(job, f"host {job.machine.name} is cut off from the others", *job.site.around(job.machine.name))
 
 
 async def zone_cut_off(job: Job) -> None:
     """Like `host_cut_off`, but a host that has only a replica shares the fate of the chosen one."""
     zone = {job.machine.name, *(name for name, machine in job.site.machines.items() if machine.sentinel is None)}
-    await _cut(job, f"hosts {' and '.join(sorted(zone))} are cut off from the others", *job.site.around(*zone))
+    await partition(job, f"hosts {' and '.join(sorted(zone))} are cut off from the others", *job.site.around(*zone))
 
 
 async def lost_after_cut(job: Job) -> None:
@@ -179,10 +178,10 @@ async def lost_in_a_row(job: Job) -> None:
 
 async def line_cut(job: Job) -> None:
     one, other = sorted((job.machine.name, job.other.name))
-    await _cut(job, f"hosts {one} and {other} do not reach each other", (one, other))
+    await partition(job, f"hosts {one} and {other} do not reach each other", (one, other))
 
 
-async def _cut(job: Job, text: str, *lines: tuple[str, str]) -> None:
+async def partition(job: Job, text: str, *lines: tuple[str, str]) -> None:
     job.tell(text)
     job.site.cut(*lines)
     await trio.sleep(job.for_s)
@@ -201,16 +200,13 @@ async def slow_copies(job: Job) -> None:
 async def configure(site: Site, name: str, value: int) -> None:
     """Set this option of all servers that run."""
     for machine in site.machines.values():
-        await _order(machine.server, "CONFIG", "SET", name, value)
+        await send(machine.server, "CONFIG", "SET", name, value)
 
 
-async def _order(node: Node, *words: object) -> str:
+async def send(node: Node, *words: object) -> str:
     """Order it, whatever the network does; what was answered."""
     try:
-        with trio.fail_after(PATIENCE_S):
-            with await Connection.over_unix(node.socket_path) as connection:
-                (answer,) = await connection.ask(words)
-                return answer.decode()
+        return (await ask(node, *words)).decode()
     except LOST as error:
         return str(error) or "no answer"
 
@@ -248,7 +244,7 @@ async def two_orders(job: Job) -> None:
     job.tell(f"{' '.join(words)} at {job.machine.name} and {job.other.name} at the same moment")
 
     async def order(machine: Machine) -> None:
-        job.tell(f"sentinel {machine.name} answers: {await _order(machine.sentinel, *words)}")
+        job.tell(f"sentinel {machine.name} answers: {await send(machine.sentinel, *words)}")
 
     async with trio.open_nursery() as nursery:
         nursery.start_soon(order, job.machine)

@@ -19,7 +19,7 @@ class ServerLook:
     """``master`` or ``slave``; ``silent`` if it did not answer, ``loading`` while it reads its data."""
     run_id: str = ""
     follows: str = ""
-    """The host of its master."""
+    """The host of its master, or an address that no host has."""
     link_up: bool = False
     written: bytes = b""
     """A bit for each write that it has."""

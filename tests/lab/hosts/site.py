@@ -21,6 +21,7 @@ class Change:
     """Processes that are neither dead nor frozen, such as ``server a``."""
     cut: frozenset[tuple[str, str]]
     """Pairs of hosts, each in both orders."""
+    frozen: frozenset[str] = frozenset()
 
 
 @define
@@ -32,18 +33,19 @@ class Site:
     off: Counter[str] = field(factory=Counter)
     """How many faults keep a host without power now."""
     _cuts: Counter[tuple[str, str]] = field(factory=Counter)
-    """How many faults cut a pair of hosts now."""
+    """How many faults drop the packets from one host to another now."""
 
     def note(self) -> None:
         """Write down what runs now."""
-        running = {
-            f"{what} {machine.name}"
+        alive = {
+            f"{what} {machine.name}": child
             for machine in self.machines.values()
             for what, child in (("server", machine.server), ("sentinel", machine.sentinel))
-            if child is not None and child.alive and not child.stopped
+            if child is not None and child.alive
         }
+        stopped = frozenset(name for name, child in alive.items() if child.stopped)
         cut = {pair for one, other in +self._cuts for pair in ((one, other), (other, one))}
-        self.changes.append(Change(time.time(), frozenset(running), frozenset(cut)))
+        self.changes.append(Change(time.time(), frozenset(alive) - stopped, frozenset(cut), stopped))
 
     def start(self, child: Child, *more: str) -> None:
         """Start a process, with `more` words on its command line."""
@@ -78,20 +80,26 @@ class Site:
 
     def cut(self, *pairs: tuple[str, str]) -> None:
         """Packets between these hosts are lost from now on."""
+        self.block(*pairs, *(pair[::-1] for pair in pairs))
+
+    def mend(self, *pairs: tuple[str, str]) -> None:
+        """Take back one `cut` of each pair."""
+        self.unblock(*pairs, *(pair[::-1] for pair in pairs))
+
+    def block(self, *pairs: tuple[str, str]) -> None:
+        """Packets from the first host of each pair to the second are lost from now on."""
         for one, other in pairs:
             self._cuts[one, other] += 1
             if self._cuts[one, other] == 1:
                 self.machines[one].block(self.machines[other])
-                self.machines[other].block(self.machines[one])
         self.note()
 
-    def mend(self, *pairs: tuple[str, str]) -> None:
-        """Take back one `cut` of each pair."""
+    def unblock(self, *pairs: tuple[str, str]) -> None:
+        """Take back one `block` of each pair."""
         for one, other in pairs:
             self._cuts[one, other] -= 1
             if self._cuts[one, other] == 0:
                 self.machines[one].unblock(self.machines[other])
-                self.machines[other].unblock(self.machines[one])
         self.note()
 
     @property

@@ -16,17 +16,17 @@ PAUSE_S = 0.15
 PATIENCE_S = 1.0
 
 
-async def watch(site: Site, records: Records) -> None:
+async def watch(site: Site, records: Records, pause_s: float = PAUSE_S) -> None:
     """Look at everybody, until cancelled."""
     names = {machine.address: machine.name for machine in site.machines.values()}
     async with trio.open_nursery() as nursery:
         for machine in site.machines.values():
-            nursery.start_soon(_watch_server, machine, names, records)
+            nursery.start_soon(_watch_server, machine, names, records, pause_s)
         for machine in site.voters:
-            nursery.start_soon(_watch_sentinel, machine, names, records)
+            nursery.start_soon(_watch_sentinel, machine, names, records, pause_s)
 
 
-async def _watch_server(machine: Machine, names: dict[str, str], records: Records) -> None:
+async def _watch_server(machine: Machine, names: dict[str, str], records: Records, pause_s: float) -> None:
     while True:
         answered = False
         try:
@@ -36,13 +36,13 @@ async def _watch_server(machine: Machine, names: dict[str, str], records: Record
                 while True:
                     records.servers.append(await _look(connection, machine.name, names))
                     answered = True
-                    await trio.sleep(PAUSE_S)
+                    await trio.sleep(pause_s)
         except LOST as error:
             if answered:  # a new role closes connections, too
                 continue
             role = "loading" if "LOADING" in str(error) else "silent"
             records.servers.append(ServerLook(time.time(), time.time(), machine.name, role))
-            await trio.sleep(PAUSE_S)
+            await trio.sleep(pause_s)
 
 
 async def _look(connection: Connection, name: str, names: dict[str, str]) -> ServerLook:
@@ -57,13 +57,13 @@ async def _look(connection: Connection, name: str, names: dict[str, str]) -> Ser
         name,
         info["role"],
         info["run_id"],
-        names.get(info.get("master_host", ""), ""),
+        names.get(host := info.get("master_host", ""), host),
         info.get("master_link_status") == "up",
         written or b"",
     )
 
 
-async def _watch_sentinel(machine: Machine, names: dict[str, str], records: Records) -> None:
+async def _watch_sentinel(machine: Machine, names: dict[str, str], records: Records, pause_s: float) -> None:
     while True:
         try:
             with trio.fail_after(PATIENCE_S):
@@ -77,9 +77,9 @@ async def _watch_sentinel(machine: Machine, names: dict[str, str], records: Reco
                     named, epoch = names[address.decode()], int(told["config-epoch"])
                     look = SentinelLook(time.time(), machine.name, named, epoch, told["flags"] == "master")
                     records.sentinels.append(look)
-                    await trio.sleep(PAUSE_S)
+                    await trio.sleep(pause_s)
         except LOST:
-            await trio.sleep(PAUSE_S)
+            await trio.sleep(pause_s)
 
 
 def agreement(site: Site, records: Records, since: float) -> str | None:
