@@ -133,3 +133,12 @@ def test_the_report_has_what_the_salvage_counted(result: SalvageResult, summary:
     loss = after(kit, follower("B", 5000))
     assert loss.summary.startswith(summary)
     assert loss.salvaged == path
+
+
+def test_a_former_master_whose_data_cannot_be_placed_is_salvaged_as_a_replica_too() -> None:
+    """It has restarted from an append-only file, and replicates from a server that is not the master."""
+    kit = replace_master(healthy(ENABLED))
+    astray = follower("X", 1, run_id=RESTARTED, master_host=R2.host, aof_bytes=10)
+    kit.info(MASTER, astray)
+    orders = (one for _ in range(200) for one in kit.wait(500).all(fx.Repoint) if one.link == LINK)
+    assert next(orders).salvage is not None

@@ -13,14 +13,16 @@ from tests.unit.reports.journals import journal
 from tests.unit.reports.test_failovers import MASTER, after_a_crash
 from trio_sentinel.adapters.journal_file import JournalFile
 from trio_sentinel.cli.screens.history import history_page
+from trio_sentinel.cli.screens.status import status_page, worst
 from trio_sentinel.model.values import RunId
 from trio_sentinel.notify.messages import Notice
 from trio_sentinel.notify.notices import Notices
+from trio_sentinel.reports.cluster import ClusterReport
 from trio_sentinel.reports.failovers import failovers
 from trio_sentinel.reports.history import DataLoss, HistoryReport
 from trio_sentinel.reports.losses import best_losses, loss_in
 from trio_sentinel.reports.merged import SentinelHistory, merged
-from trio_sentinel.reports.status import MasterReport, report_of_master
+from trio_sentinel.reports.status import MasterReport, report_of_master, status
 from trio_sentinel.sim.fast.cluster import Cluster, simple_cluster
 from trio_sentinel.sim.fast.sentinel import SimSentinel
 from trio_sentinel.sim.fast.stream import WRITE_BYTES
@@ -117,3 +119,18 @@ def test_the_journal_file_finds_losses_among_other_entries(tmp_path: Path) -> No
         assert store.data_losses("other", 10) == []
     finally:
         store.close()
+
+
+def test_status_shows_a_loss_for_a_day_and_keeps_its_exit_status() -> None:
+    cluster = after_a_partition()
+    engine = cluster.each_up()[0].engine
+
+    def report(age: timedelta) -> ClusterReport:
+        loss = replace(LOSS, at=datetime.now(UTC) - age, summary="10 bytes lost", salvaged="/there")
+        told = status(engine.state, engine.observations, cluster.world.now_ms, data_losses=lambda name: (loss,))
+        return ClusterReport(sentinel=told.sentinel, masters=told.masters)
+
+    recent, old = report(timedelta(hours=23)), report(timedelta(hours=25))
+    assert "a:1 data loss 10 bytes lost salvaged /there" in shown(status_page(recent))
+    assert "data loss" not in shown(status_page(old))
+    assert worst(recent) == 0
