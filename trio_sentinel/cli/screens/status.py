@@ -187,7 +187,8 @@ def _master(report: ClusterReport, master: MasterReport) -> Iterator[RenderableT
     yield page.table(
         ("SENTINEL", "ID", "STATE", "NAMES AS MASTER"), [_sentinel(report, master, one) for one in master.sentinels]
     )
-    yield from _losses(master.data_losses)
+    members = {master.address, *(one.address for one in master.replicas)}
+    yield from _losses([one for one in master.data_losses if one.verdict != "none" or one.server in members])
 
 
 def _losses(losses: Sequence[DataLoss]) -> Iterator[RenderableType]:
