@@ -84,10 +84,11 @@ def note_pong(s: Situation, peer: PeerObservation) -> None:
 
 def _is_silent(s: Situation, master: Master, peer: PeerObservation) -> bool:
     """With many masters, replies can lie unread for seconds when several fail over at once. So the failure detector
-    decides then, which reads them first; a silence twice as long means that this process was frozen."""
+    decides then, which reads them first. Only in TILT does the time count, because this process was frozen."""
     down_after_ms = master.settings.down_after_ms
     if len(s.state.masters) >= MANY_MASTERS:
-        return master.peers[peer.run_id].s_down or _silent_ms(s, peer) > 2 * down_after_ms
+        was_frozen = s.state.tilt_since_ms is not None and _silent_ms(s, peer) > down_after_ms
+        return master.peers[peer.run_id].s_down or was_frozen
     return _silent_ms(s, peer) > _patience_ms(down_after_ms)
 
 

@@ -31,7 +31,7 @@ def main() -> None:
         port = here.ports.claim()
         extras = f'[http]\nlisten = "{LOOPBACK}:{port}"\n'
         peers = valkey if options.stock_peers else None
-        _, *others = three_sentinels(here, ours, options.masters, fakes.port, peers, extras).values()
+        first, *others = three_sentinels(here, ours, options.masters, fakes.port, peers, extras).values()
 
         def status(name: str) -> int | None:
             with closing(http.client.HTTPConnection(LOOPBACK, port, timeout=60)) as connection:
@@ -47,11 +47,14 @@ def main() -> None:
             print(f"{what}: after {time.monotonic() - began_s:.1f} s", flush=True)
 
         def watch(what: str) -> None:
+            logged = len(first.output())
             seen, until_s = Counter[int | None](), time.monotonic() + WATCH_S
             for name in itertools.takewhile(lambda _: time.monotonic() < until_s, itertools.cycle(names)):
                 seen[status(name)] += 1
                 time.sleep(0.03)
-            print(f"{what}: {seen.total() - seen[200]} of {seen.total()} checks failed", flush=True)
+            log = first.output()[logged:]
+            overload = f"{log.count('+sdown sentinel')} peers marked as down, {log.count('+tilt')} times in TILT"
+            print(f"{what}: {seen.total() - seen[200]} of {seen.total()} checks failed; {overload}", flush=True)
 
         print(f"{options.masters} masters, down-after-milliseconds {DOWN_AFTER_MS}")
         until_all(200, "open at the start")

@@ -96,6 +96,17 @@ def test_with_many_masters_a_peer_is_missing_only_when_it_is_down(monkeypatch: p
     assert support(kit).in_minority  # until the next hello
 
 
+def test_with_many_masters_unread_replies_close_nothing_but_a_freeze_does(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(majority, "MANY_MASTERS", 2)
+    kit = acquainted(names=(NAME, "other"))
+    for _ in range(20):  # overloaded: inputs are processed, but the timer does not run
+        kit.now_ms += 1000
+        kit.hello(P1)
+    assert not support(kit).in_minority
+    kit.stall(2 * DOWN_AFTER_MS)
+    assert support(kit).in_minority
+
+
 def test_after_a_partition_a_pong_or_a_delayed_hello_is_not_enough() -> None:
     kit = acquainted()
     partition(kit)
