@@ -260,6 +260,30 @@ def test_a_shutdown_that_begins_with_the_master_needs_no_operator() -> None:
     assert_recovers(made)
 
 
+@pytest.mark.parametrize("away_s", [0, 5])
+def test_append_only_files_are_compared_with_a_replica_that_kept_running(away_s: float) -> None:
+    """One replica and the master restart, together or one after the other."""
+    made = Deployment(durable=1)
+    for server in servers(made):
+        server.disk.mode = Persistence.AOF
+    made.cluster.add_meter()
+    made.start_writing(0.3)
+    made.advance(12.5)
+    first, second, _ = servers(made)
+    first.write()
+    made.advance(0.01)
+    made.kill(second.address)
+    made.advance(away_s)
+    first.propagate(500)
+    first.write()
+    made.advance(0.01)
+    made.kill(first.address)
+    made.advance(3)
+    made.restart(first.address)
+    made.restart(second.address)
+    assert_recovers(made)
+
+
 def test_with_five_servers_and_two_confirmations_one_more_may_be_away() -> None:
     made = deployment(replicas=4, durable_replicas=2)
     first, second, *_ = servers(made)

@@ -78,7 +78,7 @@ class Checked:
             yield f"a master that refuses connections for {crash_after:g} s counts as down"
         for name in (one.name for one in self.configuration.snapshot.masters):
             if replicas := self.extras.confirmations(name):
-                yield f"durable mode for {name}: writes confirmed by WAIT {replicas} survive a failover"
+                yield f"durable mode for {name}, for writes confirmed by WAIT {replicas}"
         if (salvage := self.extras.salvage) is not None:
             yield f"salvages diverged writes to {salvage.dir}: up to {salvage.max_mb} MB, for {salvage.max_days} days"
         for port in self.taken:

@@ -67,19 +67,22 @@ async def _about_master(
     hellos = await hear_hellos(reached[0], settings, login, trust.hello) if reached else ()
     ready = [server.address for server in known if server.unreachable is None and not server.reading.loading]
     replicas = [server.address for server in known if server.reading.role is Role.REPLICA]
+    durable = checked.extras.confirmations(master.name)
+    has_overlap = not durable or len(known) - len(reached) < durable  # the master's failure must leave all but W
     found = [
         one
         for server in known
         for one in preflight.about_server(
             master,
             server,
-            is_spare=server.address != master.address and bool(set(replicas) - {server.address}),
+            is_spare=server.address != master.address and bool(set(replicas) - {server.address}) and has_overlap,
             is_master_ready=master.address in ready,
         )
     ]
     found += [finding("warning", at, why) for at, why in foreign.items()]
     found += preflight.about_masterauth(master, known, refused)
-    found += preflight.about_data(master, known)
+    found += preflight.about_data(master, known, durable=durable > 0)
+    found += preflight.about_durable_mode(master, known, durable) if durable else ()
     found += preflight.about_ids(master, snapshot.my_id, hellos, running=bool(answer))  # also if it does not let us in
     poor = {one.about for one in found}
     found += [
@@ -91,7 +94,8 @@ async def _about_master(
     hangs = isinstance(answer, Reason) and answer.code == SILENT  # then nobody reaches it
     running = bool(answer) and not hangs
     return found + await at_once(
-        lambda peer: ask_peer(master.name, peer, snapshot.my_id, peers, trust, running=running), others.items()
+        lambda peer: ask_peer(master.name, peer, snapshot.my_id, peers, trust, running=running, durable=durable),
+        others.items(),
     )
 
 

@@ -73,7 +73,14 @@ def about_itself(directives: Directives, my_id: RunId | None, answer: bool | Rea
 
 
 async def ask_peer(
-    name: str, peer: tuple[RunId, Address], my_id: RunId | None, access: Access, trust: Trust, *, running: bool
+    name: str,
+    peer: tuple[RunId, Address],
+    my_id: RunId | None,
+    access: Access,
+    trust: Trust,
+    *,
+    running: bool,
+    durable: int = 0,
 ) -> Finding:
     """What is found at one other sentinel of the master `name`."""
     run_id, address = peer
@@ -81,6 +88,7 @@ async def ask_peer(
     try:
         async with open_connection(address, access, check=check, longest=FOUND_SERVER) as connection:
             reply = await connection.ask("SENTINEL", "SENTINELS", name)
+            report = await explained(connection, [name]) if durable and not isinstance(reply, ErrorText) else None
     except NoAnswer as error:
         reason = noted(error.reason, Note.PEER_NOT_REACHED)
         if reason.code == Code.TLS.value:
@@ -90,6 +98,8 @@ async def ask_peer(
         return finding("problem", address, reason)
     if isinstance(reply, ErrorText):
         return finding("warning", address, because(Code.NO_ANSWER, master=name, error=reply.text))
+    if durable and (report is None or any(one.durable != durable for one in report.masters)):
+        return finding("problem", address, because(Code.OTHER_DURABILITY, needed=durable))
     if running:
         mine = next((one for one in instances_of(reply) if one.get("runid") == my_id), None)
         if mine is None:

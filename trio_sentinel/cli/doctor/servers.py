@@ -32,8 +32,8 @@ from trio_sentinel.wire.fields import fields_of
 from trio_sentinel.wire.orders import HELLO_CHANNEL, TRIED
 from trio_sentinel.wire.replies import ErrorText
 
-ORDERS: Final = (*TRIED, ("PUBLISH", HELLO_CHANNEL, ""), ("SCRIPT", "KILL"))
-"""What a sentinel must be allowed to do in a failover."""
+ORDERS: Final = (*TRIED, ("PUBLISH", HELLO_CHANNEL, ""), ("SCRIPT", "KILL"), ("CONFIG", "SET", "nothing", "0"))
+"""What a sentinel must be allowed to do in a failover, and to keep the fence of durable mode."""
 ASKED: Final = (
     "requirepass",
     "masteruser",
@@ -70,7 +70,8 @@ async def ask_server(address: Address, settings: MasterSettings, access: Access)
     except NoAnswer as error:
         return Server(address=address, unreachable=error.reason, refused={}, config=None)
     reading = readings.info(resp.encode(info)) if isinstance(info, str) else NO_INFO
-    return Server(address=address, refused=refused, reading=reading, config=config)
+    no_set = refused.pop("CONFIG SET", None) is not None
+    return Server(address=address, refused=refused, reading=reading, config=config, refuses_config_set=no_set)
 
 
 async def _try_orders(connection: Connection, settings: MasterSettings) -> dict[str, str]:

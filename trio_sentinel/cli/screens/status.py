@@ -177,7 +177,7 @@ def _master(report: ClusterReport, master: MasterReport) -> Iterator[RenderableT
     yield heading(report, master)
     yield from outlook(report, master)
     if master.durable:
-        yield Text(f"  Durable mode: failovers keep writes confirmed by WAIT {master.durable}.", style=QUIET)
+        yield Text(f"  Durable mode is on, for writes confirmed by WAIT {master.durable}.", style=QUIET)
     if _severity(report, master) != GOOD:
         yield Text(f"  What to do: {_explain(report, master)}", style=QUIET)
     yield Text()

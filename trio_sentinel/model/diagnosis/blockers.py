@@ -38,15 +38,16 @@ def in_the_way(s: Situation, master: Master, ranking: Ranking, quorum: QuorumVie
     if master.s_down and not master.o_down and quorum.quorum_reached:  # else that is the reason
         yield votes.not_agreed(s, master)
     yield from votes.too_few(s, master, quorum)
+    refusal = durability.refusal(s, master) if s.confirmations(master) else None
     if not master.replicas:
         reason = rescue.no_replica(master)
         unusable = [one for one in advice.announced_badly(s, master) if one.run_id is None]
         yield advice.correct_address(reason, unusable[0]) if unusable else reason
-    elif s.confirmations(master) and (refusal := durability.refusal(s, master)) is not None:
+    elif refusal is not None:
         yield refusal
     elif ranking.best is None and not (s.confirmations(master) and master.s_down):
         yield _no_good_replica(s, master, ranking)
-    may_begin = quorum.quorum_reached and quorum.majority_reached and ranking.best is not None
+    may_begin = quorum.quorum_reached and quorum.majority_reached and ranking.best is not None and refusal is None
     yield from _too_early(s, master, may_begin=may_begin)
 
 

@@ -31,6 +31,8 @@ class Server:
     """Its INFO."""
     config: Mapping[str, str] | None
     """None: CONFIG GET is refused."""
+    refuses_config_set: bool = False
+    """Only durable mode needs it."""
 
     @property
     def is_master(self) -> bool:
@@ -103,7 +105,7 @@ def _refused(master: MasterSnapshot, errors: Mapping[str, str]) -> Iterator[Reas
             yield replace(because(Code.ANSWERS_BADLY, command=command, error=error), hint=hint_about(error))
 
 
-def about_data(master: MasterSnapshot, servers: Sequence[Server]) -> Iterator[Finding]:
+def about_data(master: MasterSnapshot, servers: Sequence[Server], *, durable: bool = False) -> Iterator[Finding]:
     """What would stop writes after a failover, or lose data."""
     reached = [server for server in servers if server.unreachable is None]
     masters = [server for server in reached if server.is_master]
@@ -121,7 +123,7 @@ def about_data(master: MasterSnapshot, servers: Sequence[Server]) -> Iterator[Fi
     replicas = [server for server in reached if not server.is_master]
     if replicas and all(server.reading.priority == 0 for server in replicas):
         yield finding("problem", master.name, because(Code.ALL_PRIORITY_ZERO))
-    for server in reached:
+    for server in () if durable else reached:  # there a master restarts as a replica, and the fence is meant
         config = server.config or {}
         least = config.get("min-replicas-to-write", config.get("min-slaves-to-write", "0"))
         left = len(servers) - 2  # of the servers, one is lost and one is the new master
@@ -129,8 +131,27 @@ def about_data(master: MasterSnapshot, servers: Sequence[Server]) -> Iterator[Fi
             yield finding("warning", server.address, because(Code.WRITES_STOP, least=least, left=left))
         if server.is_master and config.get("save") == "" and config.get("appendonly") == "no":
             yield finding("warning", server.address, because(Code.NO_PERSISTENCE))
-    if len(servers) > 1 and (hasty := [str(one.address) for one in reached if _syncs_immediately(one)]):
+    if len(servers) > 1 and not durable and (hasty := [str(one.address) for one in reached if _syncs_immediately(one)]):
         yield finding("warning", master.name, because(Code.NO_SYNC_DELAY, addresses=", ".join(hasty)))
+
+
+def about_durable_mode(master: MasterSnapshot, servers: Sequence[Server], replicas: int) -> Iterator[Finding]:
+    """What keeps the promise of durable mode from holding, or stops writes. `replicas` must confirm a write."""
+    reached = [server for server in servers if server.unreachable is None]
+    user = master.settings.auth_user or "default"
+    for server in reached:
+        if server.config is None or server.refuses_config_set:
+            error = "it refuses CONFIG GET" if server.config is None else "it refuses CONFIG SET"
+            yield finding("problem", server.address, because(Code.NO_FENCE, address="it", error=error, user=user))
+    if fileless := [str(server.address) for server in reached if not server.reading.has_config_file]:
+        yield finding("problem", master.name, because(Code.NO_CONFIG_FILE, servers=", ".join(fileless)))
+    count = len(reached) - 1
+    if 0 <= count < replicas:
+        yield finding(
+            "problem", master.name, because(Code.NOT_WRITABLE, count=count, needed=replicas, master=master.name)
+        )
+    elif count == replicas:
+        yield finding("warning", master.name, because(Code.NO_SPARE_REPLICA, needed=replicas))
 
 
 def _syncs_immediately(server: Server) -> bool:

@@ -335,6 +335,8 @@ class Code(enum.Enum):
     NOT_DURABLE = ("not-durable",
         "Not in durable mode: {sentinels}. As the leader of a failover, such a sentinel can lose confirmed writes",
         "Run trio-sentinel on each sentinel host, with the same [durable] table in sentinel.toml")
+    OTHER_DURABILITY = ("not-durable/doctor",
+        "It is not in durable mode with {needed} confirming replicas. As a leader, it can lose confirmed writes")
     DETACHED = ("detached",
         "It was detached for a failover, and replicates nothing", "The sentinels attach it when a master is chosen")
     AWAITS_DETACH = ("awaits-detach",

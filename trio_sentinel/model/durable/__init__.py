@@ -8,6 +8,7 @@ has each confirmed write. Only then does it compare them, and promote one.
 - ``fence.py``: what keeps a master without replicas from accepting writes, and when that has happened.
 - ``membership.py``: which servers count, and when one may be attached to a master or forgotten.
 - ``choice.py``: which server has every confirmed write.
+- ``files.py``: how servers are compared that have restarted from append-only files.
 
 ``decide/durable.py`` has the rules that act on these, and ``probes/fence.py`` reads the servers' settings.
 """

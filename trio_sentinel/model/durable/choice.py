@@ -15,7 +15,7 @@ from trio_sentinel.model.data import positions, restarts
 from trio_sentinel.model.data.ledger import NO_END, NOTHING, Point, ancestry
 from trio_sentinel.model.data.ranking import rank
 from trio_sentinel.model.diagnosis.reasons import Code, Reason, because, listed
-from trio_sentinel.model.durable import fence, marks, membership
+from trio_sentinel.model.durable import fence, files, marks, membership
 from trio_sentinel.model.identity import belonging
 from trio_sentinel.model.observations import NEVER_MS, ServerObservation
 from trio_sentinel.model.operator.overrides import pause_of
@@ -86,31 +86,48 @@ def _too_few(s: Situation, master: Master, missing: list[Address], witnesses: li
 def _complete(s: Situation, master: Master, detached: Collection[Address], witnesses: list[Address]) -> list[Address]:
     """With too few witnesses all servers have answered, so what any of them has kept is all that is left."""
     servers = [s.server(master, one) for one in detached]
-    exact = [one for one in servers if one.durability.exact]
     unknown = len(membership.members(master)) - len(witnesses)
     if unknown <= s.confirmations(master):
+        exact = [one for one in servers if one.durability.exact]
         return _covering(s, master, exact, [one for one in servers if one.address in witnesses], unknown)
-    holding = [one for one in exact if one.keys != 0]
-    files = [one for one in servers if not one.durability.exact]
-    proven = [
-        address
-        for address in _covering(s, master, exact, holding, unknown)
-        if all(membership.has_reached(s, master, s.server(master, address), one.left_at) for one in files)
-    ]
-    return proven or _best_file(s, master, files, holding)
+    doubted = [s.server(master, one) for one in detached if one not in witnesses]
+    holders = [one for one in servers if one.keys != 0]
+    proven = [one.address for one in servers if _is_proven(s, master, one, holders, doubted)]
+    return proven or _best_file(s, master, holders)
 
 
-def _best_file(
-    s: Situation, master: Master, files: list[ServerObservation], holding: list[ServerObservation]
-) -> list[Address]:
+def _is_proven(
+    s: Situation,
+    master: Master,
+    server: ServerObservation,
+    holders: list[ServerObservation],
+    doubted: list[ServerObservation],
+) -> bool:
+    """Whether a server has every confirmed write that one of the `holders` has kept. Beyond its position, only those of
+    the `doubted` servers can have had a write that were still replicating there."""
+    others = [one for one in holders if one is not server and not files.has_all_of(server, one)]
+    late = [one for one in doubted if not membership.has_reached(s, master, server, one.left_at)]
+    if len(late) <= s.confirmations(master):
+        others = [one for one in others if one not in doubted or one.durability.exact]
+    elif any(one in late and not one.durability.exact for one in others):
+        return False
+    exact = [one for one in others if one.durability.exact]
+    return bool(_covering(s, master, [server], exact, len(doubted)))
+
+
+def _best_file(s: Situation, master: Master, holders: list[ServerObservation]) -> list[Address]:
     """A start from an append-only file loses the replication ID, and at best a lower bound of the position is known.
-    Such a server may be chosen if it provably has all that the others with a position have. Between two files the
+    Such a server may be chosen if it provably has all that the servers with a position have. Between two files the
     bounds decide, and without bounds the master's file, which the others were copied from. That is a guess."""
     timeline, unknown = positions.timeline_of(s, master), len(membership.members(master))
-    bounded = [one for one in files if timeline.places(one.point)]
-    if bounded and len(files) - len(bounded) <= s.confirmations(master):
-        return _covering(s, master, bounded, [*holding, *bounded], unknown)
-    return [master.address] if not holding and s.server(master) in files else []
+    exact, restarted = (
+        [one for one in holders if one.durability.exact],
+        [one for one in holders if not one.durability.exact],
+    )
+    bounded = [one for one in restarted if timeline.places(one.point)]
+    if bounded and len(restarted) - len(bounded) <= s.confirmations(master):
+        return _covering(s, master, bounded, [*exact, *bounded], unknown)
+    return [master.address] if not exact and s.server(master) in restarted else []
 
 
 def _covering(

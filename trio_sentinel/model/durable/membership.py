@@ -11,7 +11,7 @@ from typing import Final
 
 from trio_sentinel.model.data import positions
 from trio_sentinel.model.data.ledger import Point, ancestry
-from trio_sentinel.model.durable import fence, marks
+from trio_sentinel.model.durable import fence, files, marks
 from trio_sentinel.model.observations import NEVER_SYNCED_MS, Dataset, ServerObservation
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master
@@ -76,6 +76,7 @@ def _note_position(master: Master, observed: ServerObservation, before: Dataset 
     elif before.process != data.process:
         known.exact = known.exact and positions.file_growth(before, data.aof_bytes) == 0
         known.intact = known.exact and known.was_idle  # it has all that it had, and was receiving nothing more
+    files.note(observed, data, has_offset=observed.master_link_up or data.point.replid == master.ledger.newest)
     known.was_idle = known.intact and not (data.as_master or observed.master_link_up)
 
 

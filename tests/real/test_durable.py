@@ -1,0 +1,100 @@
+"""Durable mode with real servers. ``make lab ARGS=history`` has partitions and random faults."""
+
+from __future__ import annotations
+
+import json
+import signal
+import subprocess
+import sys
+
+import pytest
+import redis
+
+from tests.lab.harness.lab import Flavour, Kind, Lab, Monitor, Sentinel
+from tests.lab.harness.servers import DataServer, redis7_missing
+
+pytestmark = pytest.mark.real
+
+BOTH = pytest.mark.parametrize("flavour", [Flavour.VALKEY9, Flavour.REDIS70], ids=lambda flavour: flavour.value)
+
+
+def start(lab: Lab, servers, kinds=(Kind.OURS,) * 3) -> list[Sentinel]:
+    sentinels = [lab.sentinel(kind, Monitor(servers[0].port), start=False) for kind in kinds]
+    for one in sentinels:
+        one.conf_path.with_name("sentinel.toml").write_text("[durable]\nmymaster = 1\n")
+    lab.start(*sentinels)
+    lab.wait_acquainted(sentinels, replicas=2)
+    return sentinels
+
+
+def fenced(lab: Lab, flavour: Flavour) -> tuple[tuple[DataServer, ...], list[Sentinel]]:
+    if flavour is Flavour.REDIS70 and (missing := redis7_missing()) is not None:
+        pytest.skip(f"left out: durable mode with Redis 7.0, because {missing}")
+    servers = lab.trio_of_servers(flavour)
+    sentinels = start(lab, servers)
+    lab.wait_until(lambda: all("min-replicas-to-write 1" in one.conf() for one in servers), "the fence is saved")
+    lab.wait_until(lambda: master_of(sentinels[0])["failover"]["possible"], "a failover would work")
+    return servers, sentinels
+
+
+def master_of(sentinel: Sentinel) -> dict:
+    return run("status", f"127.0.0.1:{sentinel.port}", "--json")["masters"][0]
+
+
+def run(*words: str) -> dict:
+    program = [sys.executable, "-m", "trio_sentinel", *words]
+    return json.loads(subprocess.run(program, capture_output=True, text=True, timeout=60, check=False).stdout)
+
+
+def confirm(lab: Lab, server: DataServer, value: str) -> None:
+    def confirmed() -> bool:
+        try:
+            return server.client.pipeline(transaction=False).set("key", value).wait(1, 1000).execute()[1] >= 1
+        except redis.RedisError:
+            return False
+
+    lab.wait_until(confirmed, "a replica confirms a write")
+
+
+@BOTH
+def test_a_master_that_restarts_empty_is_not_copied(lab: Lab, flavour: Flavour) -> None:
+    """No sentinel can act, and the servers synchronise without a delay."""
+    servers, sentinels = fenced(lab, flavour)
+    confirm(lab, servers[0], "confirmed")
+    for one in sentinels:
+        one.stop()
+    servers[0].kill()
+    lab.start(servers[0])
+    assert servers[0].role == "slave"
+    for one in sentinels:
+        one.cont()
+    master, _ = lab.wait_agreement(sentinels, servers)
+    assert [one.ask("GET", "key") for one in servers] == ["confirmed"] * 3
+    assert "replicaof" in master.conf()
+
+
+@BOTH
+def test_no_failover_until_the_replica_that_confirmed_is_back(lab: Lab, flavour: Flavour) -> None:
+    (first, confirming, lagging), sentinels = fenced(lab, flavour)
+    lagging.ask("CONFIG", "SET", "masteruser", "nobody", "masterauth", "wrong")
+    lagging.ask("CLIENT", "KILL", "TYPE", "master")
+    confirm(lab, first, "confirmed")
+    confirming.send_signal(signal.SIGSTOP)
+    first.kill()
+    lagging.ask("CONFIG", "SET", "masteruser", "", "masterauth", "")
+    lab.wait_event(sentinels[0], "+odown")
+    (reason,) = lab.wait_until(lambda: master_of(sentinels[0])["failover"]["reasons"], "status gives a reason")
+    assert (reason["code"], reason["fields"]["servers"]) == ("missing-replica", f"127.0.0.1:{confirming.port}")
+    confirming.cont()
+    lab.wait_until(lambda: lagging.follows(confirming), "the other replica follows the one that confirmed")
+    assert confirming.ask("GET", "key") == "confirmed"
+
+
+def test_status_and_doctor_say_where_the_promise_does_not_hold(lab: Lab) -> None:
+    servers = lab.trio_of_servers()
+    servers[1].ask("ACL", "SETUSER", "default", "-config|set")
+    sentinels = start(lab, servers, (Kind.OURS, Kind.OURS, Kind.VALKEY))
+    lab.wait_until(lambda: "no-fence" in [one["code"] for one in master_of(sentinels[0])["problems"]], "it is reported")
+    findings = run("doctor", str(sentinels[0].conf_path), "--json")["findings"]
+    problems = {(one["code"], one["about"]) for one in findings if one["level"] == "problem"}
+    assert problems == {("no-fence", f"127.0.0.1:{servers[1].port}"), ("not-durable", f"127.0.0.1:{sentinels[2].port}")}
