@@ -2,13 +2,17 @@
 
 from __future__ import annotations
 
+from unittest import mock
+
 import pytest
+from msgspec.structs import replace
 
 from trio_sentinel.model import effects as fx
 from trio_sentinel.model import events as e
 from trio_sentinel.model import inputs as i
 from trio_sentinel.model.durable import marks
 from trio_sentinel.model.operator.override_kinds import Forget, Pause
+from trio_sentinel.model.settings import ExtraSettings
 from trio_sentinel.model.values import Address, Origin
 from trio_sentinel.reports.status import MasterReport, status
 from trio_sentinel.sim import Deployment
@@ -119,6 +123,22 @@ def test_a_partitioned_master_refuses_writes_before_another_is_promoted(down_aft
     assert_recovers(made)
 
 
+def test_a_master_that_refuses_writes_is_made_to_close_its_dead_links() -> None:
+    made = deployment(down_after_s=30)
+    first, second, third = servers(made)
+    dismissed = []
+    dismiss = first.dismiss_replicas
+    with mock.patch.object(FakeServer, "dismiss_replicas", lambda _: dismissed.append(dismiss())):
+        cut(made, first.address.host, second.address.host)
+        made.advance(6)
+        assert not dismissed
+        cut(made, first.address.host, third.address.host)
+        made.advance(6)
+    assert dismissed
+    made.heal()
+    assert_recovers(made)
+
+
 def test_a_master_whose_process_is_gone_is_not_waited_for() -> None:
     made = deployment()
     old = master(made)
@@ -164,6 +184,70 @@ def test_rescue_accepts_the_loss() -> None:
     assert "not-writable" in [problem.code for problem in report(made).problems]
 
 
+@pytest.mark.parametrize("replicas", [1, 2])
+def test_rescue_keeps_a_restarted_master_that_has_the_most(replicas: int) -> None:
+    made = deployment(replicas=replicas)
+    first, confirming, *lagging = servers(made)
+    for one in lagging:
+        cut(made, first.address.host, one.address.host)
+    made.advance(2)
+    made.kill(confirming.address)
+    made.kill(first.address)
+    made.restart(first.address)
+    made.advance(10)
+    answers = []
+    made._sentinel("s1").ask(lambda n: i.SwitchoverAsked(n, made.name, None, 9000, Origin(), True), answers.append)
+    made.advance(10)
+    assert [(one.error, one.moved.new) for one in answers] == [(None, first.address)]
+    assert first.master is None
+    assert made.writes.lost == 0
+
+
+def test_a_sentinel_that_has_missed_a_new_replica_does_not_fail_over_without_it() -> None:
+    made = deployment(quorum=1)
+    first, *old = servers(made)
+    cut(made, made._sentinel("s1").address.host, first.address.host)
+    made._sentinel("s1").engine.state.masters[made.name].settings = replace(made.settings, down_after_ms=8000)
+    added = made.cluster.add_server("192.0.2.9", first.address, master_name=made.name)
+    made.advance(3)
+    for one in old:
+        cut(made, first.address.host, one.address.host)
+    made.advance(30)
+    assert master(made) is first
+    assert report(made).failover.reasons[0].fields["servers"] == str(added.address)
+
+
+def test_a_new_replica_in_its_first_synchronisation_does_not_prevent_a_failover() -> None:
+    made = deployment()
+    made.advance(30)
+    first = master(made)
+    added = made.cluster.add_server("192.0.2.9", master_name=made.name)
+    added.kill()
+    added.configured_master, added.resync_ms = first.address, (60_000, 60_000)
+    added.restart(made.cluster.new_id(), empty=True)
+    made.advance(4)
+    assert knows(made, added.address)
+    made.kill(first.address)
+    made.advance_until(lambda: master(made) is not first, 5)
+
+
+def test_while_sentinels_differ_the_lowest_setting_counts() -> None:
+    made = deployment(replicas=4)
+    made._sentinel("s1").engine.state.extras = ExtraSettings(durable={made.name: 2})
+    before = len(happened(made, e.FenceSet))
+    made.advance(30)
+    assert len(happened(made, e.FenceSet)) == before
+
+
+def test_a_replica_that_refuses_to_attach_is_told_less_and_less_often() -> None:
+    made = deployment()
+    _, second, third = servers(made)
+    third.follow(second.address)
+    third.refuses_orders = True
+    made.advance(60)
+    assert 3 <= len(happened(made, e.ServerAttached)) + len(happened(made, e.ReplicaRepointed)) < 40
+
+
 def test_the_furthest_replica_wins_and_hands_over_to_the_preferred_one() -> None:
     made, first, confirming, lagging = with_a_lagging_replica()
     lagging.priority = 1
@@ -189,7 +273,7 @@ def test_a_restarted_replica_does_not_count_until_the_master_is_back() -> None:
     made.restart(confirming.address, empty=True)
     made.advance(60)
     assert not happened(made, e.PromotionSent)
-    assert report(made).failover.reasons[0].fields["servers"] == f"{confirming.address} (restarted)"
+    assert report(made).failover.reasons[0].fields["servers"] == f"{confirming.address} (not caught up)"
     made.heal()
     made.restart(first.address)
     assert_recovers(made)

@@ -14,7 +14,18 @@ from trio_sentinel.model.data.loss import SalvagePlan
 from trio_sentinel.model.diagnosis.refusals import Refusal as Refusal
 from trio_sentinel.model.events import Event
 from trio_sentinel.model.operator.override_kinds import StandingOrder
-from trio_sentinel.model.values import Address, Channel, Epoch, Hello, LinkId, Millis, PeerLink, RunId, ServerLink
+from trio_sentinel.model.values import (
+    Address,
+    Channel,
+    Epoch,
+    Hello,
+    LinkId,
+    Members,
+    Millis,
+    PeerLink,
+    RunId,
+    ServerLink,
+)
 
 # ---------------------------------------------------------------- not audible
 
@@ -82,6 +93,13 @@ class SetFence(Struct, frozen=True):
     settings: tuple[tuple[str, str], ...]
     saves: bool
     restarts_from: Address | None = None
+
+
+class DropReplicas(Struct, frozen=True):
+    """Durable mode: CLIENT KILL TYPE replica, to a master whose fence has closed."""
+
+    audible: ClassVar[bool] = False
+    link: ServerLink
 
 
 class KillScript(Struct, frozen=True):
@@ -162,6 +180,14 @@ class TellOrders(Struct, frozen=True):
     orders: tuple[StandingOrder, ...]
     left_ms: tuple[Millis, ...]
     """How long each of them still holds."""
+
+
+class TellMembers(Struct, frozen=True):
+    """Tell another sentinel the servers of a master in durable mode. Stock sentinels take the message and ignore it."""
+
+    audible: ClassVar[bool] = True
+    link: PeerLink
+    members: Members
 
 
 class Promote(Struct, frozen=True):
@@ -293,6 +319,7 @@ Effect: TypeAlias = (
     | TryOrders
     | ReadSettings
     | SetFence
+    | DropReplicas
     | KillScript
     | ResolveName
     | SaveConfig
@@ -300,6 +327,7 @@ Effect: TypeAlias = (
     | Introduce
     | AskPeer
     | TellOrders
+    | TellMembers
     | Promote
     | Repoint
     | PauseWriters

@@ -606,6 +606,8 @@ class FenceSet(Struct, frozen=True, kw_only=True):
     replicas: int
     restarts_detached: bool
     """Whether a master's file is also changed, so that it restarts as a detached replica."""
+    repeated: bool = False
+    """Whether the server refused it the last time."""
 
 
 class ReplicaSelected(Struct, frozen=True, kw_only=True):

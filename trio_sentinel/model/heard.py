@@ -26,7 +26,7 @@ from trio_sentinel.model.observations import (
 )
 from trio_sentinel.model.operator.override_kinds import What
 from trio_sentinel.model.operator.overrides import forgets_sentinel
-from trio_sentinel.model.probes import fence, hellos, info, overrides, ping, questions
+from trio_sentinel.model.probes import fence, hellos, info, members, overrides, ping, questions
 from trio_sentinel.model.situation import NO_MASTERS, Situation
 from trio_sentinel.model.state import (
     Master,
@@ -220,6 +220,7 @@ PERCEIVE: dict[type[i.Input], Callable[[Situation, Any], tuple[str, ...] | None]
     i.FormerMasters: _former_masters,
     i.OpinionHeard: questions.answered,
     i.StandingOrdersHeard: overrides.answered,
+    i.MembersHeard: members.heard,
     i.TimePassed: _no_masters,
     i.ConfigSaved: _no_masters,
     i.ConfigSaveFailed: _no_masters,

@@ -135,8 +135,13 @@ class Situation(Struct, eq=False):
         return self.observations.servers[master.name, master.address if address is None else address]
 
     def confirmations(self, master: Master) -> int:
-        """How many replicas must confirm a write in durable mode (W); 0 without it."""
-        return self.state.extras.confirmations(master.name)
+        """How many replicas must confirm a write in durable mode (W); 0 without it. While sentinels differ, clients
+        may wait for as few as the lowest of them says."""
+        replicas = self.state.extras.confirmations(master.name)
+        if replicas > 1:
+            told = (one.members for one in self.observations.masters[master.name].opinions.values())
+            return min((replicas, *(one.confirmations for one in told if one is not None)))
+        return replicas
 
     def lineage(self, master: Master) -> Lineage:
         """The replication IDs and processes that were seen with `master`."""

@@ -218,6 +218,15 @@ class Hello(Struct, frozen=True, kw_only=True):
         )
 
 
+class Members(Struct, frozen=True):
+    """What a sentinel in durable mode knows of one master."""
+
+    sender: RunId
+    master: str
+    confirmations: int
+    servers: tuple[Address, ...]
+
+
 class InfoReading(Struct, frozen=True, kw_only=True):
     """What a sentinel reads in an INFO reply; None where the line is absent (protocol/monitoring.md 5.1)."""
 

@@ -362,7 +362,7 @@ def _voted(s: Situation, event: e.VoteCast) -> Iterator[Effect]:
     return iter(())
 
 
-def _corrected(s: Situation, event: e.ReplicaConverted | e.ReplicaRepointed) -> Iterator[Effect]:
+def _corrected(s: Situation, event: e.ReplicaConverted | e.ReplicaRepointed | e.ServerAttached) -> Iterator[Effect]:
     expect_info(s, event.subject.master, event.address)
     observed = s.observations.servers[event.subject.master, event.address]
     least_ms, most_ms = CORRECTION_GAP_MS
@@ -401,10 +401,8 @@ def _server_detached(s: Situation, event: e.ServerDetached) -> Iterator[Effect]:
 
 
 def _server_attached(s: Situation, event: e.ServerAttached) -> Iterator[Effect]:
-    expect_info(s, event.subject.master, event.address)
-    observed = s.observations.servers[event.subject.master, event.address]
-    observed.durability.attached_in, observed.corrected_at_ms = event.epoch, s.now_ms
-    return iter(())
+    s.observations.servers[event.subject.master, event.address].durability.attached_in = event.epoch
+    return _corrected(s, event)
 
 
 def _master_reinstated(s: Situation, event: e.MasterReinstated | e.ConfigEpochAdopted) -> Iterator[Effect]:

@@ -46,7 +46,7 @@ def _steps(s: Situation, master: Master, best: Address) -> Iterator[str]:
             yield f"This overrides durable mode. {refusal.text}"
         yield f"It refuses writes until it has {counted(replicas, 'replica')}"
     lag, same = lag_bytes(s.server(master), observed), observed.replid in (s.server(master).replid, None)
-    if lag is None or not same:
+    if lag is None or not same or best == master.address:
         yield "Nobody knows what is lost: the data of the last master cannot be compared"
     elif lag:
         yield f"Lost: at least the last {lag:,} bytes that the master had written"

@@ -3,7 +3,7 @@
 1. The sentinels say who the master is. Every other server starts as its replica, whatever its own files say.
 2. The server that they name may have less on its disk than a replica has. As a master it would overwrite that replica,
    so it compares positions as the sentinels do (``model/data/ledger.py``), and waits until a better replica has taken
-   over.
+   over. In durable mode it starts detached instead, and an election compares it with the others.
 """
 
 from __future__ import annotations
@@ -97,10 +97,12 @@ class Standing:
     is_stock: bool = False
     """Whether the sentinel carries out a forced failover without hearing the others."""
     replicas: tuple[Replica, ...] = ()
+    durable: bool = False
+    config_epoch: int = 0
 
 
 def standing_of(
-    master: Fields, replicas: Iterable[Replica], *, paused: bool = False, is_stock: bool = False
+    master: Fields, replicas: Iterable[Replica], *, paused: bool = False, is_stock: bool = False, durable: bool = False
 ) -> Standing:
     """`master` is the answer to SENTINEL MASTER."""
     return Standing(
@@ -111,6 +113,8 @@ def standing_of(
         paused=paused,
         is_stock=is_stock,
         replicas=tuple(replicas),
+        durable=durable,
+        config_epoch=number(master, "config-epoch"),
     )
 
 

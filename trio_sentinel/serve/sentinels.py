@@ -16,6 +16,7 @@ from trio_sentinel.follow.known import Known, Told
 from trio_sentinel.follow.settings import Settings
 from trio_sentinel.model.values import Address
 from trio_sentinel.reports.standing import OrdersReport
+from trio_sentinel.reports.status import StatusReport
 from trio_sentinel.serve.rules import Replica, Standing, replica_of_info, replica_of_sentinel, standing_of
 from trio_sentinel.wire import documents
 from trio_sentinel.wire.fields import Fields, address_of, fields_of, flags_of, info_fields, instances_of, master_address
@@ -50,7 +51,7 @@ class Sentinels:
 
     async def standing(self) -> Standing | None:
         """What a sentinel that names the same master as most knows of it, and its replicas say. None without answer."""
-        questions = (["MASTER", self.name], ["REPLICAS", self.name], ["ORDERS"])
+        questions = (["MASTER", self.name], ["REPLICAS", self.name], ["ORDERS"], ["EXPLAIN", self.name])
         for sentinel in tuple(self._places):
             answers = await self._ask(sentinel, *(["SENTINEL", *words] for words in questions))
             if answers is None or isinstance(answers[0], ErrorText):
@@ -60,7 +61,7 @@ class Sentinels:
                 found = await at_once(self._look_at, instances_of(answers[1])[:MAX_REPLICAS])
                 is_stock = isinstance(answers[2], ErrorText)
                 paused = not is_stock and _is_paused(self.name, answers[2])
-                return standing_of(master, found, paused=paused, is_stock=is_stock)
+                return standing_of(master, found, paused=paused, is_stock=is_stock, durable=_is_durable(answers[3]))
         return None
 
     async def _look_at(self, fields: Fields) -> Replica:
@@ -120,6 +121,16 @@ async def wait_named(sentinels: Sentinels, *, other_than: Address | None = None)
     while (told := sentinels.told).named is None or told.named == other_than:
         await sentinels.changed(told)
     return told.named
+
+
+def _is_durable(reply: Any) -> bool:
+    """Whether the reply to SENTINEL EXPLAIN shows durable mode."""
+    try:
+        return not isinstance(reply, ErrorText) and any(
+            one.durable for one in documents.read(StatusReport, reply).masters
+        )
+    except ValidationError:
+        return False
 
 
 def _is_paused(name: str, reply: Any) -> bool:

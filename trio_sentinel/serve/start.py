@@ -7,6 +7,7 @@ from typing import Final
 import trio
 
 from trio_sentinel.interfaces import Log
+from trio_sentinel.model.durable import marks
 from trio_sentinel.model.values import Address, Level
 from trio_sentinel.serve.machine import is_forced, is_here, saved_data, signal_file
 from trio_sentinel.serve.rules import Lead, Replica, Standing, lead_of, may_force
@@ -23,9 +24,12 @@ TELL_S: Final = 30.0
 """The time between two equal lines in the log."""
 
 
-async def find_master(sentinels: Sentinels, conf: ServerConf, timeout_s: float, log: Log) -> Address | None:
+async def find_master(
+    sentinels: Sentinels, conf: ServerConf, timeout_s: float, log: Log, *, starting: bool = False
+) -> Address | None:
     """The server to follow; None if this one should be the master. Waits as long as it takes for sentinels, and while a
-    replica has more data. For one that only may have more, it waits `timeout_s` at most."""
+    replica has more data. For one that only may have more, it waits `timeout_s` at most. A master in durable mode that
+    is `starting` waits for nobody, and gets the address of a detached server."""
     began, said = None, ""
     while True:
         named = await _wait_named(sentinels, log)
@@ -33,6 +37,8 @@ async def find_master(sentinels: Sentinels, conf: ServerConf, timeout_s: float, 
             return named
         told, standing = sentinels.told, await sentinels.standing()
         if standing is not None:
+            if starting and standing.durable and standing.replicas and not is_forced(conf):
+                return marks.mark(standing.config_epoch)
             saved = saved_data(conf)
             leads = {one: lead for one in standing.replicas if (lead := lead_of(standing, one, saved))}
             if not leads or is_forced(conf):

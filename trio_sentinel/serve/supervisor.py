@@ -16,8 +16,9 @@ from trio_sentinel.client.connection import NoAnswer
 from trio_sentinel.errors import StartupError
 from trio_sentinel.follow.settings import Settings
 from trio_sentinel.interfaces import Log
+from trio_sentinel.model.durable import marks
 from trio_sentinel.model.settings import Salvage
-from trio_sentinel.model.values import Level
+from trio_sentinel.model.values import Address, Level
 from trio_sentinel.serve.handover import hand_over
 from trio_sentinel.serve.machine import (
     CANNOT_START,
@@ -93,13 +94,13 @@ class Supervisor:
             return REFUSED
         async with open_sentinels(plan.settings, plan.sentinels, plan.servers) as sentinels:
             async with move_on_when(self._stop.wait):
-                master = await find_master(sentinels, plan.conf, plan.failover_timeout_s, self._log)
+                master = await find_master(sentinels, plan.conf, plan.failover_timeout_s, self._log, starting=True)
                 if master is not None and plan.salvage is not None:
                     await keep_files(sentinels, master, plan.conf, plan.salvage, self._log)
             if self._stop.is_set():
                 return 0
             self._use_up_signal_file(is_master=master is None)
-            self._log(Level.NOTICE, f"Starting the server as {f'replica of {master}' if master else 'master'}")
+            self._log(Level.NOTICE, f"Starting the server as {_role(master)}")
             try:
                 self._server = server = await start_server(with_master(plan.words, master, plan.conf))
             except StartupError as error:
@@ -180,3 +181,9 @@ class Supervisor:
         with trio.move_on_after(REPLACED_S):
             async with open_sentinels(plan.settings, plan.sentinels, plan.servers) as sentinels:
                 await find_master(sentinels, plan.conf, plan.failover_timeout_s, self._log)
+
+
+def _role(master: Address | None) -> str:
+    if master is not None and marks.is_mark(master):
+        return "a detached replica: in durable mode the sentinels choose the master"
+    return "master" if master is None else f"replica of {master}"

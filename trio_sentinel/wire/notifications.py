@@ -288,6 +288,8 @@ def _failover_aborted(event: e.FailoverAborted) -> Notifications:
 
 
 def _fence_set(event: e.FenceSet) -> Notifications:
+    if event.repeated:
+        return ()
     text = f"Durable mode: setting min-replicas-to-write {event.replicas} on {event.subject}"
     return (log_line(NOTICE, f"{text}. It will restart as a detached replica" if event.restarts_detached else text),)
 

@@ -18,6 +18,7 @@ from typing import Any, Final, NamedTuple, TypeAlias
 
 from trio_sentinel.model.effects import (
     AskPeer,
+    DropReplicas,
     HandOver,
     KillClients,
     KillScript,
@@ -29,11 +30,12 @@ from trio_sentinel.model.effects import (
     SayHello,
     SendPing,
     SetFence,
+    TellMembers,
     TellOrders,
     UnpauseWriters,
 )
 from trio_sentinel.model.values import Channel, Hello, RunId
-from trio_sentinel.wire import overrides, resp
+from trio_sentinel.wire import members, overrides, resp
 from trio_sentinel.wire.proofs import Call, Keys, Signer
 
 HELLO_CHANNEL: Final = "__sentinel__:hello"
@@ -54,9 +56,9 @@ class Awaited(enum.Enum):
     LOGIN = "the reply to a login over a connection that works"
 
 
-Expected: TypeAlias = Awaited | SayHello | AskPeer | TellOrders
+Expected: TypeAlias = Awaited | SayHello | AskPeer | TellOrders | TellMembers
 """The reply to a hello or a question is expected as that effect, because the model needs its values."""
-PROVEN: Final = (SayHello, AskPeer, TellOrders)
+PROVEN: Final = (SayHello, AskPeer, TellOrders, TellMembers)
 """What has a proof, and gets one with the reply, where sentinels prove themselves."""
 
 
@@ -173,6 +175,11 @@ def tell_orders(effect: TellOrders) -> Order:
     return Order(_publish(overrides.message(effect.sender, effect.orders, effect.left_ms)), (effect,))
 
 
+def tell_members(effect: TellMembers) -> Order:
+    """PUBLISH the servers that we know to another sentinel, where hellos go."""
+    return Order(_publish(members.message(effect.members)), (effect,))
+
+
 def promote(renamed: Renamed | None, *, keeps_clients: bool = False, saves_role: bool = True) -> Order:
     """Make the server a master, save that, and close the connections of its clients. INFO follows, to see the new role
     at once. With `keeps_clients`, `kill_clients` saves it later."""
@@ -258,6 +265,11 @@ def kill_clients(renamed: Renamed | None, *, keeps_clients: bool = False, saves_
     return Order(commands(renamed, *lines), _NOTHING * len(lines))
 
 
+def drop_replicas(renamed: Renamed | None) -> Order:
+    """Close the connections of all replicas. Those that are alive connect again."""
+    return Order(commands(renamed, ("CLIENT", "KILL", "TYPE", "replica")), _NOTHING)
+
+
 def kill_script(renamed: Renamed | None) -> Order:
     """SCRIPT KILL."""
     return Order(commands(renamed, ("SCRIPT", "KILL")), _NOTHING)
@@ -273,6 +285,7 @@ ORDERS: Final[dict[type, Callable[[Any, str, Renamed | None], Order]]] = {
     SayHello: say_hello,
     AskPeer: lambda effect, local_host, renamed: ask(effect),
     TellOrders: lambda effect, local_host, renamed: tell_orders(effect),
+    TellMembers: lambda effect, local_host, renamed: tell_members(effect),
     Promote: lambda effect, local_host, renamed: promote(
         renamed, keeps_clients=effect.keeps_clients, saves_role=effect.saves_role
     ),
@@ -285,6 +298,7 @@ ORDERS: Final[dict[type, Callable[[Any, str, Renamed | None], Order]]] = {
     ),
     ReadSettings: lambda effect, local_host, renamed: read_settings(effect, renamed),
     SetFence: lambda effect, local_host, renamed: set_fence(effect, renamed),
+    DropReplicas: lambda effect, local_host, renamed: drop_replicas(renamed),
     KillScript: lambda effect, local_host, renamed: kill_script(renamed),
 }
 """Effect -> order, for every effect that is sent over an open connection. `local_host` is the address of our end."""

@@ -193,10 +193,11 @@ def failover(s: Situation, asked: FailoverAsked, start: Start) -> Verdict:
         return Refusal.NO_MORE_EPOCHS
     if rank(s, master, ordered=not asked.coordinated).best is None:
         return Refusal.NO_GOOD_REPLICA
-    if s.confirmations(master) and master.s_down and choice.expected(s, master).address is None:
+    durable, works = s.confirmations(master) > 0, not master.s_down and s.server(master).command.open
+    if durable and not works and choice.expected(s, master).address is None:
         return Refusal.NO_GOOD_REPLICA
     if s.state.disk_failing:
         return Refusal.NOT_SAVED
-    coordinated = asked.coordinated or (s.confirmations(master) > 0 and not master.s_down)
+    coordinated = asked.coordinated or (durable and works)
     events = start(s, master, FailoverMode.COORDINATED if coordinated else FailoverMode.FORCED)
     return tuple([replace(one, origin=asked.origin) if isinstance(one, FailoverStarted) else one for one in events])

@@ -42,15 +42,13 @@ ANSWERS_MS: Final = 3000
 """How long it waits for enough servers, and for the voters."""
 REINSTATED_MS: Final = 1000
 """A master that was reinstated has this long to report that it is one, before another election."""
-AGAIN_MS: Final = 1000
-"""A server that ignores a command to attach gets the next one no sooner."""
 REFUSED_MS: Final = 30_000
-"""The same for a server that has refused the fence."""
+"""A server that has refused the fence is told again after this time."""
 
 
 def check(s: Situation, master: Master) -> Iterator[Event]:
     """The next step of a failover; without one, fence and attach the servers."""
-    if not s.state.extras.durable or not s.confirmations(master):
+    if not s.confirmations(master):
         return
     running = master.failover
     if running is None:
@@ -193,8 +191,9 @@ def _learn_epochs(s: Situation, master: Master) -> Iterator[Event]:
 def _attach_strays(s: Situation, master: Master) -> Iterator[Event]:
     """Servers that report the role of a master are left to ``topology.correct``."""
     for observed in membership.strays(s, master) if s.sane(master) else ():
-        recent = observed.corrected_at_ms is not None and s.now_ms - observed.corrected_at_ms < AGAIN_MS
-        if recent or observed.durability.as_master or observed.handing_over:
+        told_at_ms = observed.corrected_at_ms or 0
+        ignores = observed.conf_changed_at_ms <= told_at_ms > s.now_ms - observed.correction_gap_ms
+        if ignores or observed.durability.as_master or observed.handing_over:
             continue
         sure = marks.is_detached(observed) or membership.is_confirmed_by_peers(s, master)
         if sure and belonging.may_follow(s, master, observed.address, master.address):
@@ -213,20 +212,26 @@ def _keep_fence(s: Situation, master: Master) -> Iterator[Event]:
             is_due = not fence.is_set(s, master, observed)
         if not (is_due and known.settings_are_current and belonging.is_ours(observed)):
             continue
-        if known.as_master and not (observed.is_master and membership.is_confirmed_by_peers(s, master)):
+        if known.as_master and not (observed.is_master and _is_settled(s, master)):
             continue
         yield FenceSet(
             subject=s.state.subject_of_server(master, address),
             address=address,
             replicas=replicas,
             restarts_detached=_needs_safe_restart(s, master, observed),
+            repeated=bool(known.settings_error),
         )
 
 
+def _is_settled(s: Situation, master: Master) -> bool:
+    busy = s.server(master).handing_over or restarts.is_on_trial(s, master)
+    return s.sane(master) and not busy and membership.is_confirmed_by_peers(s, master)
+
+
 def _needs_safe_restart(s: Situation, master: Master, observed: ServerObservation) -> bool:
-    """Whether this is a master that gets the fence for the first time. Its file must make it restart as a detached
-    replica, as that of a promoted server does. Otherwise its replicas could copy it before an election."""
+    """Whether a master's file must be changed so that it restarts as a detached replica, as a promoted server does.
+    Otherwise its replicas could copy it before an election. Nothing shows the file, so this goes with any change of the
+    fence; but not again and again, because it disconnects the clients."""
     known = observed.durability
-    is_new = any(known.settings.get(name) != value for name, value in fence.TIMING.items())
-    settled = s.sane(master) and not (observed.handing_over or restarts.is_on_trial(s, master))
-    return is_new and known.as_master and known.has_config_file and settled
+    is_first = known.settings_set_at_ms is None or s.now_ms - known.settings_set_at_ms > 2 * REFUSED_MS
+    return is_first and known.as_master and known.has_config_file

@@ -42,14 +42,20 @@ def begin(
 
 
 def best(s: Situation, master: Master) -> Address | None:
-    """The replica with the best data, whatever else speaks against it."""
-    return rank(s, master, ordered=True, rescue=True).best
+    """The replica with the best data, whatever else speaks against it. In durable mode that may be the master."""
+    replica = rank(s, master, ordered=True, rescue=True).best
+    return choice.most_advanced(s, master, replica) if s.confirmations(master) else replica
 
 
 def is_needed(s: Situation, master: Master) -> bool:
     """Whether there is no master, and the sentinels may choose none, and a person could."""
     found = master.s_down and not _can_choose(s, master) and best(s, master) is not None
-    return found and not has_the_only_data(s, master)
+    return found and not _is_restored(s, master)
+
+
+def _is_restored(s: Situation, master: Master) -> bool:
+    """Whether the sentinels make the master one again by themselves."""
+    return not s.confirmations(master) and has_the_only_data(s, master)
 
 
 def _can_choose(s: Situation, master: Master) -> bool:
@@ -77,7 +83,7 @@ def in_the_way(s: Situation, master: Master) -> Iterator[Reason]:
         yield because(Code.NOT_DOWN_YET if master.role is Role.REPLICA else Code.NOT_NEEDED, master=master.name)
     elif _can_choose(s, master):
         yield because(Code.CAN_CHOOSE, master=master.name)
-    elif has_the_only_data(s, master):
+    elif _is_restored(s, master):
         yield because(Code.ONLY_DATA, address=master.address, master=master.name)
     agree = 1 + sum(1 for run_id in master.peers if (said := s.opinion(master, run_id)).master_down and s.fresh(said))
     if master.s_down and agree < master.votes_needed:

@@ -228,7 +228,7 @@ def correct(s: Situation, master: Master, replica: Replica, reading: InfoReading
         return
     hangs = observed.handing_over and s.now_ms - observed.failover_state_since_ms > wait_ms
     wrong_master = is_elsewhere and s.now_ms - observed.conf_changed_at_ms > wait_ms
-    if hangs or wrong_master:
+    if hangs or (wrong_master and not s.confirmations(master)):  # ``durable.py`` attaches those without a wait
         yield ReplicaRepointed(subject=subject_of(s, master, replica), address=replica.address)
 
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from typing import Final
 
 from trio_sentinel.model.diagnosis.members import shown
 from trio_sentinel.model.diagnosis.reasons import Code, Reason, because, length, listed
@@ -12,9 +11,6 @@ from trio_sentinel.model.identity import belonging
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master
 from trio_sentinel.model.values import Address, RunId
-
-UNANNOUNCED_MS: Final = 25_000
-"""A sentinel in durable mode sends its overrides every ten seconds, even if it has none (``probes/overrides.py``)."""
 
 
 def refusal(s: Situation, master: Master) -> Reason | None:
@@ -36,7 +32,7 @@ def problems(s: Situation, master: Master) -> Iterator[Reason]:
         elif count == replicas:
             yield because(Code.NO_SPARE_REPLICA, needed=replicas)
     yield from _of_fence(s, master)
-    silent = [shown(s.state, peer.address) for peer in master.peers.values() if _is_unannounced(s, peer.run_id)]
+    silent = [shown(s.state, peer.address) for peer in master.peers.values() if _is_silent(s, master, peer.run_id)]
     if silent:
         yield because(Code.NOT_DURABLE, sentinels=listed(silent))
 
@@ -55,10 +51,12 @@ def _of_fence(s: Situation, master: Master) -> Iterator[Reason]:
         yield because(Code.NO_CONFIG_FILE, servers=listed(fileless))
 
 
-def _is_unannounced(s: Situation, run_id: RunId) -> bool:
+def _is_silent(s: Situation, master: Master, run_id: RunId) -> bool:
+    """Whether a peer answers, and does not tell its members."""
     peer = s.peer(run_id)
-    since_ms = max(peer.command.opened_at_ms or 0, peer.knows_at_ms)
-    return peer.command.open and peer.silent_since_ms is None and s.now_ms - since_ms > UNANNOUNCED_MS
+    since_ms = max(peer.command.opened_at_ms or 0, s.opinion(master, run_id).members_at_ms)
+    since_ms = max(since_ms, s.observations.masters[master.name].since_ms)
+    return peer.command.open and peer.silent_since_ms is None and s.now_ms - since_ms > membership.ANNOUNCED_MS
 
 
 def awaited(s: Situation, master: Master, frozen: tuple[Address, ...]) -> Reason:

@@ -328,7 +328,7 @@ class Code(enum.Enum):
         "Make its configuration file and that directory writable, and allow CONFIG REWRITE")
     FENCE_DISPUTED = ("no-fence/changed",
         "Something keeps setting min-replicas-to-write to {value} on {address}, and this sentinel requires {needed}",
-        "Give all sentinels the same [durable] table, and remove the setting from your configuration management")
+        "Remove the setting from your configuration management, and check the [durable] table of each sentinel")
     NO_CONFIG_FILE = ("no-config-file",
         "No configuration file at {servers}: a master that restarts there is not fenced, and can lose confirmed writes",
         "Start each server with a writable configuration file")

@@ -59,7 +59,7 @@ def expected(s: Situation, master: Master, *, master_lost: bool = False) -> Choi
 
 def choose(s: Situation, master: Master, detached: Collection[Address]) -> Choice:
     """The choice among servers whose positions no longer change."""
-    members, replicas = membership.members(master), s.confirmations(master)
+    members, replicas = _all_members(s, master), s.confirmations(master)
     witnesses = [one for one in detached if s.server(master, one).durability.intact]
     missing = [one for one in members if one not in detached]
     if not detached or (missing and len(members) - len(witnesses) > replicas):
@@ -70,10 +70,14 @@ def choose(s: Situation, master: Master, detached: Collection[Address]) -> Choic
     return _best(s, master, complete)
 
 
+def _all_members(s: Situation, master: Master) -> list[Address]:
+    return membership.members(master) + membership.known_to_peers_only(s, master)
+
+
 def _too_few(s: Situation, master: Master, missing: list[Address], witnesses: list[Address]) -> Reason:
-    members = membership.members(master)
+    members = _all_members(s, master)
     named = [str(one) for one in missing if one != master.address]
-    named += [f"{one} (restarted)" for one in members if one not in missing and one not in witnesses]
+    named += [f"{one} (not caught up)" for one in members if one not in missing and one not in witnesses]
     return because(
         Code.MISSING_REPLICA,
         servers=listed(named or [str(master.address)]),
@@ -86,10 +90,11 @@ def _too_few(s: Situation, master: Master, missing: list[Address], witnesses: li
 def _complete(s: Situation, master: Master, detached: Collection[Address], witnesses: list[Address]) -> list[Address]:
     """With too few witnesses all servers have answered, so what any of them has kept is all that is left."""
     servers = [s.server(master, one) for one in detached]
-    unknown = len(membership.members(master)) - len(witnesses)
+    unknown = len(_all_members(s, master)) - len(witnesses)
     if unknown <= s.confirmations(master):
         exact = [one for one in servers if one.durability.exact]
-        return _covering(s, master, exact, [one for one in servers if one.address in witnesses], unknown)
+        holders = [one for one in servers if one.address in witnesses and not membership.is_blank(s, master, one)]
+        return _covering(s, master, exact, holders, unknown)
     doubted = [s.server(master, one) for one in detached if one not in witnesses]
     holders = [one for one in servers if one.keys != 0]
     proven = [one.address for one in servers if _is_proven(s, master, one, holders, doubted)]
@@ -190,6 +195,21 @@ def _is_master_better(s: Situation, master: Master, replica: Address) -> bool:
     observed, timeline = s.server(master), positions.timeline_of(s, master)
     mine, its = timeline.position(observed.point), timeline.position(s.server(master, replica).point)
     return mine > its or (mine == its and observed.durability.intact)
+
+
+def most_advanced(s: Situation, master: Master, replica: Address | None) -> Address | None:
+    """For a rescue: the master itself if it answers and has more than the best replica, or may have."""
+    observed, timeline = s.server(master), positions.timeline_of(s, master)
+    if master.address not in reachable(s, master):
+        return replica
+    if replica is None:
+        return master.address
+    other = s.server(master, replica)
+    if observed.keys != 0 and (other.keys == 0 or files.has_all_of(observed, other)):
+        return master.address
+    if observed.keys != 0 and not timeline.places(observed.point):
+        return replica if positions.is_in_sync(s, master, master.replicas[replica]) else master.address
+    return master.address if timeline.position(observed.point) > timeline.position(other.point) else replica
 
 
 # ---------------------------------------------------------------- when an election is needed

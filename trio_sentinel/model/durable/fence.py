@@ -52,6 +52,8 @@ def note_info(s: Situation, observed: ServerObservation, reading: InfoReading) -
     heard_ago = reading.heard_ago_ms or (0,) * len(reading.replicas)
     counted = sum(ago_ms <= 1000 * MAX_LAG_S for ago_ms in heard_ago)
     known.good_replicas = counted if reading.good_replicas is None else reading.good_replicas
+    synchronising = counted > known.good_replicas  # they are listed without a lag, and do not count
+    known.has_dead_links = counted < len(heard_ago) and not synchronising and reading.good_replicas is not None
     known.contact = None if known.as_master else _contact(s, observed, reading)
 
 
@@ -90,4 +92,4 @@ def _has_stopped(s: Situation, master: Master, contact: Contact, detached: Colle
         source = master.address  # the replica was first seen when it was detached already
     observed = s.server(master, source)
     gone = observed.durability.refuses_connections or (observed.loading and observed.durability.has_restarted)
-    return source in detached or len(detached) == len(members) or (gone and not contact.linked)
+    return source in detached or (gone and not contact.linked)

@@ -12,11 +12,16 @@ from typing import Final
 from trio_sentinel.model.data import positions
 from trio_sentinel.model.data.ledger import Point, ancestry
 from trio_sentinel.model.durable import fence, files, marks
-from trio_sentinel.model.observations import NEVER_SYNCED_MS, Dataset, ServerObservation
+from trio_sentinel.model.observations import NEVER_SYNCED_MS, Dataset, Opinion, ServerObservation
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master
 from trio_sentinel.model.values import Address, InfoReading, Millis, Role
 
+ANNOUNCE_MS: Final = 10_000
+"""A sentinel tells the others its members at least this often (``probes/members.py``) ..."""
+ANNOUNCED_MS: Final = 25_000
+"""... and what it has told counts for this long."""
+INFORMED_MS: Final = 3000
 CAUGHT_UP_MS: Final = 60_000
 """A replica that has run for this long when it is first seen, and has had a link, has caught up."""
 MAX_PROMOTIONS: Final = 64
@@ -26,6 +31,25 @@ MAX_PROMOTIONS: Final = 64
 def members(master: Master) -> list[Address]:
     """All servers that may have a confirmed write, the master first."""
     return [master.address, *(one.address for one in master.replicas.values() if not one.upstream)]
+
+
+def known_to_peers_only(s: Situation, master: Master) -> list[Address]:
+    """The servers that other sentinels count, and this one has not found."""
+    opinions = (one for one in s.observations.masters[master.name].opinions.values() if is_announced(s, one))
+    known = {place for address in members(master) for place in s.state.address_keys(address)}
+    told = dict.fromkeys(address for one in opinions if one.members is not None for address in one.members.servers)
+    return [address for address in told if known.isdisjoint(s.state.address_keys(address))]
+
+
+def is_announced(s: Situation, opinion: Opinion) -> bool:
+    """Whether a peer has recently told its members."""
+    return opinion.members is not None and s.now_ms - opinion.members_at_ms <= ANNOUNCED_MS
+
+
+def informed_at_ms(s: Situation, master: Master) -> Millis:
+    """From when on a sentinel that has just started has heard the members of the others, if they tell them."""
+    timer = s.observations.masters[master.name]
+    return 0 if all(one.members is not None for one in timer.opinions.values()) else timer.since_ms + INFORMED_MS
 
 
 # ---------------------------------------------------------------- restarts
@@ -56,6 +80,8 @@ def note_data(s: Situation, master: Master, observed: ServerObservation, before:
         _note_position(master, observed, before, data)
     if observed.loading or data is None:
         known.intact = False  # a full resynchronisation drops the old data first
+    elif is_blank(s, master, observed):
+        known.intact = _is_new(s, master, observed)  # else it has restarted, or copied a master that had
     elif data.as_master and data.point.replid == master.ledger.newest:
         known.intact = True
         for address in master.replicas:
@@ -65,6 +91,21 @@ def note_data(s: Situation, master: Master, observed: ServerObservation, before:
     elif not (known.intact or data.as_master or observed.master_link_down_ms == NEVER_SYNCED_MS):
         known.intact = not known.has_restarted or has_reached(s, master, observed, known.owes)
         known.exact = known.exact or known.intact
+
+
+def is_blank(s: Situation, master: Master, observed: ServerObservation) -> bool:
+    """Whether a replica has no data, and its offset is not one of the master's."""
+    data = observed.data
+    if data is None or not data.empty or data.as_master:
+        return False
+    return not positions.timeline_of(s, master).places(data.point)
+
+
+def _is_new(s: Situation, master: Master, observed: ServerObservation) -> bool:
+    """Whether a replica was added while this sentinel watched, and still awaits its first data: it has confirmed
+    nothing."""
+    watched = (observed.came_at_ms or 0) > s.observations.masters[master.name].since_ms + ANNOUNCED_MS
+    return watched and not observed.durability.has_restarted and observed.master_link_down_ms == NEVER_SYNCED_MS
 
 
 def _note_position(master: Master, observed: ServerObservation, before: Dataset | None, data: Dataset) -> None:

@@ -105,6 +105,8 @@ class Switchovers:
                 move.new = Address(event.replica.host, event.replica.port)
                 move.released_at_ms = event.at_ms
                 move.paused_ms = event.at_ms - (move.paused_at_ms or event.at_ms)
+            case e.MasterReinstated():
+                yield self._fulfilled(name, move, move.old)
             case e.MasterSwitched() if event.by is None:
                 move.new = move.new or self._shown(event.new)
                 yield self._end(name, move, follow=True)
@@ -148,7 +150,7 @@ class Switchovers:
         return Answer(move.asked.request, None, moved=moved)
 
     def _fulfilled(self, name: str, move: _Move, at: Address) -> Answer:
-        """Somebody else ordered the same elsewhere, and it is done."""
+        """Somebody else ordered the same elsewhere and it is done, or a rescue has kept the master."""
         del self._moves[name]
         return Answer(move.asked.request, None, moved=Moved(old=at, new=at, paused_ms=0, took_ms=0, follow=True))
 

@@ -1,4 +1,4 @@
-"""The settings of the fence (``durable/fence.py``): when a server is asked for them, and its answer."""
+"""Upkeep of the fence (``durable/fence.py``): reading its settings, and keeping a closed fence closed."""
 
 from __future__ import annotations
 
@@ -6,10 +6,11 @@ from typing import Final
 
 from trio_sentinel.model import inputs as i
 from trio_sentinel.model.durable import fence
-from trio_sentinel.model.effects import Effect, ReadSettings
+from trio_sentinel.model.effects import DropReplicas, Effect, ReadSettings
 from trio_sentinel.model.identity import belonging
 from trio_sentinel.model.observations import NEVER_MS, ServerObservation
 from trio_sentinel.model.situation import Situation
+from trio_sentinel.model.state import Master
 from trio_sentinel.model.values import Millis
 
 NAMES: Final = tuple(fence.settings(0))
@@ -25,6 +26,16 @@ def ask(s: Situation, observed: ServerObservation, effects: list[Effect]) -> Mil
         known.settings_asked_at_ms = asked_at_ms = s.now_ms
         effects.append(ReadSettings(observed.link, NAMES))
     return asked_at_ms + s.state.timing.info_period_ms
+
+
+def keep_closed(s: Situation, master: Master, observed: ServerObservation, effects: list[Effect]) -> None:
+    """When a partition heals, TCP delivers the acknowledgements that replicas sent before they were detached. A master
+    would count them and accept writes again, so it is made to close those connections while it refuses writes."""
+    known = observed.durability
+    if known.has_dead_links and observed.is_master and belonging.is_ours(observed):
+        known.has_dead_links = False
+        if known.as_master and not fence.is_writable(s, master, observed):
+            effects.append(DropReplicas(observed.link))
 
 
 def answered(s: Situation, heard: i.SettingHeard) -> tuple[str, ...] | None:

@@ -33,15 +33,13 @@ REPEAT_MS = 10_000
 
 
 def tell(s: Situation, observed: PeerObservation, effects: list[Effect]) -> Millis:
-    """Tell a peer the standing orders if that is due; returns when to look again. In durable mode they are repeated
-    even if there are none, which shows the peer that this sentinel is in that mode too."""
-    durable = any(s.state.extras.durable.values())
-    if not (s.state.standing or durable) or not observed.command.open:
+    """Tell a peer the standing orders if that is due; returns when to look again."""
+    if not s.state.standing or not observed.command.open:
         return NEVER_MS
     told = [known for what, known in s.state.standing.items() if not _is_broken(s, observed, what)]
     orders = tuple([known.order for known in told])
     if orders == observed.told_orders:
-        if observed.knows == frozenset(orders) and not durable:
+        if observed.knows == frozenset(orders):
             return NEVER_MS
         due_ms = _repeat_at_ms(observed)
         if s.now_ms < due_ms:
@@ -75,6 +73,6 @@ def answered(s: Situation, heard: i.StandingOrdersHeard) -> tuple[str, ...] | No
     peer = s.observations.peers.get(heard.sender)
     if peer is None or not trust.may_join(s.state, heard.sender, peer.address, heard.proof):
         return None
-    peer.knows, peer.knows_at_ms = frozenset(heard.orders), s.now_ms
+    peer.knows = frozenset(heard.orders)
     s.due_sooner.append(peer)
     return NO_MASTERS if any(overrides.news(s, heard)) else None

@@ -38,7 +38,7 @@ from trio_sentinel.model.observations import (
     ServerObservation,
     Timer,
 )
-from trio_sentinel.model.probes import fence, hellos, info, overrides, ping, questions
+from trio_sentinel.model.probes import fence, hellos, info, members, overrides, ping, questions
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import (
     Master,
@@ -178,6 +178,7 @@ def _run_server_timer(s: Situation, observed: ServerObservation, effects: list[E
     elif observed.command.open and observed.pending < links.PENDING_LIMIT:
         poll_ms = info.poll(s, master, observed, effects)
         if s.confirmations(master):
+            fence.keep_closed(s, master, observed, effects)
             poll_ms = min(poll_ms, fence.ask(s, observed, effects))
         hello_ms = hellos.server_due_ms(s, master, observed)
         covered_ms = hellos.covers_ms(s, master, observed) if hello_ms <= s.now_ms else 0
@@ -262,5 +263,7 @@ def _run_opinion_timer(s: Situation, opinion: Opinion, effects: list[Effect]) ->
         opinion.master_down = False
         opinion.voted_for = None
     return min(
-        hellos.say_to_peer(s, master, observed, opinion, effects), questions.ask(s, master, observed, opinion, effects)
+        hellos.say_to_peer(s, master, observed, opinion, effects),
+        members.tell(s, master, observed, opinion, effects) if s.confirmations(master) else NEVER_MS,
+        questions.ask(s, master, observed, opinion, effects),
     )

@@ -259,7 +259,7 @@ class Node:
     def _holders(self, write: Write) -> int:
         return sum(feed.replica.link_up and feed.replica.has(write) for feed in self.feeds.values())
 
-    def _dismiss_replicas(self) -> None:
+    def dismiss_replicas(self) -> None:
         """Close the links to all replicas. They will connect again."""
         for feed in self.feeds.values():
             feed.end()
@@ -302,7 +302,7 @@ class Node:
             self.never_linked, self._backlog_used_at_ms = True, self.world.now_ms
             self.data = self.data.forked(self._new_branch())
             self.stream.promote()
-            self._dismiss_replicas()
+            self.dismiss_replicas()
         elif self.master is None:
             self.stream.resumable = True
         self._set_master(master)
@@ -366,7 +366,7 @@ class Node:
     def _begin(self, start: Start) -> None:
         """The answer to PSYNC arrives. Replicas of this replica must connect again when the ID changes."""
         if start.replid != self.replid or start.full:
-            self._dismiss_replicas()
+            self.dismiss_replicas()
         if start.full and start.loading_ms and self.condition is Condition.WELL:
             before = evolve(self.stream, resumable=False, backlog_from=None)
             self.save()  # an append-only file keeps the old data until the copy is loaded

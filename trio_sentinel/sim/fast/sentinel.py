@@ -424,6 +424,10 @@ class SimSentinel:
             connection.slots.pop()  # nobody needs the reply
             if isinstance(self.engine, Engine):  # stock ignores it
                 self.feed(i.StandingOrdersHeard(item.sender, item.orders, item.left_ms, self.wall_ms(), proof))
+        elif kind is fx.TellMembers:
+            connection.slots.pop()
+            if isinstance(self.engine, Engine):
+                self.feed(i.MembersHeard(item.members, proof))
         self._flush(connection)
         return Delivery.DONE
 
@@ -684,12 +688,14 @@ EFFECT_HANDLERS: dict[type[fx.Effect], Callable[[SimSentinel, Any], None]] = {  
     fx.TryOrders: SimSentinel._try_orders,
     fx.ReadSettings: SimSentinel._send,
     fx.SetFence: SimSentinel._send,
+    fx.DropReplicas: SimSentinel._send,
     fx.KillScript: SimSentinel._send,
     fx.ResolveName: SimSentinel._resolve_name,
     fx.SaveConfig: SimSentinel._save,
     fx.SayHello: SimSentinel._hello,
     fx.Introduce: SimSentinel._introduce,
     fx.AskPeer: SimSentinel._ask_peer,
+    fx.TellMembers: SimSentinel._send,
     fx.TellOrders: SimSentinel._send,
     fx.Promote: SimSentinel._send_and_poll,
     fx.Repoint: SimSentinel._send_and_poll,

@@ -165,6 +165,9 @@ class FakeServer(Node):
             assert isinstance(link, ServerLink)
             for name in item.names if self.obeys else ():
                 self.network.send(connection, i.SettingHeard(link, name, self.settings[name]), back=True)
+        elif kind is fx.DropReplicas:
+            if self.obeys:
+                self.dismiss_replicas()
         elif kind is fx.KillScript:
             self.condition = Condition.WELL if self.condition is Condition.BUSY else self.condition
         elif self.condition in (Condition.WELL, Condition.STALE) and not self.refuses_orders:

@@ -265,6 +265,10 @@ def _auth(client: ClientConnection, argv: Argv) -> Reply:
 
 def _client(client: ClientConnection, argv: Argv) -> Reply:
     server, word = client.server, argv[1].lower()
+    if word == b"kill" and argv[3].lower() == b"replica":
+        linked = len(server.feeds)
+        server.dismiss_replicas()
+        return integer(linked)
     if word == b"kill":
         kind = Channel.PUBSUB if argv[3].lower() == b"pubsub" else Channel.COMMAND
         return integer(server.close_clients(kind, caller=client))

@@ -401,6 +401,7 @@ HANDLERS: Final[dict[type[i.Input], Callable[[StockEngine, Any], None]]] = {
     i.BadHelloHeard: StockEngine._unheard,
     i.MasterStopped: StockEngine._unheard,
     i.OpinionHeard: replies.opinion_heard,
+    i.MembersHeard: StockEngine._unheard,
     i.StandingOrdersHeard: StockEngine._unheard,
     i.OpinionAsked: StockEngine._opinion_asked,
     i.MonitorAsked: StockEngine._monitor_asked,

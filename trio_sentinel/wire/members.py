@@ -1,0 +1,44 @@
+"""What a sentinel in durable mode tells the others about one master: its W, and the servers that it knows.
+
+The message goes where hellos go. It has too many commas for one, so stock sentinels ignore it.
+"""
+
+from __future__ import annotations
+
+from typing import Annotated, Final
+
+import msgspec
+
+from trio_sentinel.model.settings import MOST_CONFIRMATIONS
+from trio_sentinel.model.values import Address, Members, RunId
+from trio_sentinel.wire.resp import decode, encode
+
+_MESSAGE: Final = b"durable-members,,,,,,,,,"
+MAX_MESSAGE: Final = 65_536
+
+
+class _Message(msgspec.Struct):
+    sender: Annotated[str, msgspec.Meta(max_length=64)]
+    master: bytes
+    confirmations: Annotated[int, msgspec.Meta(ge=1, le=MOST_CONFIRMATIONS)]
+    servers: list[Annotated[str, msgspec.Meta(pattern=r"\A[!-~]{3,270}\Z")]]
+
+
+def message(members: Members) -> bytes:
+    """The payload for PUBLISH."""
+    servers = [*map(str, members.servers)]
+    return _MESSAGE + msgspec.json.encode(
+        _Message(members.sender, encode(members.master), members.confirmations, servers)
+    )
+
+
+def in_message(payload: bytes) -> Members | None:
+    """What another sentinel tells; None if this is no such message."""
+    if not payload.startswith(_MESSAGE) or len(payload) > MAX_MESSAGE:
+        return None
+    try:
+        told = msgspec.json.decode(payload.removeprefix(_MESSAGE), type=_Message)
+    except (msgspec.DecodeError, RecursionError, UnicodeDecodeError):
+        return None
+    servers = tuple(address for one in told.servers if (address := Address.read(one)) is not None)
+    return Members(RunId(told.sender), decode(told.master), told.confirmations, servers)
