@@ -126,15 +126,13 @@ def test_a_partitioned_master_refuses_writes_before_another_is_promoted(down_aft
 def test_a_master_that_refuses_writes_is_made_to_close_its_dead_links() -> None:
     made = deployment(down_after_s=30)
     first, second, third = servers(made)
-    dismissed = []
-    dismiss = first.dismiss_replicas
-    with mock.patch.object(FakeServer, "dismiss_replicas", lambda _: dismissed.append(dismiss())):
+    with mock.patch.object(FakeServer, "dismiss_replicas", side_effect=first.dismiss_replicas) as dismiss:
         cut(made, first.address.host, second.address.host)
         made.advance(6)
-        assert not dismissed
+        assert not dismiss.called
         cut(made, first.address.host, third.address.host)
         made.advance(6)
-    assert dismissed
+    assert dismiss.called
     made.heal()
     assert_recovers(made)
 
