@@ -83,8 +83,12 @@ def test_no_failover_until_the_replica_that_confirmed_is_back(lab: Lab, flavour:
     first.kill()
     lagging.ask("CONFIG", "SET", "masteruser", "", "masterauth", "")
     lab.wait_event(sentinels[0], "+odown")
-    (reason,) = lab.wait_until(lambda: master_of(sentinels[0])["failover"]["reasons"], "status gives a reason")
-    assert (reason["code"], reason["fields"]["servers"]) == ("missing-replica", f"127.0.0.1:{confirming.port}")
+
+    def missing() -> list[str]:
+        reasons = master_of(sentinels[0])["failover"]["reasons"]
+        return [one["fields"]["servers"] for one in reasons if one["code"] == "missing-replica"]
+
+    assert lab.wait_until(missing, "status names the missing replica") == [f"127.0.0.1:{confirming.port}"]
     confirming.cont()
     lab.wait_until(lambda: lagging.follows(confirming), "the other replica follows the one that confirmed")
     assert confirming.ask("GET", "key") == "confirmed"

@@ -88,7 +88,7 @@ class OldMaster:
 
 
 @pytest.fixture
-def server(tmp_path: Path, autojump_clock: MockClock, monkeypatch: pytest.MonkeyPatch) -> OldMaster:
+def server(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> OldMaster:
     async def in_place(self: Salvaging, work: Callable[..., object], *args: object) -> object:
         await trio.lowlevel.checkpoint()
         return work(*args)
@@ -97,7 +97,9 @@ def server(tmp_path: Path, autojump_clock: MockClock, monkeypatch: pytest.Monkey
     return OldMaster(tmp_path)
 
 
-async def test_writes_are_paused_from_before_the_copy_until_after_the_demotion(server: OldMaster) -> None:
+async def test_writes_are_paused_from_before_the_copy_until_after_the_demotion(
+    server: OldMaster, autojump_clock: MockClock
+) -> None:
     await server.salvaging.run()
     assert server.commands[:3] == ["CLIENT PAUSE 13000 WRITE", "CLIENT KILL TYPE normal", f"PSYNC A {FORK + 1}"]
     assert server.commands[-2:] == ["EXEC", "CLIENT UNPAUSE"]
@@ -108,7 +110,7 @@ async def test_writes_are_paused_from_before_the_copy_until_after_the_demotion(s
 
 @pytest.mark.parametrize(("reads_s", "demoted_s"), [(3, 3), (1000, 10)])
 async def test_the_demotion_waits_for_another_sentinel_that_reads(
-    server: OldMaster, reads_s: int, demoted_s: int
+    server: OldMaster, autojump_clock: MockClock, reads_s: int, demoted_s: int
 ) -> None:
     server.has_reader = True
     async with trio.open_nursery() as nursery:
@@ -120,7 +122,9 @@ async def test_the_demotion_waits_for_another_sentinel_that_reads(
         assert server.is_demoted
 
 
-async def test_a_connection_that_another_sentinel_closes_is_opened_again(server: OldMaster) -> None:
+async def test_a_connection_that_another_sentinel_closes_is_opened_again(
+    server: OldMaster, autojump_clock: MockClock
+) -> None:
     server.psync.insert(0, None)
     await server.salvaging.run()
     assert server.heard[-1].result.commands == 2
@@ -138,7 +142,7 @@ async def test_a_connection_that_another_sentinel_closes_is_opened_again(server:
     ],
 )
 async def test_a_salvage_that_fails_leaves_no_file_and_still_demotes(
-    server: OldMaster, tmp_path: Path, answer: bytes, problem: str
+    server: OldMaster, autojump_clock: MockClock, tmp_path: Path, answer: bytes, problem: str
 ) -> None:
     server.psync = [answer]
     await server.salvaging.run()
@@ -147,13 +151,15 @@ async def test_a_salvage_that_fails_leaves_no_file_and_still_demotes(
     assert not [*await trio.Path(tmp_path).iterdir()]
 
 
-async def test_a_bug_in_the_store_does_not_stop_the_demotion(server: OldMaster) -> None:
+async def test_a_bug_in_the_store_does_not_stop_the_demotion(server: OldMaster, autojump_clock: MockClock) -> None:
     server.salvaging.store = SimpleNamespace(begin=lambda record, size: 1 / 0)
     await server.salvaging.run()
     assert (server.heard[-1].result.problem, server.is_demoted) == ("it raised ZeroDivisionError", True)
 
 
-async def test_an_election_ends_the_salvage_and_the_pause_without_a_demotion(server: OldMaster) -> None:
+async def test_an_election_ends_the_salvage_and_the_pause_without_a_demotion(
+    server: OldMaster, autojump_clock: MockClock
+) -> None:
     server.psync = [b"+FULLRESYNC A 1\r\n"]
     async with trio.open_nursery() as nursery:
         nursery.start_soon(server.salvaging.run)
@@ -170,7 +176,7 @@ async def test_an_election_ends_the_salvage_and_the_pause_without_a_demotion(ser
     ids=["detached", "promoted"],
 )
 async def test_a_server_that_an_unknown_leader_has_taken_is_not_demoted(
-    server: OldMaster, role: str, replid: str
+    server: OldMaster, autojump_clock: MockClock, role: str, replid: str
 ) -> None:
     server.has_reader = True
     async with trio.open_nursery() as nursery:
@@ -180,7 +186,7 @@ async def test_a_server_that_an_unknown_leader_has_taken_is_not_demoted(
     assert (server.commands[-1], server.is_demoted, server.heard[-1].unreachable) == ("CLIENT UNPAUSE", False, False)
 
 
-async def test_another_process_at_the_address_gets_no_command(server: OldMaster) -> None:
+async def test_another_process_at_the_address_gets_no_command(server: OldMaster, autojump_clock: MockClock) -> None:
     server.run_id = "9" * 40
     await server.salvaging.run()
     assert not server.commands
