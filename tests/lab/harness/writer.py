@@ -170,6 +170,8 @@ class Writer:
         self.writes: list[Write] = []
         """Those of one client are in the order of time."""
         self.failures: list[str] = []
+        self.timed_out: dict[int, float] = {}
+        """When each write was sent that got no answer in time. A frozen server may still run it."""
         self._clock = clock
         self._bugs: list[Exception] = []
         self._ending = threading.Event()
@@ -209,6 +211,8 @@ class Writer:
                     write = evolve(write, replicas=replicas)
         except NO_ANSWER as error:
             self.failures.append(repr(error))
+            if write is None and isinstance(error, TimeoutError):
+                self.timed_out[number] = sent_at
             time.sleep(client.retry_s)
         if write is not None:  # it was acknowledged, whatever became of WAIT
             self.writes.append(write)

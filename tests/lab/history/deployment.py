@@ -101,6 +101,9 @@ class _Run:
             await trio.sleep(2 * LOOK_S)  # until the last look has the last write
             watching.cancel_scope.cancel()
         self.followers = self._named(following.writes)
+        for this in self.rounds:
+            timed_out = (following.timed_out | local.timed_out).items()
+            this.unacknowledged = {number for number, at in timed_out if this.begun_at <= at < this.ended_at}
         self.records.writes = self._named([*following.writes, *local.writes])
 
     def _writer(self, kind: type[Client], wait_ms: int) -> Writer:

@@ -98,10 +98,11 @@ async def bridged(job: Job) -> None:
 
 
 async def frozen_and_partitioned(job: Job) -> None:
-    """The host wakes up while it is still partitioned, as a virtual machine that was moved to the wrong network."""
+    """The host wakes up while it is still partitioned, as a virtual machine that was moved to the wrong network.
+    Until the partition begins, acknowledgements of the replicas queue up for it."""
     async with trio.open_nursery() as nursery:
         nursery.start_soon(faults.host_frozen, job)
-        await trio.sleep(0.05)
+        await trio.sleep(job.rng.uniform(0.0, min(1.5, job.for_s / 2)))
         nursery.start_soon(faults.host_cut_off, evolve(job, for_s=job.for_s + FENCE_S))
 
 

@@ -39,7 +39,7 @@ class Round:
     held: list[Write] = field(factory=list)
     """Those of `lost` that a surviving server process had."""
     unacknowledged: set[int] = field(factory=set)
-    """Writes that a server had and that were discarded, without any client being told that they had succeeded."""
+    """Writes that no client saw succeed, and that may have been discarded: they timed out, or a server had them."""
     salvaged: set[int] = field(factory=set)
     """Those of `lost` that are in a salvage file."""
     reported: Agreement | None = None
@@ -88,7 +88,7 @@ def judge_rounds(rounds: list[Round], records: Records, followers: Sequence[Writ
     for this, lost in zip(rounds, oracle.lost_writes(records.writes, masters), strict=False):
         looks = [look for look in records.servers if this.begun_at - 1.0 < look.at < this.ended_at]
         this.lost, this.held = lost, oracle.held_by_survivors(lost, looks)
-        this.unacknowledged = oracle.discarded(looks, this.master) - acknowledged
+        this.unacknowledged |= oracle.discarded(looks, this.master) - acknowledged
     for split in oracle.split_brains(records.writes):
         this = _round_at(rounds, split.at)
         if (woken_at := _woke_up_partitioned(split, records.changes)) is None:
@@ -100,8 +100,8 @@ def judge_rounds(rounds: list[Round], records: Records, followers: Sequence[Writ
     kept = [write for write in followers if write.number not in gone]
     for this in rounds:
         this.silence_s = oracle.longest_silence(kept, this.begun_at, this.ended_at)
-    confirmed = sum(bool(write.replicas) for write in records.writes)
-    return Outcome(records.changes[0].at, rounds, len(records.writes), confirmed)
+    judged = [write for write in records.writes if masters and write.at < masters[-1].asked_at]
+    return Outcome(records.changes[0].at, rounds, len(judged), sum(bool(write.replicas) for write in judged))
 
 
 def judge_reports(rounds: list[Round], records: Records, reports: Sequence[Report], salvaged: set[int]) -> None:
@@ -174,9 +174,9 @@ def _column(side: Side, outcomes: Sequence[Outcome]) -> Iterator[tuple[str, str]
     silences, seconds = [one.silence_s for one in rounds], sum(one.ended_at - one.begun_at for one in rounds)
     yield "rounds; faults", f"{len(rounds)}; {total(lambda one: len(one.kinds))}"
     yield "acknowledged writes", f"{sum(one.acknowledged for one in outcomes):,}"
-    yield "of these, lost", total(lambda one: len(one.lost))
+    yield "acknowledged writes lost", total(lambda one: len(one.lost))
     yield "confirmed writes", f"{sum(one.confirmed for one in outcomes):,}"
-    yield "of these, lost ", total(lambda one: one.lost_confirmed)
+    yield "confirmed writes lost", total(lambda one: one.lost_confirmed)
     yield "rounds that lost confirmed writes", total(lambda one: one.lost_confirmed > 0)
     yield "rounds with two writable masters", splits(lambda one: one.split)
     yield "the same after a master woke up partitioned", splits(lambda one: one.split_after_freeze)
