@@ -17,10 +17,9 @@ from tests.lab.history.setups import Side
 from tests.lab.hosts.records import Records, ServerLook
 from tests.lab.hosts.site import Change
 
-WOKEN_S = 1.0
-"""A master whose writes begin this soon after it woke up accepts them because it has not noticed the lost time."""
 FROZEN_BOUND_S = 4.0
-"""It refuses them again within ``min-replicas-max-lag`` and two seconds."""
+"""A master that wakes up reads old acknowledgements, and may accept writes until they are too old again:
+``min-replicas-max-lag`` and two seconds. It counts its replicas once a second, so the writes may begin late."""
 
 
 @define
@@ -123,10 +122,11 @@ def _round_at(rounds: list[Round], at: float) -> Round:
 
 
 def _woke_up_partitioned(split: SplitBrain, changes: Sequence[Change]) -> float | None:
-    """When one of the two masters woke up while it was partitioned, if it resumed its term with that."""
+    """When one of the two masters woke up while it was partitioned, if it resumed its term soon after."""
     for (before, after), term in product(pairwise(changes), (split.first, split.second)):
         woke_up = term.resumed and f"server {term.server}" in before.frozen & after.running
-        if woke_up and any(term.server in pair for pair in after.cut) and abs(term.since - after.at) < WOKEN_S:
+        soon = -0.5 < term.since - after.at < FROZEN_BOUND_S  # a change is noted after it was made
+        if woke_up and soon and any(term.server in pair for pair in after.cut):
             return after.at
     return None
 

@@ -107,12 +107,15 @@ def test_both_modes_must_recover() -> None:
 
 
 def test_only_a_master_that_wakes_up_partitioned_is_excused_and_only_for_four_seconds() -> None:
-    def woken(until: int, cut: frozenset, frozen: frozenset, promoted: int = 70, replid: str = "") -> list[str]:
+    def woken(
+        until: int, cut: frozenset, frozen: frozenset, promoted: int = 70, replid: str = "", since: int = 101
+    ) -> list[str]:
         changes = Change(1.0, ALL - {"server a"}, cut, frozen), Change(10.0, ALL, cut)
-        return wrong(steady("a", 0, 9) + steady("b", promoted, 200) + steady("a", 101, until, replid), *changes)
+        return wrong(steady("a", 0, 9) + steady("b", promoted, 200) + steady("a", since, until, replid), *changes)
 
     assert not woken(135, CUT, frozenset({"server a"}))
     assert not woken(135, CUT, frozenset({"server a"}), promoted=120)
+    assert not woken(135, CUT, frozenset({"server a"}), since=112)
     assert woken(150, CUT, frozenset({"server a"}))
     assert woken(150, CUT, frozenset({"server a"}), promoted=140)
     assert woken(135, CUT, frozenset({"server a"}), replid="new")  # it was promoted when it woke up
