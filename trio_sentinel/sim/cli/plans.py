@@ -114,7 +114,9 @@ def _compare_modes(results: IncidentResults, args: argparse.Namespace, screen: S
         rows += [_mode_row("  default", default.samples[name]), _mode_row("  durable", durable.samples[name])]
     screen.table(MODES_HEADER, rows)
     screen.say("")
-    screen.note("Figures: maximum of the runs. Confirmed: lost writes for which WAIT had returned.")
+    screen.note("Figures: maximum of the runs. Times are in seconds. Confirmed: lost writes that WAIT had confirmed.")
+    if len(plan.zones) == 1:
+        screen.note("No client is cut off together with the master. To see what a split brain loses, add --zones 3.")
     if not plan.durable:
         screen.note(f"To enable durable mode, add this to {OWN_SETTINGS}: durable = {{ {json.dumps(plan.name)} = 1 }}")
 
