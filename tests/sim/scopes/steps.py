@@ -12,10 +12,12 @@ from typing import Any, Final
 
 from trio_sentinel.model import effects as fx
 from trio_sentinel.model import inputs as i
-from trio_sentinel.model.values import Role
+from trio_sentinel.model.durable import marks
+from trio_sentinel.model.values import Address, Role
 from trio_sentinel.sim.fast.cluster import Cluster, FakeServer, SimSentinel
 from trio_sentinel.sim.fast.crash_points import SAVE_BEGINS
-from trio_sentinel.sim.fast.network import Connection, Network
+from trio_sentinel.sim.fast.network import Connection, Delivery, Direction, Network
+from trio_sentinel.sim.properties.broken import require
 
 MESSAGE_MS: Final = (1, 1)
 SAVE_MS: Final = 5
@@ -77,6 +79,22 @@ class SteppedNetwork(Network):
                 line.packet = None
                 line.free_at_ms = max(line.free_at_ms, self.world.now_ms + DELAYS_MS[fate])
         super().send(connection, item, back=back)
+
+    def _hand_over(self, connection: Connection, line: Direction, item: Any) -> Delivery:
+        held = connection.far.master if isinstance(item, fx.Promote | fx.Repoint) else None
+        delivery = super()._hand_over(connection, line, item)
+        if held is not None and marks.is_mark(held) and connection.far.master != held and connection.owner.up:
+            late = f"{_name(connection.owner)} moved {_name(connection.far)}, which a newer leader had detached"
+            require(_may_move(connection.owner, item.link.master, held), 46, late)
+        return delivery
+
+
+def _may_move(sentinel: SimSentinel, name: str, held: Address) -> bool:
+    """Whether a sentinel has stood in the epoch in which a server was detached, or knows its result or a later one."""
+    state, epoch = sentinel.engine.state, int(held.host.rpartition(".")[2])
+    master = state.masters[name]
+    stood = master.leader_epoch == epoch and master.voted_for == state.my_id
+    return stood or master.config_epoch >= epoch or master.leader_epoch > epoch
 
 
 def _word(item: Any, *, durable: bool) -> str | None:

@@ -9,7 +9,7 @@ from tests.sim.scopes.__main__ import text
 from tests.sim.scopes.search import SITUATIONS, search
 from tests.sim.scopes.steps import Fate
 from trio_sentinel.model import events as e
-from trio_sentinel.model.durable import choice
+from trio_sentinel.model.durable import choice, membership
 from trio_sentinel.model.observations import NEVER_MS
 
 
@@ -37,3 +37,9 @@ def test_a_vote_that_is_told_before_it_is_saved_is_found(monkeypatch: pytest.Mon
 def test_a_dead_leader_that_leaves_servers_detached_is_found(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(choice, "unsettled_at_ms", lambda s, master: NEVER_MS)
     assert search("durable-return", 1, count=16, kinds=(Fate.LAST,)).wrong
+
+
+def test_a_late_sentinel_that_attaches_a_server_is_found(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(membership, "may_attach", lambda s, master, server, to: True)
+    findings = search("durable-return", 1, count=40, kinds=(Fate.LATE,))
+    assert any("a newer leader had detached" in one for one in findings.wrong), text("durable-return", findings)
