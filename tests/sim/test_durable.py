@@ -137,6 +137,17 @@ def test_a_master_that_refuses_writes_is_made_to_close_its_dead_links() -> None:
     assert_recovers(made)
 
 
+def test_a_sentinel_on_the_minority_side_closes_them_before_the_fence_closes() -> None:
+    made = deployment(down_after_s=3.5)
+    old = master(made)
+    for host in [one.address.host for one in (*servers(made)[1:], made._sentinel("s2"), made._sentinel("s3"))]:
+        cut(made, old.address.host, host)
+        cut(made, made._sentinel("s1").address.host, host)
+    with mock.patch.object(FakeServer, "dismiss_replicas", autospec=True) as dismiss:
+        made.advance_until(lambda: mock.call(old) in dismiss.call_args_list, 4)
+    assert old.accepts_writes
+
+
 def test_a_master_whose_process_is_gone_is_not_waited_for() -> None:
     made = deployment()
     old = master(made)

@@ -16,6 +16,8 @@ from trio_sentinel.model.values import Address, InfoReading, Millis, Role
 
 MAX_LAG_S: Final = 2
 """Replicas acknowledge once a second. With 1, a late acknowledgement could refuse writes in a healthy deployment."""
+OVERDUE_MS: Final = 2000
+"""A replica with this lag in INFO has missed an acknowledgement."""
 FENCE_MS: Final = (MAX_LAG_S + 2) * 1000
 """A master refuses writes at most this long after its last acknowledgement: it counts whole seconds, once a second."""
 SILENCE_MS: Final = 2000
@@ -53,7 +55,9 @@ def note_info(s: Situation, observed: ServerObservation, reading: InfoReading) -
     counted = sum(ago_ms <= 1000 * MAX_LAG_S for ago_ms in heard_ago)
     known.good_replicas = counted if reading.good_replicas is None else reading.good_replicas
     synchronising = counted > known.good_replicas  # they are listed without a lag, and do not count
-    known.has_dead_links = counted < len(heard_ago) and not synchronising and reading.good_replicas is not None
+    punctual = sum(ago_ms < OVERDUE_MS for ago_ms in heard_ago)
+    is_overdue = punctual < len(heard_ago) and not synchronising and reading.good_replicas is not None
+    known.punctual_replicas = punctual if is_overdue else None
     known.contact = None if known.as_master else _contact(s, observed, reading)
 
 

@@ -8,6 +8,7 @@ from trio_sentinel.model import inputs as i
 from trio_sentinel.model.durable import fence
 from trio_sentinel.model.effects import DropReplicas, Effect, ReadSettings
 from trio_sentinel.model.identity import belonging
+from trio_sentinel.model.majority import support_of
 from trio_sentinel.model.observations import NEVER_MS, ServerObservation
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master
@@ -30,12 +31,15 @@ def ask(s: Situation, observed: ServerObservation, effects: list[Effect]) -> Mil
 
 def keep_closed(s: Situation, master: Master, observed: ServerObservation, effects: list[Effect]) -> None:
     """When a partition heals, TCP delivers the acknowledgements that replicas sent before they were detached. A master
-    would count them and accept writes again, so it is made to close those connections while it refuses writes."""
-    known = observed.durability
-    if known.has_dead_links and observed.is_master and belonging.is_ours(observed):
-        known.has_dead_links = False
-        if known.as_master and not fence.is_writable(s, master, observed):
-            effects.append(DropReplicas(observed.link))
+    would count them and accept writes again, so it is made to close those connections: when it refuses writes, or
+    sooner if this sentinel is on the minority side, where a leader may have detached the replicas already."""
+    punctual, observed.durability.punctual_replicas = observed.durability.punctual_replicas, None
+    if punctual is None or punctual >= s.confirmations(master):
+        return
+    if not (observed.is_master and belonging.is_ours(observed)):
+        return
+    if not fence.is_writable(s, master, observed) or support_of(s, master).in_minority:
+        effects.append(DropReplicas(observed.link))
 
 
 def answered(s: Situation, heard: i.SettingHeard) -> tuple[str, ...] | None:
