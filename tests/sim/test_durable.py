@@ -6,6 +6,7 @@ from unittest import mock
 
 import pytest
 from msgspec.structs import replace
+from msgspec.structs import replace
 
 from trio_sentinel.model import effects as fx
 from trio_sentinel.model import events as e
@@ -14,6 +15,7 @@ from trio_sentinel.model.durable import marks
 from trio_sentinel.model.operator.override_kinds import Forget, Pause
 from trio_sentinel.model.settings import ExtraSettings
 from trio_sentinel.model.values import Address, Origin
+from trio_sentinel.reports.cluster import best_informed
 from trio_sentinel.reports.status import MasterReport, status
 from trio_sentinel.sim import Deployment
 from trio_sentinel.sim.fast.persistence import Persistence
@@ -238,6 +240,13 @@ def test_a_new_replica_in_its_first_synchronisation_does_not_prevent_a_failover(
     assert knows(made, added.address)
     made.kill(first.address)
     made.advance_until(lambda: master(made) is not first, 5)
+
+
+@pytest.mark.parametrize("name", ["s1", "s2", "s3"])
+def test_status_prefers_the_report_of_a_sentinel_in_durable_mode(name: str) -> None:
+    made = deployment()
+    reports = {one: replace(report(made, one), durable=int(one == name)) for one in ("s1", "s2", "s3")}
+    assert best_informed(reports) is reports[name]
 
 
 def test_while_sentinels_differ_the_lowest_setting_counts() -> None:

@@ -132,13 +132,14 @@ def viewpoint(report: MasterReport) -> partitions.Viewpoint:
 
 def best_informed(reports: Mapping[str, MasterReport]) -> MasterReport:
     """The report of the sentinel that knows the newest master and reaches the most. Of equal ones the lowest id
-    decides, so that it is the same one on each host."""
+    decides, so that it is the same one on each host. Only a sentinel in durable mode knows what that mode requires."""
 
-    def knowledge(report: MasterReport) -> tuple[int, bool, bool, int, bool]:
+    def knowledge(report: MasterReport) -> tuple[int, bool, bool, bool, int, bool]:
         own = report.sentinels[0].reasons if report.sentinels else ()
         stuck = any(one.code == Code.STUCK_LEADER.value for one in report.problems)  # that one says it is at work
         reached = sum(viewpoint(report).reaches.values())
-        return report.config_epoch, stuck, report.state in ("odown", "failover"), reached, not own
+        at_work = report.state in ("odown", "failover")
+        return report.config_epoch, stuck, at_work, report.durable > 0, reached, not own
 
     by_id = sorted(reports.values(), key=lambda report: report.sentinels[0].id if report.sentinels else "")
     return max(by_id, key=knowledge)
