@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import shutil
+import socket
 from collections.abc import Iterator
 from typing import Any
 from urllib.parse import urlsplit
@@ -52,6 +53,11 @@ def browser() -> Iterator[Browser]:
         program.close()
 
 
+def _listens(address: str) -> bool:
+    with socket.socket() as probe:
+        return probe.connect_ex((LOOPBACK, int(address.rpartition(":")[2]))) == 0
+
+
 def open_dashboard(lab: Lab, browser: Browser, master: DataServer) -> tuple[str, Sentinel]:
     """Start three sentinels, and open the page of the first. Returns its address, and that sentinel."""
     sentinels = [lab.sentinel(Kind.OURS, Monitor(master.port), start=False) for _ in range(3)]
@@ -59,6 +65,7 @@ def open_dashboard(lab: Lab, browser: Browser, master: DataServer) -> tuple[str,
     (sentinels[0].conf_path.parent / "sentinel.toml").write_text(f'[http]\nlisten = "{address}"\n')
     lab.start(*sentinels)
     lab.wait_acquainted(sentinels, replicas=2)
+    lab.wait_until(lambda: _listens(address), "the HTTP port is open")
     browser.page.goto(f"http://{address}/")
     return address, sentinels[0]
 

@@ -6,8 +6,8 @@ import math
 
 import pytest
 
-from tests.sim import pairs
 from tests.sim.properties.defects import DEFECTS
+from tests.tools import pairs
 from trio_sentinel.sim.search.faults.injector import FAULT_ACTIONS
 
 

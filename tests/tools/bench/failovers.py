@@ -111,6 +111,8 @@ def group(
             them.wait_acquainted()
             yield them
         finally:
+            for ask in them.asks:
+                ask.close()
             for listener in them.listeners:
                 listener.close()
 

@@ -26,7 +26,7 @@ def lose_confirming_replica(faults: Faults) -> str:
     faults.world.after(LAG_MS, _kill, faults, confirming, AWAY_MS + length_ms, rng.random() < 0.3)
     faults.world.after(LAG_MS + AWAY_MS - 1500, _forget, faults, confirming, operator)
     faults.world.after(LAG_MS + AWAY_MS + 1500, _kill, faults, master, length_ms, False)
-    faults.world.after(LAG_MS + AWAY_MS + 1501, faults.cluster.cut.difference_update, pairs)
+    faults.world.after(LAG_MS + AWAY_MS + 4500, faults.cluster.cut.difference_update, pairs)
     return f"{confirming.address} confirms and dies, then {master.address}" + (f"; {operator}" if operator else "")
 
 
