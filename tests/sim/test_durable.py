@@ -6,7 +6,6 @@ from unittest import mock
 
 import pytest
 from msgspec.structs import replace
-from msgspec.structs import replace
 
 from trio_sentinel.model import effects as fx
 from trio_sentinel.model import events as e
