@@ -84,12 +84,12 @@ WITH_HEADING: Final = {"SentinelConfig", "Tls", "Sentinel", "FollowedMaster", "L
 """All other classes are items of a list."""
 EXPLAINED_IN: Final = {
     "Http": "http.md",
-    "Peers": "run.md#sentinels-that-know-each-other",
-    "Journal": "run.md#the-journal",
-    "Notify": "run.md#messages-to-people",
+    "Peers": "security.md#peer-authentication",
+    "Journal": "monitoring.md#the-journal",
+    "Notify": "monitoring.md#notifications",
     "Kubernetes": "deploy/kubernetes.md#settings",
     "Salvage": "durability.md#salvaging-lost-writes",
-    "Detect": "run.md#a-master-whose-process-has-died",
+    "Detect": "failover.md#fast-crash-detection",
     "Reason": "reasons.md#reasons",
 }
 """A page for operators explains the fields of these classes."""

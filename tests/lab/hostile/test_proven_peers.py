@@ -1,4 +1,4 @@
-"""Sentinels that have a secret believe only each other, and tell it to nobody (docs/run.md)."""
+"""Sentinels that have a secret believe only each other, and tell it to nobody (docs/security.md)."""
 
 from __future__ import annotations
 

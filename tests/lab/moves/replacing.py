@@ -1,7 +1,7 @@
 """All machines of a deployment are replaced by new ones with other addresses, one after the other. A client writes.
 
 By address, a new machine is started before the old one is stopped. By name, the new one gets the name of the old one,
-so that one is stopped first. Nobody orders a RESET. Each old machine is forgotten by order, as docs/operations.md
+so that one is stopped first. Nobody orders a RESET. Each old machine is forgotten by order, as docs/maintenance.md
 says, or else the clock of the sentinels is put forward to the moments at which they are to forget it by themselves.
 """
 

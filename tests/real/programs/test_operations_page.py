@@ -1,5 +1,5 @@
-"""The recipes of docs/operations.md, followed to the letter: each block of commands runs as it stands there, on hosts
-with the addresses that the page uses. What the page says in words is done by the test between the blocks."""
+"""The recipes of the operations manual, followed to the letter: each block of commands runs as it stands there, on
+hosts with the addresses that the page uses. What the page says in words is done by the test between the blocks."""
 
 from __future__ import annotations
 
@@ -25,7 +25,8 @@ from tests.lab.harness.waiting import wait_until
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 
 ROOT: Final = Path(__file__).resolve().parents[3]
-PAGE: Final = (ROOT / "docs/operations.md").read_text()
+PAGES: Final = ("maintenance", "rotation", "troubleshooting", "upgrades")
+MANUAL: Final = "".join((ROOT / f"docs/{page}.md").read_text() for page in PAGES)
 DEPLOY: Final = ROOT / "docs/deploy"
 PATIENT_S: Final = 90.0
 OPERATOR: Final = 2
@@ -34,7 +35,7 @@ OPERATOR: Final = 2
 
 def recipe(title: str) -> list[str]:
     """The blocks of commands below a heading, without what they answer."""
-    (section,) = re.findall(rf"^## {re.escape(title)}\n(.*?)(?=^## |\Z)", PAGE, re.DOTALL | re.MULTILINE)
+    (section,) = re.findall(rf"^## {re.escape(title)}\n(.*?)(?=^##? |\Z)", MANUAL, re.DOTALL | re.MULTILINE)
     blocks = re.findall(r"(?:^    .*\n)(?:(?:^    .*)?\n)*", section, re.MULTILINE)
     return [commands(re.sub("^    ", "", block, flags=re.MULTILINE).strip()) for block in blocks]
 
@@ -139,14 +140,14 @@ def environment() -> dict[str, str]:
 def site(lab: Lab) -> Deployment:
     """Four hosts. Nothing runs yet, and the last one is for a new machine."""
     if shutil.which("redis-cli") is None:
-        pytest.skip("left out: the recipes of docs/operations.md, because redis-cli is not installed (redis-tools)")
+        pytest.skip("left out: the recipes of the manual, because redis-cli is not installed (redis-tools)")
     return Deployment(lab.add_machines("1234"))
 
 
 def test_the_servers_get_another_password(site: Deployment) -> None:
     site.start("requirepass OLD", "masterauth OLD", sentinels=("sentinel auth-pass mymaster OLD",))
     site.wait_well()
-    both, end = recipe("The servers need another password")
+    both, end = recipe("Rotating server passwords")
     site.type(both)
     assert [site.lets_in(6379, password) for password in ("OLD", "NEW")] == [True, True]
     site.type(end)
@@ -162,7 +163,7 @@ def test_the_servers_get_another_password(site: Deployment) -> None:
 def test_the_sentinels_get_another_password(site: Deployment) -> None:
     site.start(sentinels=("requirepass OLD",))
     site.wait_well(TRIO_SENTINEL_PASSWORD="OLD")
-    both, end = recipe("The sentinels need another password")
+    both, end = recipe("Rotating sentinel passwords")
     site.type(both)
     assert [site.lets_in(26379, password) for password in ("OLD", "NEW")] == [True, True]
     site.type(end)
@@ -176,7 +177,7 @@ def test_a_machine_is_replaced(site: Deployment) -> None:
     site.wait_well()
     site.server(4)
     site.wait("the new server is up", "redis-cli -h 10.0.0.4 ping", lambda told: "PONG" in told)
-    replica, move, forget, forget_sentinel = recipe("A machine must be replaced")
+    replica, move, forget, forget_sentinel = recipe("Replacing a host")
     site.type(replica)
     site.wait("it has all data", "trio-sentinel status", lambda told: bool(re.search(r"0\.4:6379 .* yes", told)))
     site.type(move)
@@ -197,7 +198,7 @@ def test_the_servers_get_another_version(site: Deployment) -> None:
     site.wait_well()
     site.type("redis-cli -h 10.0.0.1 set key value")
     site.flavour = Flavour.VALKEY9
-    (move,) = recipe("The servers need another version")
+    (move,) = recipe("Upgrading Redis or Valkey")
     for number in (2, 3, 1):
         if number == 1:
             site.type(move)
@@ -210,7 +211,7 @@ def test_the_servers_get_another_version(site: Deployment) -> None:
 def test_the_sentinels_get_another_version(site: Deployment) -> None:
     site.start()
     site.wait_well()
-    (update,) = recipe("The sentinels need another version")
+    (update,) = recipe("Upgrading trio-sentinel")
     restart, ask = update.split("\n")
     assert restart == "systemctl restart trio-sentinel"
     for number, child in site.sentinels.items():
@@ -223,25 +224,25 @@ def test_the_tasks_of_the_table(site: Deployment) -> None:
     """A pause, moves, and a machine that stops; each command is enough for all sentinels."""
     site.start()
     site.wait_well()
-    pause, resume = recipe("Nothing may fail over for a while")
+    pause, resume = recipe("Pausing failover (maintenance mode)")
     assert "paused until" in site.type(pause)
     assert "no longer paused" in site.type(resume, at=3)
 
-    move = recipe("The master's machine must be restarted")[0]
+    move = recipe("Restarting the master without downtime (switchover)")[0]
     assert "instead of 10.0.0.1:6379" in site.type(move)
-    (named,) = recipe("The master must move to a certain machine")
+    (named,) = recipe("Switching over to a specific replica")
     site.type("trio-sentinel switchover mymaster --to 10.0.0.1:6379")
     assert "10.0.0.3:6379 can take over" in site.type(named)
 
     site.type("trio-sentinel switchover mymaster --to 10.0.0.1:6379")
-    drain, back, over_resp = recipe("A machine must stop")
+    drain, back, over_resp = recipe("Draining a host")
     assert "10.0.0.1 may stop" in site.type(drain)
     assert "10.0.0.1 is back" in site.type(back)
     site.type("trio-sentinel switchover mymaster --to 10.0.0.1:6379")
     assert site.type(over_resp) == "drain 10.0.0.1\n"
     site.servers[1].terminate()
     site.wait("it is down", "trio-sentinel status", lambda told: bool(re.search(r"0\.1:6379 .*DOWN", told)))
-    (forget,) = recipe("A server or sentinel is gone for good")
+    (forget,) = recipe("Removing a dead server or sentinel")
     site.type(forget.replace("10.0.0.2", "10.0.0.1"))
     assert "10.0.0.1:6379" not in site.wait_well(replicas=1)
 
@@ -254,7 +255,7 @@ def test_there_is_a_master_again_where_none_may_be_promoted(site: Deployment) ->
         site.wait("each knows all", ask, lambda told: "slaves=2,sentinels=3" in told)
     site.type("redis-cli -h 10.0.0.1 set key value")
     site.servers[1].kill()
-    plan = recipe("There is no master, and none may be promoted")[0]
+    plan = recipe("No replica can be promoted")[0]
     site.wait("it is down", plan, lambda told: "has the best data, and can become the master" in told)
     assert "the master is" in site.type(plan.removesuffix(" --plan"))
     site.servers[1].spawn()
@@ -270,7 +271,7 @@ def test_the_sentinels_have_lost_their_files_with_the_master(site: Deployment) -
     for number in (1, 2, 3):
         site.sentinel(number)
     site.wait("it is down", "trio-sentinel explain mymaster", lambda told: "SENTINEL MONITOR mymaster" in told)
-    _, anew = recipe("There is no master, and none may be promoted")
+    _, anew = recipe("No replica can be promoted")
     site.type(anew)
     assert site.wait_well(replicas=1).startswith("mymaster  10.0.0.2:6379  ok")
 

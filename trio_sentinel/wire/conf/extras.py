@@ -41,7 +41,7 @@ class Http(Struct, frozen=True, kw_only=True):
 
 
 class Peers(Struct, frozen=True, kw_only=True):
-    """The table ``[peers]``: sentinels prove to each other that they have the same secret (docs/run.md)."""
+    """The table ``[peers]``: sentinels prove to each other that they have the same secret (docs/security.md)."""
 
     secret_file: str
     """A file with the secret; a relative path begins where sentinel.toml is."""
