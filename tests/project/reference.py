@@ -1,4 +1,4 @@
-"""Writes docs/reference.md from the docstrings of the public names and the declarations of the operator commands:
+"""Writes docs/reference.md from the docstrings of the public names, and the pages of generated.py:
 ``python -m tests.project.reference``."""
 
 from __future__ import annotations
@@ -15,17 +15,16 @@ from types import ModuleType
 from typing import Any, Final
 
 import trio_sentinel
-from trio_sentinel.wire.operator.commands import OPERATOR_COMMANDS
-from trio_sentinel.wire.operator.declaration import Argument, OperatorCommand
+from tests.project import generated
 
 PAGE: Final = Path(__file__).parents[2] / "docs" / "reference.md"
 HEAD: Final = """\
-# Reference: the library and the operator commands
+# Python API reference
 
 All names that `trio_sentinel`, `trio_sentinel.testing` and `trio_sentinel.sim` have for programs, and the classes of
 what they return. [library.md](library.md) shows how they belong together. Times are in milliseconds where the name ends
 in `_ms`, else in seconds. The part on the search only says what its classes are: `help(trio_sentinel.sim.Options)` has
-the rest. The [operator commands](#operator-commands) are at the end.
+the rest.
 `python -m tests.project.reference` makes this page from the source.
 """
 SECTIONS: Final = {
@@ -83,13 +82,13 @@ LIKE_ANOTHER: Final = "BlockingMaster"
 WITH_HEADING: Final = {"SentinelConfig", "Tls", "Sentinel", "FollowedMaster", "LocalDeployment", "Deployment"}
 """All other classes are items of a list."""
 EXPLAINED_IN: Final = {
-    "Http": "http.md",
-    "Peers": "security.md#peer-authentication",
-    "Journal": "monitoring.md#the-journal",
-    "Notify": "monitoring.md#notifications",
-    "Kubernetes": "deploy/kubernetes.md#settings",
-    "Salvage": "durability.md#salvaging-lost-writes",
-    "Detect": "failover.md#fast-crash-detection",
+    "Http": "configuration.md#http",
+    "Peers": "configuration.md#peers",
+    "Journal": "configuration.md#journal",
+    "Notify": "configuration.md#notify",
+    "Kubernetes": "configuration.md#kubernetes",
+    "Salvage": "configuration.md#salvage",
+    "Detect": "configuration.md#detect",
     "Reason": "reasons.md#reasons",
 }
 """A page for operators explains the fields of these classes."""
@@ -240,34 +239,6 @@ def part(title: str, entries: Iterable[str]) -> str:
     return "\n\n".join([f"## {title}", *large, *(["### Others"] if large and small else []), small]).rstrip() + "\n"
 
 
-COMMANDS_HEAD: Final = """\
-## Operator commands
-
-RESP, the command line and the methods of `Sentinel` check these arguments with the same code. Options may come in any
-order. A timeout is in milliseconds over RESP and in seconds elsewhere. A length without a unit is in seconds over RESP,
-and refused on the command line. [operations.md](operations.md) says when to use each command.
-"""
-
-
-def typed(argument: Argument) -> str:
-    """An argument as it is written on the command line."""
-    return f"{argument.flag} {argument.type.metavar}".strip()
-
-
-def operator_command(command: OperatorCommand) -> str:
-    """Its forms in RESP and on the command line, and a row for each argument."""
-    words = [f"[{one.form}]" if one.optional else one.form for one in command.positional]
-    words += [command.marker, *(f"[{one.form}]" for one in command.options.values())]
-    forms = [" ".join(filter(None, ["    SENTINEL", command.name.upper(), *words]))]
-    if command.action is not None:
-        words = [f"[{typed(one)}]" if one.token else typed(one) for one in command.arguments]
-        forms.append(" ".join(["    trio-sentinel", command.name, *words, "[HOST:PORT ...]"]))
-    rows = [f"- `{one.form}`: {'; '.join(filter(None, (one.help, one.type.limits)))}" for one in command.arguments]
-    about = command.description.replace("*", "`*`")
-    parts = [f"### `SENTINEL {command.name.upper()}`", "\n".join(forms), about, "\n".join(rows)]
-    return "\n\n".join(parts).rstrip() + "\n"
-
-
 def page() -> str:
     """The whole page."""
     parts = [HEAD, *(part(title, map(entry, names.split())) for title, names in SECTIONS.items())]
@@ -281,9 +252,9 @@ def page() -> str:
                 short = title == IN_A_LINE and inspect.isclass(value)
                 found.append(named(word, text_of(value.__doc__), ()) if short else entry(word, home))
         parts.append(part(title, found))
-    parts += [COMMANDS_HEAD, *map(operator_command, OPERATOR_COMMANDS.values())]
     return re.sub(r"\n{3,}", "\n\n", "\n".join(parts))
 
 
 if __name__ == "__main__":
     PAGE.write_text(page())
+    generated.update()

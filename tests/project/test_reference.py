@@ -4,14 +4,29 @@ from __future__ import annotations
 
 import inspect
 
+import pytest
+
 import trio_sentinel.sim
 import trio_sentinel.testing
-from tests.project import reference
+from tests.project import generated, reference
+from trio_sentinel.cli.first_words import all_commands
 
 
 def test_the_page_is_that_of_the_docstrings() -> None:
     """If not: ``python -m tests.project.reference``."""
     assert reference.PAGE.read_text() == reference.page()
+
+
+@pytest.mark.parametrize("name", generated.PAGES)
+def test_a_generated_page_is_up_to_date(name: str) -> None:
+    """If not: ``python -m tests.project.reference``."""
+    assert (generated.DOCS / name).read_text() == generated.page(name)
+
+
+def test_every_command_is_in_the_reference() -> None:
+    """Commands without an argument parser are described by hand."""
+    page = (generated.DOCS / "commands.md").read_text()
+    assert [name for name in all_commands() if f"\n    trio-sentinel {name} " not in page] == []
 
 
 def test_every_public_name_is_explained_once() -> None:

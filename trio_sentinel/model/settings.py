@@ -77,11 +77,10 @@ class GlobalSettings(Struct, frozen=True, kw_only=True):
 
 
 class Detect(Struct, frozen=True, kw_only=True):
-    """The table ``[detect]``: by what a master is found down, besides its silence."""
+    """The table ``[detect]``: fast detection of a crashed master (docs/failover.md)."""
 
     crash_after: float | None = None
-    """Seconds. A master that refuses connections for this long counts as down, because its process is gone. None: only
-    ``down-after-milliseconds`` counts."""
+    """Mark a master as down once it has refused connections for this many seconds (0.05 to 60). Off by default."""
 
     def __post_init__(self) -> None:
         least_s, most_s = CRASH_AFTER_S
@@ -95,15 +94,16 @@ class Detect(Struct, frozen=True, kw_only=True):
 
 
 class Salvage(Struct, frozen=True, kw_only=True):
-    """The table ``[salvage]``: save a server's diverged writes before it is overwritten."""
+    """The table ``[salvage]``: save a server's diverged writes before it is overwritten (docs/durability.md)."""
 
     dir: str
-    """Where to save them; a relative path begins where sentinel.toml is."""
+    """The directory for salvaged writes."""
     max_mb: int = 1024
+    """The oldest salvages are removed above this total size, in MB."""
     max_days: int = 30
-    """The oldest salvages are removed when all together are larger than `max_mb`, and each one after `max_days`."""
+    """How many days to keep a salvage."""
     timeout: float = 10.0
-    """Seconds. After this time the server is overwritten anyway."""
+    """Overwrite the server anyway after this many seconds (1 to 600)."""
 
     def __post_init__(self) -> None:
         if not self.dir or "\0" in self.dir:
@@ -122,8 +122,8 @@ class ExtraSettings(Struct, frozen=True, kw_only=True):
     detect: Detect = Detect()
     salvage: Salvage | None = None
     durable: dict[str, int] = {}
-    """The table ``[durable]``: name of a master -> how many replicas must confirm a write. ``"*"`` stands for all other
-    masters, and 0 turns durable mode off."""
+    """The table ``[durable]``: durable mode (docs/durability.md). Each key is a master's name, or ``"*"`` for all
+    other masters. Its value is the number of replicas that must confirm a write, up to 16; 0 turns the mode off."""
 
     def __post_init__(self) -> None:
         for name, replicas in self.durable.items():

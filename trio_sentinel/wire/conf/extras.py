@@ -26,14 +26,14 @@ def _refuse_empty(**values: str | None) -> None:
 
 
 class Http(Struct, frozen=True, kw_only=True):
-    """The table ``[http]``: the port for browsers, probes and Prometheus."""
+    """The table ``[http]``: the HTTP port for the dashboard, health checks and metrics (docs/http.md)."""
 
     listen: str
-    """``host:port``."""
+    """The address to listen on, as ``host:port``."""
     hosts: tuple[str, ...] = ()
-    """The names under which it may be asked without a password, besides ``localhost`` and every address."""
+    """Host names that clients without a password may use, besides ``localhost`` and IP addresses."""
     tls: bool = False
-    """Whether it speaks HTTPS, with the certificates of the sentinel's own TLS port."""
+    """Serve HTTPS, with the certificates of the sentinel's TLS port."""
 
     def __post_init__(self) -> None:
         if Address.read(self.listen) is None:
@@ -41,27 +41,30 @@ class Http(Struct, frozen=True, kw_only=True):
 
 
 class Peers(Struct, frozen=True, kw_only=True):
-    """The table ``[peers]``: sentinels prove to each other that they have the same secret (docs/security.md)."""
+    """The table ``[peers]``: sentinels authenticate each other with a shared secret (docs/security.md)."""
 
     secret_file: str
-    """A file with the secret; a relative path begins where sentinel.toml is."""
+    """The file that contains the shared secret."""
     require: bool = False
-    """Whether sentinels that do not prove themselves are ignored."""
+    """Ignore unauthenticated sentinels."""
     admit: tuple[str, ...] = ()
-    """Sentinels that need no proof, by id or ``host:port``."""
+    """Sentinels that are trusted without authentication, by ID or ``host:port``."""
 
     def __post_init__(self) -> None:
         _refuse_empty(secret_file=self.secret_file)
 
 
 class Journal(Struct, frozen=True, kw_only=True):
-    """The table ``[journal]``: where this sentinel keeps what it decided."""
+    """The table ``[journal]``: the record of events behind ``history`` (docs/monitoring.md)."""
 
     enabled: bool = True
+    """Write the journal to disk."""
     path: str | None = None
-    """By default beside the file that holds the votes, with ``.journal`` behind its name."""
+    """The journal file. Defaults to the path of the state file plus ``.journal``."""
     max_mb: int = 32
+    """The size limit, in MB."""
     max_days: int = 365
+    """How many days to keep entries."""
 
     def __post_init__(self) -> None:
         _refuse_empty(path=self.path)
@@ -74,7 +77,7 @@ DEFAULT_JOURNAL: Final = Journal()
 
 
 class Notify(Struct, frozen=True, kw_only=True):
-    """The table ``[notify]``: which messages to send, and to which addresses."""
+    """The table ``[notify]``: notifications by webhook, mail, chat or pager (docs/monitoring.md)."""
 
     events: tuple[Literal["failover", "down", "problem", "change", "loss"], ...] = (
         "failover",
@@ -82,12 +85,13 @@ class Notify(Struct, frozen=True, kw_only=True):
         "problem",
         "loss",
     )
+    """Which events to send. ``"change"`` can be added."""
     webhook: str | None = None
-    """Gets each message as JSON."""
+    """A URL that receives each notification as JSON."""
     secret_file: str | None = None
-    """With it, messages to the webhook are signed; a relative path begins where sentinel.toml is."""
+    """The file with the secret that signs webhook requests."""
     urls: tuple[str, ...] = ()
-    """Addresses of mail, chat and pagers as Apprise writes them."""
+    """Apprise URLs for mail, chat and pagers."""
 
     __repr__ = hiding("webhook", "urls")
 
@@ -100,16 +104,16 @@ DNS_LABEL: Final = re.compile("[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?")
 
 
 class Kubernetes(Struct, frozen=True, kw_only=True):
-    """The table ``[kubernetes]``: Services that lead to a master, and where pods are (docs/deploy)."""
+    """The table ``[kubernetes]``: Services that point to the current master (docs/deploy/kubernetes.md)."""
 
     services: dict[str, str] = {}
-    """Name of a master -> name of its Service, which has no selector."""
+    """Maps a master's name to the name of its Service, which must have no selector."""
     namespace: str | None = None
-    """Where the Services and the pods of the servers are; by default that of this sentinel's own pod."""
+    """The namespace of the Services and the server pods. Defaults to that of the sentinel's pod."""
     api: str | None = None
-    """``host:port`` of the API server; by default that of the cluster in which this sentinel runs."""
+    """``host:port`` of the API server, for a sentinel outside the cluster."""
     account_dir: str = SERVICE_ACCOUNT
-    """A directory with the files ``token``, ``ca.crt`` and ``namespace``."""
+    """A directory with the files ``token``, ``ca.crt`` and ``namespace``. They are reread for each request."""
 
     def __post_init__(self) -> None:
         _refuse_empty(account_dir=self.account_dir)
@@ -126,10 +130,9 @@ class Extras(ExtraSettings, frozen=True, kw_only=True):
     """The settings in ``sentinel.toml``."""
 
     log_format: LogFormat = "stock"
-    """``stock`` leaves the choice to ``log-format`` in sentinel.conf; ``json`` is for a file that Redis must be able to
-    read, too, because it refuses that line."""
+    """``"json"`` writes one JSON object per line; ``"stock"`` follows ``log-format`` in sentinel.conf."""
     state_dir: str | None = None
-    """The directory for the state, when sentinel.conf may not be written; without it the state is in sentinel.conf."""
+    """Keep the state in this directory, and never write to sentinel.conf."""
     http: Http | None = None
     peers: Peers | None = None
     journal: Journal = DEFAULT_JOURNAL
