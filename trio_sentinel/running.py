@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import ssl
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Mapping
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, suppress
 from typing import TYPE_CHECKING, Final, TypeVar
 
 import trio
@@ -25,8 +25,8 @@ from trio_sentinel.model import views
 from trio_sentinel.model.diagnosis.explain import situation_at
 from trio_sentinel.model.diagnosis.problems import problems_of
 from trio_sentinel.model.effects import Answer, AnswerOpinion
-from trio_sentinel.model.inputs import Request
-from trio_sentinel.model.location import Location, locate
+from trio_sentinel.model.inputs import CatchUpAsked, Request
+from trio_sentinel.model.location import Location, Outage, locate, outage_of
 from trio_sentinel.model.majority import Support, support_of
 from trio_sentinel.model.values import Address, Level, RunId
 from trio_sentinel.model.views import MasterView
@@ -215,6 +215,22 @@ class Running:
         master = bridge.state.masters.get(name)
         s = situation_at(bridge.state, bridge.observations, bridge.now_ms())
         return None if master is None else support_of(s, master)
+
+    def outage(self, name: str) -> Outage | None:
+        """The master, if a majority marks it as down and it has no successor yet."""
+        bridge = self.bridge
+        master = bridge.state.masters.get(name)
+        s = situation_at(bridge.state, bridge.observations, bridge.now_ms())
+        return None if master is None else outage_of(s, master)
+
+    async def catch_up(self, name: str, address: Address, epoch: int, known_ms: int) -> None:
+        """Offer the model an external record with a higher epoch (`model/decide/conflicts.py: catch_up`)."""
+        with suppress(CommandRefused):  # the state cannot be saved, which is reported as a problem of its own
+            await self.ask(
+                lambda request: CatchUpAsked(
+                    request=request, name=name, address=address, epoch=epoch, known_ms=known_ms
+                )
+            )
 
     @property
     def size(self) -> int:

@@ -10,8 +10,10 @@ import http.client
 import json
 import os
 import ssl
+import time
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
+from email.utils import parsedate_to_datetime
 from pathlib import Path
 from typing import Any, Final
 
@@ -24,10 +26,15 @@ DISCOVERY: Final = "/apis/discovery.k8s.io/v1"
 ANSWER_S: Final = 3.0
 MAX_BYTES: Final = 4 * 1024 * 1024
 """No answer to our questions is longer."""
+MAX_RETRY_AFTER_S: Final = 120.0
+"""A misconfigured proxy must not silence the sentinels for hours."""
 
 
 class ApiError(Exception):
     """The API server was not reached, or refuses; the text says why, for people."""
+
+    retry_after_s: float = 0.0
+    """How long the API server has asked its clients to wait."""
 
 
 @frozen(eq=False, repr=False)
@@ -53,7 +60,7 @@ class Session:
 
     def ask(self, method: str, group: str, kind: str, name: str = "", document: object = None) -> Answer:
         """Send a request about objects in our namespace: ``ask("GET", CORE, "pods", "redis-0")``. Raises ApiError if no
-        answer comes."""
+        answer comes, or the API server asks to retry later."""
         path = f"{group}/namespaces/{self.namespace}/{kind}{'/' if name else ''}{name}"
         headers = {"Authorization": f"Bearer {self._token}", "Accept": "application/json"}
         if document is not None:
@@ -69,7 +76,25 @@ class Session:
             found = json.loads(content)
         except ValueError:  # the answer of a proxy, for example
             found = None
-        return Answer(answer.status, found if isinstance(found, dict) else {})
+        result = Answer(answer.status, found if isinstance(found, dict) else {})
+        wait_s = _retry_after_s(answer.getheader("Retry-After", ""))
+        if answer.status == 429 or (answer.status >= 500 and wait_s):
+            asks = f" and asks to wait {wait_s:.0f} s" if wait_s else ""
+            busy = ApiError(f"The API server is overloaded{asks}: {result.reason}")
+            busy.retry_after_s = wait_s
+            raise busy
+        return result
+
+
+def _retry_after_s(header: str) -> float:
+    """The API server sends seconds; a proxy may send a date."""
+    try:
+        seconds = (
+            float(header) if header.strip().isdecimal() else parsedate_to_datetime(header).timestamp() - time.time()
+        )
+    except (ValueError, OverflowError):
+        return 0.0
+    return min(max(seconds, 0.0), MAX_RETRY_AFTER_S)
 
 
 def _told(connection: http.client.HTTPSConnection, error: Exception) -> str:
@@ -90,6 +115,7 @@ def connected(settings: Kubernetes, *, answer_s: float = ANSWER_S) -> Iterator[S
     except OSError as error:
         name = error.filename or f"{settings.account_dir}/ca.crt"
         raise ApiError(f"The service account cannot be used: {name}: {error.strerror or error}") from error
+    trusted.verify_flags &= ~ssl.VERIFY_X509_STRICT  # set since Python 3.13; CAs of older clusters have no key IDs
     connection = http.client.HTTPSConnection(host.strip("[]"), int(port), timeout=answer_s, context=trusted)
     try:
         yield Session(namespace, connection, token)

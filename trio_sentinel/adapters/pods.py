@@ -10,7 +10,7 @@ from typing import Final, NamedTuple
 
 from attrs import define
 
-from trio_sentinel.adapters.kubernetes_api import CORE, ApiError, connected
+from trio_sentinel.adapters.kubernetes_api import CORE, ApiError, Session, connected
 from trio_sentinel.adapters.lookup import ask_system_for_all
 from trio_sentinel.wire.conf.extras import DNS_LABEL, Kubernetes
 
@@ -36,6 +36,28 @@ def pod_named(host: str) -> PodName | None:
     return PodName(*parts[:3])
 
 
+class Pod(NamedTuple):
+    """What the API server knows of a pod."""
+
+    name: str
+    namespace: str
+    uid: str | None
+    node: str | None
+    ips: tuple[str, ...]
+
+
+def find_pod(session: Session, name: PodName) -> Pod | None:
+    """None if there is no such pod in our namespace, or we may not read it. Blocks. Raises ApiError."""
+    if session.namespace != name.namespace:
+        return None
+    answer = session.ask("GET", CORE, "pods", name.pod)
+    about, spec, status = (answer.document.get(key) or {} for key in ("metadata", "spec", "status"))
+    if answer.status != 200 or (spec.get("hostname"), spec.get("subdomain")) != (name.pod, name.service):
+        return None
+    ips = tuple(one["ip"] for one in status.get("podIPs") or ())
+    return Pod(name.pod, name.namespace, about.get("uid"), spec.get("nodeName"), ips)
+
+
 @define(eq=False, repr=False)
 class PodNames:
     """Looks names up: those of pods in our namespace at the API server, all others at the name service."""
@@ -49,8 +71,8 @@ class PodNames:
         if name is not None and time.monotonic() >= self._skipped_until_s:
             try:
                 found = self._find(name)
-            except ApiError:
-                self._skipped_until_s = time.monotonic() + SKIPPED_S
+            except ApiError as error:
+                self._skipped_until_s = time.monotonic() + max(SKIPPED_S, error.retry_after_s)
             else:
                 if found:
                     return found
@@ -59,10 +81,5 @@ class PodNames:
     def _find(self, name: PodName) -> tuple[str, ...]:
         """Empty if there is no such pod, it has no address yet, or we may not ask for it."""
         with connected(self._settings, answer_s=ANSWER_S) as session:
-            if session.namespace != name.namespace:
-                return ()
-            answer = session.ask("GET", CORE, "pods", name.pod)
-        spec, status = answer.document.get("spec") or {}, answer.document.get("status") or {}
-        if answer.status != 200 or (spec.get("hostname"), spec.get("subdomain")) != (name.pod, name.service):
-            return ()
-        return tuple(one["ip"] for one in status.get("podIPs") or ())
+            pod = find_pod(session, name)
+        return () if pod is None else pod.ips

@@ -1,30 +1,26 @@
-"""Leads the Services of Kubernetes to their masters: each one has a task, which waits for a change and then writes.
+"""Points Kubernetes Services to their masters: each has a task, which waits for a change and then writes.
 
-An API server that is down holds up nobody else: the requests are made in threads of their own, and tried again.
+An API server that is down delays nothing else: requests run in threads, and are retried.
 """
 
 from __future__ import annotations
 
 import math
-import uuid
-from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from collections.abc import Callable
 from functools import partial
-from typing import Any, Final
+from typing import Final
 
 import trio
 from attrs import define
 
-from trio_sentinel.adapters.kubernetes_api import CORE, DISCOVERY, Answer, ApiError, Session, connected
+from trio_sentinel.adapters.kubernetes_api import ApiError
 from trio_sentinel.interfaces import Log
-from trio_sentinel.kubernetes import slices
-from trio_sentinel.kubernetes.slices import Document, Verdict, judge, slice_of
-from trio_sentinel.model.location import Location
-from trio_sentinel.model.values import HostProblemKind, Level
+from trio_sentinel.kubernetes.requests import CLOSED, Outvoted, challenge, publish, withdraw
+from trio_sentinel.model.location import Location, Outage
+from trio_sentinel.model.values import Address, HostProblemKind, Level
 from trio_sentinel.running import Running
 from trio_sentinel.wire.conf.extras import Kubernetes
 
-SLICES: Final = "endpointslices"
 ATTEMPT_S: Final = 10.0
 """How long all requests of one attempt may take together."""
 FIRST_DELAY_S: Final = 0.25
@@ -36,115 +32,39 @@ WATCH_EACH_S: Final = 0.05
 """How often a Service is checked while a peer is missing: every two seconds, but at most 20 Services a second."""
 CHALLENGE_LOOKS: Final = 3
 """The majority has the time of this many checks to answer a challenge."""
-CLOSED: Final = "closed"
+GONE_S: Final = 2.0
+"""How long a master is down before its endpoint is withdrawn. kube-proxy applies one change a second, so withdrawing it
+sooner would delay an ordinary failover."""
 DOUBTED_S: Final = (0.02, 1.0)
 """How soon it looks again whether the master has been found, at first and in the end: an INFO that says so may be no
 news for anybody else."""
 GATHER_S: Final = 0.0002
 """How long after a decision it looks at what was decided, for each Service: with many, changes are read together."""
 MAX_THREADS: Final = 4
-MAX_CONFLICTS: Final = 10
 OUTVOTED_S: Final = 10.0
 """Just after a failover, this sentinel may be the last one to hear of it. After this time that is a problem."""
 
 
-class Outvoted(ApiError):
-    """Another sentinel knows better, or at least something else."""
+@define(eq=False)
+class _Api:
+    """Runs the requests of all Services in a few threads."""
 
+    _threads: trio.CapacityLimiter
+    _not_before_s: float = -math.inf
 
-@contextmanager
-def _session(settings: Kubernetes, service: str) -> Iterator[Session]:
-    try:
-        with connected(settings) as session:
-            yield session
-    except (AttributeError, LookupError, TypeError, ValueError) as error:  # others can write these objects, too
-        told = f"{type(error).__name__}: {error}"
-        raise ApiError(f"The Service {service} or its EndpointSlice has not the usual form: {told}") from error
+    async def wait_allowed(self) -> None:
+        """Wait as long as the last ``Retry-After`` says, whichever Service got it."""
+        while trio.current_time() < self._not_before_s:  # noqa: ASYNC110 - another Service may extend it
+            await trio.sleep_until(self._not_before_s)
 
-
-def publish(settings: Kubernetes, service: str, location: Location, by: str) -> str | None:
-    """Lead `service` to `location`, unless a sentinel that knows better has led it elsewhere. Returns what was changed.
-    Blocks. Raises ApiError."""
-    with _session(settings, service) as session:
-        for _ in range(MAX_CONFLICTS):
-            about, before = _service(session, service), _slice(session, service)
-            wanted = slice_of(about.document, location, by=by, known=before)
-            verdict = Verdict.WRITE if before is None else judge(before, wanted, agreed=location.agreed)
-            if verdict is Verdict.SETTLED:
-                return None
-            if verdict in (Verdict.OLDER, Verdict.DISPUTED):
-                raise Outvoted(_dispute(service, verdict, location))
-            if _is_written(service, _write(session, service, before, wanted)):
-                where = f"{location.address} ({location.ip}), config-epoch {location.config_epoch}"
-                return where if verdict is Verdict.WRITE else None
-    raise ApiError(f"The EndpointSlice {service} is changed all the time by others")
-
-
-def challenge(settings: Kubernetes, service: str, config_epoch: int, unanswered: str | None) -> str | None:
-    """One step of an isolated sentinel: leave a challenge in the slice, or close the Service if the challenge
-    `unanswered` is still there. Returns the challenge that is open now, or `CLOSED`. Blocks. Raises ApiError."""
-    with _session(settings, service) as session:
-        before = _slice(session, service)
-        if before is None or not slices.may_challenge(before, config_epoch):
-            return None
-        found = slices.challenge_of(before)
-        if found is None:
-            result = uuid.uuid4().hex
-            wanted = slices.challenged(before, result)
-        elif found == unanswered:
-            result, wanted = CLOSED, slices.closed(before)
-        else:
-            return found  # of another isolated sentinel
-        return result if _is_written(service, _write(session, service, before, wanted)) else None
-
-
-def _slice(session: Session, service: str) -> Document | None:
-    known = session.ask("GET", DISCOVERY, SLICES, service)
-    if known.status not in (200, 404):
-        raise ApiError(f"The EndpointSlice {service} cannot be read: {known.reason}")
-    return known.document if known.status == 200 else None
-
-
-def _is_written(service: str, answer: Answer) -> bool:
-    """False if somebody else was faster."""
-    if answer.status not in (200, 201, 404, 409):
-        raise ApiError(f"The EndpointSlice {service} cannot be written: {answer.reason}")
-    return answer.status in (200, 201)
-
-
-def _service(session: Session, service: str) -> Answer:
-    answer = session.ask("GET", CORE, "services", service)
-    if answer.status != 200:
-        raise ApiError(f"The Service {service} cannot be read: {answer.reason}")
-    if answer.document["spec"].get("selector"):
-        raise ApiError(f"The Service {service} has a selector, so Kubernetes leads clients to replicas, too")
-    return answer
-
-
-def _write(session: Session, name: str, before: Document | None, wanted: dict[str, Any]) -> Answer:
-    if before is None:
-        return session.ask("POST", DISCOVERY, SLICES, document=wanted)
-    if before["addressType"] == wanted["addressType"]:
-        return session.ask("PUT", DISCOVERY, SLICES, name, wanted)
-    # The kind of address can never be changed.
-    condition = {"resourceVersion": before["metadata"]["resourceVersion"]}
-    removed = session.ask("DELETE", DISCOVERY, SLICES, name, {"preconditions": condition})
-    if removed.status != 200:
-        return removed
-    wanted["metadata"].pop("resourceVersion")
-    return session.ask("POST", DISCOVERY, SLICES, document=wanted)
-
-
-def _dispute(service: str, verdict: Verdict, location: Location) -> str:
-    where = f"{location.address}, config-epoch {location.config_epoch}"
-    if verdict is Verdict.OLDER:
-        why = "was written under a higher epoch than this Sentinel knows"
-    else:
-        why = "names another master under the same epoch"
-    return (
-        f"The EndpointSlice {service} {why}, and was not changed to {where}. If all sentinels have lost their state: "
-        f"kubectl delete endpointslice {service}"
-    )
+    async def run(self, request: Callable[[], str | None]) -> str | None:
+        with trio.move_on_after(ATTEMPT_S):
+            try:
+                return await trio.to_thread.run_sync(request, abandon_on_cancel=True, limiter=self._threads)
+            except ApiError as error:
+                self._not_before_s = max(self._not_before_s, trio.current_time() + error.retry_after_s)
+                raise
+        raise ApiError(f"The API server has not answered within {ATTEMPT_S:g} s")
 
 
 @define(eq=False)
@@ -164,13 +84,13 @@ class _Problems:
 
 async def lead_clients(sentinel: Running, settings: Kubernetes, log: Log) -> None:
     """Keep all Services of `settings` at their masters, until cancelled."""
-    threads = trio.CapacityLimiter(MAX_THREADS)
+    api = _Api(trio.CapacityLimiter(MAX_THREADS))
     problems = _Problems(sentinel.report_problem, {})
     async with trio.open_nursery() as nursery:
         for master, service in settings.services.items():
             if master not in sentinel.masters:  # it may be added later
                 log(Level.WARNING, f"The Service {service} leads nowhere: no master {master} is monitored")
-            leader = _Leader(sentinel, settings, log, master, service, problems, threads)
+            leader = _Leader(sentinel, settings, log, master, service, problems, api)
             nursery.start_soon(leader.run, name=f"Service {service}")
 
 
@@ -184,7 +104,10 @@ class _Leader:
     _master: str
     _service: str
     _problems: _Problems
-    _threads: trio.CapacityLimiter
+    _api: _Api
+    _outvoted: tuple[tuple[Address, int], float] | None = None
+    """The master and the epoch of a slice that contradicts this sentinel, and when it was first seen."""
+    _down_since_s: float | None = None
     _is_missed: bool = False
     """Whether the majority would check the slice often if this sentinel were isolated. It does not if it has forgotten
     this sentinel, which is possible after a restart or a long isolation."""
@@ -197,35 +120,60 @@ class _Leader:
         failed_since_s: float | None = None
         delay_s = FIRST_DELAY_S
         while True:
-            location = await self._wait_other(None)
+            await self._api.wait_allowed()
+            found = await self._wait_other(None)
             try:
-                await (self._challenge() if location is None else self._publish(location))
+                await self._apply(found)
             except ApiError as error:
                 now_s = trio.current_time()
                 failed_since_s = now_s if failed_since_s is None else failed_since_s
-                if not isinstance(error, Outvoted) or now_s - failed_since_s >= OUTVOTED_S:
-                    self._problems.note(self._service, str(error))
                 wait_s, delay_s = delay_s, min(2 * delay_s, MAX_DELAY_S)
+                if isinstance(error, Outvoted) and now_s - failed_since_s < OUTVOTED_S:
+                    wait_s = min(wait_s, self._watch_s)
+                else:
+                    self._problems.note(self._service, str(error))
             else:
                 self._problems.note(self._service, None)
                 failed_since_s, wait_s, delay_s = None, LOOK_S, FIRST_DELAY_S
-            if location is not None:
-                await self._rest(location, wait_s)
+            if found is not None:
+                await self._rest(found, wait_s)
             elif failed_since_s is not None:
                 await self._while_isolated(wait_s)
 
+    async def _apply(self, found: Location | Outage | None) -> None:
+        if found is None:
+            await self._challenge()
+        elif isinstance(found, Location):
+            await self._publish(found)
+        elif await self._api.run(partial(withdraw, self._settings, self._service, found)):
+            self._log(Level.WARNING, f"The Service {self._service} is closed: the master {found.address} is down")
+
     async def _publish(self, location: Location) -> None:
         self._is_missed = True
-        done = await self._request(partial(publish, self._settings, self._service, location, self._sentinel.id))
+        try:
+            done = await self._api.run(partial(publish, self._settings, self._service, location, self._sentinel.id))
+        except Outvoted as error:
+            if error.record is not None:
+                await self._catch_up(error.record)
+            raise
+        self._outvoted = None
         if done is not None:
-            self._log(Level.NOTICE, f"The Service {self._service} leads to {done}")
+            self._log(Level.NOTICE, f"The Service {self._service} points to {done}")
+
+    async def _catch_up(self, record: tuple[Address, int]) -> None:
+        """Sentinels that have lost their state continue from the epoch of the slice. The model decides when."""
+        now_s = trio.current_time()
+        if self._outvoted is None or self._outvoted[0] != record:
+            self._outvoted = record, now_s
+        if self._sentinel.locate(self._master) is not None:
+            await self._sentinel.catch_up(self._master, *record, round(1000 * (now_s - self._outvoted[1])))
 
     async def _challenge(self) -> None:
         """While this sentinel is isolated, close the Service unless the majority looks after it."""
         unanswered = None
         while (support := self._sentinel.support(self._master)) is not None and support.isolated:
             step = partial(challenge, self._settings, self._service, support.config_epoch, unanswered)
-            unanswered = await self._request(step)
+            unanswered = await self._api.run(step)
             self._problems.note(self._service, None)
             if unanswered == CLOSED:
                 why = f"{support.missing} of {support.voters} sentinels reach neither this one nor the API server"
@@ -233,11 +181,6 @@ class _Leader:
             look_s = self._watch_s if self._is_missed else max(self._watch_s, LOOK_S)
             self._is_missed = False
             await self._while_isolated(CHALLENGE_LOOKS * look_s)
-
-    async def _request(self, request: Callable[[], str | None]) -> str | None:
-        with trio.move_on_after(ATTEMPT_S):
-            return await trio.to_thread.run_sync(request, abandon_on_cancel=True, limiter=self._threads)
-        raise ApiError(f"The API server has not answered within {ATTEMPT_S:g} s")
 
     def _is_isolated(self) -> bool:
         support = self._sentinel.support(self._master)
@@ -249,28 +192,38 @@ class _Leader:
             while self._is_isolated():  # noqa: ASYNC110
                 await trio.sleep(DOUBTED_S[1])
 
-    async def _rest(self, location: Location, seconds: float) -> None:
+    async def _rest(self, known: Location | Outage, seconds: float) -> None:
         """Wait until the master is elsewhere, for at most `seconds`. The wait is short while a peer is missing, because
         that one may be isolated and challenge the slice."""
         with trio.move_on_after(seconds):
             while True:
                 with trio.move_on_after(self._watch_s):
-                    await self._wait_other(location)
+                    await self._wait_other(known)
                     return
                 if (support := self._sentinel.support(self._master)) is not None and support.missing:
                     return
 
-    async def _wait_other(self, known: Location | None) -> Location | None:
-        """Wait until the master is found; with `known`, until it is elsewhere, or has another epoch. Returns None as
+    def _lasting_outage(self) -> Outage | None:
+        outage, now_s = self._sentinel.outage(self._master), trio.current_time()
+        if outage is None:
+            self._down_since_s = None
+            return None
+        self._down_since_s = now_s if self._down_since_s is None else self._down_since_s
+        return outage if now_s - self._down_since_s >= GONE_S else None
+
+    async def _wait_other(self, known: Location | Outage | None) -> Location | Outage | None:
+        """Wait until the master is found or has been down for a while, and that differs from `known`. Returns None as
         soon as this sentinel is isolated."""
         first_s, last_s = DOUBTED_S
         pause_s = first_s
         while True:
-            found = self._sentinel.locate(self._master)
+            found, outage = self._sentinel.locate(self._master), self._lasting_outage()
             if found is None and self._is_isolated():
                 return None
-            if found is not None and (known is None or found.place != known.place):
+            if found is not None and not (isinstance(known, Location) and found.place == known.place):
                 return found
+            if found is None and outage not in (None, known):
+                return outage
             with trio.move_on_after(pause_s if found is None else math.inf) as waited:
                 await self._sentinel.wait_change()
             pause_s = min(2 * pause_s, last_s) if waited.cancelled_caught else first_s

@@ -5,16 +5,21 @@ configuration epoch is written together with the address, and a lower one never 
 
 An isolated sentinel cannot tell whether the majority reaches the API server. So it first leaves a challenge in the
 slice, which any sentinel of the majority removes. If the challenge stays, it marks the endpoint as not ready.
+
+A slice has one IP family. The one named after the Service decides all disputes; a dual-stack Service gets a second one
+for the other family.
 """
 
 from __future__ import annotations
 
 import enum
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from ipaddress import ip_address
 from typing import Any, Final
 
-from trio_sentinel.model.location import Location
+from trio_sentinel.adapters.pods import Pod
+from trio_sentinel.model.location import Location, Outage
+from trio_sentinel.model.values import Address
 
 EPOCH: Final = "trio-sentinel/config-epoch"
 MASTER: Final = "trio-sentinel/master"
@@ -30,7 +35,7 @@ class Verdict(enum.Enum):
 
     WRITE = "write"
     CONFIRM = "confirm"
-    """It is right, and an isolated sentinel has challenged it: write it again."""
+    """Clients are not affected, but it has a challenge or lacks its pod: write it again."""
     SETTLED = "settled"
     OLDER = "older"
     """It was written under a higher epoch than ours."""
@@ -38,11 +43,23 @@ class Verdict(enum.Enum):
     """It names another master under the same epoch."""
 
 
-def slice_of(service: Document, location: Location, *, by: str, known: Document | None = None) -> dict[str, Any]:
-    """The slice that leads `service` to `location`, instead of `known`."""
+def second_name(service: str) -> str:
+    """The name of the slice for the other IP family of a dual-stack Service."""
+    return f"{service}-dual-stack"
+
+
+def family_of(ip: str) -> str:
+    """As ``ipFamilies`` and ``addressType`` spell it."""
+    return f"IPv{ip_address(ip).version}"
+
+
+def slice_of(
+    service: Document, name: str, location: Location, *, pod: Pod | None, by: str, known: Document | None
+) -> dict[str, Any]:
+    """The slice `name` that points `service` to `location`, as a replacement for `known`."""
     about = service["metadata"]
     metadata = {
-        "name": about["name"],
+        "name": name,
         "labels": {
             "kubernetes.io/service-name": about["name"],
             "endpointslice.kubernetes.io/managed-by": "trio-sentinel",
@@ -59,20 +76,25 @@ def slice_of(service: Document, location: Location, *, by: str, known: Document 
     if known is not None:
         metadata["resourceVersion"] = known["metadata"]["resourceVersion"]
     port = {"port": location.address.port, "protocol": "TCP"}
-    if name := (service["spec"].get("ports") or [{}])[0].get("name"):  # a headless one needs none
-        port["name"] = name
+    if port_name := (service["spec"].get("ports") or [{}])[0].get("name"):  # a headless one needs none
+        port["name"] = port_name
+    endpoint: dict[str, Any] = {"addresses": [location.ip], "conditions": {"ready": True}}
+    if pod is not None:
+        endpoint["targetRef"] = {"kind": "Pod", "namespace": pod.namespace, "name": pod.name, "uid": pod.uid}
+        endpoint["nodeName"] = pod.node
     return {
         "apiVersion": "discovery.k8s.io/v1",
         "kind": "EndpointSlice",
         "metadata": metadata,
-        "addressType": f"IPv{ip_address(location.ip).version}",
+        "addressType": family_of(location.ip),
         "ports": [port],
-        "endpoints": [{"addresses": [location.ip], "conditions": {"ready": True}}],
+        "endpoints": [endpoint],
     }
 
 
-def judge(known: Document, wanted: Document, *, agreed: bool) -> Verdict:
-    """Whether `wanted` may replace `known`. `agreed`: most sentinels name the master in `wanted`."""
+def judge(known: Document, wanted: Document, *, agreed: bool, families: Collection[str]) -> Verdict:
+    """Whether `wanted` may replace `known`. `agreed`: most sentinels name the master in `wanted`. `families`: those
+    that this slice may have."""
     old, new = _notes(known), _notes(wanted)
     old_epoch, new_epoch = int(old.get(EPOCH, -1)), int(new[EPOCH])
     if new_epoch != old_epoch:
@@ -82,7 +104,31 @@ def judge(known: Document, wanted: Document, *, agreed: bool) -> Verdict:
     moved = old.get(RUN_ID) != new[RUN_ID] and _places(known) != _places(wanted)  # one process may have two addresses
     if moved or _terms(known) != _terms(wanted) or not _is_ready(known):
         return Verdict.WRITE
-    return Verdict.CONFIRM if CHALLENGE in old else Verdict.SETTLED
+    if known["addressType"] not in families:
+        return Verdict.WRITE
+    lacks_pod = _has_pod(wanted) and not _has_pod(known)
+    return Verdict.CONFIRM if CHALLENGE in old or lacks_pod else Verdict.SETTLED
+
+
+def record_of(known: Document) -> tuple[Address, int] | None:
+    """The master that the slice names, and its epoch."""
+    notes = _notes(known)
+    address = Address.read(notes.get(MASTER, ""))
+    return None if address is None else (address, int(notes.get(EPOCH, -1)))
+
+
+def is_stale(known: Document, outage: Outage) -> bool:
+    """Whether the slice sends clients to the master that is down, or to an earlier one."""
+    notes = _notes(known)
+    is_newer = int(notes.get(EPOCH, -1)) > outage.config_epoch and notes.get(MASTER) != str(outage.address)
+    return _is_ready(known) and not is_newer
+
+
+def is_superseded(known: Document, location: Location) -> bool:
+    """Whether the slice sends clients to an earlier master or process than `location`."""
+    notes = _notes(known)
+    is_newer = int(notes.get(EPOCH, -1)) > location.config_epoch
+    return _is_ready(known) and not is_newer and notes.get(RUN_ID) != location.run_id
 
 
 def challenge_of(known: Document) -> str | None:
@@ -107,6 +153,10 @@ def closed(known: Document) -> dict[str, Any]:
 
 def _is_ready(document: Document) -> bool:
     return any((one.get("conditions") or {}).get("ready", True) for one in document.get("endpoints") or ())
+
+
+def _has_pod(document: Document) -> bool:
+    return any("targetRef" in endpoint for endpoint in document.get("endpoints") or ())
 
 
 def _notes(document: Document) -> Mapping[str, str]:

@@ -238,6 +238,7 @@ PERCEIVE: dict[type[i.Input], Callable[[Situation, Any], tuple[str, ...] | None]
     i.SwitchoverAsked: _of_asked,
     i.CrashPointsSetAsked: _no_masters,
     i.FlushAsked: _no_masters,
+    i.CatchUpAsked: _no_masters,
     i.StandingOrderAsked: _no_masters,
     i.StandingOrderEndAsked: _no_masters,
 }

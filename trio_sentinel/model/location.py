@@ -5,7 +5,7 @@ from __future__ import annotations
 from msgspec import Struct
 
 from trio_sentinel.model.data import restarts
-from trio_sentinel.model.decide import liveness
+from trio_sentinel.model.decide import agreement, liveness
 from trio_sentinel.model.diagnosis.explain import situation_at
 from trio_sentinel.model.diagnosis.members import master_named_by
 from trio_sentinel.model.diagnosis.reasons import Code
@@ -67,6 +67,21 @@ def locate(state: SentinelState, observations: Observations, master: Master, now
         config_epoch=master.config_epoch,
         agreed=_is_agreed(s, master),
     )
+
+
+class Outage(Struct, frozen=True, kw_only=True):
+    """A master that a majority of the sentinels marks as down, and that has no successor yet."""
+
+    address: Address
+    config_epoch: Epoch
+
+
+def outage_of(s: Situation, master: Master) -> Outage | None:
+    """The quorum alone is not enough: a minority must not take a Service down that the majority can use."""
+    if not master.o_down or master.current_address != master.address:
+        return None
+    is_agreed = agreement.agreed(s, master) > master.voters // 2
+    return Outage(address=master.address, config_epoch=master.config_epoch) if is_agreed else None
 
 
 def _may_be_replaced(s: Situation, master: Master, observed: ServerObservation) -> bool:

@@ -14,7 +14,17 @@ connections inherit this."""
 
 
 def listen(host: str, port: int) -> socket.socket:
-    """A listening socket at the first address of `host` that works. Raises OSError."""
+    """A listening socket at the first address of `host` that works. ``::`` stands for all addresses of both IP
+    families, or of IPv4 where the kernel has no IPv6. Raises OSError."""
+    try:
+        return _listen(host, port)
+    except OSError as error:
+        if host != "::" or error.errno not in (errno.EAFNOSUPPORT, errno.EADDRNOTAVAIL):
+            raise
+        return _listen("0.0.0.0", port)
+
+
+def _listen(host: str, port: int) -> socket.socket:
     family = socket.AF_INET6 if ":" in host else socket.AF_UNSPEC
     found = socket.getaddrinfo(host, port, family, socket.SOCK_STREAM, 0, socket.AI_PASSIVE)
     for number, (kind, _, protocol, _, address) in enumerate(found, 1):
@@ -23,6 +33,8 @@ def listen(host: str, port: int) -> socket.socket:
             sock.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
             sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
             sock.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, UNREAD)
+            if host == "::":
+                sock.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY, 0)
             sock.bind(cast("Any", address))
             sock.listen(BACKLOG)
         except OSError:

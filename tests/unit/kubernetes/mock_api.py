@@ -30,6 +30,7 @@ class MockApi:
     hangs: threading.Event | None = None
     """While it is there and not set, nobody gets an answer."""
     refuses: int = 0
+    retry_after: str | None = None
     asked: list[tuple[str, str]] = Factory(list)
     before_write: Any = None
     """Called once before the next write, as if somebody else were faster."""
@@ -115,6 +116,8 @@ def mock_api(place: Path, **settings: Any) -> Iterator[MockApi]:
             content = json.dumps(document).encode()
             self.send_response(status)
             self.send_header("content-length", str(len(content)))
+            if api.retry_after is not None:
+                self.send_header("retry-after", api.retry_after)
             self.end_headers()
             self.wfile.write(content)
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import ssl
 import threading
 from collections.abc import Callable, Iterator
 from pathlib import Path
@@ -16,8 +17,9 @@ from msgspec.structs import replace
 from tests.unit.kubernetes.mock_api import MockApi, mock_api
 from trio_sentinel.adapters.kubernetes_api import ApiError
 from trio_sentinel.kubernetes import publishing
-from trio_sentinel.kubernetes.publishing import CLOSED, Outvoted, challenge, lead_clients, publish
-from trio_sentinel.model.location import Location
+from trio_sentinel.kubernetes.publishing import lead_clients
+from trio_sentinel.kubernetes.requests import CLOSED, Outvoted, challenge, publish, withdraw
+from trio_sentinel.model.location import Location, Outage
 from trio_sentinel.model.majority import Support
 from trio_sentinel.model.values import Address, HostProblemKind
 
@@ -143,7 +145,7 @@ def test_what_is_wrong_is_named(api: MockApi, tmp_path: Path, monkeypatch: pytes
 def test_a_slice_that_somebody_has_spoilt_ends_no_sentinel(api: MockApi, annotations: object) -> None:
     lead(api, FIRST)
     api.objects["endpointslices", SERVICE]["metadata"]["annotations"] = annotations
-    with pytest.raises(ApiError, match="has not the usual form"):
+    with pytest.raises(ApiError, match="is malformed"):
         lead(api, FIRST)
 
 
@@ -160,6 +162,85 @@ def test_an_unknown_certificate_is_refused(api: MockApi, tmp_path: Path) -> None
     assert api.asked == []
 
 
+def test_strict_certificate_checks_of_newer_pythons_are_off(api: MockApi, monkeypatch: pytest.MonkeyPatch) -> None:
+    context = ssl.create_default_context(cafile=f"{api.settings.account_dir}/ca.crt")
+    context.verify_flags |= ssl.VERIFY_X509_STRICT
+    monkeypatch.setattr(ssl, "create_default_context", lambda cafile: context)
+    lead(api, FIRST)
+    assert not context.verify_flags & ssl.VERIFY_X509_STRICT
+
+
+@pytest.mark.parametrize(
+    ("status", "header", "seconds"),
+    [(429, "5", 5), (503, "7", 7), (429, None, 0), (429, "soon", 0), (429, "Fri, 01 Jan 2100 00:00:00 GMT", 120)],
+)
+def test_retry_after_is_read(api: MockApi, status: int, header: str | None, seconds: int) -> None:
+    api.refuses, api.retry_after = status, header
+    with pytest.raises(ApiError, match="overloaded") as raised:
+        lead(api, FIRST)
+    assert raised.value.retry_after_s == seconds
+
+
+# ---------------------------------------------------------------- IP families
+
+SECOND_SLICE = f"{SERVICE}-dual-stack"
+
+
+def add_pod(api: MockApi, name: str, *ips: str) -> None:
+    spec = {"hostname": name, "subdomain": "redis", "nodeName": "node-a"}
+    api.put("pods", name, spec=spec, status={"podIPs": [{"ip": ip} for ip in ips]})
+
+
+@pytest.fixture(autouse=True)
+def no_dns(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("trio_sentinel.kubernetes.requests.ask_system_for_all", lambda host: ())
+
+
+def test_the_endpoint_names_its_pod_unless_that_is_a_successor(api: MockApi) -> None:
+    add_pod(api, "redis-0", "10.1.0.99")
+    lead(api, FIRST)
+    assert "targetRef" not in api.objects["endpointslices", SERVICE]["endpoints"][0]
+    add_pod(api, "redis-0", FIRST.ip)
+    lead(api, FIRST)
+    (endpoint,) = api.objects["endpointslices", SERVICE]["endpoints"]
+    assert (endpoint["targetRef"]["name"], endpoint["nodeName"]) == ("redis-0", "node-a")
+
+
+def test_the_slice_has_the_family_of_the_service(api: MockApi) -> None:
+    lead(api, FIRST)
+    api.objects["services", SERVICE]["spec"]["ipFamilies"] = ["IPv6"]
+    with pytest.raises(ApiError, match=r"is IPv6, but the master .* has no such address"):
+        lead(api, FIRST)
+    add_pod(api, "redis-0", FIRST.ip, "fd00::10")
+    assert lead(api, FIRST) is not None
+    assert api.leads_to() == ["fd00::10"]
+
+
+def test_both_slices_of_a_dual_stack_service_follow_the_master(api: MockApi) -> None:
+    def both() -> list[str]:
+        return api.leads_to() + api.leads_to(SECOND_SLICE)
+
+    api.add_service(ipFamilies=["IPv6", "IPv4"])
+    add_pod(api, "redis-0", FIRST.ip, "fd00::10")
+    lead(api, FIRST)
+    assert lead(api, replace(FIRST, ip="fd00::10")) is None
+    assert both() == ["10.1.0.10", "fd00::10"]
+    challenge(api.settings, SERVICE, 3, challenge(api.settings, SERVICE, 3, None))
+    assert both() == []
+    lead(api, FIRST)
+    withdraw(api.settings, SERVICE, Outage(address=FIRST.address, config_epoch=3))
+    assert both() == []
+    lead(api, FIRST)
+    lead(api, replace(SECOND, config_epoch=4))  # it has no IPv6 address
+    assert both() == ["10.1.0.11"]
+
+
+def test_the_endpoint_of_a_newer_master_is_not_withdrawn(api: MockApi) -> None:
+    lead(api, replace(SECOND, config_epoch=4))
+    assert withdraw(api.settings, SERVICE, Outage(address=FIRST.address, config_epoch=3)) is None
+    assert withdraw(api.settings, SERVICE, Outage(address=SECOND.address, config_epoch=0)) == CLOSED
+
+
 # ---------------------------------------------------------------- the task
 
 
@@ -174,6 +255,14 @@ class FakeSentinel:
     changed: trio.Event = Factory(trio.Event)
     looked: int = 0
     backing: Support = ALL
+    down: Outage | None = None
+    records: list[tuple[Address, int, int]] = Factory(list)
+
+    def outage(self, name: str) -> Outage | None:
+        return self.down
+
+    async def catch_up(self, name: str, address: Address, epoch: int, known_ms: int) -> None:
+        self.records.append((address, epoch, known_ms))
 
     def support(self, name: str) -> Support:
         return self.backing
@@ -268,6 +357,41 @@ async def test_a_sentinel_that_is_the_last_to_hear_of_a_failover_has_no_problem(
     sentinel.move(replace(SECOND, config_epoch=4))
     await until(lambda: sentinel.problems)
     assert sentinel.problems == [None]
+
+
+async def test_the_model_is_told_how_long_the_slice_has_contradicted_it(api: MockApi, nursery: trio.Nursery) -> None:
+    lead(api, replace(SECOND, config_epoch=4))
+    sentinel = FakeSentinel(location=FIRST)
+    nursery.start_soon(lead_clients, sentinel, api.settings, lambda level, text: None)
+    await until(lambda: len(sentinel.records) > 1)
+    assert sentinel.records[0] == (SECOND.address, 4, 0)
+    assert sentinel.records[1][2] >= 250
+
+
+async def test_no_request_is_made_before_retry_after(api: MockApi, nursery: trio.Nursery) -> None:
+    api.refuses, api.retry_after = 429, "1"
+    sentinel, began_s = FakeSentinel(location=FIRST), trio.current_time()
+    nursery.start_soon(lead_clients, sentinel, api.settings, lambda level, text: None)
+    await until(lambda: sentinel.problems)
+    sentinel.move(SECOND)
+    await until(lambda: len(api.asked) > 1)
+    assert trio.current_time() - began_s >= 1
+
+
+async def test_the_endpoint_is_not_ready_while_the_master_stays_down(
+    api: MockApi, nursery: trio.Nursery, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(publishing, "GONE_S", 0.3)
+    sentinel = FakeSentinel(location=FIRST)
+    nursery.start_soon(lead_clients, sentinel, api.settings, lambda level, text: None)
+    await until(api.leads_to)
+    sentinel.down, began_s = Outage(address=FIRST.address, config_epoch=3), trio.current_time()
+    sentinel.move(None)
+    await until(lambda: not api.leads_to())
+    assert trio.current_time() - began_s >= 0.3
+    sentinel.down = None
+    sentinel.move(FIRST)
+    await until(api.leads_to)
 
 
 # ---------------------------------------------------------------- in a partition

@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
+import pytest
+
 from tests.unit.model.given import MASTER, ME, NAME, P1, P2, R1, R2, Given, given, master_info, replica_info
 from trio_sentinel.model import inputs as i
-from trio_sentinel.model.location import Location, locate
+from trio_sentinel.model.diagnosis.explain import situation_at
+from trio_sentinel.model.location import Location, locate, outage_of
 from trio_sentinel.model.values import Address, Channel, ServerLink
 
 FIRST, SECOND, THIRD = "1" * 40, "2" * 40, "3" * 40
@@ -103,3 +106,44 @@ def test_a_sentinel_in_a_minority_locates_no_master() -> None:
     kit = identified()
     kit.hello(P1, master=R1)
     assert located(kit) is None
+
+
+def test_an_outage_needs_a_majority_and_not_only_the_quorum() -> None:
+    kit = given(quorum=1, replicas=0)
+    kit.master_down()
+    assert kit.master.o_down
+    assert outage_of(situation_at(kit.engine.state, kit.engine.observations, kit.now_ms), kit.master) is None
+    kit.agree(P1)
+    kit.wait(1100)
+    assert outage_of(situation_at(kit.engine.state, kit.engine.observations, kit.now_ms), kit.master) is not None
+
+
+def caught_up(kit: Given, address: Address, epoch: int = 5, known_ms: int = 4000) -> int:
+    kit.ask(lambda request: i.CatchUpAsked(request=request, name=NAME, address=address, epoch=epoch, known_ms=known_ms))
+    assert kit.master.address == MASTER
+    return kit.master.config_epoch
+
+
+@pytest.mark.parametrize(("address", "epoch"), [(MASTER, 5), (R1, 6), (Address("10.9.9.9", 6379), 0)])
+def test_sentinels_without_their_state_continue_from_an_external_record(address: Address, epoch: int) -> None:
+    kit = identified()
+    assert caught_up(kit, address, known_ms=3999) == 0  # the hello may be older than that failover
+    assert caught_up(kit, address, epoch=2**62) == 0
+    assert caught_up(kit, address) == epoch
+
+
+def test_a_record_is_not_outranked_while_it_may_be_right() -> None:
+    assert caught_up(given(peers=0), R1) == 0  # alone, and below the quorum
+    kit = identified()
+    kit.info(R1, master_info(run_id=SECOND))
+    assert caught_up(kit, R1) == 0
+    kit = given(epoch=5)
+    kit.hello(P1)
+    assert caught_up(kit, R1) == 0  # the silent peer may have won that election
+    kit.hello(P2)
+    kit.vote_asked(P2, 6)
+    assert caught_up(kit, R1) == 0  # or may be winning the next one
+    kit.wait(60_000)
+    kit.hello(P1)
+    kit.hello(P2)
+    assert caught_up(kit, R1) == 7

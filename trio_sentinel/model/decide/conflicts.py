@@ -9,7 +9,8 @@ they are stock sentinels or do not know this one, those who go by the worse one 
 Only where a majority is heard: elsewhere that epoch could be higher than one in which the others elect a leader. After
 a cut not all are heard at once, and few must not decide for many. So all are given the time to speak.
 
-Two more conflicts end by an epoch that nobody was elected for: see `adopt_majority_master` and `end_stuck_failover`.
+Three more conflicts end with an epoch that nobody was elected for: see `adopt_majority_master`, `end_stuck_failover`
+and `catch_up`.
 """
 
 from __future__ import annotations
@@ -18,6 +19,8 @@ from collections.abc import Callable, Iterator
 from typing import Final
 
 from trio_sentinel.model.events import ConfigEpochAdopted, EpochRaised, Event, MasterSwitched
+from trio_sentinel.model.identity.trust import HIGH_EPOCH
+from trio_sentinel.model.inputs import CatchUpAsked
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master, Replica
 from trio_sentinel.model.values import MAX_EPOCH, Address, Hello, Millis, Role, RunId, Subject
@@ -113,6 +116,50 @@ def end_stuck_failover(s: Situation, master: Master, leader: RunId) -> Iterator[
             yield EpochRaised(epoch=epoch, subject=subject)
         freed = s.state.subject_of_peer(master, leader, master.peers[leader].address)
         yield ConfigEpochAdopted(subject=subject, epoch=epoch, freed=freed)
+
+
+def catch_up(s: Situation, record: CatchUpAsked) -> Iterator[Event]:
+    """Continue from the epoch of an external record, after the sentinels have lost their state. The master stays.
+
+    The record may also be news of a failover that has not reached this sentinel yet. So a majority and the quorum must
+    have confirmed my master well after the record was seen. A record of another server is outranked only if that
+    server is known not to be a working master, and no silent peer can have been elected for its epoch."""
+    master = s.state.masters.get(record.name)
+    if master is None or not master.config_epoch < record.epoch < HIGH_EPOCH or not _is_calm(s, master):
+        return
+    since_ms = s.now_ms - record.known_ms + SPOKEN_PERIODS * s.state.timing.publish_period_ms
+    confirmed = 1 + sum(_has_confirmed(s, master, run_id, since_ms) for run_id in master.peers)
+    if confirmed < max(master.voters // 2 + 1, master.settings.quorum):
+        return
+    epoch = record.epoch
+    if not s.state.same_address(record.address, master.address):
+        may_be_elected = confirmed < master.voters and epoch <= s.state.current_epoch
+        if may_be_elected or _works(s, master, record.address) is not False:
+            return
+        epoch = max(epoch, s.state.current_epoch) + 1
+    subject = s.state.subject_of_master(master)
+    if epoch > s.state.current_epoch:
+        yield EpochRaised(epoch=epoch, subject=subject)
+    yield ConfigEpochAdopted(subject=subject, epoch=epoch)
+
+
+def _is_calm(s: Situation, master: Master) -> bool:
+    """Whether a new epoch for my master would interfere with no election. In durable mode it would also clear a
+    restarted master that no election has compared with the replicas."""
+    if not (_may_take_an_epoch(s, master) and s.sane(master)):
+        return False
+    if s.confirmations(master) and s.server(master).restart is not None:
+        return False
+    may_be_running = master.leader_epoch > master.config_epoch and master.attempt_at_ms is not None
+    return not may_be_running or s.now_ms - (master.attempt_at_ms or 0) > 2 * s.election_ms(master)
+
+
+def _has_confirmed(s: Situation, master: Master, run_id: RunId, since_ms: Millis) -> bool:
+    opinion = s.opinion(master, run_id)
+    said = opinion.known_hello
+    if said is None or opinion.hello_at_ms < since_ms or not s.is_recent(opinion.hello_at_ms):
+        return False
+    return said.config_epoch == master.config_epoch and not contradicts(s, master, said)
 
 
 def still_led_at_ms(s: Situation, master: Master, peer: RunId) -> Millis:
