@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import io
+import re
 import shutil
 import sys
 import textwrap
@@ -34,6 +35,7 @@ class Screen:
 
     def say(self, text: str, style: str = "", marks: Mapping[str, str] | None = None) -> None:
         """Show one line as it is, so that a command in it can be copied. `marks`: styles of what fits a pattern."""
+        text = plain_lines(text)
         if self._console is None:
             print(text, flush=True)
             return
@@ -97,6 +99,26 @@ def printable(text: str) -> str:
     return "".join(char if char.isprintable() else _escaped(char) for char in text)
 
 
+def plain_lines(text: str) -> str:
+    """`printable` for text that has a layout: line breaks and tabs stay."""
+    return re.sub("[^\t\n]+", lambda found: printable(found[0]), text)
+
+
+def plain_json(text: str) -> str:
+    """The same JSON document, with an escape for each character that `printable` would escape."""
+    return re.sub("[^\t\n -~]+", _escaped_in_json, text)
+
+
+def _escaped_in_json(found: re.Match[str]) -> str:
+    if found[0].isprintable():
+        return found[0]
+    return "".join(char if char.isprintable() else _code_units(char) for char in found[0])
+
+
+def _code_units(char: str) -> str:
+    return "\\u" + char.encode("utf-16-be", "surrogatepass").hex(" ", 2).replace(" ", "\\u")
+
+
 def _escaped(char: str) -> str:
     code = ord(char)
     if 0xDC80 <= code <= 0xDCFF:  # a byte that is not UTF-8
@@ -135,7 +157,7 @@ def tabulated(header: Sequence[str], rows: Sequence[Sequence[str]]) -> Iterator[
 
 def print_error(text: str) -> None:
     """Write to standard error, wrapped between words if that is a terminal."""
-    lines = text.splitlines()
+    lines = plain_lines(text).splitlines()
     if sys.stderr.isatty():
         width = shutil.get_terminal_size().columns
         lines = [part for line in lines for part in wrapped(line, width, indent=0)]

@@ -28,14 +28,13 @@ from typing import Final
 from trio_sentinel.adapters.lookup import asking_until
 from trio_sentinel.adapters.system import STATE_DIR_HINT
 from trio_sentinel.errors import SentinelError, StartupError
+from trio_sentinel.files import read_small
 from trio_sentinel.wire.conf import Configuration, load_configuration
 from trio_sentinel.wire.conf.in_place import Step, Write, content_of, steps_to_write
 from trio_sentinel.wire.signs import is_utf_16, without_mark
 
 NEW_FILE_MODE: Final = 0o600
 """There may be passwords in it, and nobody knows the mode of a file that was deleted."""
-MAX_FILE_BYTES: Final = 32 << 20
-"""A larger file, such as a dump, was named by mistake. A thousand masters need less than 1 MiB."""
 ATTEMPTS: Final = 100
 """How many random names of a temporary file are tried before giving up."""
 MOUNTS: Final = Path("/proc/self/mountinfo")
@@ -389,24 +388,15 @@ def _sync(path: Path, flags: int) -> None:
 
 def read_file(path: str) -> bytes:
     """The content of a file, even after an interrupted save; raises `OSError`."""
-    return _content(_read_limited(path))
+    return _content(read_small(path))
 
 
 def read_text(path: str) -> bytes:
     """The same for a file that a person has written. Raises `OSError` also when it is UTF-16."""
-    found = _read_limited(path)  # once: it may be a pipe
+    found = read_small(path)  # once: it may be a pipe
     if is_utf_16(found):
         raise OSError(errno.EILSEQ, "It is UTF-16 text; save it as UTF-8")
     return _content(found)
-
-
-def _read_limited(path: str) -> bytes:
-    with open(path, "rb") as file:
-        size = os.fstat(file.fileno()).st_size  # 0 for a pipe or a device
-        if size <= MAX_FILE_BYTES and len(found := file.read(MAX_FILE_BYTES + 1)) <= MAX_FILE_BYTES:
-            return found
-    has = f"It has {size:,} bytes, more" if size > MAX_FILE_BYTES else "It has more"
-    raise OSError(errno.EFBIG, f"{has} than the limit of {MAX_FILE_BYTES >> 20} MiB for a configuration file")
 
 
 def _content(found: bytes) -> bytes:

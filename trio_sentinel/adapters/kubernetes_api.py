@@ -6,6 +6,7 @@ stopped.
 
 from __future__ import annotations
 
+import errno
 import http.client
 import json
 import os
@@ -19,6 +20,7 @@ from typing import Any, Final
 
 from attrs import define, field, frozen
 
+from trio_sentinel.files import read_small
 from trio_sentinel.wire.conf.extras import Kubernetes
 
 CORE: Final = "/api/v1"
@@ -109,8 +111,8 @@ def connected(settings: Kubernetes, *, answer_s: float = ANSWER_S) -> Iterator[S
     where = settings.api or _in_this_cluster()
     host, _, port = where.rpartition(":")
     try:
-        namespace = settings.namespace or Path(settings.account_dir, "namespace").read_text().strip()
-        token = Path(settings.account_dir, "token").read_text().strip()
+        namespace = settings.namespace or _line_of(Path(settings.account_dir, "namespace"))
+        token = _line_of(Path(settings.account_dir, "token"))
         trusted = ssl.create_default_context(cafile=str(Path(settings.account_dir, "ca.crt")))
     except OSError as error:
         name = error.filename or f"{settings.account_dir}/ca.crt"
@@ -121,6 +123,17 @@ def connected(settings: Kubernetes, *, answer_s: float = ANSWER_S) -> Iterator[S
         yield Session(namespace, connection, token)
     finally:
         connection.close()
+
+
+def _line_of(path: Path) -> str:
+    """Checked here, because `http.client` would quote a token that is not valid in a header."""
+    try:
+        line = read_small(path).decode("latin-1").strip()
+    except OSError as error:
+        raise OSError(error.errno, error.strerror, str(path)) from None
+    if not (line.isascii() and line.isprintable()):
+        raise OSError(errno.EILSEQ, "It is not one line of ASCII text", str(path))
+    return line
 
 
 def _in_this_cluster() -> str:

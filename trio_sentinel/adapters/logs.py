@@ -24,7 +24,7 @@ from typing import Final
 from msgspec import Struct
 
 from trio_sentinel.model.values import Level
-from trio_sentinel.terminal import printable
+from trio_sentinel.terminal import plain_json, printable
 from trio_sentinel.wire.requests import LOGLEVELS
 
 _MARKS: Final = {Level.DEBUG: ".", Level.VERBOSE: "-", Level.NOTICE: "*", Level.WARNING: "#"}
@@ -70,12 +70,6 @@ def stamp(kind: str, wall_s: float) -> str:
 
 def _escaped(found: re.Match[str]) -> str:
     return f"\\x{ord(found[0]):02x}" if found[0] < " " else printable(found[0])
-
-
-def _escaped_in_json(found: re.Match[str]) -> str:
-    import json  # loaded by `Log.__post_init__`
-
-    return found[0] if found[0].isprintable() else json.dumps(found[0])[1:-1]
 
 
 def _one_line(text: str) -> str:
@@ -155,7 +149,7 @@ class Log(Struct, eq=False):
 
             head = {"pid": pid, "role": "sentinel", "timestamp": at, "level": _WORDS[level], "message": text}
             line = json.dumps({**head, **fields}, separators=(",", ":"), ensure_ascii=False)
-            return _ESCAPABLE.sub(_escaped_in_json, _bytes(line).decode("utf-8", "replace")) + "\n"
+            return plain_json(_bytes(line).decode("utf-8", "replace")) + "\n"
         if self.options.layout == "logfmt":
             clean = _one_line(text.replace('"', "'").replace("\r", " ").replace("\n", " "))
             return f'pid={pid} role=sentinel timestamp="{at}" level={_WORDS[level]} message="{clean}"\n'

@@ -24,6 +24,7 @@ from typing import Final
 import msgspec
 from attrs import define, frozen
 
+from trio_sentinel.files import read_small
 from trio_sentinel.model.settings import Salvage
 from trio_sentinel.reports.salvage import FILE_NAMES, SalvageRecord
 from trio_sentinel.wire.replication_stream import transactions
@@ -49,7 +50,7 @@ class Salvaged:
     def read(cls, path: Path) -> Salvaged | None:
         """None if `path` is something else."""
         try:
-            return cls(path, msgspec.json.decode((path / RECORD).read_bytes(), type=SalvageRecord))
+            return cls(path, msgspec.json.decode(read_small(path / RECORD), type=SalvageRecord))
         except (FileNotFoundError, NotADirectoryError, msgspec.DecodeError):
             return None
 

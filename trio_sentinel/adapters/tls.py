@@ -16,6 +16,7 @@ from typing import Final
 from msgspec import Struct
 
 from trio_sentinel.errors import StartupError
+from trio_sentinel.files import check_small
 from trio_sentinel.wire.conf.directives import Directives
 
 FAILED: Final = "Failed to configure TLS. Check logs for more info."
@@ -92,6 +93,10 @@ def _out_of_date(directives: Directives) -> Iterator[str]:
 def fingerprint(directives: Directives) -> tuple[tuple[int, int, int] | None, ...]:
     """Changes whenever a file that `make_contexts` reads is written or replaced (files in a directory of authorities
     are found by OpenSSL when it needs them)."""
+    return tuple(map(_stamp, _files(directives)))
+
+
+def _files(directives: Directives) -> list[str]:
     names = (
         directives.tls_cert_file,
         directives.tls_key_file,
@@ -100,7 +105,7 @@ def fingerprint(directives: Directives) -> tuple[tuple[int, int, int] | None, ..
         directives.tls_ca_cert_file,
         directives.tls_dh_params_file,
     )
-    return tuple(_stamp(name) for name in names if name)
+    return [name for name in names if name]
 
 
 def _stamp(path: str) -> tuple[int, int, int] | None:
@@ -119,6 +124,11 @@ def _check(directives: Directives) -> None:
     verifies = directives.tls_auth_clients != "no" or directives.tls_cluster or directives.tls_replication
     if verifies and not (directives.tls_ca_cert_file or directives.tls_ca_cert_dir):
         raise StartupError(NO_AUTHORITY, FAILED)
+    for path in _files(directives):
+        try:
+            check_small(path)
+        except OSError as error:
+            raise StartupError(f"Failed to load {path}: {error.strerror}", FAILED) from None
 
 
 def _client_pair(directives: Directives) -> tuple[str, str, str]:

@@ -14,7 +14,7 @@ from collections.abc import Sequence
 from typing import Final
 
 from trio_sentinel.adapters.system import EXTRAS, NAME, VERSION, hide_passwords
-from trio_sentinel.cli.first_words import COMMANDS, hint_for, operator_names
+from trio_sentinel.cli.first_words import COMMANDS, hint_for, misplaced_password, operator_names, parser_of
 from trio_sentinel.daemon.process import INTERRUPTED, REFUSED, run_sentinel
 
 CLOSED_PIPE: Final = 141
@@ -144,6 +144,12 @@ def _run(words: list[str]) -> int:
     if first in ("-h", "--help"):
         print(usage(), end="")
         return 0
+    if first in COMMANDS or first in operator_names():
+        if (problem := misplaced_password(words[1:])) and (parser := parser_of(first)) is not None:
+            parser.error(problem)
+    elif "://" in first and (problem := misplaced_password([first])):
+        print(problem, file=sys.stderr)
+        return REFUSED
     if first in COMMANDS:
         module, name = COMMANDS[first]
         command = getattr(importlib.import_module(module), name)

@@ -18,7 +18,7 @@ from trio_sentinel.adapters.system import NAME, VERSION
 from trio_sentinel.daemon.command_line import load, load_extras, parse
 from trio_sentinel.daemon.process import REFUSED
 from trio_sentinel.errors import ConfigError, StartupError
-from trio_sentinel.terminal import wrapped
+from trio_sentinel.terminal import plain_lines, print_error, wrapped
 
 if TYPE_CHECKING:
     from trio_sentinel.wire.conf import Configuration, Directives
@@ -107,6 +107,7 @@ def check(words: Sequence[str]) -> int:
 
 def _show(text: str, stream: TextIO) -> None:
     """One line; on a terminal no word is cut at its edge."""
+    text = plain_lines(text)
     if stream.isatty():
         width = shutil.get_terminal_size().columns
         text = "\n".join(wrapped(text.strip(), width, indent=len(text) - len(text.lstrip())))
@@ -159,7 +160,7 @@ def read(words: Sequence[str], command: str) -> Checked | None:
         sys.stderr.write(full_report(error, VERSION))
         return None
     except StartupError as error:
-        print(error, file=sys.stderr)
+        print_error(str(error))
         return None
     taken, elsewhere, refusals = _try_listeners(configuration.directives)
     return Checked(

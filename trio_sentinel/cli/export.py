@@ -13,6 +13,7 @@ from trio_sentinel.daemon import command_line
 from trio_sentinel.daemon.command_line import CommandLine, parse
 from trio_sentinel.daemon.process import REFUSED
 from trio_sentinel.errors import ConfigError, StartupError
+from trio_sentinel.terminal import print_error
 
 USAGE: Final = f"Usage: {NAME} export FILE [--state-dir DIR] [--DIRECTIVE VALUE ...]"
 HELP: Final = f"""\
@@ -58,7 +59,7 @@ def export(words: Sequence[str]) -> int:
         sys.stderr.write(full_report(error, VERSION))
         return REFUSED
     except StartupError as error:
-        print(error, file=sys.stderr)
+        print_error(str(error))
         return REFUSED
     if b"\nsentinel myid " not in b"\n" + content:
         print(f"note: {command.path} has no id yet: no sentinel has kept its state there. {NO_STATE}", file=sys.stderr)

@@ -4,6 +4,9 @@ from __future__ import annotations
 
 import importlib
 import os
+import re
+from collections.abc import Sequence
+from itertools import pairwise, takewhile
 from typing import TYPE_CHECKING, Final
 
 from trio_sentinel.adapters.system import NAME
@@ -66,6 +69,15 @@ def hint_for(first: str, *, alone: bool = True) -> str | None:
         return None
     question = f"Did you mean '{NAME} {meant[0]}'?" if meant else f"The commands are: {', '.join(all_commands())}."
     return f"There is no command '{first}', and no file of that name. {question}\nTry: {NAME} --help"
+
+
+def misplaced_password(words: Sequence[str]) -> str | None:
+    """What to tell somebody who passes a password as to ``redis-cli``. Any other error would quote it."""
+    for before, word in pairwise(["", *takewhile(lambda word: word != "--", words)]):
+        has_login = re.search(r"://.*(@|password=)|:.*@", word) and "--reason" not in (before, word.partition("=")[0])
+        if has_login or word.partition("=")[0] in ("-a", "--pass", "--password"):
+            return "Passwords and URLs are not accepted here. Use HOST:PORT, and --password-file FILE or REDISCLI_AUTH"
+    return None
 
 
 def _alike(word: str, known: tuple[str, ...]) -> list[str]:

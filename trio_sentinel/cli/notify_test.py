@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Final
 from trio_sentinel.cli.client import access
 from trio_sentinel.daemon.command_line import CommandLine, load_extras
 from trio_sentinel.errors import ConfigError, StartupError
+from trio_sentinel.terminal import print_error
 
 if TYPE_CHECKING:
     from trio_sentinel.notify.delivery import Receiver
@@ -38,7 +39,7 @@ def notify_test(words: Sequence[str]) -> int:
     try:
         settings = load_extras(command).notify
     except (ConfigError, StartupError) as error:
-        print(error, file=sys.stderr)
+        print_error(str(error))
         return 1
     import trio
 

@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Final
 from msgspec import Struct
 
 from trio_sentinel.errors import StartupError
+from trio_sentinel.files import read_stream
 from trio_sentinel.model.values import Level
 
 if TYPE_CHECKING:
@@ -82,7 +83,7 @@ def load(command: CommandLine, log: Log, *, check_only: bool = False) -> Configu
     stdin = None
     if command.stdin:
         log(Level.NOTICE, "Reading config from stdin")
-        stdin = sys.stdin.buffer.read()
+        stdin = _read_stdin()
     state = state_dir_of(command)
     if state is None or command.path is None:
         configuration = disk.load_file(command.path, options=command.options, stdin=stdin, open_log=not check_only)
@@ -99,12 +100,19 @@ def load(command: CommandLine, log: Log, *, check_only: bool = False) -> Configu
     return configuration
 
 
+def _read_stdin() -> bytes:
+    try:
+        return read_stream(sys.stdin.buffer)
+    except OSError as error:
+        raise StartupError(f"Fatal error, can't read config from stdin: {error.strerror}") from None
+
+
 def export(command: CommandLine) -> bytes:
     """The configuration with the state as one file, which the stock programs load, too. Raises as `load` does."""
     from trio_sentinel.adapters import state_dir
 
     assert command.path is not None
-    stdin = sys.stdin.buffer.read() if command.stdin else None
+    stdin = _read_stdin() if command.stdin else None
     state = state_dir_of(command)
     if state is None:
         return state_dir.load_one_file(command.path, options=command.options, stdin=stdin, open_log=False)[1]

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import ssl
 from collections.abc import Iterable
 from typing import Final, TypeAlias
@@ -69,7 +70,7 @@ class Settings:
 def addresses(given: Iterable[Where]) -> tuple[Address, ...]:
     """The sentinels that a program names, each once. Raises ValueError."""
     if isinstance(given, str):
-        raise ValueError(f"the sentinels must be a list: [{given!r}]")
+        raise ValueError(f"the sentinels must be a list: [{quoted(given)}]")
     found = tuple(dict.fromkeys(map(_address, given)))
     if not found:
         raise ValueError("name at least one sentinel")
@@ -80,6 +81,11 @@ def _address(given: Where) -> Address:
     if not isinstance(given, str):
         return Address(*given)
     address = Address.read(given, SENTINEL_PORT)
-    if address is None or address.port == 0:
-        raise ValueError(f"{given!r}: write a sentinel as 'HOST:PORT'")
+    if address is None or address.port == 0 or "@" in given:
+        raise ValueError(f"{quoted(given)}: write a sentinel as 'HOST:PORT'")
     return address
+
+
+def quoted(text: str) -> str:
+    """An argument for an error message. A misplaced URL or login may have a password, and is not shown."""
+    return "'...'" if re.search("://|:.*@|password=", text) else repr(text)

@@ -7,7 +7,7 @@ from collections.abc import Iterable
 from typing import TYPE_CHECKING, Final
 
 from trio_sentinel.follow import url
-from trio_sentinel.follow.settings import Login, Settings, Where, addresses
+from trio_sentinel.follow.settings import Login, Settings, Where, addresses, quoted
 from trio_sentinel.follow.threads import BlockingMaster
 
 if TYPE_CHECKING:
@@ -85,7 +85,9 @@ def settings_of(
     if min(times) <= 0:
         raise ValueError("timeout, ask_every and answer_timeout must be more than 0 seconds")
     if sentinels is None:
-        raise ValueError(f"name the sentinels: follow_master({name!r}, ['HOST:PORT', ...]), or give a URL: {url.SHAPE}")
+        raise ValueError(
+            f"name the sentinels: follow_master({quoted(name)}, ['HOST:PORT', ...]), or give a URL: {url.SHAPE}"
+        )
     return Settings(
         name=name,
         sentinels=addresses(sentinels),

@@ -6,6 +6,7 @@ these services take neither time nor memory from the sentinel.
 
 from __future__ import annotations
 
+import re
 import sys
 from collections.abc import Iterator
 from datetime import UTC, datetime
@@ -74,8 +75,8 @@ def receivers_of(settings: Notify) -> Iterator[Receiver]:
     if settings.webhook is not None:
         yield Receiver(name="the webhook", webhook=settings.webhook, secret_file=settings.secret_file)
     for number, url in enumerate(settings.urls, 1):
-        service, is_url, _ = url.partition("://")
-        yield Receiver(name=f"url {number} ({service})" if is_url else f"url {number}", url=url)
+        service = re.match(r"([\w+]+)://", url)  # anything else before the slashes may be a password
+        yield Receiver(name=f"url {number} ({service[1]})" if service else f"url {number}", url=url)
 
 
 class Notifier:

@@ -16,10 +16,10 @@ import time
 import urllib.error
 import urllib.parse
 import urllib.request
-from pathlib import Path
 from typing import Any, NoReturn
 
 AGAIN, NEVER = 1, 2
+MAX_SECRET = 65536
 
 
 def fail(status: int, text: str) -> NoReturn:
@@ -49,10 +49,13 @@ def post(url: str, secret_file: str | None, message: dict[str, Any]) -> None:
     headers = {"Content-Type": "application/json", "webhook-id": message["id"], "webhook-timestamp": str(at_s)}
     if secret_file is not None:
         try:
-            secret = Path(secret_file).read_bytes().strip()
+            with open(secret_file, "rb") as file:
+                secret = file.read(MAX_SECRET + 1)
         except OSError as error:
             fail(AGAIN, f"secret_file cannot be read: {error.strerror}")
-        headers["webhook-signature"] = signature(secret, message["id"], at_s, body)
+        if len(secret) > MAX_SECRET:
+            fail(NEVER, f"secret_file has more than {MAX_SECRET:,} bytes")
+        headers["webhook-signature"] = signature(secret.strip(), message["id"], at_s, body)
     if not url.startswith(("http://", "https://")):
         fail(NEVER, "webhook must begin with http:// or https://")
     there = urllib.parse.urlsplit(url)

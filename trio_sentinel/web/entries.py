@@ -11,13 +11,13 @@ from collections import deque
 from collections.abc import AsyncIterator, Awaitable, Callable
 from typing import Final
 
-import msgspec
 import trio
 from attrs import define, field
 from trio_util import RepeatedEvent
 
 from trio_sentinel.reports.history import HistoryReport, JournalEntry
 from trio_sentinel.running import Running
+from trio_sentinel.wire.documents import as_json
 
 RECENT: Final = 1000
 PAGE: Final = 100
@@ -43,7 +43,7 @@ async def follow(sentinel: Running, deliver: Callable[[tuple[JournalEntry, ...]]
 
 def encoded(entry: JournalEntry) -> bytes:
     """One server-sent event. JSON has no line breaks, so nothing in it can begin another field."""
-    return b"id: %d\ndata: %b\n\n" % (entry.id, msgspec.json.encode(entry))
+    return b"id: %d\ndata: %b\n\n" % (entry.id, as_json(entry))
 
 
 @define(eq=False)

@@ -12,11 +12,13 @@ from urllib.parse import urlsplit
 import pytest
 
 from tests.lab.harness.lab import LIMIT_SECONDS, LOOPBACK, DataServer, Kind, Lab, Monitor, Sentinel
+from trio_sentinel.terminal import printable
 
 playwright = pytest.importorskip(
     "playwright.sync_api", reason="left out: Playwright is not installed (pip install '.[dev]')"
 )
 pytestmark = [pytest.mark.real, pytest.mark.ours_only]
+ODD_TEXT = "<i>Zürich</i>\x1b\x9b\u2028\u202e\U000e0041"
 
 
 class Browser:
@@ -76,6 +78,17 @@ def test_the_dashboard_shows_a_failover_and_says_when_its_sentinel_is_gone(lab: 
     browser.expect(f"{LOOPBACK}:{master.port}", ".master .box")
     browser.page.get_by_role("button", name="Explain").click()
     browser.expect("would be chosen", "#explanation")
+
+    shown = browser.page.evaluate(
+        """async (text) => {
+            const [{ html }, { render }] = await Promise.all([import("./text.js"), import("./vendor/preact-htm.js")]);
+            const place = document.createElement("div");
+            render(html`<p title=${text}><b>${[text]}</b></p>`, place);
+            return [place.textContent, place.firstChild.title];
+        }""",
+        ODD_TEXT,
+    )
+    assert shown == [printable(ODD_TEXT)] * 2
 
     master.kill()
     shown = browser.wait_other(f"{LOOPBACK}:{master.port}", ".master .box .address")

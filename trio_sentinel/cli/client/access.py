@@ -12,7 +12,8 @@ from typing import TYPE_CHECKING, Final, NoReturn, TypeAlias
 
 from trio_sentinel.adapters.system import NAME
 from trio_sentinel.client.access import PASSWORD_VARIABLES, TIMEOUT_S, Access, Unusable, Where, parse_where
-from trio_sentinel.terminal import print_error
+from trio_sentinel.files import read_small
+from trio_sentinel.terminal import plain_lines, print_error
 
 if TYPE_CHECKING:
     import ssl  # slow to import
@@ -53,7 +54,7 @@ class Parser(argparse.ArgumentParser):
         return given
 
     def error(self, message: str) -> NoReturn:
-        self.exit(self.refused, f"{message}\nTry: {self.prog} --help\n")
+        self.exit(self.refused, f"{plain_lines(message)}\nTry: {self.prog} --help\n")
 
 
 def make_parser(command: str, about: str, *, epilog: str = "") -> Parser:
@@ -110,8 +111,7 @@ def access_of(given: argparse.Namespace, environ: Mapping[str, str] = os.environ
 
 def _password(path: str) -> str:
     try:
-        with open(path, "rb") as file:
-            line = file.readline(MAX_PASSWORD).rstrip(b"\r\n")
+        line = read_small(path).partition(b"\n")[0][:MAX_PASSWORD].rstrip(b"\r")
     except OSError as error:
         raise Unusable(f"The password file {path} cannot be read: {error.strerror}") from None
     if not line:

@@ -16,7 +16,7 @@ from trio_sentinel.cli.screens.page import open_console, safe, show
 from trio_sentinel.client.access import Where
 from trio_sentinel.client.connection import NoAnswer
 from trio_sentinel.model.diagnosis.reasons import Code, because
-from trio_sentinel.terminal import print_error
+from trio_sentinel.terminal import plain_json, print_error
 from trio_sentinel.wire.documents import as_json
 
 if TYPE_CHECKING:
@@ -70,7 +70,7 @@ def tell(given: argparse.Namespace, document: Any, page: Callable[[], Renderable
 def print_json(document: Any) -> None:
     """One line for each document."""
     sys.stdout.flush()
-    sys.stdout.buffer.write(as_json(document) + b"\n")
+    sys.stdout.buffer.write(plain_json(as_json(document).decode()).encode() + b"\n")
     sys.stdout.buffer.flush()
 
 

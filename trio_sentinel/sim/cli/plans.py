@@ -13,6 +13,7 @@ from pathlib import Path
 from attrs import evolve
 
 from trio_sentinel.errors import StartupError
+from trio_sentinel.files import read_small
 from trio_sentinel.model.diagnosis.layout import warnings
 from trio_sentinel.model.settings import MasterSettings
 from trio_sentinel.model.snapshot import MasterSnapshot
@@ -174,13 +175,13 @@ def _configured(path: str) -> tuple[MasterSnapshot, ...]:
     from trio_sentinel.wire.conf import load_configuration
 
     try:
-        text = Path(path).read_bytes()
+        text = read_small(path)
     except OSError as error:
         raise StartupError(f"cannot read {path}: {error.strerror}") from error
     loaded = load_configuration(
         text,
         path=path,
-        read_file=lambda included: Path(included).read_bytes(),
+        read_file=read_small,
         glob_files=lambda pattern: sorted(glob.glob(pattern)),  # noqa: PTH207 - may be absolute
         is_executable=lambda script: True,
         resolve=lambda host: host if is_ip(host) else None,
@@ -193,7 +194,7 @@ def _extras_beside(path: str) -> Extras:
     """What the file of our own settings beside a configuration says. Raises ConfigError or StartupError."""
     beside = Path(path).with_name(OWN_SETTINGS)
     try:
-        return load_extras(beside.read_bytes(), path=str(beside))
+        return load_extras(read_small(beside), path=str(beside))
     except FileNotFoundError:
         return Extras()
     except OSError as error:

@@ -5,7 +5,8 @@
 // The address of the page has the selected master: `#/mymaster`.
 
 import { ThemeSwitch } from "./theme.js";
-import { html, render, useEffect, useMemo, useRef, useState } from "./vendor/preact-htm.js";
+import { html } from "./text.js";
+import { render, useEffect, useMemo, useRef, useState } from "./vendor/preact-htm.js";
 import { Details } from "./details.js";
 import { Feed } from "./feed.js";
 import { Masters } from "./masters.js";

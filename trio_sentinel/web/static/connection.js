@@ -1,6 +1,7 @@
 // Whether what the page shows is fresh, and what to do if it is not.
 
-import { html, useEffect, useState } from "./vendor/preact-htm.js";
+import { html } from "./text.js";
+import { useEffect, useState } from "./vendor/preact-htm.js";
 import { Icon } from "./icons.js";
 import { clock, duration } from "./words.js";
 

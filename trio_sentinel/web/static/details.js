@@ -1,6 +1,7 @@
 // One master: in what condition it is, what a failover would do now and why, and what happened lately.
 
-import { html, useState } from "./vendor/preact-htm.js";
+import { html } from "./text.js";
+import { useState } from "./vendor/preact-htm.js";
 import { Explanation } from "./explanation.js";
 import { Failovers } from "./failovers.js";
 import { Icon } from "./icons.js";

@@ -1,7 +1,7 @@
 // Everything that the sentinel says about why it acts or does not: who would be promoted, who can vote, and why the
 // last failover went as it did. All of it is in the report on the master; nothing is concluded here.
 
-import { html } from "./vendor/preact-htm.js";
+import { html } from "./text.js";
 import { Reasons } from "./reasons.js";
 import { clock } from "./words.js";
 

@@ -1,6 +1,6 @@
 // The last failovers of one master, newest first: what happened, and how long each phase took.
 
-import { html } from "./vendor/preact-htm.js";
+import { html } from "./text.js";
 import { clock, duration } from "./words.js";
 
 const SHOWN = 5;

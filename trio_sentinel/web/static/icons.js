@@ -1,6 +1,6 @@
 // A shape for each state, so that nobody has to tell colours apart. The word stands beside it.
 
-import { html } from "./vendor/preact-htm.js";
+import { html } from "./text.js";
 
 const PATHS = {
   check: "M3.5 8.5 6.5 11.5 12.5 5",

@@ -1,6 +1,6 @@
 // What servers of one master lost when they were resynchronised, newest first.
 
-import { html } from "./vendor/preact-htm.js";
+import { html } from "./text.js";
 import { Icon } from "./icons.js";
 import { clock } from "./words.js";
 

@@ -1,6 +1,7 @@
 // The list of masters, problems first, with a search. Only the first ones are drawn, so that thousands are no burden.
 
-import { html, useEffect, useMemo, useRef, useState } from "./vendor/preact-htm.js";
+import { html } from "./text.js";
+import { useEffect, useMemo, useRef, useState } from "./vendor/preact-htm.js";
 import { Icon } from "./icons.js";
 import { CONDITIONS, counted } from "./words.js";
 

@@ -3,7 +3,8 @@
 // The boxes are ordinary text: they can be copied, searched and read aloud. The lines between them are drawn in SVG,
 // from where the browser has put the boxes: side by side, or one below the other on a narrow screen.
 
-import { html, useLayoutEffect, useRef, useState } from "./vendor/preact-htm.js";
+import { html } from "./text.js";
+import { useLayoutEffect, useRef, useState } from "./vendor/preact-htm.js";
 import { Icon } from "./icons.js";
 import { bytes, RUNNING_PHASES } from "./words.js";
 

@@ -1,7 +1,7 @@
 // Reasons as the sentinel gives them: what is so, and what to do about it. Where somebody looks closely, also the code,
 // by which programs and documents name the reason.
 
-import { html } from "./vendor/preact-htm.js";
+import { html } from "./text.js";
 
 export function Reasons({ reasons, codes }) {
   if (reasons.length === 0) return null;

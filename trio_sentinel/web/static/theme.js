@@ -1,6 +1,7 @@
 // Light or dark: as the system says, until somebody chooses. The choice stays in this browser.
 
-import { html, useState } from "./vendor/preact-htm.js";
+import { html } from "./text.js";
+import { useState } from "./vendor/preact-htm.js";
 
 const KEY = "trio-sentinel-theme";
 const THEMES = { auto: "Auto", light: "Light", dark: "Dark" };

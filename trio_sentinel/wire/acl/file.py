@@ -57,12 +57,19 @@ def problem_of_line(words: Sequence[str], fresh: Selector) -> tuple[str, str] | 
     try:
         rules = merged([encode(word) for word in words[1:]])
     except Unmatched as open_one:
-        return shown_rule(blamed[open_one.place]), "Wrong format"
+        return _shown_word(blamed, open_one.place), "Wrong format"
     try:
         User(name=words[0]).changed(rules, fresh)
     except BadWord as bad:
-        return None if bad.reason == UNKNOWN else (shown_rule(blamed[bad.place]), bad.reason)
+        return None if bad.reason == UNKNOWN else (_shown_word(blamed, bad.place), bad.reason)
     return None
+
+
+def _shown_word(words: Sequence[str], place: int) -> str:
+    """After a password, a word that looks like no rule may be the rest of that password, which had a space."""
+    word = words[place]
+    follows_password = any(one.startswith((">", "<")) for one in words[2:place])
+    return MASK if follows_password and not word.startswith(tuple("+-~%&(><#!")) else shown_rule(word)
 
 
 def users_of(lines: Iterable[Sequence[str]], fresh: Selector, *, password: str) -> dict[str, User]:

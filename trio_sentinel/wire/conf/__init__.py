@@ -7,6 +7,7 @@ here uses the disk: the caller passes functions that do.
 from __future__ import annotations
 
 from trio_sentinel.errors import ConfigError
+from trio_sentinel.terminal import plain_lines
 from trio_sentinel.wire.conf.directives import Directives
 from trio_sentinel.wire.conf.load import Configuration, load_configuration
 from trio_sentinel.wire.conf.patch import Rewriter
@@ -32,5 +33,5 @@ def fatal_report(error: ConfigError, version: str) -> str:
 
 
 def full_report(error: ConfigError, version: str) -> str:
-    """The same, and a last line that says what to do, if that is known."""
-    return fatal_report(error, version) + (f"{error.hint}\n" if error.hint else "")
+    """The same, and a last line that says what to do, if that is known. The file may be binary, so this is escaped."""
+    return plain_lines(fatal_report(error, version) + (f"{error.hint}\n" if error.hint else ""))

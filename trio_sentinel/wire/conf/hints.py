@@ -39,6 +39,8 @@ def hint_for(problem: str, words: Sequence[str]) -> str:
     if problem == UNRESOLVED:
         return ALLOW_NAMES
     if problem == NO_SUCH_MASTER and len(words) > 2:
+        if words[1].lower() == "auth-pass":  # the password may be where the name belongs
+            return f"Write it as: sentinel auth-pass {FORMS['auth-pass']}, after the line 'sentinel monitor NAME'"
         return f"Is '{words[2]}' spelt as in its line 'sentinel monitor'? That line must come first"
     if problem == UNRECOGNIZED and len(words) > 1:
         return _about_statement(words[1].lower())

@@ -1,6 +1,7 @@
-"""Masks passwords in a line of sentinel.conf, for the report of a fatal error.
+"""Masks passwords in a line of sentinel.conf, for errors and warnings.
 
-redis-sentinel shows the whole line, and the report may be kept in a journal or a log.
+redis-sentinel shows the whole line, and the report may be kept in a journal or a log. A line that is reported usually
+has a typo, so this goes by what a line resembles and does not rely on its grammar.
 """
 
 from __future__ import annotations
@@ -10,35 +11,20 @@ from typing import Final
 
 from trio_sentinel.wire.requests import MASK
 
-_OPTIONAL_QUOTE: Final = r"[\"']?"
-_BEGINS: Final = (
-    r"\s*(?:"
-    + "|".join(
-        r"\s+".join(_OPTIONAL_QUOTE + word + _OPTIONAL_QUOTE for word in words.split())
-        for words in (
-            "requirepass",
-            "masterauth",
-            "primaryauth",
-            "tls-key-file-pass",
-            "tls-client-key-file-pass",
-            r"sentinel auth-pass \S+",
-            "sentinel sentinel-pass",
-        )
-    )
-    + r")\s+(?=\S)"
+MAX_SHOWN: Final = 2000
+"""A longer line is from a file that was named by mistake."""
+_NAME: Final = r"""["']?[\w-]*?(?:pas|psw|pwd|secret|auth(?![-_](?:user|clients)))[\w-]*["']?"""
+_BEFORE_SECRET: Final = re.compile(
+    rf"""\s*(?:["']?(?:export|config|set|require|master|se\w+l)["']?\s+){{0,3}}{_NAME}[\s=:]++(?=\S)"""
+    r"""|\s*(?:acl\s+)?["']?(?:set)?users?["']?\s.*?(?<!\S)["']?[><#!]"""
+    r"""|.*?://(?=.*@)|.*?(?<!~):(?=[^\s+-]\S*@)""",
+    re.IGNORECASE,
 )
-_USER: Final = rf"\s*{_OPTIONAL_QUOTE}user{_OPTIONAL_QUOTE}\s+\S+\s"
-_PASSWORD_RULE: Final = re.compile(r"(?<!\S)[\"']?[><#!]")
 
 
 def shown_line(line: str) -> str:
-    """`line` with a mask instead of everything from a password to the end of the line."""
-    words = line.casefold()
-    secret = None
-    if "pass" in words or "auth" in words:  # most files have no such line, and need not wait for the pattern
-        secret = re.match(_BEGINS, line, re.IGNORECASE)
-    if secret is None and "user" in words and (user := re.match(_USER, line, re.IGNORECASE)) is not None:
-        secret = _PASSWORD_RULE.search(line, user.end() - 1)
-    if secret is None:
-        return line
-    return line[: secret.end()] + MASK
+    """`line` with a mask instead of everything from a possible password to the end of the line."""
+    start = line[:MAX_SHOWN]
+    if secret := _BEFORE_SECRET.match(start):
+        return start[: secret.end()] + MASK
+    return line if start == line else f"{start}..."

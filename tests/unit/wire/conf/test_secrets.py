@@ -29,6 +29,17 @@ SECRET = "geheim"
         f'user default on ">{SECRET} and {SECRET}" +nonsense',
         f"user default on #{SECRET} <{SECRET}",
         f"user default on '>{SECRET}",
+        f"requirepas {SECRET}",
+        f"requirepass={SECRET}",
+        f"require pass {SECRET}",
+        f"password: {SECRET}",
+        f"auth-pass mymaster {SECRET}",
+        f"sentinel auth_pass mymaster {SECRET}",
+        f"sentinal auth-pass mymaster {SECRET}",
+        f"sentinel auth-pass {SECRET}",
+        f"sentinel auth-pass {SECRET} mymaster",
+        f"sentinel monitor m redis://:{SECRET}@10.0.0.1:6379 2",
+        f"sentinel monitor m app:{SECRET}@10.0.0.1 2",
     ],
 )
 def test_a_password_is_masked_in_the_report(line: str) -> None:
@@ -39,7 +50,7 @@ def test_a_password_is_masked_in_the_report(line: str) -> None:
         load(line.encode())
     assert caught.value.source is not None
     assert SECRET not in caught.value.source
-    assert SECRET not in repr(caught.value.args)
+    assert SECRET not in repr(caught.value.args) + caught.value.hint
 
 
 def test_a_blamed_password_is_masked() -> None:
@@ -48,6 +59,9 @@ def test_a_blamed_password_is_masked() -> None:
         load(f"user me on >{SECRET} on nonsense".encode())
     assert SECRET not in caught.value.problem
     assert "'>******'" in caught.value.problem
+    with pytest.raises(ConfigError) as caught:
+        load(f"user me >my on {SECRET} words".encode())
+    assert SECRET not in caught.value.problem
 
 
 @pytest.mark.parametrize(
