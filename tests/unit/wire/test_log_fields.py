@@ -91,7 +91,7 @@ def test_no_field_is_empty_or_a_password(event: e.Event) -> None:
 
 
 def test_the_page_names_every_field() -> None:
-    told = set(re.findall(r"^\| `(\w+)` \|", PAGE, re.MULTILINE))
+    told = {name for cell in re.findall(r"^\| (`.*?`) \|", PAGE, re.MULTILINE) for name in re.findall(r"\w+", cell)}
     loss: dict[str, Any] = {
         "bytes": 1,
         "commands": 1,
