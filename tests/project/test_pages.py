@@ -13,7 +13,7 @@ ROOT = Path(__file__).resolve().parents[2]
 PACKAGE = ROOT / "trio_sentinel"
 PAGES = sorted([*ROOT.glob("*.md"), *ROOT.glob("docs/**/*.md"), *ROOT.glob("tests/*.md")])
 CODE = re.compile(r"`((?:[\w.]+/)*\w+\.py)(?:: (\w+))?`")
-LINK = re.compile(r"\]\((?!https?:|#)([^)#\s]+)(?:#([^)\s]*))?(?: \"[^\"]*\")?\)")
+LINK = re.compile(r"\]\((?!https?:)([^)#\s]*)(?:#([^)\s]*))?(?: \"[^\"]*\")?\)")
 
 
 @cache
@@ -56,10 +56,33 @@ def test_a_page_names_code_that_exists(page: Path) -> None:
 def test_a_page_links_to_what_exists(page: Path) -> None:
     broken = []
     for target, anchor in LINK.findall(page.read_text()):
-        path = (page.parent / target).resolve()
+        path = (page.parent / target).resolve() if target else page
         if not path.exists() or (anchor and path.suffix == ".md" and anchor not in anchors(path)):
             broken.append(f"{target}#{anchor}" if anchor else target)
     assert broken == []
+
+
+def test_the_index_lists_every_page() -> None:
+    listed = {target for target, _ in LINK.findall((ROOT / "docs/README.md").read_text())}
+    assert {page.name for page in ROOT.glob("docs/*.md")} - listed == {"README.md"}
+
+
+def test_the_readme_quotes_the_measured_figures() -> None:
+    """Each row of its comparison has the numbers of one row in performance.md, in the same order."""
+
+    def numbers(cells: list[str]) -> list[str]:
+        return re.findall(r"\d+(?:[.,]\d+)*", " ".join(cells))
+
+    def rows(text: str) -> list[list[str]]:
+        return [line.split("|")[2:-1] for line in text.splitlines() if line.startswith("| ")]
+
+    measured = [
+        numbers(pair) for row in rows((ROOT / "docs/performance.md").read_text()) for pair in (row[:2], row[1:3])
+    ]
+    comparison = (ROOT / "README.md").read_text().partition("## Compared with")[2].partition("\n## ")[0]
+    _, *quoted = rows(comparison)
+    assert quoted
+    assert [row for row in quoted if numbers(row) not in measured] == []
 
 
 def test_each_decision_has_a_number_of_its_own() -> None:

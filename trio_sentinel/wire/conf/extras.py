@@ -29,7 +29,7 @@ class Http(Struct, frozen=True, kw_only=True):
     """The table ``[http]``: the HTTP port for the dashboard, health checks and metrics (docs/http.md)."""
 
     listen: str
-    """The address to listen on, as ``host:port``."""
+    """The address to listen on, as ``host:port``. ``[::]:port`` serves both IPv4 and IPv6."""
     hosts: tuple[str, ...] = ()
     """Host names that clients without a password may use, besides ``localhost`` and IP addresses."""
     tls: bool = False
