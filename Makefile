@@ -16,8 +16,10 @@
 PYTHON ?= python3
 VENV ?= .venv
 JOBS ?= 2
-# Half of the time the tests wait for real servers, so more processes than cores keep the cores busy.
-TEST_JOBS ?= 4
+# Most of the time the tests wait for real servers, so more processes than cores keep the cores busy.
+TEST_JOBS ?= 6
+# The tests start a thousand Python processes. Without cached bytecode, each compiles the package again.
+unexport PYTHONDONTWRITEBYTECODE
 BIN := $(VENV)/bin
 PIP := $(BIN)/python -m pip --disable-pip-version-check --quiet
 SHELL := /bin/sh
@@ -32,7 +34,7 @@ demo: $(VENV)/.demo-ready
 	@$(BIN)/trio-sentinel demo $(ARGS)
 
 test: check
-	$(BIN)/python -m pytest -n $(TEST_JOBS) $(ARGS)
+	$(BIN)/python -m pytest -n $(TEST_JOBS) --maxschedchunk 2 $(ARGS)
 
 quick: $(VENV)/.dev-ready
 	$(BIN)/python -m pytest -n $(JOBS) -m 'not real and not slow' --hypothesis-profile quick $(ARGS)

@@ -21,8 +21,15 @@ def pytest_configure() -> None:
 
 
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    """Quick tests first: they show a broken rule before any server is started."""
-    items.sort(key=lambda item: item.get_closest_marker("real") is not None)
+    """Tests without servers first: they show a broken rule before any server is started. Among the others the slow
+    ones come first, so that the run does not end with one process working alone."""
+
+    def place(item: pytest.Item) -> int:
+        if item.get_closest_marker("real") is None:
+            return 0
+        return 2 if item.get_closest_marker("slow") is None else 1
+
+    items.sort(key=place)
 
 
 def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:
