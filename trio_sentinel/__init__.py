@@ -36,6 +36,7 @@ if TYPE_CHECKING:
     from trio_sentinel.model import events as events
     from trio_sentinel.model.settings import Detect as Detect
     from trio_sentinel.model.settings import Salvage as Salvage
+    from trio_sentinel.model.settings import Zones as Zones
     from trio_sentinel.model.values import Address as Address
     from trio_sentinel.model.views import MasterView as MasterView
     from trio_sentinel.model.views import PeerView as PeerView
@@ -62,7 +63,7 @@ if not TYPE_CHECKING:  # a type checker must not take a misspelt name for one th
         "trio_sentinel.library.config": "ANY_PORT BufferLimit Monitor SentinelConfig Tls",
         "trio_sentinel.library.opening": "open_sentinel",
         "trio_sentinel.library.sentinel": "Sentinel",
-        "trio_sentinel.model.settings": "Detect Salvage",
+        "trio_sentinel.model.settings": "Detect Salvage Zones",
         "trio_sentinel.model.values": "Address",
         "trio_sentinel.model.views": "MasterView PeerView QuorumView ReplicaView",
         "trio_sentinel.runtime.publisher": "EventReaderTooSlow",

@@ -88,6 +88,7 @@ EXPLAINED_IN: Final = {
     "Notify": "configuration.md#notify",
     "Kubernetes": "configuration.md#kubernetes",
     "Salvage": "configuration.md#salvage",
+    "Zones": "configuration.md#zones",
     "Detect": "configuration.md#detect",
     "Reason": "reasons.md#reasons",
 }

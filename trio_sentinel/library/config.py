@@ -13,7 +13,7 @@ from typing import Final, Literal, TypeAlias
 
 from attrs import field, frozen
 
-from trio_sentinel.model.settings import DEFAULT_DOWN_AFTER_MS, DEFAULT_FAILOVER_TIMEOUT_MS, Detect, Salvage
+from trio_sentinel.model.settings import DEFAULT_DOWN_AFTER_MS, DEFAULT_FAILOVER_TIMEOUT_MS, Detect, Salvage, Zones
 from trio_sentinel.wire.conf.directives import DEFAULT_BIND, MEGABYTE
 from trio_sentinel.wire.conf.extras import (
     DEFAULT_JOURNAL,
@@ -182,6 +182,8 @@ class SentinelConfig:
     """By what a master is found down, besides its silence."""
     durable: Mapping[str, int] = field(factory=dict)
     """Durable mode: name of a master, or ``"*"``, -> how many replicas must confirm a write."""
+    zones: Zones = field(factory=Zones)
+    """The zones of servers and sentinels, and those that are excluded from automatic failover."""
     salvage: Salvage | None = None
     """Where diverged writes are saved before a server is overwritten."""
 

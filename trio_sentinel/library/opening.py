@@ -152,6 +152,7 @@ def _load_code(config: SentinelConfig) -> _Loaded:
         detect=config.detect,
         durable=dict(config.durable),
         salvage=config.salvage,
+        zones=config.zones,
     )
     state = disk.absolute(config.state)
     with suppress(OSError):  # `claim` says what is wrong

@@ -267,13 +267,14 @@ class Sentinel:
         raise trio.ClosedResourceError("this sentinel has been stopped")
 
     async def switchover(
-        self, name: str, *, to: Address | None = None, within: float = 10.0, reason: str = ""
+        self, name: str, *, to: Address | None = None, zone: str | None = None, within: float = 10.0, reason: str = ""
     ) -> SwitchoverReport:
         """Hand a master over to a replica without losing a write, and wait until that is done
         (``SENTINEL SWITCHOVER``).
 
         Args:
             to: the replica that takes over; by default the best one.
+            zone: instead of `to`, the zone whose best replica takes over.
             within: give up after this many seconds. Then everything is as before.
             reason: why, for the history and for messages.
 
@@ -282,7 +283,10 @@ class Sentinel:
             FailoverFailed: it has begun and was given up. The old master is still the master, unless the text names
                 another one.
         """
-        return await self._promote(commands.SWITCHOVER, name=name, to=to, timeout_ms=to_ms(within), reason=reason)
+        timeout_ms = to_ms(within)
+        return await self._promote(
+            commands.SWITCHOVER, name=name, to=to, zone=zone, timeout_ms=timeout_ms, reason=reason
+        )
 
     async def _run(self, command: OperatorCommand, **values: Any) -> tuple[Any, Answer]:
         """Check the values as RESP does, and feed the request; that request, and its answer."""
@@ -302,10 +306,11 @@ class Sentinel:
         assert answer.moved is not None
         return report_of_move(asked.name, answer.moved)
 
-    def plan_switchover(self, name: str, *, to: Address | None = None) -> SwitchoverReport:
+    def plan_switchover(self, name: str, *, to: Address | None = None, zone: str | None = None) -> SwitchoverReport:
         """What `switchover` would do now, or why it would be refused."""
-        bridge, to = self._running.bridge, commands.SWITCHOVER.check(to=to)["to"]
-        return plan_of(bridge.state, bridge.observations, bridge.state.masters[name], bridge.now_ms(), to)
+        bridge, checked = self._running.bridge, commands.SWITCHOVER.check(to=to, zone=zone)
+        master = bridge.state.masters[name]
+        return plan_of(bridge.state, bridge.observations, master, bridge.now_ms(), checked["to"], checked["zone"])
 
     async def rescue(self, name: str, *, reason: str = "") -> SwitchoverReport:
         """Make the replica with the best data the master where the sentinels may promote none (``SENTINEL RESCUE``).

@@ -6,10 +6,11 @@ from __future__ import annotations
 from typing import Final
 
 from msgspec import Struct
+from msgspec.structs import force_setattr
 
 from trio_sentinel.model.diagnosis.hosts import usable_host
 from trio_sentinel.model.structs import hiding
-from trio_sentinel.model.values import Address, Millis, RunId
+from trio_sentinel.model.values import Address, Millis, RunId, canonical_ip
 
 DEFAULT_DOWN_AFTER_MS = 30_000
 DEFAULT_FAILOVER_TIMEOUT_MS = 180_000
@@ -115,12 +116,46 @@ class Salvage(Struct, frozen=True, kw_only=True):
             raise ValueError(f"'timeout' must be 1 to 600 seconds: {self.timeout:g}")
 
 
+def _host_key(text: str) -> str:
+    """A host, or ``host:port``, spelled as the model spells addresses."""
+    address = Address(text, 0) if canonical_ip(text) else Address.read(text, 0)
+    if address is None or usable_host(address.host) != address.host:
+        raise ValueError(f"{text!r} in 'hosts' is neither a host nor HOST:PORT")
+    host = canonical_ip(address.host) or address.host.lower()
+    return str(Address(host, address.port)) if address.port else host
+
+
+class Zones(Struct, frozen=True, kw_only=True):
+    """The table ``[zones]``: availability zones or sites."""
+
+    hosts: dict[str, str] = {}
+    """Host or ``host:port`` -> zone, for servers and sentinels. It overrides Valkey's ``availability-zone``."""
+    exclude: tuple[str, ...] = ()
+    """Zones into which only an operator may move a master."""
+
+    def __post_init__(self) -> None:
+        force_setattr(self, "hosts", {_host_key(host): zone for host, zone in self.hosts.items()})
+        if not all(zone.strip() for zone in (*self.hosts.values(), *self.exclude)):
+            raise ValueError("the name of a zone must not be empty")
+        known = sorted(set(self.hosts.values()))
+        for zone in self.exclude:
+            if known and zone not in known:
+                raise ValueError(f"'exclude' has the zone {zone!r}, but the hosts are in {', '.join(known)}")
+
+    def of(self, address: Address, ip: str = "") -> str | None:
+        """The zone of a server or sentinel. `ip`: what its host name resolves to."""
+        hosts = filter(None, (address.host.lower(), ip))
+        keys = (key for host in hosts for key in (str(Address(host, address.port)), host))
+        return next((self.hosts[key] for key in keys if key in self.hosts), None)
+
+
 class ExtraSettings(Struct, frozen=True, kw_only=True):
     """What rules read of sentinel.toml, which has the settings that redis-sentinel would refuse. A field is a table of
     that file. All of them reach ``SentinelState.extras`` together."""
 
     detect: Detect = Detect()
     salvage: Salvage | None = None
+    zones: Zones = Zones()
     durable: dict[str, int] = {}
     """The table ``[durable]``: durable mode (docs/durability.md). Each key is a master's name, or ``"*"`` for all
     other masters. Its value is the number of replicas that must confirm a write, up to 16; 0 turns the mode off."""

@@ -269,6 +269,8 @@ class InfoReading(Struct, frozen=True, kw_only=True):
     good_replicas: int | None = None
     """How many replicas count for ``min-replicas-to-write``; None where that is not set."""
     has_config_file: bool = True
+    zone: str | None = None
+    """Valkey's ``availability-zone``."""
     loaded_keys: int | None = None
     """How many keys it loaded from its last snapshot (`rdb_last_load_keys_loaded`, since Redis 7.0)."""
     changes: tuple[int, int] | None = None

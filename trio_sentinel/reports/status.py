@@ -13,7 +13,7 @@ from typing import Literal, TypeAlias
 from msgspec import Struct
 
 from trio_sentinel.model import views
-from trio_sentinel.model.diagnosis import explain
+from trio_sentinel.model.diagnosis import explain, zone_loss
 from trio_sentinel.model.diagnosis.members import ReplicaOutlook, master_named_by, shown
 from trio_sentinel.model.diagnosis.problems import problems_of
 from trio_sentinel.model.diagnosis.reasons import Code, Reason
@@ -25,7 +25,7 @@ from trio_sentinel.reports.standing import OrderReport, orders_of
 
 MasterState: TypeAlias = Literal["ok", "sdown", "odown", "failover"]
 InstanceState: TypeAlias = Literal["ok", "down", "disconnected"]
-ON_PURPOSE = frozenset((Code.PRIORITY_ZERO.value, Code.DRAINED.value))
+ON_PURPOSE = frozenset((Code.PRIORITY_ZERO.value, Code.DRAINED.value, Code.ZONE_EXCLUDED.value))
 """Why a replica may not be promoted, by order of an operator."""
 
 
@@ -40,6 +40,7 @@ class ReplicaReport(Struct, frozen=True, kw_only=True):
     lag_bytes: int | None = None
     """How much of what the master had written at its last INFO the replica had not read at its own; None: not known."""
     priority: int | None = None
+    zone: str | None = None
     promotable: bool
     """Whether it could be the next master."""
     reasons: tuple[Reason, ...] = ()
@@ -122,6 +123,9 @@ class MasterReport(Struct, frozen=True, kw_only=True):
     up."""
     data_losses: tuple[DataLoss, ...] = ()
     """The last reports of data loss, oldest first."""
+    zone: str | None = None
+    zone_risks: tuple[Reason, ...] = ()
+    """What the loss of the master's zone would take with it. This does not make the master `degraded`."""
 
 
 class OwnReport(Struct, frozen=True, kw_only=True):
@@ -240,12 +244,16 @@ def report_of_master(
 ) -> MasterReport:
     """The report on one master, as it is now."""
     outlook = explain.outlook(state, observations, master, now_ms)
+    myself = _myself(state, observations, master, outlook.own)
+    placed = zone_loss.placement(
+        explain.situation_at(state, observations, now_ms), master, Address.read(myself.address)
+    )
     replicas = tuple(
-        _replica(state, observations, master, replica, outlook.replicas[replica.address])
-        for replica in master.replicas.values()
+        _replica(state, observations, master, replica, outlook.replicas[address], placed.replicas[address])
+        for address, replica in master.replicas.items()
     )
     sentinels = (
-        _myself(state, observations, master, outlook.own),
+        myself,
         *(_peer(state, observations, master, master.peers[one], why) for one, why in outlook.sentinels.items()),
     )
     return MasterReport(
@@ -273,6 +281,8 @@ def report_of_master(
         or any(one.state != "ok" or one.agrees is False or one.reasons for one in sentinels),
         last_failover=last_failover(master.name),
         data_losses=data_losses(master.name),
+        zone=placed.master,
+        zone_risks=tuple(zone_loss.risks(placed)),
     )
 
 
@@ -281,7 +291,12 @@ def _state(s_down: bool, reached: bool) -> InstanceState:
 
 
 def _replica(
-    state: SentinelState, observations: Observations, master: Master, replica: Replica, outlook: ReplicaOutlook
+    state: SentinelState,
+    observations: Observations,
+    master: Master,
+    replica: Replica,
+    outlook: ReplicaOutlook,
+    zone: str | None,
 ) -> ReplicaReport:
     observed = observations.servers.get((master.name, replica.address))
     return ReplicaReport(
@@ -292,6 +307,7 @@ def _replica(
         if replica.s_down
         else lag_bytes(observations.servers.get((master.name, master.address)), observed),
         priority=None if observed is None or observed.info_at_ms is None else observed.priority,
+        zone=zone,
         promotable=not outlook.refused,
         reasons=outlook.refused,
         behind=outlook.behind,

@@ -55,11 +55,21 @@ def report_of_move(master: str, moved: Moved) -> SwitchoverReport:
 
 
 def plan_of(
-    state: SentinelState, observations: Observations, master: Master, now_ms: Millis, to: Address | None
+    state: SentinelState,
+    observations: Observations,
+    master: Master,
+    now_ms: Millis,
+    to: Address | None,
+    zone: str | None = None,
 ) -> SwitchoverReport:
     """What an order would do now, from the rules that decide about it."""
     s = explain.situation_at(state, observations, now_ms)
     old = shown(state, master.current_address)
+    if zone is not None:
+        found = switchover.in_zone(s, master, zone)
+        if isinstance(found, Reason):
+            return SwitchoverReport(master=master.name, result="refused", old_address=old, reasons=(found,))
+        to = found
     if to is not None and switchover.is_there(s, master, to):
         return SwitchoverReport(master=master.name, result="unchanged", old_address=old, new_address=old)
     reasons = tuple(switchover.in_the_way(s, master, to))

@@ -54,6 +54,7 @@ _KEYSPACE: Final = b"# Keyspace\r\n"
 _RUN_ID_KEY: Final = b"run_id:"
 _NO_CONFIG_FILE: Final = b"\nconfig_file:\r"
 _RUN_ID_SIZE: Final = 40
+_ZONE: Final = re.compile(rb"\navailability_zone:([^\r\n]{1,128})\r")
 _UPTIME: Final = re.compile(rb"\nuptime_in_seconds:([0-9]{1,12})\r")
 
 
@@ -156,6 +157,7 @@ def _reading(fields: dict[bytes, bytes], replicas: dict[Address, int], text: byt
         master_silent_ms=max(0, _number(fields.get(b"master_last_io_seconds_ago")) or 0) * 1000,
         good_replicas=_number(fields.get(b"min_slaves_good_slaves")),
         has_config_file=text.find(_NO_CONFIG_FILE, 0, SERVER_SECTION) < 0,
+        zone=_zone(text),
         loaded_keys=_persisted(text, persistence, _LOADED_KEY),
         changes=None if saved is None or changes is None else (saved, changes),
     )
@@ -166,6 +168,11 @@ def _persisted(text: bytes, section: int, key: bytes) -> int | None:
     at = -1 if section < 0 else text.find(key, section, section + _PERSISTENCE_SECTION)
     found = None if at < 0 else _COUNT.match(text, at + len(key))
     return None if found is None else int(found[0])
+
+
+def _zone(text: bytes) -> str | None:
+    found = _ZONE.search(text, 0, SERVER_SECTION)
+    return None if found is None else _text(found[1])
 
 
 def _uptime_ms(text: bytes) -> int | None:

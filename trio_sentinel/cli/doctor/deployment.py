@@ -91,6 +91,8 @@ async def _about_master(
         if str(server.address) not in poor
     ]
     others = _peers(master, snapshot.my_id, hellos)
+    myself = next((Address(one.host, one.port) for one in hellos if one.run_id == snapshot.my_id), None)
+    found += preflight.about_zones(master, known, [myself, *others.values()], checked.extras)
     hangs = isinstance(answer, Reason) and answer.code == SILENT  # then nobody reaches it
     running = bool(answer) and not hangs
     return found + await at_once(

@@ -180,8 +180,12 @@ def _master(report: ClusterReport, master: MasterReport) -> Iterator[RenderableT
         yield Text(f"  Durable mode is on, for writes confirmed by WAIT {master.durable}.", style=QUIET)
     if _severity(report, master) != GOOD:
         yield Text(f"  What to do: {_explain(report, master)}", style=QUIET)
+    if master.zone_risks:
+        yield Text("  Zones:", style=POOR)
+        yield page.reasons(master.zone_risks)
     yield Text()
-    rows = [(master.address, "master", "", "", "", ""), *(_replica(master, one) for one in master.replicas)]
+    first = (_in_zone(master.address, master.zone), "master", "", "", "", "")
+    rows = [first, *(_replica(master, one) for one in master.replicas)]
     yield page.table(("SERVER", "ROLE", "LINK", "BEHIND", "PRIORITY", "NEXT MASTER?"), rows, right=(3, 4))
     yield Text()
     yield page.table(
@@ -249,7 +253,11 @@ def _replica(master: MasterReport, replica: ReplicaReport) -> Sequence[page.Cell
     else:
         future = say(f"no: {'; '.join(map(_brief, replica.reasons))}", POOR)
     priority = "?" if replica.priority is None else str(replica.priority)
-    return replica.address, "replica", link, page.size(replica.lag_bytes), priority, future
+    return _in_zone(replica.address, replica.zone), "replica", link, page.size(replica.lag_bytes), priority, future
+
+
+def _in_zone(address: str, zone: str | None) -> str:
+    return address if zone is None else f"{address} ({zone})"
 
 
 def _brief(reason: Reason) -> str:

@@ -14,6 +14,7 @@ from typing import NamedTuple
 
 from msgspec import Struct
 
+from trio_sentinel.model import zones
 from trio_sentinel.model.data import positions
 from trio_sentinel.model.data.ledger import NO_END, NO_REPLID, Point, Position, Timeline
 from trio_sentinel.model.diagnosis.problems import refusal, refused_orders
@@ -63,6 +64,7 @@ class Rank(NamedTuple):
     silent: bool
     """It has not answered INFO since the master went down, so it may hang."""
     priority: int
+    other_zone: bool
     ran_ms: Millis
     offset: int
     no_run_id: bool
@@ -107,9 +109,11 @@ def disqualified(
     ordered: bool = False,
     down: bool | None = None,
     rescue: bool = False,
+    into: str | None = None,
 ) -> Reason | None:
     """Why `replica` may not be promoted, or None. `ordered`: by an operator, who may accept that data are lost. `down`:
-    as if the master were down, or were not. `rescue`: see ``decide/rescue.py``."""
+    as if the master were down, or were not. `rescue`: see ``decide/rescue.py``. `into`: the zone that an operator
+    has chosen."""
     down = master.s_down if down is None else down
     observed = s.server(master, replica.address)
     timing = s.state.timing
@@ -147,6 +151,8 @@ def disqualified(
         return unfit
     if replica.role is not Role.REPLICA and not down:
         return because(Code.SAYS_MASTER)
+    if not rescue and (zone := zones.excluded(s, master, replica.address, into)) is not None:
+        return because(Code.ZONE_EXCLUDED, zone=zone, master=master.name)
     return None
 
 
@@ -202,14 +208,17 @@ def rank(
     rescue: bool = False,
     moved: bool = False,
     down: bool | None = None,
+    to: Address | None = None,
 ) -> Ranking:
     """Choose among the replicas of `master` as they are known now. `ordered`, `rescue`: an operator wants it. `moved`:
-    the master works, and hands over. `down`: as if the master were down, or were not."""
-    timeline = positions.timeline_of(s, master)
+    the master works, and hands over. `down`: as if the master were down, or were not. `to`: the replica that an
+    operator has named, whose zone is then not excluded."""
+    timeline, into = positions.timeline_of(s, master), None if to is None else zones.of_server(s, master, to)
     refused: dict[Address, Reason] = {}
     ranks: dict[Address, Rank] = {}
     for replica in master.replicas.values():
-        if (reason := disqualified(s, master, replica, ordered=ordered, down=down, rescue=rescue)) is not None:
+        reason = disqualified(s, master, replica, ordered=ordered, down=down, rescue=rescue, into=into)
+        if reason is not None:
             refused[replica.address] = reason
         else:
             key = _rank_of(s, master, replica, timeline)
@@ -246,6 +255,7 @@ def _rank_of(s: Situation, master: Master, replica: Replica, timeline: Timeline)
         failures=failures,
         silent=master.s_down and (observed.info_at_ms or 0) < (master.s_down_since_ms or 0),
         priority=observed.priority,
+        other_zone=zones.is_elsewhere(s, master, replica.address),
         ran_ms=0,
         offset=-offset,
         no_run_id=replica.run_id is None,
@@ -289,7 +299,7 @@ def _may_have_more(s: Situation, master: Master, ranking: Ranking, best: Replica
     reached = timeline.position(s.server(master, best.address).point)
     for address, reason in ranking.refused.items():
         observed = s.server(master, address)
-        if reason.code in AWAY and observed.priority != 0:
+        if reason.code in AWAY and observed.priority != 0 and zones.excluded(s, master, address, None) is None:
             was_in_sync = not positions.is_recorded_out_of_sync(master, master.replicas[address])
             if timeline.position(observed.point) > reached or (was_in_sync and not in_sync):
                 yield address
@@ -314,6 +324,9 @@ def _why_behind(
             return because(Code.NO_INFO_SINCE_DOWN)
         case "priority":
             return because(Code.LOWER_PRIORITY, priority=key.priority, best=best.priority)
+        case "other_zone":
+            zone = zones.of_server(s, master, best_address)
+            return because(Code.OTHER_ZONE, zone=zone, master=master.name, address=address)
         case "ran_ms":
             return because(Code.RUNS_LONGER)
         case "no_run_id":

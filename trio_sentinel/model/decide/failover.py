@@ -168,11 +168,12 @@ def _select(s: Situation, master: Master, failover: Failover, phase: SelectingRe
         return
     rescue = failover.order is not None and failover.order.rescue
     ordered, moved = failover.mode is FailoverMode.FORCED, failover.mode is FailoverMode.COORDINATED
-    ranking = rank(s, master, ordered=ordered, rescue=rescue, moved=moved)
+    to = None if failover.order is None else failover.order.to
+    ranking = rank(s, master, ordered=ordered, rescue=rescue, moved=moved, to=to)
     if _can_wait(s, master, failover, ranking):
         return
-    if failover.order is not None and failover.order.to is not None:
-        yield _named(s, master, failover.order.to, ranking, rescue=rescue)
+    if to is not None:
+        yield _named(s, master, to, ranking, rescue=rescue)
         return
     if ranking.best is None:
         if waited or not any(_was_lost_just_now(s, master, replica) for replica in master.replicas.values()):

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 
+from trio_sentinel.model import zones
 from trio_sentinel.model.data.ranking import Ranking, is_ready_soon, rank
 from trio_sentinel.model.diagnosis.reasons import Code, Reason, because, length, noted
 from trio_sentinel.model.diagnosis.refusals import Refusal, Refused
@@ -130,6 +131,18 @@ def target(s: Situation, master: Master, to: Address | None) -> Address | None:
     return replica_at(s, master, to)
 
 
+def in_zone(s: Situation, master: Master, zone: str) -> Address | Reason:
+    """The server that a switchover to `zone` means: the master if it is there, else the best replica there. If none can
+    be promoted it is any of them, so that the refusal names the cause."""
+    placed = {one: zones.of_server(s, master, one) for one in (master.address, *master.replicas)}
+    there = [one for one, its in placed.items() if its == zone]
+    if not there:
+        known = ", ".join(sorted(set(filter(None, placed.values())))) or Phrase.NONE()
+        return because(Code.EMPTY_ZONE, master=master.name, zone=zone, known=known)
+    ranking = rank(s, master, moved=True, to=there[0])
+    return next(one for one in (master.address, ranking.best, *ranking.behind, *there) if one in there and one)
+
+
 def in_the_way(s: Situation, master: Master, to: Address | None) -> Iterator[Reason]:
     """Why the master cannot be moved now to `to`, or to the best replica; what matters most comes first."""
     if master.failover is not None:
@@ -139,7 +152,7 @@ def in_the_way(s: Situation, master: Master, to: Address | None) -> Iterator[Rea
             yield because(Code.JUST_MOVED, ago=length(ago_ms))
     if master.s_down or not s.server(master).command.open:
         yield because(Code.CANNOT_HAND_OVER)
-    yield from _about_replicas(s, master, to, rank(s, master, moved=True))
+    yield from _about_replicas(s, master, to, rank(s, master, moved=True, to=to and replica_at(s, master, to)))
     up = 1 + sum(1 for peer in master.peers.values() if not peer.s_down)
     if up < master.votes_needed:
         yield because(Code.TOO_FEW_TO_MOVE, usable=up, voters=master.voters, needed=master.votes_needed)

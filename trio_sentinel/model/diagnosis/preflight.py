@@ -8,8 +8,11 @@ from typing import Final, Literal, TypeAlias
 from attrs import frozen
 from msgspec.structs import replace
 
+from trio_sentinel.model import zones
+from trio_sentinel.model.diagnosis import zone_loss
 from trio_sentinel.model.diagnosis.reasons import LOGIN, Code, Reason, because, hint_about, noted
 from trio_sentinel.model.diagnosis.wording import Note
+from trio_sentinel.model.settings import ExtraSettings
 from trio_sentinel.model.snapshot import MasterSnapshot
 from trio_sentinel.model.values import Address, Hello, InfoReading, Role, RunId
 
@@ -133,6 +136,27 @@ def about_data(master: MasterSnapshot, servers: Sequence[Server], *, durable: bo
             yield finding("warning", server.address, because(Code.NO_PERSISTENCE))
     if len(servers) > 1 and not durable and (hasty := [str(one.address) for one in reached if _syncs_immediately(one)]):
         yield finding("warning", master.name, because(Code.NO_SYNC_DELAY, addresses=", ".join(hasty)))
+
+
+def about_zones(
+    master: MasterSnapshot, servers: Sequence[Server], sentinels: Sequence[Address | None], extras: ExtraSettings
+) -> Iterator[Finding]:
+    """What the loss of the master's zone would take with it. It is no warning where the change of zone is manual."""
+    placed = {one.address: extras.zones.of(one.address) or one.reading.zone for one in servers}
+    leader = next((one.address for one in servers if one.is_master), master.address)
+
+    def of_sentinel(address: Address) -> str | None:
+        return extras.zones.of(address) or zones.only({zone for at, zone in placed.items() if at.host == address.host})
+
+    found = zone_loss.Placement(
+        master=placed.get(leader),
+        replicas={address: zone for address, zone in placed.items() if address != leader},
+        sentinels=[one and of_sentinel(one) for one in sentinels],
+        quorum=master.settings.quorum,
+        confirmations=extras.confirmations(master.name),
+        settings=extras.zones,
+    )
+    yield from (finding("ok" if found.is_manual else "warning", master.name, one) for one in zone_loss.risks(found))
 
 
 def about_durable_mode(master: MasterSnapshot, servers: Sequence[Server], replicas: int) -> Iterator[Finding]:

@@ -218,6 +218,24 @@ class Code(enum.Enum):
     UNKNOWN_REPLICA = ("unknown-replica",
         "{address} is no replica of {master}",
         "Name one of its replicas: {known}. A new one is found within ten seconds")
+    EMPTY_ZONE = ("unknown-replica/zone",
+        "No replica of {master} is in the zone {zone}", "Known zones: {known}. docs/zones.md shows how to set them")
+
+    # ---- What the loss of a zone would mean
+    ZONE_HAS_MAJORITY = ("zone-has-majority",
+        "The zone {zone} has the master and {lost} of {voters} sentinels. If it is lost, too few remain for the "
+        "{needed} votes that a failover needs",
+        "Spread the sentinels over three zones. With two sites, change sites manually: docs/zones.md")
+    ZONE_HAS_REPLICAS = ("zone-has-replicas",
+        "The zone {zone} has the master and all its replicas. If it is lost, no replica is left to promote",
+        "Run a replica in another zone")
+    ZONE_CONFIRMS = ("zone-has-replicas/durable",
+        "Replicas in the master's zone, {zone}, are enough to confirm a write (WAIT {needed}). If that zone is lost, "
+        "confirmed writes may be lost with it, and failover needs trio-sentinel rescue",
+        "Run each server in a zone of its own, or require more confirmations in [durable]")
+    ZONE_UNKNOWN = ("zone-unknown",
+        "The zone of {servers} is not known, so no zone rule applies there",
+        "Add each host to [zones.hosts] in sentinel.toml, or set availability-zone on Valkey")
 
     # ---- Whether a replica could be promoted
     NO_REPLICA = ("no-replica",
@@ -284,6 +302,12 @@ class Code(enum.Enum):
     NEVER_SYNCED = ("never-synced",
         "It has not synchronised with the master since it was started",
         "Look at its log, and wait until its first synchronisation is complete")
+    OTHER_ZONE = ("other-zone",
+        "The chosen replica is in the master's zone, {zone}, and this one is not",
+        "To promote it anyway: trio-sentinel switchover {master} --to {address}")
+    ZONE_EXCLUDED = ("zone-excluded",
+        "Its zone, {zone}, is excluded from automatic failover",
+        "To move the master there: trio-sentinel switchover {master} --zone {zone}")
     LOWER_PRIORITY = ("lower-priority",
         "Its replica-priority is {priority}, and that of the chosen one {best}: the lowest comes first",
         "If it should come first, give it the lowest replica-priority above 0")

@@ -11,6 +11,7 @@ from typing import Final
 
 from msgspec import Struct
 
+from trio_sentinel.model import zones
 from trio_sentinel.model.data import positions, restarts
 from trio_sentinel.model.data.ledger import NO_END, NOTHING, Point, ancestry
 from trio_sentinel.model.data.ranking import rank
@@ -179,7 +180,7 @@ def _best(s: Situation, master: Master, complete: list[Address]) -> Choice:
     """The usual ranking decides between complete replicas. A drained one is better than no master."""
     ranking = rank(s, master, ordered=True, down=True)
     drained = [one for one, why in ranking.refused.items() if why.code == Code.DRAINED.code]
-    ranked = [ranking.best, *ranking.behind, *(one for one in drained if s.server(master, one).priority != 0)]
+    ranked = [ranking.best, *ranking.behind, *(one for one in drained if _is_eligible(s, master, one))]
     best = next((one for one in ranked if one is not None and one in complete), None)
     if master.address in complete and (best is None or _is_master_better(s, master, best)):
         return Choice(master.address)
@@ -188,6 +189,10 @@ def _best(s: Situation, master: Master, complete: list[Address]) -> Choice:
     lacking = {one: because(Code.LACKS_CONFIRMED) for one in ranked if one is not None and one not in complete}
     not_chosen = {one: why for one, why in {**lacking, **ranking.not_chosen}.items() if one != best}
     return Choice(best, None, not_chosen, ranking.preferred if best == ranking.best else None)
+
+
+def _is_eligible(s: Situation, master: Master, replica: Address) -> bool:
+    return s.server(master, replica).priority != 0 and zones.excluded(s, master, replica, None) is None
 
 
 def _is_master_better(s: Situation, master: Master, replica: Address) -> bool:

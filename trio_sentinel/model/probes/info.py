@@ -203,7 +203,7 @@ def answered(s: Situation, heard: i.InfoHeard) -> tuple[str, ...] | None:
         _note_unusable_replicas(s, master, reading)
     if observed.denied:
         links.allow(observed, "info")
-    observed.info_text, observed.listed = heard.text, reading.replicas
+    observed.info_text, observed.listed, observed.zone = heard.text, reading.replicas, reading.zone
     _note_replication(s, observed, reading)
     if not observed.loading:  # a server that loads its file has no replication ID yet
         _note_data(s, master, observed, reading)

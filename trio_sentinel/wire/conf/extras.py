@@ -173,6 +173,8 @@ def load_extras(text: bytes, *, path: str) -> Extras:
         where = f" (at '{key}')" if key else ""
         words = _allowed(key)
         hint = f"Write one of these words: {', '.join(words)}" if words else ""
+        if "got `object`" in problem and key.endswith("[...]"):
+            hint = 'A key with a dot in it must be in quotes, as in "10.0.0.1"'
         raise ConfigError(f"{path}: {problem}{where}", hint=hint) from None
 
 

@@ -62,6 +62,13 @@ TO: Final = Argument(
     "TO",
     "--to",
 )
+ZONE: Final = Argument(
+    "zone",
+    types.Name("The zone", "zone", metavar="ZONE"),
+    "the zone whose best replica takes over, even if it is excluded from automatic failover",
+    "ZONE",
+    "--zone",
+)
 TIMEOUT: Final = Argument(
     "timeout_ms",
     types.Timeout("ms:integer", metavar="S"),
@@ -113,7 +120,7 @@ def _member(state: SentinelState, values: Values) -> Forget:
 SWITCHOVER: Final = OperatorCommand(
     "switchover",
     "Promotes a replica without losing a write.",
-    (NAME, TO, TIMEOUT, REASON, PLAN),
+    (NAME, TO, ZONE, TIMEOUT, REASON, PLAN),
     Promote(),
     "The master pauses writes until the replica has caught up. If that takes too long, nothing changes.",
 )

@@ -78,7 +78,10 @@ class Promote(Struct, frozen=True):
     def request(self, state: SentinelState, values: Values, origin: Origin, wall_ms: Millis) -> SwitchoverAsked:
         """The request, still without its number. Raises CommandRefused."""
         name, timeout_ms = master_of(state, values).name, values.get("timeout_ms", SWITCHOVER_MS)
-        return SwitchoverAsked(0, name, values.get("to"), timeout_ms, origin, self.rescue)
+        to, zone = values.get("to"), values.get("zone")
+        if to is not None and zone is not None:
+            raise refuse("Give a replica or a zone, not both")
+        return SwitchoverAsked(0, name, to, timeout_ms, origin, self.rescue, zone)
 
 
 class OperatorCommand(Struct, frozen=True):

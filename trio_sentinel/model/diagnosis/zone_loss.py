@@ -1,0 +1,63 @@
+"""What the loss of the master's zone would take with it. ``status`` and ``doctor`` share these rules."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+
+from attrs import frozen
+
+from trio_sentinel.model import zones
+from trio_sentinel.model.diagnosis.reasons import Code, Reason, because, listed
+from trio_sentinel.model.settings import Zones
+from trio_sentinel.model.situation import Situation
+from trio_sentinel.model.state import Master, votes_needed
+from trio_sentinel.model.values import Address
+
+
+@frozen(kw_only=True)
+class Placement:
+    """The zones of one master's members. None is an unknown zone, which counts as another one."""
+
+    master: str | None
+    replicas: Mapping[Address, str | None]
+    sentinels: Sequence[str | None]
+    quorum: int
+    confirmations: int
+    settings: Zones
+
+    @property
+    def is_manual(self) -> bool:
+        """Whether the operator has chosen that the master never leaves its zone automatically."""
+        others = set(self.replicas.values()) - {self.master}
+        return bool(others) and others <= set(self.settings.exclude)
+
+
+def placement(s: Situation, master: Master, myself: Address | None) -> Placement:
+    """As a running sentinel knows it. `myself` is its own address."""
+    peers = [zones.of_sentinel(s, master, peer.address) for peer in master.peers.values()]
+    return Placement(
+        master=zones.of_server(s, master, master.address),
+        replicas={address: zones.of_server(s, master, address) for address in master.replicas},
+        sentinels=[None if myself is None else zones.of_sentinel(s, master, myself), *peers],
+        quorum=master.settings.quorum,
+        confirmations=s.confirmations(master),
+        settings=s.state.extras.zones,
+    )
+
+
+def risks(found: Placement) -> Iterator[Reason]:
+    """Why the deployment would not survive the loss of the master's zone, or why that cannot be known."""
+    if unplaced := [str(address) for address, zone in found.replicas.items() if zone is None]:
+        if found.settings.hosts or found.settings.exclude:
+            yield because(Code.ZONE_UNKNOWN, servers=listed(unplaced))
+    zone, voters = found.master, len(found.sentinels)
+    if zone is None:
+        return
+    lost, needed = found.sentinels.count(zone), votes_needed(voters, found.quorum)
+    if lost and voters - lost < needed:
+        yield because(Code.ZONE_HAS_MAJORITY, zone=zone, lost=lost, voters=voters, needed=needed)
+    beside = [*found.replicas.values()].count(zone)
+    if beside and beside == len(found.replicas):
+        yield because(Code.ZONE_HAS_REPLICAS, zone=zone)
+    elif 0 < found.confirmations <= beside:
+        yield because(Code.ZONE_CONFIRMS, zone=zone, needed=found.confirmations)
