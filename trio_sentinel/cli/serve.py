@@ -7,13 +7,17 @@ import os
 from collections.abc import Sequence
 from typing import Final
 
+import trio
+
 from trio_sentinel.adapters.system import NAME
 from trio_sentinel.cli.client import access
 from trio_sentinel.client.access import Access, Unusable
 from trio_sentinel.follow.start import settings_of
 from trio_sentinel.model.settings import Salvage
+from trio_sentinel.model.values import Level
 from trio_sentinel.serve import server_conf
 from trio_sentinel.serve.machine import read_files
+from trio_sentinel.serve.readiness import Readiness
 from trio_sentinel.serve.server_conf import ServerConf
 from trio_sentinel.serve.supervisor import Plan, Supervisor
 
@@ -60,6 +64,12 @@ def make_parser() -> access.Parser:
         help="how long a restarted master waits for a replica that may have newer data to replace it (default: 60)",
     )
     parser.add_argument(
+        "--readiness-port",
+        metavar="PORT",
+        type=_port,
+        help="answer HTTP probes on this port: 200 if the data is loaded and a replica is in sync, otherwise 503",
+    )
+    parser.add_argument(
         "--salvage-dir", metavar="DIR", help="keep the data files there before the server starts as a replica"
     )
     usual = Salvage(dir=".")
@@ -90,15 +100,30 @@ def serve(words: Sequence[str]) -> int:
         plan = _plan(given, command, conf)
     except (Unusable, ValueError) as error:
         parser.error(str(error))
-    return _run(plan)
+    return trio.run(_run, plan, given.readiness_port)
 
 
-def _run(plan: Plan) -> int:
-    import trio
+def _port(text: str) -> int:
+    if not (text.isdecimal() and 0 < int(text) < 2**16):
+        raise argparse.ArgumentTypeError("must be a port from 1 to 65535")
+    return int(text)
 
+
+async def _run(plan: Plan, readiness_port: int | None) -> int:
     from trio_sentinel.adapters.logs import Log, LogOptions
 
-    return trio.run(Supervisor(plan, Log(LogOptions(), stdout=2)).run)
+    log = Log(LogOptions(), stdout=2)
+    async with trio.open_nursery() as nursery:
+        if readiness_port is not None:
+            try:
+                listeners = await trio.open_tcp_listeners(readiness_port)
+            except OSError as error:
+                log(Level.WARNING, f"Cannot listen on --readiness-port {readiness_port}: {error.strerror}")
+                return 1
+            nursery.start_soon(trio.serve_listeners, Readiness(plan.conf.here, plan.servers).answer, listeners)
+        status = await Supervisor(plan, log).run()
+        nursery.cancel_scope.cancel()
+    return status
 
 
 def _plan(given: argparse.Namespace, command: Sequence[str], conf: ServerConf) -> Plan:

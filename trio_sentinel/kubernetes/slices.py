@@ -26,6 +26,8 @@ MASTER: Final = "trio-sentinel/master"
 RUN_ID: Final = "trio-sentinel/run-id"
 WRITTEN_BY: Final = "trio-sentinel/written-by"
 CHALLENGE: Final = "trio-sentinel/challenge"
+TARGET_PORT: Final = "trio-sentinel/target-port."
+"""An annotation of the Service, followed by the name of one of its ports: where that port goes on the master's host."""
 
 Document = Mapping[str, Any]
 
@@ -75,9 +77,6 @@ def slice_of(
     }
     if known is not None:
         metadata["resourceVersion"] = known["metadata"]["resourceVersion"]
-    port = {"port": location.address.port, "protocol": "TCP"}
-    if port_name := (service["spec"].get("ports") or [{}])[0].get("name"):  # a headless one needs none
-        port["name"] = port_name
     endpoint: dict[str, Any] = {"addresses": [location.ip], "conditions": {"ready": True}}
     if pod is not None:
         endpoint["targetRef"] = {"kind": "Pod", "namespace": pod.namespace, "name": pod.name, "uid": pod.uid}
@@ -87,9 +86,20 @@ def slice_of(
         "kind": "EndpointSlice",
         "metadata": metadata,
         "addressType": family_of(location.ip),
-        "ports": [port],
+        "ports": _ports(service, location.address.port),
         "endpoints": [endpoint],
     }
+
+
+def _ports(service: Document, master_port: int) -> list[dict[str, Any]]:
+    """The first port of the Service goes to the master's port. Further ones need an annotation."""
+    first, *others = (one.get("name") for one in service["spec"].get("ports") or [{}])  # a headless one needs none
+    targets = {first: master_port, **{name: _notes(service).get(f"{TARGET_PORT}{name}") for name in others}}
+    return [
+        {"port": int(port), "protocol": "TCP", **({"name": name} if name else {})}
+        for name, port in targets.items()
+        if port is not None
+    ]
 
 
 def judge(known: Document, wanted: Document, *, agreed: bool, families: Collection[str]) -> Verdict:

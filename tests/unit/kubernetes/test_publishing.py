@@ -60,6 +60,15 @@ def test_a_service_leads_to_the_master_and_owns_its_slice(api: MockApi) -> None:
     assert all(method == "GET" for method, _ in api.asked)
 
 
+def test_an_annotation_sends_a_further_port_to_another_port_of_the_master(api: MockApi) -> None:
+    ports = [{"name": "redis", "port": 7000}, {"name": "tls", "port": 7001}, {"name": "other", "port": 7002}]
+    api.add_service(ports=ports)
+    api.objects["services", SERVICE]["metadata"]["annotations"] = {"trio-sentinel/target-port.tls": "6380"}
+    lead(api, FIRST)
+    found = api.objects["endpointslices", SERVICE]["ports"]
+    assert [(one["name"], one["port"]) for one in found] == [("redis", 6379), ("tls", 6380)]
+
+
 def test_a_lower_epoch_never_replaces_a_higher_one(api: MockApi) -> None:
     lead(api, FIRST)
     assert lead(api, replace(SECOND, config_epoch=4)) is not None

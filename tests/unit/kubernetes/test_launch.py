@@ -1,0 +1,38 @@
+"""Passwords get from the environment into a private configuration file, whatever characters they have."""
+
+from __future__ import annotations
+
+import hashlib
+import os
+from pathlib import Path
+
+import pytest
+
+from trio_sentinel.kubernetes import launch
+from trio_sentinel.wire.lexer import split_line
+
+ODD = b'a b"\\\n$OTHER #\xff\xc3\xa4'
+
+
+def test_a_password_stays_one_word() -> None:
+    environ = {b"PASSWORD": ODD, b"EMPTY": b""}
+    assert split_line(launch.expand("requirepass $PASSWORD", environ).encode()) == [b"requirepass", ODD]
+    line = launch.expand("user default on #$PASSWORD #$EMPTY? #$UNSET? ~$KEYS", environ)
+    assert line == f"user default on #{hashlib.sha256(ODD).hexdigest()} ~$KEYS"
+
+
+def test_each_start_writes_the_file_anew_and_an_empty_password_opens_nothing(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    source, target, started = tmp_path / "source", tmp_path / "target", []
+    source.write_text("port 6379")
+    words = ["--copy", str(source), str(target), "--append", "requirepass $PASSWORD", "--", "server", "--", "file"]
+    monkeypatch.setattr(os, "execvp", lambda _, command: started.append(command))
+    for password in ("first", "next"):
+        monkeypatch.setenv("PASSWORD", password)
+        launch.main(words)
+    assert (target.read_text(), target.stat().st_mode & 0o777) == ('port 6379\nrequirepass "next"\n', 0o600)
+    monkeypatch.setenv("PASSWORD", "")
+    with pytest.raises(SystemExit, match="is empty"):
+        launch.main(words)
+    assert started == [["server", "--", "file"]] * 2
