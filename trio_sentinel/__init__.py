@@ -35,6 +35,7 @@ if TYPE_CHECKING:
     from trio_sentinel.library.sentinel import Sentinel as Sentinel
     from trio_sentinel.model import events as events
     from trio_sentinel.model.settings import Detect as Detect
+    from trio_sentinel.model.settings import Expected as Expected
     from trio_sentinel.model.settings import Salvage as Salvage
     from trio_sentinel.model.settings import Zones as Zones
     from trio_sentinel.model.values import Address as Address
@@ -63,7 +64,7 @@ if not TYPE_CHECKING:  # a type checker must not take a misspelt name for one th
         "trio_sentinel.library.config": "ANY_PORT BufferLimit Monitor SentinelConfig Tls",
         "trio_sentinel.library.opening": "open_sentinel",
         "trio_sentinel.library.sentinel": "Sentinel",
-        "trio_sentinel.model.settings": "Detect Salvage Zones",
+        "trio_sentinel.model.settings": "Detect Expected Salvage Zones",
         "trio_sentinel.model.values": "Address",
         "trio_sentinel.model.views": "MasterView PeerView QuorumView ReplicaView",
         "trio_sentinel.runtime.publisher": "EventReaderTooSlow",

@@ -30,7 +30,7 @@ the rest.
 SECTIONS: Final = {
     "Run a sentinel": """
         open_sentinel SentinelConfig Monitor Tls BufferLimit ANY_PORT Http Peers peer_proofs Journal Notify
-        Kubernetes Detect Salvage
+        Kubernetes Detect Expected Salvage
     """,
     "What it gives": "Sentinel Address MasterView ReplicaView PeerView QuorumView events notifications_of",
     "Follow a master": "follow_master FollowedMaster BlockingMaster MasterAddress",
@@ -87,6 +87,7 @@ EXPLAINED_IN: Final = {
     "Journal": "configuration.md#journal",
     "Notify": "configuration.md#notify",
     "Kubernetes": "configuration.md#kubernetes",
+    "Expected": "configuration.md#expected",
     "Salvage": "configuration.md#salvage",
     "Zones": "configuration.md#zones",
     "Detect": "configuration.md#detect",

@@ -79,6 +79,9 @@ class Checked:
         for name in (one.name for one in self.configuration.snapshot.masters):
             if replicas := self.extras.confirmations(name):
                 yield f"durable mode for {name}, for writes confirmed by WAIT {replicas}"
+        for kind, count in (("sentinels", self.extras.expected.sentinels), ("servers", self.extras.expected.servers)):
+            if count is not None:
+                yield f"forgets {kind} that are down while {count} others are up"
         if (salvage := self.extras.salvage) is not None:
             yield f"salvages diverged writes to {salvage.dir}: up to {salvage.max_mb} MB, for {salvage.max_days} days"
         for port in self.taken:

@@ -13,7 +13,14 @@ from typing import Final, Literal, TypeAlias
 
 from attrs import field, frozen
 
-from trio_sentinel.model.settings import DEFAULT_DOWN_AFTER_MS, DEFAULT_FAILOVER_TIMEOUT_MS, Detect, Salvage, Zones
+from trio_sentinel.model.settings import (
+    DEFAULT_DOWN_AFTER_MS,
+    DEFAULT_FAILOVER_TIMEOUT_MS,
+    Detect,
+    Expected,
+    Salvage,
+    Zones,
+)
 from trio_sentinel.wire.conf.directives import DEFAULT_BIND, MEGABYTE
 from trio_sentinel.wire.conf.extras import (
     DEFAULT_JOURNAL,
@@ -184,6 +191,8 @@ class SentinelConfig:
     """Durable mode: name of a master, or ``"*"``, -> how many replicas must confirm a write."""
     zones: Zones = field(factory=Zones)
     """The zones of servers and sentinels, and those that are excluded from automatic failover."""
+    expected: Expected = field(factory=Expected)
+    """How many sentinels and servers there are, so that those removed by scaling down are forgotten."""
     salvage: Salvage | None = None
     """Where diverged writes are saved before a server is overwritten."""
 

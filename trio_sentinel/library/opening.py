@@ -153,6 +153,7 @@ def _load_code(config: SentinelConfig) -> _Loaded:
         durable=dict(config.durable),
         salvage=config.salvage,
         zones=config.zones,
+        expected=config.expected,
     )
     state = disk.absolute(config.state)
     with suppress(OSError):  # `claim` says what is wrong

@@ -149,16 +149,33 @@ class Zones(Struct, frozen=True, kw_only=True):
         return next((self.hosts[key] for key in keys if key in self.hosts), None)
 
 
+class Expected(Struct, frozen=True, kw_only=True):
+    """The table ``[expected]``: the size of each master's deployment, where an orchestrator such as Kubernetes sets
+    it. While that many members are up, any others that are down count as scaled away and are forgotten."""
+
+    sentinels: int | None = None
+    """The number of sentinels, including this one."""
+    servers: int | None = None
+    """The number of servers, including the master."""
+
+    def __post_init__(self) -> None:
+        for name, value in (("sentinels", self.sentinels), ("servers", self.servers)):
+            if value is not None and value < 1:
+                raise ValueError(f"'{name}' must be >= 1: {value}")
+
+
 class ExtraSettings(Struct, frozen=True, kw_only=True):
     """What rules read of sentinel.toml, which has the settings that redis-sentinel would refuse. A field is a table of
     that file. All of them reach ``SentinelState.extras`` together."""
 
     detect: Detect = Detect()
+    expected: Expected = Expected()
     salvage: Salvage | None = None
     zones: Zones = Zones()
     durable: dict[str, int] = {}
     """The table ``[durable]``: durable mode (docs/durability.md). Each key is a master's name, or ``"*"`` for all
-    other masters. Its value is the number of replicas that must confirm a write, up to 16; 0 turns the mode off."""
+    other masters. Its value is the number of replicas that must confirm a write, up to 16. 0 turns the mode off, and
+    under a master's own name also removes the fence from its servers."""
 
     def __post_init__(self) -> None:
         for name, replicas in self.durable.items():
@@ -168,6 +185,10 @@ class ExtraSettings(Struct, frozen=True, kw_only=True):
     def confirmations(self, master: str) -> int:
         """How many replicas must confirm a write to this master; 0 without durable mode."""
         return self.durable.get(master, self.durable.get("*", 0)) if self.durable else 0
+
+    def lifts_fence(self, master: str) -> bool:
+        """Whether durable mode is turned off by name, so that a fence on the servers is a leftover."""
+        return self.durable.get(master) == 0
 
 
 class PeerRules(Struct, frozen=True, kw_only=True):

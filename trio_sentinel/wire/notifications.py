@@ -290,6 +290,8 @@ def _failover_aborted(event: e.FailoverAborted) -> Notifications:
 def _fence_set(event: e.FenceSet) -> Notifications:
     if event.repeated:
         return ()
+    if not event.replicas:
+        return (log_line(NOTICE, f"Durable mode is off: setting min-replicas-to-write 0 on {event.subject}"),)
     text = f"Durable mode: setting min-replicas-to-write {event.replicas} on {event.subject}"
     return (log_line(NOTICE, f"{text}. It will restart as a detached replica" if event.restarts_detached else text),)
 

@@ -15,7 +15,8 @@ to hear of it, and with fewer known sentinels a majority is smaller. So somebody
 4. for a sentinel: no other one was forgotten just now. Majorities of two groups that differ by one member have a member
    in common, so no epoch has two leaders while the other sentinels forget the same one some seconds later.
 
-An operator can name a member that is gone (`obey`); then none of this is needed.
+None of this is needed if an operator names a member that is gone (`obey`), or states how many members there are
+(`drop_surplus`).
 
 A member that comes back after all is found again, by its hello or in the INFO of the master.
 """
@@ -113,6 +114,33 @@ def obey(s: Situation, master: Master) -> Iterator[Event]:
                 yield over(s, known, "it answers")
 
 
+def drop_surplus(s: Situation, master: Master) -> Iterator[Event]:
+    """Forget the members that are down, if as many as ``[expected]`` states are up without them."""
+    size = s.state.extras.expected
+    if master.failover is not None:
+        return
+    if size.sentinels is not None and master.voters > size.sentinels:
+        lost = _lost(master)
+        up = [run_id for run_id in master.peers if run_id not in lost and _has_outlived(s, master, run_id, lost)]
+        for run_id in lost if 1 + len(up) >= size.sentinels else ():
+            subject = s.state.subject_of_peer(master, run_id, master.peers[run_id].address)
+            yield PeerForgotten(subject=subject, run_id=run_id, why=f"all {size.sentinels} expected sentinels are up")
+    if size.servers is not None and len(master.replicas) >= size.servers and s.sane(master):
+        gone, here = _servers(s, master)
+        for address in (one.key for one in gone) if len(here) >= size.servers else ():
+            if may_leave(s, master, address):
+                subject = s.state.subject_of_replica(master, address)
+                why = f"all {size.servers} expected servers are up"
+                yield ReplicaForgotten(subject=subject, address=address, why=why)
+
+
+def _has_outlived(s: Situation, master: Master, run_id: RunId, lost: Sequence[RunId]) -> bool:
+    """Whether a peer was heard after the `lost` ones were marked as down. One that is merely not marked yet may have
+    been partitioned away together with them."""
+    since_ms = max((master.peers[one].s_down_since_ms or 0 for one in lost), default=0)
+    return s.peer(run_id).command.open and s.opinion(master, run_id).hello_at_ms > since_ms
+
+
 def _answers_since(observed: LinkObservation, since_ms: Millis) -> bool:
     """Whether a PING that was sent after this moment was answered."""
     return observed.command.open and observed.ping_since_ms is None and (observed.last_ping_at_ms or 0) > since_ms
@@ -152,6 +180,9 @@ def due(s: Situation, master: Master) -> Iterator[Millis]:
     if s.state.standing and any(_named(s, master, what) is not None for _, what in forgotten(s, master.name)):
         yield s.now_ms + LOOK_FOR_ANSWERS_MS
     if first_down_ms < NEVER_MS:
+        size = s.state.extras.expected
+        if master.voters > (size.sentinels or master.voters) or 0 < (size.servers or 0) <= len(master.replicas):
+            yield s.now_ms + LOOK_FOR_ANSWERS_MS
         yield max(first_down_ms + REPLACED_MS, s.now_ms + LOOK_MS)
 
 
@@ -197,6 +228,11 @@ def _has_always_had_majority(voters: int, silent_since_ms: Sequence[Millis]) -> 
 
 def replicas(s: Situation, master: Master) -> list[Departure[Address]]:
     """The replicas that are gone, and the servers that came in their place."""
+    return _departures(*_servers(s, master))
+
+
+def _servers(s: Situation, master: Master) -> tuple[list[_Place[Address]], list[_Place[Address]]]:
+    """The replicas that are gone, and the master with the replicas that are linked to it."""
     listed = {place for address in s.server(master).listed for place in s.state.address_keys(address)}
     gone: list[_Place[Address]] = []
     here = [_Place(master.address, s.server(master).came_at_ms)]
@@ -212,7 +248,7 @@ def replicas(s: Situation, master: Master) -> list[Departure[Address]]:
             first = replica.was_master and observed.came_at_ms is None
             came_at_ms = s.observations.masters[master.name].since_ms if first else observed.came_at_ms
             gone.append(_Place(address, came_at_ms, heard_at_ms, since_ms, kept_ms))
-    return _departures(gone, here)
+    return gone, here
 
 
 def _was_master(observed: ServerObservation, replica: Replica) -> bool:

@@ -49,6 +49,7 @@ REFUSED_MS: Final = 30_000
 def check(s: Situation, master: Master) -> Iterator[Event]:
     """The next step of a failover; without one, fence and attach the servers."""
     if not s.confirmations(master):
+        yield from _lift_fence(s, master) if s.state.extras.lifts_fence(master.name) else ()
         return
     running = master.failover
     if running is None:
@@ -221,6 +222,22 @@ def _keep_fence(s: Situation, master: Master) -> Iterator[Event]:
             restarts_detached=_needs_safe_restart(s, master, observed),
             repeated=bool(known.settings_error),
         )
+
+
+def _lift_fence(s: Situation, master: Master) -> Iterator[Event]:
+    """Remove the fence once no peer is in durable mode. Only the exact settings of a fence are taken for one: an
+    operator's own ``min-replicas-to-write`` stays."""
+    opinions = s.observations.masters[master.name].opinions.values()
+    if s.now_ms < membership.informed_at_ms(s, master) or any(membership.is_announced(s, one) for one in opinions):
+        return
+    for address in membership.members(master) if pause_of(s, master) is None else ():
+        observed = s.server(master, address)
+        known = observed.durability
+        repeated = bool(known.settings_error)
+        is_due = not repeated or s.now_ms - (known.settings_set_at_ms or 0) >= REFUSED_MS
+        if is_due and known.settings_are_current and fence.is_fence(known.settings) and belonging.is_ours(observed):
+            subject = s.state.subject_of_server(master, address)
+            yield FenceSet(subject=subject, address=address, replicas=0, restarts_detached=False, repeated=repeated)
 
 
 def _is_settled(s: Situation, master: Master) -> bool:

@@ -6,7 +6,7 @@ A leader promotes nobody until the old master must have noticed that its replica
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from collections.abc import Collection, Mapping
 from typing import Final
 
 from trio_sentinel.model.observations import NEVER_SYNCED_MS, Contact, ServerObservation
@@ -34,6 +34,11 @@ TIMING: Final = {"min-replicas-max-lag": str(MAX_LAG_S), "repl-ping-replica-peri
 def settings(replicas: int) -> dict[str, str]:
     """What the sentinels keep on every server."""
     return {REQUIRED: str(replicas), **TIMING}
+
+
+def is_fence(found: Mapping[str, str]) -> bool:
+    """Whether these settings of a server are those of a fence, for any number of replicas."""
+    return found.get(REQUIRED, "0") != "0" and TIMING.items() <= found.items()
 
 
 def is_set(s: Situation, master: Master, observed: ServerObservation) -> bool:

@@ -179,6 +179,7 @@ def _run_server_timer(s: Situation, observed: ServerObservation, effects: list[E
         poll_ms = info.poll(s, master, observed, effects)
         if s.confirmations(master):
             fence.keep_closed(s, master, observed, effects)
+        if s.confirmations(master) or s.state.extras.lifts_fence(master.name):
             poll_ms = min(poll_ms, fence.ask(s, observed, effects))
         hello_ms = hellos.server_due_ms(s, master, observed)
         covered_ms = hellos.covers_ms(s, master, observed) if hello_ms <= s.now_ms else 0
