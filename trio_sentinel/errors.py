@@ -7,15 +7,14 @@ from __future__ import annotations
 
 
 class SentinelError(Exception):
-    """The base class of all exceptions that callers may want to catch."""
+    """The base class of this package's exceptions."""
 
 
 class ConfigError(SentinelError):
-    """A configuration that cannot be used; the message is that of redis-sentinel.
+    """The configuration is invalid. The message is Redis Sentinel's.
 
-    ``line`` counts from 1 and is None for problems found after the last line.
-    ``source`` is the trimmed text of that line.
-    ``hint`` says what to do, where redis-sentinel does not; empty without one.
+    ``line`` counts from 1, and is None if no single line is at fault. ``source`` is that line, and ``hint`` may suggest
+    a fix.
     """
 
     def __init__(self, problem: str, *, line: int | None = None, source: str | None = None, hint: str = "") -> None:
@@ -27,7 +26,7 @@ class ConfigError(SentinelError):
 
 
 class StartupError(SentinelError):
-    """The process cannot start (port in use, file not writable ...); each line goes to the log."""
+    """The sentinel cannot start, for example because its port is in use."""
 
     def __init__(self, *lines: str) -> None:
         self.lines = lines
@@ -44,7 +43,7 @@ class ProtocolError(SentinelError):
 
 
 class CommandRefused(SentinelError):
-    """A command that was understood and refused. ``code`` and ``text`` are what a RESP client reads."""
+    """A command was refused. ``code`` and ``text`` are the parts of the RESP error."""
 
     def __init__(self, code: str, text: str) -> None:
         self.code = code
@@ -53,7 +52,7 @@ class CommandRefused(SentinelError):
 
 
 class FailoverFailed(SentinelError):
-    """A failover that was ordered has begun and was given up; the old master is still the master."""
+    """A requested failover started but was aborted."""
 
 
 class SimulatedCrash(BaseException):

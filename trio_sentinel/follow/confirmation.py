@@ -20,13 +20,13 @@ _REFUSAL: Final = re.compile(r"(Transaction discarded because of: )?(NOREPLICAS|
 
 
 class OutcomeUnknown(SentinelError):
-    """A write was sent but not confirmed. It may or may not have been applied, and a failover may still undo it. Retry
-    it only if it is idempotent. It is not an error of the client library, so that the library's retries ignore it."""
+    """A write was sent but not confirmed. It may have been applied, and a failover may undo it. Retry only if it is
+    idempotent; client libraries do not retry this error."""
 
 
 class WriteRefused(SentinelError):
-    """A write was definitely not applied, so it is safe to retry: the master has too few replicas (``NOREPLICAS``), it
-    has become a replica, or there was no connection to send it on."""
+    """A write was not applied, and is safe to retry: the master has too few replicas (``NOREPLICAS``), has become a
+    replica, or was unreachable."""
 
 
 @frozen

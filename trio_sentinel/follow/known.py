@@ -21,8 +21,7 @@ from trio_sentinel.model.values import Address
 
 
 class MasterAddress(Address):
-    """Where the master is: a host and a port. `epoch` is that of the configuration that says so: of two answers, the
-    one with the higher epoch is newer."""
+    """A host and port. Of two addresses, the one with the higher `epoch` is newer."""
 
     epoch: int
 

@@ -127,7 +127,7 @@ async def read_some(reader: asyncio.StreamReader) -> bytes:
 def text_of(error: BaseException) -> str:
     """What the system says, for people. asyncio has its own text, with the address once more."""
     if isinstance(error, ssl.SSLError) and error.reason == "WRONG_VERSION_NUMBER":
-        return "it does not speak TLS"
+        return "it is not a TLS port"
     if isinstance(error, OSError) and not isinstance(error, ssl.SSLError) and error.errno:
         return os.strerror(error.errno) if error.errno > 0 else str(error.strerror)
     return str(error) or "the connection was closed"

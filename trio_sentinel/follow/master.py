@@ -19,26 +19,17 @@ if TYPE_CHECKING:
 
 
 class FollowedMaster(Followed):
-    """The master of one name, while the block of `follow_master` runs."""
+    """The result of ``async with follow_master(...)``."""
 
     async def address(self) -> MasterAddress:
-        """Where the master is, as soon as a sentinel names it and the server says that it is a master.
-
-        Raises:
-            NoMaster: there was none for `timeout` seconds.
-            FollowerClosed: after the end of the block.
-        """
+        """Wait until a sentinel reports a master and that server confirms it. Raises `NoMaster` after `timeout`
+        seconds, and `FollowerClosed` after `close`."""
         found = await wait_address(self._target, self.settings.timeout)
         assert isinstance(found, MasterAddress)
         return found
 
     async def changes(self) -> AsyncIterator[MasterAddress]:
-        """Where the master is now, and then each address to which it moves. It ends with the block of `follow_master`.
-
-        Raises:
-            NoMaster: there was none at the beginning, for `timeout` seconds.
-            FollowerClosed: the block had ended before.
-        """
+        """Yield the current address and then each new one, until `close`. The first step raises like `address`."""
         known = self._known
         shown = await self.address()
         while True:
@@ -50,9 +41,8 @@ class FollowedMaster(Followed):
             shown = told.address
 
     def redis_pool(self, **options: Any) -> redis.asyncio.ConnectionPool:
-        """Connections to the master for ``redis.asyncio.Redis(connection_pool=...)``. `options` are those of its
-        ``ConnectionPool``, without host, port and ssl. Without `retry` it has the retries of ``redis.asyncio.Redis()``.
-        """
+        """A pool for ``redis.asyncio.Redis(connection_pool=...)``. `options` are those of its ``ConnectionPool``,
+        except host, port and ssl. Retries default to those of ``Redis()``."""
         import redis.asyncio
 
         from trio_sentinel.follow.plugins.asyncio_pools import open_pool
@@ -70,7 +60,7 @@ class FollowedMaster(Followed):
         return pool
 
     def coredis_pool(self, **options: Any) -> coredis.pool.ConnectionPool[Any]:
-        """The same for ``coredis.Redis(connection_pool=...)``, on Trio or asyncio. The client has the retries."""
+        """The same for ``coredis.Redis(connection_pool=...)``, on Trio or asyncio. Configure retries on the client."""
         from trio_sentinel.follow.plugins.coredis_pools import open_pool
 
         return open_pool(self._target, options)
@@ -95,16 +85,14 @@ class FollowedMaster(Followed):
         wait_timeout: float = 1.0,
         **options: Any,
     ) -> Any:
-        """A client whose calls return only after `replicas` replicas have confirmed them: each command, pipeline or
-        transaction is followed by ``WAIT`` on the same connection. Otherwise the call raises `OutcomeUnknown`, or
-        `WriteRefused` if nothing was applied. Nothing is retried. The client has a pool of its own; close it as usual.
+        """A client that follows each call with ``WAIT``, and raises `OutcomeUnknown` or `WriteRefused` unless it is
+        confirmed. Nothing is retried. Close it as usual.
 
         Args:
-            library: whose client it is: ``"redis"``, ``"valkey"`` or ``"coredis"``.
             replicas: how many must confirm. In durable mode, use the number in ``[durable]``.
             wait_timeout: seconds to wait for them.
-            options: those of the library's ``ConnectionPool``, as for `redis_pool`, but no retries. The socket timeout
-                must be longer than `wait_timeout`; by default it is five seconds longer.
+            options: as for `redis_pool`, without retries. The socket timeout must exceed `wait_timeout`, by default by
+                five seconds.
         """
         confirmation = Confirmation(replicas, wait_timeout)
         if library == "coredis":
@@ -135,15 +123,13 @@ class FollowedMaster(Followed):
         or_master: bool = False,
         **options: Any,
     ) -> Any:
-        """Connections to replicas, to read from them: each new one leads to a replica with few connections. One that is
-        lost is left at once, and the next command goes to another.
+        """A pool that spreads connections over the replicas, and drops those that fail.
 
         Args:
-            library: whose pool it is: ``"redis"``, ``"valkey"`` or ``"coredis"``.
-            max_lag: replicas that are more seconds behind the master are not used.
-            or_master: read from the master while there is no such replica. Otherwise a command waits for one, and
-                fails after `timeout` seconds with the library's ``ConnectionError``, which has the reasons.
-            options: those of the library's ``ConnectionPool``, as for `redis_pool`.
+            max_lag: skip replicas with more replication lag, in seconds.
+            or_master: fall back to the master. Otherwise a command waits `timeout` seconds for a replica, then raises
+                the library's ``ConnectionError``.
+            options: as for `redis_pool`.
         """
         if library == "coredis":
             from trio_sentinel.follow.plugins import coredis_pools

@@ -136,7 +136,7 @@ class Replicas:
         """Why a replica cannot be read, for people."""
         told = [f"replica {where}: {problem}" for where, problem in self._problems.items() if where != self._master]
         if self._withheld:
-            told.append(f"a sentinel does not tell the replicas: {self._withheld}")
+            told.append(f"a sentinel refused to list the replicas: {self._withheld}")
         return "; ".join(told) or "the sentinels know no replica"
 
     async def _probe(self, server: Address) -> None:
@@ -182,5 +182,5 @@ class Replicas:
             if not said.is_replica:
                 self._problems[server] = "it is a master"
             elif said.link_down_s is None:
-                self._problems[server] = "it has no data of its master yet"
+                self._problems[server] = "it has not finished its first synchronisation"
         self._changed()

@@ -36,7 +36,7 @@ class Answer:
 
     sentinel_id: str
     address: Address | None
-    """None: it does not watch a master of this name."""
+    """None: it does not monitor a master with this name."""
     epoch: int = 0
     """The config epoch."""
     peers: Mapping[str, Address] = Factory(dict)
@@ -156,7 +156,7 @@ class Follower:
             answer = evolve(answer, sentinel_id=str(sentinel))
         one.answer, one.settled, one.asked_at = answer, True, None
         one.settled_at = one.known_at = now
-        one.problem = "" if answer.address is not None else "it does not watch a master of this name"
+        one.problem = "" if answer.address is not None else "it does not monitor a master with this name"
         self._forget_second_addresses(answer.sentinel_id)
         self._meet(now)
         self._choose(now)

@@ -19,15 +19,15 @@ Where: TypeAlias = str | tuple[str, int]
 
 
 class NoMaster(SentinelError):
-    """No sentinel that can be reached names a server that says it is the master. The text says what each one said."""
+    """No master was found in time. The message has each sentinel's answer."""
 
 
 class NoReplica(SentinelError):
-    """No replica can be read that is near enough to the master. The text says why, for each one."""
+    """No replica is usable. The message has the reason for each."""
 
 
 class FollowerClosed(SentinelError, RuntimeError):
-    """The block of `follow_master` has ended, or `close` was called: nobody follows the master here any more."""
+    """The follower was used after its block, or after `close`."""
 
 
 @frozen
@@ -73,7 +73,7 @@ def addresses(given: Iterable[Where]) -> tuple[Address, ...]:
         raise ValueError(f"the sentinels must be a list: [{quoted(given)}]")
     found = tuple(dict.fromkeys(map(_address, given)))
     if not found:
-        raise ValueError("name at least one sentinel")
+        raise ValueError("at least one sentinel is required")
     return found
 
 

@@ -32,7 +32,7 @@ def follow_master(
     ask_every: float | None = None,
     answer_timeout: float | None = None,
 ) -> Following:
-    """Follow the master `name` as `sentinels` name it, ours or stock::
+    """Follow the master `name` through trio-sentinel or Redis Sentinel::
 
         async with follow_master("orders", ["10.0.0.1:26379", "10.0.0.2:26379"]) as master:  # on Trio or asyncio
             client = coredis.Redis(connection_pool=master.coredis_pool())
@@ -41,19 +41,18 @@ def follow_master(
             client = redis.Redis(connection_pool=master.redis_pool())
 
     Args:
-        name: as in ``sentinel monitor NAME ...``; or a URL that says it all:
-            ``sentinel://user:password@10.0.0.1,10.0.0.2/orders``. What is given beside the URL wins.
-        sentinels: ``"HOST:PORT"`` or ``(host, port)``. One that answers is enough; it names the others.
-        user, password, tls: for the servers. TLS contexts decide whether host names are checked: sentinels usually name
-            numeric addresses.
+        name: the master's name, or a URL: ``sentinel://user:password@10.0.0.1,10.0.0.2/orders``. Other arguments
+            override the URL.
+        sentinels: ``"HOST:PORT"`` or ``(host, port)``. One reachable sentinel is enough to discover the rest.
+        user, password, tls: for the servers. Sentinels usually report IP addresses, which matters if the TLS context
+            checks host names.
         sentinel_user, sentinel_password, sentinel_tls: for the sentinels.
-        timeout: seconds that a program waits for a master before it gets `NoMaster`; by default 10.
-        ask_every: seconds between two questions to a sentinel that says nothing. It tells a switch at once; if that
-            message is lost, the old connections stay open until the next question. By default 3.
-        answer_timeout: seconds for each question, the connection included; by default 1.
+        timeout: seconds to wait for a master before raising `NoMaster`; default 10.
+        ask_every: the polling interval in seconds, in case a failover announcement is lost; default 3.
+        answer_timeout: seconds for each request, including connecting; default 1.
 
     Raises:
-        ValueError: an address or the URL cannot be read, or a time is not positive.
+        ValueError: an address, the URL or a duration is invalid.
     """
     given = dict(locals())  # the arguments by their names
     if url.is_url(name):
@@ -83,10 +82,10 @@ def settings_of(
         for given, default in ((timeout, TIMEOUT_S), (ask_every, ASK_EVERY_S), (answer_timeout, ANSWER_TIMEOUT_S))
     ]
     if min(times) <= 0:
-        raise ValueError("timeout, ask_every and answer_timeout must be more than 0 seconds")
+        raise ValueError("timeout, ask_every and answer_timeout must be positive")
     if sentinels is None:
         raise ValueError(
-            f"name the sentinels: follow_master({quoted(name)}, ['HOST:PORT', ...]), or give a URL: {url.SHAPE}"
+            f"the sentinels are missing: use follow_master({quoted(name)}, ['HOST:PORT', ...]), or a URL: {url.SHAPE}"
         )
     return Settings(
         name=name,
@@ -101,14 +100,14 @@ def settings_of(
 
 
 class Following:
-    """What `follow_master` returns: a block for ``async with`` or ``with``."""
+    """A context manager for ``with`` or ``async with``."""
 
     def __init__(self, settings: Settings) -> None:
         self._settings = settings
         self._inside: FollowedMaster | BlockingMaster | None = None
 
     def start(self) -> BlockingMaster:
-        """For programs without a block to put it in, such as web frameworks. End it with its method `close`."""
+        """Start following without a ``with`` block. Call `close` on the result when you are done."""
         return BlockingMaster(self._settings)
 
     def __enter__(self) -> BlockingMaster:
@@ -131,7 +130,7 @@ class Following:
 
     def _check_free(self) -> None:
         if self._inside is not None:
-            raise RuntimeError("this follow_master(...) is in use already: call follow_master again for another block")
+            raise RuntimeError("this follow_master(...) is already in use: call follow_master again for another block")
 
     def _leave(self) -> None:
         if self._inside is not None:

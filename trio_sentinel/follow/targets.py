@@ -84,18 +84,18 @@ class Followed:
         hub.join(self._known)
 
     def close(self) -> None:
-        """Stop following, and close the connections, which nobody watches any more. The end of the block does it."""
+        """Stop following and close all connections. Leaving the block calls this."""
         hub.leave(self._known)
 
     @property
     def current(self) -> MasterAddress | None:
-        """Where the master is; None while no sentinel names one, and after the end."""
+        """The master's address; None if it is unknown, or after `close`."""
         if not self._known.closed:
             self._target.find()  # a forked process begins to follow
         return self._known.told.address
 
     def doubt(self, address: Address) -> None:
-        """Say that a connection to `address` failed. It is handed out again when the server says it is a master."""
+        """Report a failed connection. The address is used again once the server confirms that it is a master."""
         self._target.failed(address)
 
 

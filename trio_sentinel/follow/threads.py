@@ -17,28 +17,19 @@ if TYPE_CHECKING:
 
 
 class BlockingMaster(Followed):
-    """The master of one name, until `close`. Any thread may use it, also in a forked process. Its methods are those of
-    `FollowedMaster` without `await`, and its pools those of `redis.Redis` and `valkey.Valkey`; coredis has none."""
+    """The result of ``with follow_master(...)``; thread-safe and fork-safe. It has the methods of `FollowedMaster`
+    without ``await``, with pools for `redis.Redis` and `valkey.Valkey`."""
 
     def address(self) -> MasterAddress:
-        """Where the master is, as soon as a sentinel names it and the server says that it is a master.
-
-        Raises:
-            NoMaster: there was none for `timeout` seconds.
-            FollowerClosed: after the end.
-        """
+        """Wait until a sentinel reports a master and that server confirms it. Raises `NoMaster` after `timeout`
+        seconds, and `FollowerClosed` after `close`."""
         found = self._target.wait(self.settings.timeout)
         assert isinstance(found, MasterAddress)
         return found
 
     def changes(self) -> Iterator[MasterAddress]:
-        """Where the master is now, and then each address to which it moves. The loop waits for the next one, so give it
-        a thread of its own. It ends with the follower.
-
-        Raises:
-            NoMaster: there was none at the beginning, for `timeout` seconds.
-            FollowerClosed: it had ended before.
-        """
+        """Yield the current address and then each new one, until `close`. This blocks, so use a separate thread. The
+        first step raises like `address`."""
         known = self._known
         shown = self.address()
         while True:
@@ -51,8 +42,8 @@ class BlockingMaster(Followed):
                 shown = known.told.address
 
     def redis_pool(self, **options: Any) -> redis.ConnectionPool:
-        """Connections to the master for ``redis.Redis(connection_pool=...)``. `options` are those of its
-        ``ConnectionPool``, without host, port and ssl. Without `retry` it has the retries of ``redis.Redis()``."""
+        """A pool for ``redis.Redis(connection_pool=...)``. `options` are those of its ``ConnectionPool``, except host,
+        port and ssl. Retries default to those of ``Redis()``."""
         import redis
 
         from trio_sentinel.follow.plugins.blocking_pools import open_pool
@@ -85,16 +76,14 @@ class BlockingMaster(Followed):
         wait_timeout: float = 1.0,
         **options: Any,
     ) -> Any:
-        """A client whose calls return only after `replicas` replicas have confirmed them: each command, pipeline or
-        transaction is followed by ``WAIT`` on the same connection. Otherwise the call raises `OutcomeUnknown`, or
-        `WriteRefused` if nothing was applied. Nothing is retried. The client has a pool of its own; close it as usual.
+        """A client that follows each call with ``WAIT``, and raises `OutcomeUnknown` or `WriteRefused` unless it is
+        confirmed. Nothing is retried. Close it as usual.
 
         Args:
-            library: whose client it is: ``"redis"`` or ``"valkey"``.
             replicas: how many must confirm. In durable mode, use the number in ``[durable]``.
             wait_timeout: seconds to wait for them.
-            options: those of the library's ``ConnectionPool``, as for `redis_pool`, but no retries. The socket timeout
-                must be longer than `wait_timeout`; by default it is five seconds longer.
+            options: as for `redis_pool`, without retries. The socket timeout must exceed `wait_timeout`, by default by
+                five seconds.
         """
         from trio_sentinel.follow.plugins.blocking_confirmed import open_client
 
@@ -116,15 +105,13 @@ class BlockingMaster(Followed):
         or_master: bool = False,
         **options: Any,
     ) -> Any:
-        """Connections to replicas, to read from them: each new one leads to a replica with few connections. One that is
-        lost is left at once, and the next command goes to another.
+        """A pool that spreads connections over the replicas, and drops those that fail.
 
         Args:
-            library: whose pool it is: ``"redis"`` or ``"valkey"``.
-            max_lag: replicas that are more seconds behind the master are not used.
-            or_master: read from the master while there is no such replica. Otherwise a command waits for one, and
-                fails after `timeout` seconds with the library's ``ConnectionError``, which has the reasons.
-            options: those of the library's ``ConnectionPool``, as for `redis_pool`.
+            max_lag: skip replicas with more replication lag, in seconds.
+            or_master: fall back to the master. Otherwise a command waits `timeout` seconds for a replica, then raises
+                the library's ``ConnectionError``.
+            options: as for `redis_pool`.
         """
         from trio_sentinel.follow.plugins.blocking_pools import open_pool
 

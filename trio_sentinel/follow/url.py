@@ -49,7 +49,7 @@ def _split(url: str) -> _Parts:
     pieces."""
     found = _URL.fullmatch(re.sub("[\t\r\n]", "", url).lstrip())
     if found is None:
-        raise ValueError(f"this is no URL: write {SHAPE}")
+        raise ValueError(f"invalid URL: expected {SHAPE}")
     scheme, authority, path, query = found.groups("")
     options = dict(parse_qsl(query, keep_blank_values=True))
     others = {name: value for name, value in options.items() if name not in TEXTS | FILES}
@@ -86,26 +86,23 @@ def read(url: str) -> dict[str, Any]:
     """The arguments of `follow_master`, and `db`. Raises ValueError; its text has no part of a password."""
     parts = _split(url)
     if parts.scheme not in SCHEMES:
-        raise ValueError(f"a URL that begins with {parts.scheme}:// names no sentinels: write {SHAPE}")
+        raise ValueError(f"unsupported URL scheme {parts.scheme}://: expected {SHAPE}")
     login, _, hosts = parts.authority.rpartition("@")
     sentinels = _HOST.findall(hosts)
     user, _, password = login.partition(":")
     name, _, db = parts.path.removeprefix("/").removesuffix("/").partition("/")
     wrong = (
-        ("names no sentinel", not sentinels),
+        ("has no sentinel", not sentinels),
         (  # not quoted: it may be USER:PASSWORD
-            "has something else than HOST or HOST:PORT for a sentinel",
+            "has an invalid sentinel address",
             not login and any(Address.read(one, 0) is None for one in sentinels),
         ),
-        ("names no master", not name),
-        (
-            "has something else than the number of a database after the name of the master",
-            not (db.isdecimal() or not db),
-        ),
+        ("has no master name", not name),
+        ("has an invalid database number", not (db.isdecimal() or not db)),
     )
     for problem, is_so in wrong:
         if is_so:
-            raise ValueError(f"the URL {problem}: write {SHAPE}")
+            raise ValueError(f"the URL {problem}: expected {SHAPE}")
     found: dict[str, Any] = {
         "name": unquote(name),
         "sentinels": sentinels,
@@ -122,11 +119,11 @@ def read(url: str) -> dict[str, Any]:
             found[option] = _number(option, value)
         else:
             known = ", ".join(sorted(TEXTS | NUMBERS | FILES))
-            raise ValueError(f"the URL has an option {option!r}; there are {known}")
+            raise ValueError(f"the URL has an unknown option {option!r}; the options are {known}")
     if SCHEMES[parts.scheme]:
         found["tls"] = found["sentinel_tls"] = _tls(files)
     elif files:
-        raise ValueError(f"{', '.join(files)}: files for TLS need a URL that begins with sentinels://")
+        raise ValueError(f"{', '.join(files)}: TLS options need the scheme sentinels://")
     return found
 
 

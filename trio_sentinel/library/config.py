@@ -40,46 +40,46 @@ ANY_PORT: Final = 0
 
 @frozen
 class Monitor:
-    """One master to watch, with all that belongs to it: ``Monitor("orders", "10.0.0.5", 6379, quorum=2)``."""
+    """A master to monitor: ``Monitor("orders", "10.0.0.5", 6379, quorum=2)``."""
 
     name: str
     host: str
-    """A numeric address, or a name with ``SentinelConfig(resolve_hostnames=True)``."""
+    """An IP address, or a host name with ``resolve_hostnames=True``."""
     port: int = 6379
     quorum: int = field(kw_only=True)
-    """How many sentinels must find the master down before it counts as down."""
+    """How many sentinels must agree that the master is down."""
     down_after: float = field(default=DEFAULT_DOWN_AFTER_MS / 1000, kw_only=True)
-    """Seconds without an answer after which a server is down for this sentinel."""
+    """Seconds without a reply before a server is marked as down."""
     failover_timeout: float = field(default=DEFAULT_FAILOVER_TIMEOUT_MS / 1000, kw_only=True)
-    """Seconds that a failover may take. After an attempt that could not succeed, the next one waits twice as long."""
+    """Seconds allowed for each phase of a failover. A failed attempt is retried after twice this time."""
     parallel_syncs: int = field(default=1, kw_only=True)
-    """How many replicas are told at the same time to follow a new master."""
+    """How many replicas are reconfigured at a time."""
     reboot_down_after: float = field(default=0.0, kw_only=True)
-    """Seconds that a master may take to load its data after a restart; 0 for no limit of its own."""
+    """Seconds that a restarted master may spend loading; 0 for no separate limit."""
     auth_user: str | None = field(default=None, kw_only=True)
-    """The user with which the sentinel logs in at the servers."""
+    """The ACL user on the servers."""
     auth_pass: str | None = field(default=None, kw_only=True, repr=False)
     notification_script: StrPath | None = field(default=None, kw_only=True)
-    """Run for each warning, with the event and its text."""
+    """Run for each warning event."""
     client_reconfig_script: StrPath | None = field(default=None, kw_only=True)
-    """Run when the master has moved, with both addresses."""
+    """Run after a failover, with both addresses."""
     rename_commands: Mapping[str, str] = field(factory=dict, kw_only=True)
-    """Commands that have another name on the servers: ``{"CONFIG": "CONFIG-7e1f"}``."""
+    """Commands that are renamed on the servers: ``{"CONFIG": "CONFIG-7e1f"}``."""
 
 
 @frozen(kw_only=True)
 class Tls:
-    """Certificates, and where they are used."""
+    """TLS settings, named after the ``tls-*`` directives."""
 
     port: int | None = None
-    """Where clients connect with TLS; None for nowhere."""
+    """The TLS port for clients."""
     replication: bool = False
-    """Whether servers and other sentinels are connected to with TLS."""
+    """Use TLS to servers and other sentinels."""
     cert_file: StrPath | None = None
     key_file: StrPath | None = None
     key_file_pass: str | None = field(default=None, repr=False)
     client_cert_file: StrPath | None = None
-    """For connections to servers, if it is another one than `cert_file`."""
+    """For outgoing connections; defaults to `cert_file`."""
     client_key_file: StrPath | None = None
     client_key_file_pass: str | None = field(default=None, repr=False)
     ca_cert_file: StrPath | None = None
@@ -87,11 +87,11 @@ class Tls:
     auth_clients: Literal["yes", "no", "optional"] = "yes"
     """Whether clients need a certificate."""
     auth_clients_user: Literal["CN", "URI", "off"] = "off"
-    """The field of a client's certificate that names its user."""
+    """The certificate field that holds the ACL user."""
     auto_reload_interval: float = 0
-    """Whole seconds between two looks whether the files have changed; 0 for never."""
+    """How often to check the files for changes, in whole seconds; 0 for never."""
     protocols: str | None = None
-    """Such as ``"TLSv1.2 TLSv1.3"``; None for what OpenSSL allows."""
+    """Such as ``"TLSv1.2 TLSv1.3"``; None for OpenSSL's default."""
     ciphers: str | None = None
     ciphersuites: str | None = None
     prefer_server_ciphers: bool = False
@@ -103,98 +103,97 @@ class Tls:
 
 @frozen(kw_only=True)
 class BufferLimit:
-    """When a client that reads too slowly is disconnected. 0 is no limit."""
+    """Output buffer limits for slow clients; 0 means unlimited."""
 
     hard: int = 0
-    """Unread bytes."""
+    """Unread bytes at which the client is disconnected."""
     soft: int = 0
-    """Unread bytes that are allowed for `soft_seconds`."""
+    """Unread bytes allowed for up to `soft_seconds`."""
     soft_seconds: float = 0
 
 
 @frozen(kw_only=True)
 class SentinelConfig:
-    """A whole sentinel, for `open_sentinel`."""
+    """The configuration for `open_sentinel`."""
 
     masters: Sequence[Monitor] = ()
-    """More can be added while it runs."""
+    """`Sentinel.monitor` adds more at runtime."""
     state: StrPath
-    """A directory of its own for what must survive a restart: its identity, its votes, and what it has learnt. It is
-    created if the directory around it is there. A setting that is changed while the sentinel runs is kept there, until
-    you change it here."""
+    """This sentinel's own directory for its ID, votes and topology. It is created if its parent exists. A setting
+    changed at runtime is kept there until you change it here."""
 
     port: int | None = 26379
-    """Where clients and other sentinels connect; `ANY_PORT` for any free one, None for nowhere without TLS."""
+    """The plaintext port; `ANY_PORT` picks a free one, None disables it."""
     bind: Sequence[str] = DEFAULT_BIND
-    """The addresses to listen on. One with ``-`` in front may be missing."""
+    """Addresses to listen on; a leading ``-`` makes one optional."""
     bind_source_addr: str | None = None
-    """The address from which servers and other sentinels are connected to."""
+    """The source address of outgoing connections."""
     protected_mode: bool = False
-    """Whether only this machine may connect while there is no password."""
+    """Without a password, accept only local clients."""
     unixsocket: StrPath | None = None
     unixsocketperm: int = 0
-    """Such as ``0o770``; 0 for what the process gives to new files."""
+    """Such as ``0o770``; 0 uses the umask."""
     unixsocketgroup: str | None = None
     tls: Tls | None = None
 
     requirepass: str | None = field(default=None, repr=False)
-    """The password for clients of this sentinel."""
+    """The password for clients."""
     users: Mapping[str, str] = field(factory=dict, repr=False)
-    """Names with their ACL rules: ``{"reader": "on >secret +@read &*"}``."""
+    """ACL users and their rules: ``{"reader": "on >secret +@read &*"}``."""
     aclfile: StrPath | None = None
-    """A file with the users, instead of `users`."""
+    """An ACL file, instead of `users`."""
     acllog_max_len: int = 128
     acl_pubsub_default: Literal["allchannels", "resetchannels"] = "resetchannels"
     rename_commands: Mapping[str, str] = field(factory=dict)
-    """Commands of this sentinel that get another name; an empty one removes the command."""
+    """Renames this sentinel's commands; an empty name disables one."""
 
     announce_ip: str | None = None
-    """The address that other sentinels are told, where it is another one than they see."""
+    """The address to advertise to other sentinels."""
     announce_port: int = 0
     resolve_hostnames: bool = False
-    """Whether servers may have names instead of numeric addresses."""
+    """Allow host names for servers."""
     announce_hostnames: bool = False
     sentinel_user: str | None = None
-    """The user with which it logs in at other sentinels."""
+    """The ACL user on other sentinels."""
     sentinel_pass: str | None = field(default=None, repr=False)
     deny_scripts_reconfig: bool = True
-    """Whether clients may not change scripts."""
+    """Forbid clients to change scripts."""
 
     maxclients: int = 10000
     timeout: float = 0
-    """Whole seconds after which a silent client is disconnected; 0 for never."""
+    """Disconnect idle clients after this many whole seconds; 0 for never."""
     tcp_keepalive: float = 300
-    """Whole seconds after which a silent connection is tried; 0 for never."""
+    """The keepalive interval in whole seconds; 0 disables it."""
     tcp_backlog: int = 511
     client_output_buffer_limit: Mapping[Literal["normal", "pubsub"], BufferLimit] = field(factory=dict)
     client_query_buffer_limit: int = 1024 * MEGABYTE
-    """Bytes that the unfinished requests of all clients may take."""
+    """Bytes for the incomplete requests of all clients."""
     proto_max_bulk_len: int = 512 * MEGABYTE
     availability_zone: str | None = None
-    """Told to clients by HELLO and INFO."""
+    """Reported by HELLO and INFO."""
     extended_redis_compatibility: bool = False
-    """Whether HELLO and INFO use the names of Redis."""
+    """Report as Redis in HELLO and INFO."""
 
     http: Http | None = None
-    """The port for browsers, probes and Prometheus. It needs the extra ``web``."""
+    """The HTTP port; needs the ``web`` extra."""
     peers: Peers | PeerProofs | None = None
-    """How this sentinel and the others prove to each other that they have the same secret."""
+    """Authentication between sentinels."""
     journal: Journal = DEFAULT_JOURNAL
-    """How much it keeps of what it decided."""
+    """How much history to keep."""
     notify: Notify | None = None
-    """Which people get messages, and about what."""
+    """Notifications."""
     kubernetes: Kubernetes | None = None
-    """The Services that lead to the masters, and the cluster in which the servers are."""
+    """Services that point to the masters."""
     detect: Detect = field(factory=Detect)
-    """By what a master is found down, besides its silence."""
+    """Fast crash detection."""
     durable: Mapping[str, int] = field(factory=dict)
-    """Durable mode: name of a master, or ``"*"``, -> how many replicas must confirm a write."""
+    """Durable mode: how many replicas must confirm a write, by master name or ``"*"``."""
     zones: Zones = field(factory=Zones)
     """The zones of servers and sentinels, and those that are excluded from automatic failover."""
     expected: Expected = field(factory=Expected)
     """How many sentinels and servers there are, so that those removed by scaling down are forgotten."""
     salvage: Salvage | None = None
-    """Where diverged writes are saved before a server is overwritten."""
+    """Save diverged writes before a server is overwritten."""
 
 
 LONG_S: Final = {"down_after": 600, "failover_timeout": 7200}

@@ -43,31 +43,31 @@ async def open_sentinel(
     log: Callable[[Level, str], None] | None = None,
     listeners: network.Listeners | None = None,
 ) -> AsyncIterator[Sentinel]:
-    """Run a full voting sentinel inside the block; leaving the block stops it.
+    """Run a complete sentinel until the block ends::
 
         async with open_sentinel(SentinelConfig(masters=[Monitor("orders", "10.0.0.5", quorum=2)], state=path)) as it:
             ...
 
-    What the block raises comes out as it was raised. Clients of the sentinel cannot end the program: SHUTDOWN is
-    refused while nobody waits for it (`Sentinel.wait_shutdown`), and ``SENTINEL SIMULATE-FAILURE`` always.
+    Exceptions from the block propagate unchanged. Clients cannot stop the application: SHUTDOWN is refused unless a
+    task is in `Sentinel.wait_shutdown`, and ``SENTINEL SIMULATE-FAILURE`` is always refused.
 
     Args:
-        configuration: a `SentinelConfig`; or the path of a ``sentinel.conf``, which is read and later rewritten, with
-            the ``sentinel.toml`` beside it.
-        logger: where its log goes; by default the logger ``trio_sentinel``.
-        options: only for a path: more directives, as on the command line: ``("--port", "26380")``.
-        state_dir: only for a path: a directory for what must survive a restart, if the file is not to be written.
-        log, listeners: old names, which warn.
+        configuration: a `SentinelConfig`, or the path of a ``sentinel.conf``. That file is rewritten, and a
+            ``sentinel.toml`` next to it is read too.
+        logger: defaults to the logger ``trio_sentinel``.
+        options: with a path, extra directives such as ``("--port", "26380")``.
+        state_dir: with a path, save the state here instead of rewriting the file.
+        log, listeners: deprecated.
 
     Raises:
-        ConfigError: a value is wrong; the text names the field, or the line of the file.
-        StartupError: it cannot listen, the state cannot be saved, or another sentinel uses the same state.
-        RuntimeError: it was called outside Trio.
+        ConfigError: a field or line is invalid.
+        StartupError: it cannot listen or save its state, or another sentinel uses that state.
+        RuntimeError: called outside Trio.
     """
     if not trio.lowlevel.in_trio_task():
         raise RuntimeError(
-            "open_sentinel needs Trio, and this is another event loop, or none. Run the sentinel in a thread of its "
-            "own with trio.run; docs/library.md has a program that does it"
+            "open_sentinel needs Trio. From asyncio or synchronous code, run it in a separate thread with trio.run; "
+            "docs/library.md has an example"
         )
     write: Log = LoggerLog(logging.getLogger(LOGGER) if logger is None else logger)
     if log is not None or listeners is not None:
@@ -78,7 +78,7 @@ async def open_sentinel(
     if not isinstance(configuration, SentinelConfig):
         load = partial(_load_file, disk.absolute(configuration), tuple(options), state_dir)
     elif options or state_dir is not None:
-        raise TypeError("options and state_dir are for the path of a file; a SentinelConfig says it all")
+        raise TypeError("options and state_dir apply only to a file path, not to a SentinelConfig")
     else:
         load = partial(_load_code, configuration)
         for warning in long_times(configuration):

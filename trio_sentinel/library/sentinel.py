@@ -56,7 +56,7 @@ C = TypeVar("C", bound=Event)
 
 
 class MasterChanges(TypedDict, total=False):
-    """What `Sentinel.set` can change of a master; see `Monitor`. None removes a script, a user name or a password."""
+    """The arguments of `Sentinel.set`; see `Monitor`. None removes a script, user or password."""
 
     quorum: int
     down_after: float
@@ -68,11 +68,11 @@ class MasterChanges(TypedDict, total=False):
     auth_user: str | None
     auth_pass: str | None
     rename_command: tuple[str, str]
-    """A command, and the name that it has on the servers of this master."""
+    """A command and its name on the servers."""
 
 
 class GlobalChanges(TypedDict, total=False):
-    """What `Sentinel.configure` can change of the whole sentinel; see `SentinelConfig`. None removes a text."""
+    """The arguments of `Sentinel.configure`; see `SentinelConfig`. None removes a string."""
 
     resolve_hostnames: bool
     announce_hostnames: bool
@@ -84,12 +84,11 @@ class GlobalChanges(TypedDict, total=False):
 
 
 class Sentinel:
-    """A running sentinel. `open_sentinel` makes it.
+    """A running sentinel, from `open_sentinel`.
 
-    All that it returns is a value of one moment, and read only. Names of masters that it does not know raise KeyError
-    when something is read. What changes something returns once the change is on disk, and raises CommandRefused with
-    the error that a client would read. After the end of its block the last state can still be read; everything else
-    raises `trio.ClosedResourceError`, also what waited until then.
+    Results are read-only snapshots. Queries raise KeyError for an unknown master. Commands return once the change is on
+    disk, or raise CommandRefused. After the block ends, the last state is still readable; all other calls, including
+    those that are waiting, raise `trio.ClosedResourceError`.
     """
 
     def __init__(self, running: Running) -> None:
@@ -99,28 +98,27 @@ class Sentinel:
 
     @property
     def id(self) -> str:
-        """Its identity: 40 hexadecimal characters, the same after a restart."""
+        """40 hexadecimal characters, unchanged by restarts."""
         return self._running.id
 
     @property
     def ports(self) -> tuple[int, ...]:
-        """The TCP ports on which it listens: without TLS first."""
+        """Its TCP ports, plaintext first."""
         return self._running.ports
 
     @property
     def http_port(self) -> int | None:
-        """The port for browsers, probes and Prometheus; None without `Http`."""
+        """None without `Http`."""
         return self._running.http_port
 
     @property
     def masters(self) -> Mapping[str, MasterView]:
-        """The masters by name, each as it is when it is looked up. ``masters["orders"].address`` is where clients
-        write."""
+        """The masters by name. ``masters["orders"].address`` is where clients write."""
         return self._running.masters
 
     @property
     def settings(self) -> GlobalSettings:
-        """The settings of the whole sentinel, as ``SENTINEL CONFIG GET`` shows them."""
+        """The global settings (``SENTINEL CONFIG GET``)."""
         return self._running.bridge.state.settings
 
     def replicas(self, name: str) -> tuple[ReplicaView, ...]:
@@ -134,26 +132,23 @@ class Sentinel:
         return views.peers(bridge.state, bridge.observations, bridge.state.masters[name], bridge.now_ms())
 
     def quorum(self, name: str) -> QuorumView:
-        """Whether the sentinels that are up now suffice to find the master down, and to elect a leader
-        (``SENTINEL CKQUORUM``)."""
+        """Whether enough sentinels are up for a failover (``SENTINEL CKQUORUM``)."""
         bridge = self._running.bridge
         return views.ckquorum(bridge.state, bridge.state.masters[name], bridge.observations)
 
     def status(self, name: str | None = None) -> StatusReport:
-        """All that it knows of each master, or of one, and whether a failover would work now, with the reasons if not.
-        It takes some 0.1 ms for each master."""
+        """The status of one or all masters, including whether a failover would work now, and why not."""
         return self._running.status(name)
 
     async def history(self, name: str | None = None, *, after: int | None = None, limit: int = 100) -> HistoryReport:
-        """What it decided, also before this start, of one master or of all: the last `limit` failovers and the last
-        `limit` entries of its journal. With `after`, the first entries with a greater id."""
+        """The last `limit` failovers and journal entries of one or all masters, including those before a restart. With
+        `after`, the first entries with a greater ID."""
         return await self._running.journal.history(name, after=after, limit=limit)
 
     # ------------------------------------------------------------ waiting
 
     def address(self, name: str) -> AddressValue:
-        """Where clients of a master write, as an `AsyncValue` of trio-util, which changes in a failover as soon as the
-        promotion is on disk. It can be read, waited for, iterated and transformed:
+        """The master's address as a trio-util `AsyncValue`. It changes as soon as a promotion is on disk::
 
             address = sentinel.address("orders")
             address.value
@@ -161,7 +156,7 @@ class Sentinel:
             async for now in address.eventual_values(): ...
             with address.open_transform(lambda now: now.host) as host: ...
 
-        When the master is removed or the sentinel ends, it only stays as it is; `wait_master` raises an error then.
+        If the master is removed or the sentinel stops, it keeps its last value.
         """
         return self._running.address_value(name)
 
@@ -176,29 +171,24 @@ class Sentinel:
     @overload
     def events(self, *kinds: type[Event]) -> EventStream[Event]: ...
     def events(self, *kinds: type[Any]) -> EventStream[Any]:
-        """The events from this call on; with classes of `trio_sentinel.events`, only those.
+        """Subscribe to all events, or to the given classes of `trio_sentinel.events`::
 
             async with sentinel.events(events.MasterSwitched) as switches:
                 async for switch in switches: ...
 
-        It ends with the sentinel. Nothing waits for a slow reader: one that is more than 1024 events behind still gets
-        those, then EventReaderTooSlow is raised.
+        The stream ends with the sentinel. A reader that falls more than 1024 events behind gets those, and then
+        EventReaderTooSlow.
         """
         return self._running.publisher.open_stream(kinds=kinds)
 
     async def wait_entries(self, after: int | None = None) -> tuple[JournalEntry, ...]:
-        """Wait until the journal has entries with an id above `after`, and return the first of them; without `after`,
-        the next that comes. To follow the journal, call it again with the last id."""
+        """Wait for journal entries with an ID above `after`, by default for new ones. Pass the last ID to keep
+        following."""
         return await self._running.until_over(lambda: self._running.journal.wait_entries(after))
 
     async def wait_ready(self, name: str | None = None) -> None:
-        """Wait until a failover of the master `name`, or of each master, would work: a replica can be promoted, and
-        enough other sentinels are there. It has no limit of its own: put it into `trio.fail_after`, and when the time
-        is over, `status` says what is missing.
-
-        Raises:
-            KeyError: there is no such master, or it was removed meanwhile.
-        """
+        """Wait until a failover of one or all masters would work. There is no timeout; `status` shows what is missing.
+        Raises KeyError if the master is unknown or removed."""
         while True:
             self._running.must_run()
             if all(master.failover.possible for master in self.status(name).masters):
@@ -206,16 +196,8 @@ class Sentinel:
             await self._running.until_over(partial(trio.sleep, LOOK_AGAIN_S))
 
     async def wait_master(self, name: str, *, other_than: Address | None = None) -> Address:
-        """Wait until clients of the master write to another address than `other_than`, and return it; without
-        `other_than` at once. In a failover that is as soon as the promotion is on disk.
-
-            address = sentinel.masters["orders"].address
-            while True:
-                address = await sentinel.wait_master("orders", other_than=address)
-
-        Raises:
-            KeyError: there is no such master, or it was removed meanwhile.
-        """
+        """Wait until the master's address differs from `other_than`, and return it. Raises KeyError if the master is
+        unknown or removed."""
         await trio.lowlevel.checkpoint()
         while True:
             self._running.must_run()
@@ -225,23 +207,22 @@ class Sentinel:
             await self._running.wait_change()
 
     async def wait_shutdown(self) -> None:
-        """Wait until a client sends SHUTDOWN. Only while somebody waits here is the command accepted; leaving the block
-        of `open_sentinel` is what stops the sentinel."""
+        """Wait for a client's SHUTDOWN, which is accepted only during this call. Leave the block to stop the
+        sentinel."""
         await self._running.until_over(self._running.wait_shutdown)
 
     # ------------------------------------------------------------ changing
 
     async def failover(self, name: str, *, coordinated: bool = False, wait: bool = False) -> None:
-        """Promote a replica although the master is well (``SENTINEL FAILOVER``).
+        """Force a failover (``SENTINEL FAILOVER``).
 
         Args:
-            coordinated: the master itself hands over, and no write is lost. It needs Redis 6.2 or Valkey.
-            wait: return when it is over, and the other replicas follow the new master, and not as soon as it has begun.
-                `wait_master` returns earlier, when clients can write again.
+            coordinated: let the master hand over, without data loss. Needs Redis 6.2 or Valkey.
+            wait: return only when the other replicas have been reconfigured.
 
         Raises:
-            CommandRefused: it cannot begin.
-            FailoverFailed: it has begun and was given up. The old master is still the master.
+            CommandRefused: it cannot start.
+            FailoverFailed: it was aborted, and the master is unchanged.
         """
         ask = partial(self._running.ask, lambda number: FailoverAsked(number, name, coordinated))
         if not wait:
@@ -261,27 +242,25 @@ class Sentinel:
                     case events.MasterSwitched() if begun:
                         return
                     case events.FailoverAborted() if begun:
-                        raise FailoverFailed(f"the failover of {name} was given up: {event.reason.value}")
+                        raise FailoverFailed(f"the failover of {name} was aborted: {event.reason.value}")
                     case events.MasterReset() | events.MasterRemoved() if begun:
-                        raise FailoverFailed(f"the failover of {name} was given up, because the master was reset")
+                        raise FailoverFailed(f"the failover of {name} was aborted because the master was reset")
         raise trio.ClosedResourceError("this sentinel has been stopped")
 
     async def switchover(
         self, name: str, *, to: Address | None = None, zone: str | None = None, within: float = 10.0, reason: str = ""
     ) -> SwitchoverReport:
-        """Hand a master over to a replica without losing a write, and wait until that is done
-        (``SENTINEL SWITCHOVER``).
+        """Make a replica the master without data loss, and wait for the result (``SENTINEL SWITCHOVER``).
 
         Args:
-            to: the replica that takes over; by default the best one.
+            to: the target; by default the best replica.
             zone: instead of `to`, the zone whose best replica takes over.
-            within: give up after this many seconds. Then everything is as before.
-            reason: why, for the history and for messages.
+            within: abort and roll back after this many seconds.
+            reason: shown in the history and in notifications.
 
         Raises:
-            CommandRefused: it cannot begin. `plan_switchover` tells all reasons.
-            FailoverFailed: it has begun and was given up. The old master is still the master, unless the text names
-                another one.
+            CommandRefused: it cannot start; `plan_switchover` lists all reasons.
+            FailoverFailed: it was aborted. The master is unchanged unless the message names another.
         """
         timeout_ms = to_ms(within)
         return await self._promote(
@@ -307,45 +286,40 @@ class Sentinel:
         return report_of_move(asked.name, answer.moved)
 
     def plan_switchover(self, name: str, *, to: Address | None = None, zone: str | None = None) -> SwitchoverReport:
-        """What `switchover` would do now, or why it would be refused."""
+        """A dry run of `switchover`."""
         bridge, checked = self._running.bridge, commands.SWITCHOVER.check(to=to, zone=zone)
         master = bridge.state.masters[name]
         return plan_of(bridge.state, bridge.observations, master, bridge.now_ms(), checked["to"], checked["zone"])
 
     async def rescue(self, name: str, *, reason: str = "") -> SwitchoverReport:
-        """Make the replica with the best data the master where the sentinels may promote none (``SENTINEL RESCUE``).
-        Data may be lost: `plan_rescue` shows what. It raises as `switchover` does."""
+        """Promote the best replica although none is eligible (``SENTINEL RESCUE``). This can lose data. Raises like
+        `switchover`."""
         return await self._promote(commands.RESCUE, name=name, reason=reason)
 
     def plan_rescue(self, name: str) -> SwitchoverReport:
-        """What `rescue` would do now, and what would be lost; or why it would be refused."""
+        """A dry run of `rescue`, including what would be lost."""
         bridge = self._running.bridge
         return plan_of_rescue(bridge.state, bridge.observations, bridge.state.masters[name], bridge.now_ms())
 
     async def pause(self, name: str | None, seconds: float, *, reason: str = "") -> OrderReport | None:
-        """Keep all sentinels from replacing a master by themselves for a while; None: any master. They go on to watch
-        and to vote, and `failover` still works. Returns when the other sentinels that are up know it, or after three
-        seconds; then `OrderReport.others` says which ones do not. None: somebody has ended it meanwhile.
-        """
+        """Pause automatic failover of one master, or of all with None. Monitoring and `failover` still work. Returns
+        when all live sentinels know, or after three seconds; see `OrderReport.others`. Returns None if the pause was
+        ended meanwhile."""
         return await self._set_override(commands.PAUSE, name=name, length_ms=to_ms(seconds), reason=reason)
 
     async def resume(self, name: str | None, *, reason: str = "") -> None:
-        """End a pause. A dead master is replaced again."""
+        """End a pause."""
         await self._run(commands.RESUME, name=name, reason=reason)
 
     async def forget(self, name: str, member: str, *, reason: str = "") -> OrderReport | None:
-        """Make all sentinels forget a replica or sentinel of a master that is gone for good. `member` is its address,
-        ``host:port``, or the id of a sentinel. It must be down, and is found again if it comes back. Returns as `pause`
-        does; None: it answers another sentinel, so nobody forgets it.
-        """
+        """Make all sentinels forget a replica or sentinel that is down, by ``host:port`` or sentinel ID. It is
+        rediscovered if it returns. Returns like `pause`; None if another sentinel still reaches it."""
         return await self._set_override(commands.FORGET, name=name, member=member, reason=reason)
 
     async def drain(self, machine: str, *, reason: str = "") -> None:
-        """Move the masters away from a machine that is about to stop, and return when it may. `machine` is its address,
-        or that of one server there, ``host:port``. Nobody there is promoted until it has been started again, or until
-        `end_drain`. It has no limit of its own: put it into `trio.fail_after`. `OrderReport.awaits` says what is
-        missing.
-        """
+        """Move all masters off a host, or off one ``host:port``, and return when it is safe to stop. Nothing there is
+        promoted until it restarts or `end_drain` is called. There is no timeout; `OrderReport.awaits` shows what is
+        missing."""
         while True:
             try:
                 await self._run(commands.DRAIN, machine=machine, reason=reason, timeout_ms=DRAIN_AGAIN_MS)
@@ -355,12 +329,12 @@ class Sentinel:
                     raise
 
     async def end_drain(self, machine: str, *, reason: str = "") -> None:
-        """The machine does not stop after all, or is ready again."""
+        """End a drain."""
         await self._run(commands.RETURN, machine=machine, reason=reason)
 
     @property
     def standing_orders(self) -> tuple[OrderReport, ...]:
-        """What operators want of all sentinels now, and which of the others know it."""
+        """The active overrides, such as pauses and drains."""
         return self._running.standing_orders()
 
     async def _set_override(self, command: OperatorCommand, **values: Any) -> OrderReport | None:
@@ -373,7 +347,7 @@ class Sentinel:
         return next((one for one in self.standing_orders if one.order == text), None)
 
     async def monitor(self, name: str, host: str, port: int, quorum: int) -> None:
-        """Watch one more master (``SENTINEL MONITOR``). `host` is a number, or a name where names are resolved."""
+        """Start monitoring a master (``SENTINEL MONITOR``)."""
         requests.check_text("name", name)
         requests.check_text("host", host)
         requests.check_number("port", port)
@@ -385,19 +359,18 @@ class Sentinel:
         await self._running.ask(lambda number: MonitorAsked(number, name, Address(host, port), quorum))
 
     async def remove(self, name: str) -> None:
-        """Watch a master no longer (``SENTINEL REMOVE``)."""
+        """Stop monitoring a master (``SENTINEL REMOVE``)."""
         await self._running.ask(lambda number: RemoveAsked(number, name))
 
     async def reset(self, name: str) -> None:
-        """Forget the replicas and the other sentinels of a master, and find them again (``SENTINEL RESET``)."""
+        """Forget and rediscover a master's replicas and sentinels (``SENTINEL RESET``)."""
         if name not in self.masters:
             raise requests.refuse(requests.NO_SUCH_MASTER)
         await self._running.ask(lambda number: ResetAsked(number, (name,)))
 
     async def set(self, name: str, *old: str, **settings: Unpack[MasterChanges]) -> None:
-        """Change settings of a master (``SENTINEL SET``): ``set("orders", quorum=3, down_after=5.0)``. Times are in
-        seconds. If one value is refused, nothing changes. `SentinelConfig.deny_scripts_reconfig` is for clients: the
-        program itself may set scripts. `old` are the words of SENTINEL SET, and warn."""
+        """Change a master's settings, all or none (``SENTINEL SET``): ``set("orders", quorum=3, down_after=5.0)``.
+        `deny_scripts_reconfig` does not apply. Positional words are deprecated."""
         scripts = requests.ScriptRules(locked=False, is_executable=disk.is_executable)
         if old:
             from trio_sentinel import deprecated
@@ -409,8 +382,8 @@ class Sentinel:
         await self._running.ask(lambda number: SetAsked(number, name, options))
 
     async def configure(self, *old: str, **settings: Unpack[GlobalChanges]) -> None:
-        """Change settings of the whole sentinel (``SENTINEL CONFIG SET``): ``configure(announce_port=7000)``. `old` are
-        the words of SENTINEL CONFIG SET, and warn."""
+        """Change global settings (``SENTINEL CONFIG SET``): ``configure(announce_port=7000)``. Positional words are
+        deprecated."""
         change = requests.globals_of(cast("dict[str, GlobalValue]", settings), self.settings)
         if old:
             from trio_sentinel import deprecated
@@ -421,12 +394,12 @@ class Sentinel:
         await self._running.ask(lambda number: GlobalsSetAsked(number, change.settings))
 
     async def flush(self) -> None:
-        """Save the state again, for example because the file was deleted (``SENTINEL FLUSHCONFIG``)."""
+        """Save the state again (``SENTINEL FLUSHCONFIG``)."""
         await self._running.ask(FlushAsked)
 
     async def reload_certificates(self) -> bool:
-        """Read all TLS files again, for new connections. False when they cannot be used: then the old ones stay in use
-        and the log says why. Also False without TLS."""
+        """Reload the TLS files for new connections. Returns False without TLS, or if the files are invalid; the old
+        ones then stay in use, and the log says why."""
         certificates = self._running.certificates
         return certificates is not None and await certificates.reload()
 

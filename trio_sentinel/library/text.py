@@ -77,7 +77,7 @@ def to_ms(seconds: object) -> int:
     if not math.isfinite(seconds):
         raise ValueError("must be a number of seconds")
     if 0 < seconds < 0.001:
-        raise ValueError("must be a millisecond or more")
+        raise ValueError("must be at least a millisecond")
     return round(seconds * 1000)
 
 

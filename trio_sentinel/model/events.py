@@ -23,7 +23,7 @@ from trio_sentinel.model.values import Address, Epoch, HostProblem, Millis, Orig
 
 
 class SentinelRestored(Struct, frozen=True, kw_only=True):
-    """The process-wide part of the configuration file."""
+    """The global configuration was loaded."""
 
     durable: ClassVar[bool] = False
     my_id: RunId
@@ -37,7 +37,7 @@ class SentinelRestored(Struct, frozen=True, kw_only=True):
 
 
 class MasterMonitored(Struct, frozen=True, kw_only=True):
-    """A master is watched from now on, from the file or by ``SENTINEL MONITOR``."""
+    """Monitoring of a master started."""
 
     durable: ClassVar[bool] = False
     subject: Subject
@@ -57,8 +57,8 @@ class MasterRemoved(Struct, frozen=True, kw_only=True):
 
 
 class MasterReset(Struct, frozen=True, kw_only=True):
-    """``SENTINEL RESET``: replicas and peers forgotten, a running failover dropped; epochs kept. Saved, unlike
-    stock (defect Q16)."""
+    """``SENTINEL RESET``. Replicas, peers and a running failover are dropped; epochs are kept. Saved, unlike stock
+    (defect Q16)."""
 
     durable: ClassVar[bool] = True
     subject: Subject
@@ -72,7 +72,7 @@ class MasterReset(Struct, frozen=True, kw_only=True):
 
 
 class SettingChanged(Struct, frozen=True, kw_only=True):
-    """One option of ``SENTINEL SET``; ``words`` are as typed, a password already masked."""
+    """One option of ``SENTINEL SET``. `words` are as typed, with passwords masked."""
 
     durable: ClassVar[bool] = True
     subject: Subject
@@ -94,7 +94,7 @@ class GlobalsChanged(Struct, frozen=True, kw_only=True):
 
 
 class CommandRun(Struct, frozen=True, kw_only=True):
-    """A client changed what the model does not keep, such as the users of the port. The port publishes it itself."""
+    """A client changed something outside the model, such as ACL users. The port publishes this itself."""
 
     durable: ClassVar[bool] = False
     what: str
@@ -118,13 +118,13 @@ class CrashPointsSet(Struct, frozen=True, kw_only=True):
 
 
 class FlushOrdered(Struct, frozen=True, kw_only=True):
-    """``SENTINEL FLUSHCONFIG``: changes nothing, but must reach the disk before it is answered."""
+    """``SENTINEL FLUSHCONFIG``. It changes nothing, but must reach the disk before the reply."""
 
     durable: ClassVar[bool] = True
 
 
 class NameLearnt(Struct, frozen=True, kw_only=True):
-    """The resolver gave a host another address than before."""
+    """A host name resolved to a new address."""
 
     durable: ClassVar[bool] = False
     host: str
@@ -132,7 +132,7 @@ class NameLearnt(Struct, frozen=True, kw_only=True):
 
 
 class DiskFailed(Struct, frozen=True, kw_only=True):
-    """Saves fail from now on: nothing new may be promised until one succeeds (defect Q3)."""
+    """Saving the state failed. Nothing new may be promised until a save succeeds (defect Q3)."""
 
     durable: ClassVar[bool] = False
     reason: str
@@ -145,14 +145,14 @@ class DiskRecovered(Struct, frozen=True, kw_only=True):
 
 
 class HostProblemFound(Struct, frozen=True, kw_only=True):
-    """The host lacks something that this sentinel needs to do its part (``problems.py``)."""
+    """The host lacks a resource that this sentinel needs."""
 
     durable: ClassVar[bool] = False
     problem: HostProblem
 
 
 class HostProblemOver(Struct, frozen=True, kw_only=True):
-    """What the host lacked is there again."""
+    """That problem is resolved."""
 
     durable: ClassVar[bool] = False
     problem: HostProblem
@@ -162,14 +162,14 @@ class HostProblemOver(Struct, frozen=True, kw_only=True):
 
 
 class StandingOrdersRestored(Struct, frozen=True, kw_only=True):
-    """The orders in the configuration file that have not ended since."""
+    """Active overrides were loaded."""
 
     durable: ClassVar[bool] = False
     known: tuple[Known, ...]
 
 
 class StandingOrderTaken(Struct, frozen=True, kw_only=True):
-    """An operator wants something of all sentinels. It was ordered here, or at another one."""
+    """An override was set. The request came here or to another sentinel."""
 
     durable: ClassVar[bool] = True
     known: Known
@@ -177,7 +177,7 @@ class StandingOrderTaken(Struct, frozen=True, kw_only=True):
 
 
 class StandingOrderEnded(Struct, frozen=True, kw_only=True):
-    """An operator has taken an order back."""
+    """An operator ended an override."""
 
     durable: ClassVar[bool] = True
     known: Known
@@ -185,7 +185,7 @@ class StandingOrderEnded(Struct, frozen=True, kw_only=True):
 
 
 class StandingOrderExpired(Struct, frozen=True, kw_only=True):
-    """The end of an order has come, or nobody needs to know any more that it is over."""
+    """An override expired. Also when the record of an ended one is no longer needed."""
 
     durable: ClassVar[bool] = False
     order: StandingOrder
@@ -195,8 +195,7 @@ class StandingOrderExpired(Struct, frozen=True, kw_only=True):
 
 
 class ReplicaFound(Struct, frozen=True, kw_only=True):
-    """INFO of the master names a replica that was not known, or with ``upstream`` the server that it replicates
-    from."""
+    """A replica was discovered. With `upstream`, it is the server that the master replicates from."""
 
     durable: ClassVar[bool] = False
     subject: Subject
@@ -206,7 +205,7 @@ class ReplicaFound(Struct, frozen=True, kw_only=True):
 
 
 class PeerFound(Struct, frozen=True, kw_only=True):
-    """A hello came from a sentinel that was not known for this master."""
+    """A sentinel was discovered."""
 
     durable: ClassVar[bool] = False
     subject: Subject
@@ -227,7 +226,7 @@ class PeerMoved(Struct, frozen=True, kw_only=True):
 
 
 class PeerAddressSpread(Struct, frozen=True, kw_only=True):
-    """The new address was given to the records of the same sentinel under `count` other masters."""
+    """Its new address was applied to `count` other masters."""
 
     durable: ClassVar[bool] = False
     subject: Subject
@@ -237,7 +236,7 @@ class PeerAddressSpread(Struct, frozen=True, kw_only=True):
 
 
 class PeerEvicted(Struct, frozen=True, kw_only=True):
-    """Another sentinel now answers at this one's address: the old id leaves every master."""
+    """Another sentinel took over a peer's address. The old ID leaves every master."""
 
     durable: ClassVar[bool] = False
     subject: Subject
@@ -245,8 +244,8 @@ class PeerEvicted(Struct, frozen=True, kw_only=True):
 
 
 class PeerForgotten(Struct, frozen=True, kw_only=True):
-    """The sentinel is no longer counted among those that watch this master: on request, or because it is gone for good.
-    Then `why` says how that is known, and `successor` may have come in its place."""
+    """A sentinel was forgotten. If that was not on request, `why` says how it is known to be gone, and `successor` may
+    have replaced it."""
 
     durable: ClassVar[bool] = True
     subject: Subject
@@ -256,7 +255,7 @@ class PeerForgotten(Struct, frozen=True, kw_only=True):
 
 
 class ReplicaForgotten(Struct, frozen=True, kw_only=True):
-    """The server is no longer watched, because it is gone for good. As in `PeerForgotten`."""
+    """A replica was forgotten. As in `PeerForgotten`."""
 
     durable: ClassVar[bool] = True
     subject: Subject
@@ -266,8 +265,7 @@ class ReplicaForgotten(Struct, frozen=True, kw_only=True):
 
 
 class ServerRebooted(Struct, frozen=True, kw_only=True):
-    """A server answers with another run id. ``waiting`` when the master must still say PONG
-    (protocol/monitoring.md 5.4)."""
+    """A server restarted. ``waiting`` when the master must still say PONG (protocol/monitoring.md 5.4)."""
 
     durable: ClassVar[bool] = False
     subject: Subject
@@ -278,7 +276,7 @@ class ServerRebooted(Struct, frozen=True, kw_only=True):
 
 
 class ServerIdentified(Struct, frozen=True, kw_only=True):
-    """The first run id heard from a server."""
+    """A server's run ID was first seen."""
 
     durable: ClassVar[bool] = False
     subject: Subject
@@ -287,7 +285,7 @@ class ServerIdentified(Struct, frozen=True, kw_only=True):
 
 
 class HistoryFound(Struct, frozen=True, kw_only=True):
-    """The data of the master have a replication id that was not known. ``histories`` are the last ones."""
+    """The master has a new replication ID. ``histories`` are the last ones."""
 
     durable: ClassVar[bool] = False
     subject: Subject
@@ -299,7 +297,7 @@ class HistoryFound(Struct, frozen=True, kw_only=True):
 
 
 class InSyncChanged(Struct, frozen=True, kw_only=True):
-    """Other replicas are out of sync than before. ``head`` is the offset that the master has reached."""
+    """The set of out-of-sync replicas changed. ``head`` is the master's offset."""
 
     durable: ClassVar[bool] = False
     subject: Subject
@@ -308,8 +306,7 @@ class InSyncChanged(Struct, frozen=True, kw_only=True):
 
 
 class DataLossAssessed(Struct, frozen=True, kw_only=True):
-    """A server was resynchronised or restarted, or a replaced master is down: ``loss`` is what it had that the master
-    does not have."""
+    """A resynchronised, restarted or replaced server was checked for data loss."""
 
     durable: ClassVar[bool] = False
     subject: Subject
@@ -318,14 +315,14 @@ class DataLossAssessed(Struct, frozen=True, kw_only=True):
 
 
 class RebootOver(Struct, frozen=True, kw_only=True):
-    """The rebooted master said PONG."""
+    """The restarted master answered PING."""
 
     durable: ClassVar[bool] = False
     subject: Subject
 
 
 class RoleReported(Struct, frozen=True, kw_only=True):
-    """A server reports another role than before."""
+    """A server's role changed."""
 
     durable: ClassVar[bool] = False
     subject: Subject
@@ -335,7 +332,7 @@ class RoleReported(Struct, frozen=True, kw_only=True):
 
 
 class ReplicaConverted(Struct, frozen=True, kw_only=True):
-    """A replica that says it is a master is ordered to follow again (protocol/monitoring.md 5.3 C)."""
+    """A second master was told to become a replica."""
 
     durable: ClassVar[bool] = False
     subject: Subject
@@ -343,7 +340,7 @@ class ReplicaConverted(Struct, frozen=True, kw_only=True):
 
 
 class ReplicaRepointed(Struct, frozen=True, kw_only=True):
-    """A replica that follows somebody else, or hangs in a handover, is ordered to follow its master
+    """A replica was pointed back to its master. It followed another server, or was stuck in a handover
     (protocol/monitoring.md 5.3 D, E)."""
 
     durable: ClassVar[bool] = False
@@ -352,10 +349,8 @@ class ReplicaRepointed(Struct, frozen=True, kw_only=True):
 
 
 class MasterSwitched(Struct, frozen=True, kw_only=True):
-    """The address of the master is another one now. ``by`` is None for the leader, else the sentinel that said so.
-
-    ``replicas`` is the whole new list: the old replicas without the new master, and the old master.
-    """
+    """The master's address changed. ``by`` is None for the leader, else the sentinel that announced it. ``replicas`` is
+    the whole new list, including the old master."""
 
     durable: ClassVar[bool] = True
     subject: Subject
@@ -376,8 +371,8 @@ class MasterSwitched(Struct, frozen=True, kw_only=True):
 
 
 class ConfigEpochAdopted(Struct, frozen=True, kw_only=True):
-    """The same address has a higher configuration epoch now (saved, unlike stock: defect Q16). A hello says so,
-    another master was named under the same one, or a stock leader does not end its failover."""
+    """The same master got a higher configuration epoch. Saved, unlike stock (defect Q16). The cause is a hello, or a
+    conflict that ``decide/conflicts.py`` resolves."""
 
     durable: ClassVar[bool] = True
     subject: Subject
@@ -390,7 +385,8 @@ class ConfigEpochAdopted(Struct, frozen=True, kw_only=True):
 
 
 class WentDown(Struct, frozen=True, kw_only=True):
-    """An instance is subjectively down; its kind and name are in the subject, its key in ``address``/``run_id``."""
+    """A server or sentinel is subjectively down. The subject has its kind and name; its key is `address` or
+    `run_id`."""
 
     durable: ClassVar[bool] = False
     subject: Subject
@@ -406,7 +402,7 @@ class WentDown(Struct, frozen=True, kw_only=True):
 
 
 class CameBack(Struct, frozen=True, kw_only=True):
-    """An instance is no longer subjectively down."""
+    """It is no longer subjectively down."""
 
     durable: ClassVar[bool] = False
     subject: Subject
@@ -415,7 +411,7 @@ class CameBack(Struct, frozen=True, kw_only=True):
 
 
 class AgreedDown(Struct, frozen=True, kw_only=True):
-    """Enough sentinels say that the master is down: ``agreed`` of ``quorum``. ``stand_at_ms`` is when I may stand."""
+    """The master is objectively down. `agreed` of `quorum` say so; ``stand_at_ms`` is when I may start an election."""
 
     durable: ClassVar[bool] = False
     subject: Subject
@@ -433,7 +429,7 @@ class NoLongerAgreed(Struct, frozen=True, kw_only=True):
 
 
 class FailoverHeld(Struct, frozen=True, kw_only=True):
-    """The master is objectively down, and an order of an operator keeps it from being replaced."""
+    """A pause prevents the failover of a master that is down."""
 
     durable: ClassVar[bool] = False
     subject: Subject
@@ -443,7 +439,7 @@ class FailoverHeld(Struct, frozen=True, kw_only=True):
 
 
 class FailoverReleased(Struct, frozen=True, kw_only=True):
-    """That order is over, and the master is still down. ``stand_at_ms`` is when I may stand."""
+    """The pause ended, and the master is still down. ``stand_at_ms`` is when I may start an election."""
 
     durable: ClassVar[bool] = False
     subject: Subject
@@ -451,14 +447,14 @@ class FailoverReleased(Struct, frozen=True, kw_only=True):
 
 
 class TiltEntered(Struct, frozen=True, kw_only=True):
-    """Time jumped: nothing is decided for a while (protocol/monitoring.md 8)."""
+    """TILT mode began after a clock jump or stall."""
 
     durable: ClassVar[bool] = False
     at_ms: Millis
 
 
 class TiltExited(Struct, frozen=True, kw_only=True):
-    """Time has not jumped for as long as TILT lasts."""
+    """TILT mode ended."""
 
     durable: ClassVar[bool] = False
 
@@ -467,7 +463,7 @@ class TiltExited(Struct, frozen=True, kw_only=True):
 
 
 class EpochRaised(Struct, frozen=True, kw_only=True):
-    """``current_epoch`` is higher now: heard of, asked for, or raised for an attempt of my own."""
+    """The current epoch increased."""
 
     durable: ClassVar[bool] = True
     epoch: Epoch
@@ -478,7 +474,7 @@ class EpochRaised(Struct, frozen=True, kw_only=True):
 
 
 class VoteCast(Struct, frozen=True, kw_only=True):
-    """My vote for this master in `epoch`; ``attempt_at_ms`` delays my own next attempt when it went to another."""
+    """This sentinel voted. After a vote for another, `attempt_at_ms` delays my own next attempt."""
 
     durable: ClassVar[bool] = True
     subject: Subject
@@ -488,7 +484,7 @@ class VoteCast(Struct, frozen=True, kw_only=True):
 
 
 class FailoverStarted(Struct, frozen=True, kw_only=True):
-    """An attempt begins under `epoch`."""
+    """A failover attempt started."""
 
     durable: ClassVar[bool] = True
     subject: Subject
@@ -502,14 +498,14 @@ class FailoverStarted(Struct, frozen=True, kw_only=True):
 
 
 class VoteSaved(Struct, frozen=True, kw_only=True):
-    """The vote for my own attempt is on disk: it may be heard and counted."""
+    """Its vote for itself is on disk. It may now be announced and counted."""
 
     durable: ClassVar[bool] = False
     subject: Subject
 
 
 class LeaderElected(Struct, frozen=True, kw_only=True):
-    """I am the leader (or the failover is forced)."""
+    """It won the election, or the failover is forced."""
 
     durable: ClassVar[bool] = False
     subject: Subject
@@ -519,7 +515,7 @@ class LeaderElected(Struct, frozen=True, kw_only=True):
 
 
 class SelectionBegun(Struct, frozen=True, kw_only=True):
-    """The leader looks for the best replica. An event of its own, because SIMULATE-FAILURE can crash us before it."""
+    """Replica selection started. A separate event, because SIMULATE-FAILURE can crash before it."""
 
     durable: ClassVar[bool] = False
     subject: Subject
@@ -544,8 +540,8 @@ class Unpause(enum.Enum):
 
 
 class FailoverAborted(Struct, frozen=True, kw_only=True):
-    """The attempt is over without a promotion. ``retry_at_ms`` is when it is my turn again after an automatic
-    one, or after an order that met another candidate."""
+    """The attempt was aborted. ``retry_at_ms`` is my next turn after an automatic attempt, or after a request that met
+    another candidate."""
 
     durable: ClassVar[bool] = False
     subject: Subject
@@ -559,7 +555,7 @@ class FailoverAborted(Struct, frozen=True, kw_only=True):
 
 
 class ServerDetached(Struct, frozen=True, kw_only=True):
-    """Durable mode: a server was told to stop replicating, so that its position no longer changes."""
+    """Durable mode: a server was told to stop replicating. Its position no longer changes."""
 
     durable: ClassVar[bool] = False
     subject: Subject
@@ -568,7 +564,7 @@ class ServerDetached(Struct, frozen=True, kw_only=True):
 
 
 class PositionsFrozen(Struct, frozen=True, kw_only=True):
-    """Durable mode: enough servers are detached, and have reported their positions. ``subject`` is the master."""
+    """Durable mode: enough detached servers reported their offsets. ``subject`` is the master."""
 
     durable: ClassVar[bool] = False
     subject: Subject
@@ -577,7 +573,7 @@ class PositionsFrozen(Struct, frozen=True, kw_only=True):
 
 
 class MasterReinstated(Struct, frozen=True, kw_only=True):
-    """Durable mode: the detached master has the best data itself. It is promoted under `epoch`, which ends the
+    """Durable mode: the old master has the best data and stays. It is promoted under `epoch`, which ends the
     failover."""
 
     durable: ClassVar[bool] = True
@@ -588,7 +584,7 @@ class MasterReinstated(Struct, frozen=True, kw_only=True):
 
 
 class ServerAttached(Struct, frozen=True, kw_only=True):
-    """Durable mode: a server was told to replicate from the master of `epoch`, which is at `to`."""
+    """Durable mode: a server was told to replicate from `to`. That is the master of `epoch`."""
 
     durable: ClassVar[bool] = False
     subject: Subject
@@ -598,7 +594,7 @@ class ServerAttached(Struct, frozen=True, kw_only=True):
 
 
 class FenceSet(Struct, frozen=True, kw_only=True):
-    """Durable mode: a server was told to refuse writes with fewer than this many replicas."""
+    """Durable mode: a server's fence was set. It refuses writes with fewer than `replicas` replicas."""
 
     durable: ClassVar[bool] = False
     subject: Subject
@@ -611,7 +607,7 @@ class FenceSet(Struct, frozen=True, kw_only=True):
 
 
 class ReplicaSelected(Struct, frozen=True, kw_only=True):
-    """The best replica was chosen; ``not_chosen`` says of each other one why it was not."""
+    """A replica was chosen. `not_chosen` has the reason for each other one."""
 
     durable: ClassVar[bool] = False
     subject: Subject
@@ -625,8 +621,8 @@ class ReplicaSelected(Struct, frozen=True, kw_only=True):
 
 
 class WritersPaused(Struct, frozen=True, kw_only=True):
-    """Coordinated: the master was asked to pause its writers for `pause_ms`, so that the chosen replica can catch up.
-    ``subject`` is the master."""
+    """Switchover: writes were paused for `pause_ms`. The chosen replica can then catch up. ``subject`` is the
+    master."""
 
     durable: ClassVar[bool] = False
     subject: Subject
@@ -637,8 +633,8 @@ class WritersPaused(Struct, frozen=True, kw_only=True):
 
 
 class MasterDemoted(Struct, frozen=True, kw_only=True):
-    """Coordinated, where the server does not know FAILOVER: the paused master was ordered to follow the replica at
-    `address`, which has everything and is promoted next. ``subject`` is the master."""
+    """Switchover without FAILOVER: the paused master was demoted. It follows the replica at `address`, which has caught
+    up and is promoted next. ``subject`` is the master."""
 
     durable: ClassVar[bool] = False
     subject: Subject
@@ -647,7 +643,7 @@ class MasterDemoted(Struct, frozen=True, kw_only=True):
 
 
 class PromotionSent(Struct, frozen=True, kw_only=True):
-    """The order to become master is out; coordinated: the order to hand over, to the master."""
+    """The promotion command was sent. In a switchover, it goes to the master."""
 
     durable: ClassVar[bool] = False
     subject: Subject
@@ -660,7 +656,7 @@ class PromotionSent(Struct, frozen=True, kw_only=True):
 
 
 class PromotionSeen(Struct, frozen=True, kw_only=True):
-    """The chosen replica says it is a master. Address and epoch go to the disk first; they are not announced yet."""
+    """The chosen replica reports that it is a master. Address and epoch are saved before they are announced."""
 
     durable: ClassVar[bool] = True
     subject: Subject
@@ -670,7 +666,7 @@ class PromotionSeen(Struct, frozen=True, kw_only=True):
 
 
 class PromotionPublished(Struct, frozen=True, kw_only=True):
-    """The promotion is on disk and may be announced (property 15). ``subject`` is the master."""
+    """The promotion is on disk and announced. See property 15; ``subject`` is the master."""
 
     durable: ClassVar[bool] = False
     subject: Subject
@@ -679,15 +675,14 @@ class PromotionPublished(Struct, frozen=True, kw_only=True):
 
 
 class ReconfigurationBegun(Struct, frozen=True, kw_only=True):
-    """From now on the other replicas are ordered to follow the promoted one. An event of its own, because
-    SIMULATE-FAILURE can crash us before it."""
+    """Reconfiguration of the other replicas started. A separate event, because SIMULATE-FAILURE can crash before it."""
 
     durable: ClassVar[bool] = False
     subject: Subject
 
 
 class ReconfSent(Struct, frozen=True, kw_only=True):
-    """A replica was ordered to follow the promoted one; ``best_effort`` when the attempt had timed out."""
+    """A replica was pointed to the new master. `best_effort` when the attempt had timed out."""
 
     durable: ClassVar[bool] = False
     subject: Subject
@@ -697,7 +692,7 @@ class ReconfSent(Struct, frozen=True, kw_only=True):
 
 
 class ReconfInProgress(Struct, frozen=True, kw_only=True):
-    """The replica reports the promoted one as its master."""
+    """It reports the new master."""
 
     durable: ClassVar[bool] = False
     subject: Subject
@@ -705,7 +700,7 @@ class ReconfInProgress(Struct, frozen=True, kw_only=True):
 
 
 class ReconfDone(Struct, frozen=True, kw_only=True):
-    """The replica's link to its new master is up."""
+    """Its replication link is up."""
 
     durable: ClassVar[bool] = False
     subject: Subject
@@ -713,7 +708,7 @@ class ReconfDone(Struct, frozen=True, kw_only=True):
 
 
 class ReconfTimedOut(Struct, frozen=True, kw_only=True):
-    """The replica did not follow within `slave-reconf-timeout`; the order is repeated once and it counts as done."""
+    """It exceeded ``slave-reconf-timeout``. The command is repeated once, and it counts as done."""
 
     durable: ClassVar[bool] = False
     subject: Subject
@@ -723,7 +718,7 @@ class ReconfTimedOut(Struct, frozen=True, kw_only=True):
 
 
 class FailoverEnded(Struct, frozen=True, kw_only=True):
-    """Every reachable replica follows, or the time is up. The switch is the next event."""
+    """All reachable replicas are reconfigured, or the time is up. The switch is the next event."""
 
     durable: ClassVar[bool] = False
     subject: Subject

@@ -94,7 +94,7 @@ def is_loopback(ip: str) -> bool:
 
 
 class Address(NamedTuple):
-    """Where a process listens: the host as it was given (name or IP) and a port (0..65535; 0 = never connect)."""
+    """A host name or IP address, and a port. Port 0 is never connected to."""
 
     host: str
     port: int
@@ -104,8 +104,7 @@ class Address(NamedTuple):
 
     @classmethod
     def read(cls, text: str, port: int | None = None) -> Address | None:
-        """The address in ``host:port`` or ``[ipv6]:port``, with `port` where `text` has none. None if it is no
-        address."""
+        """Parse ``host:port`` or ``[ipv6]:port``, with `port` as the default. None if invalid."""
         host, colon, digits = text.rpartition(":")
         if not colon or text.endswith("]"):
             host, digits = text, "" if port is None else str(port)

@@ -29,8 +29,7 @@ class LinkView(Struct, frozen=True, kw_only=True):
 
 
 class MasterView(Struct, frozen=True, kw_only=True):
-    """One master. ``host`` is as announced, and the same as ``current_host``: what clients are sent to
-    (protocol/sentinel-commands.md 1.4)."""
+    """A master. `host` and `current_host` are both the advertised host."""
 
     name: str
     host: str
@@ -56,16 +55,16 @@ class MasterView(Struct, frozen=True, kw_only=True):
     notification_script: str | None
     client_reconfig_script: str | None
     problems: tuple[Reason, ...]
-    """Why this sentinel alone could not do its part for the master."""
+    """What is wrong with this sentinel."""
 
     @property
     def address(self) -> Address:
-        """Where clients write: the promoted replica from the moment its promotion is durable."""
+        """Where clients write; changes as soon as a promotion is on disk."""
         return Address(self.current_host, self.current_port)
 
 
 class ReplicaView(Struct, frozen=True, kw_only=True):
-    """One replica. ``master_host`` is what the replica itself reports, None before its first INFO."""
+    """A replica. `master_host` is what it reports itself, and None before its first INFO."""
 
     name: str
     host: str
@@ -88,7 +87,7 @@ class ReplicaView(Struct, frozen=True, kw_only=True):
 
 
 class PeerView(Struct, frozen=True, kw_only=True):
-    """Another sentinel, as one master knows it."""
+    """Another sentinel of a master."""
 
     run_id: str
     host: str
@@ -103,14 +102,14 @@ class PeerView(Struct, frozen=True, kw_only=True):
 
 
 class QuorumView(Struct, frozen=True, kw_only=True):
-    """What CKQUORUM finds: sentinels that are up, and whether they suffice. This one counts while it can vote."""
+    """The result of CKQUORUM. This sentinel counts only while it can vote."""
 
     usable: int
     voters: int
     quorum_reached: bool
     majority_reached: bool
     problems: tuple[Reason, ...] = ()
-    """Why this sentinel alone could not do its part."""
+    """What is wrong with this sentinel."""
 
 
 def _words(*pairs: tuple[bool, str]) -> tuple[str, ...]:

@@ -107,7 +107,7 @@ class Notifier:
             try:
                 put.send_nowait(message)
             except trio.WouldBlock:
-                self._log(Level.WARNING, f"Too many messages wait for {receiver.name}. Not sent: {message.title}")
+                self._log(Level.WARNING, f"The queue for {receiver.name} is full. Not sent: {message.title}")
 
     async def _read(self) -> None:
         while True:

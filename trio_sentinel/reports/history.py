@@ -23,67 +23,62 @@ class JournalEntry(Struct, frozen=True, kw_only=True):
     """One event of one sentinel."""
 
     id: int
-    """Grows with each entry of this sentinel, also across restarts, but not always by one."""
+    """Increases across restarts, with gaps."""
     at: Moment
     event: str
-    """The channel on which clients read it, such as ``+switch-master``; without one, a name such as ``disk-failed``."""
+    """The Pub/Sub channel, such as ``+switch-master``, or a name such as ``disk-failed``."""
     epoch: int = 0
-    """The epoch of this sentinel then."""
+    """The sentinel's epoch at the time."""
     master: str | None = None
     text: str = ""
-    """The line that the log has, with who ordered it."""
+    """The log line, including who requested it."""
     fields: dict[str, Any] = field(default_factory=dict)
-    """The other fields that a JSON log has (docs/logs.md)."""
+    """The other fields of the JSON log."""
 
 
 class PhaseTime(Struct, frozen=True, kw_only=True):
-    """How long one phase of a failover took."""
+    """The duration of one phase."""
 
     name: str
-    """``agreement``: until enough sentinels found the master down. ``pause``: until an operator's pause ended.
-    ``waiting``: until an operator ordered it, or until an attempt could succeed again.
-    ``election``: until one of them was the leader. ``selection``: until a replica was chosen. ``promotion``: until
-    clients got its address. ``reconfiguration``: until the other replicas followed it."""
+    """``agreement`` (reaching the quorum), ``pause``, ``waiting`` (for an operator or a viable attempt), ``election``,
+    ``selection`` (of a replica), ``promotion`` or ``reconfiguration`` (of the other replicas)."""
     ms: int
 
 
 class FailoverRecord(Struct, frozen=True, kw_only=True):
-    """One failover, as one sentinel saw it: the leader saw all of it, the others its result."""
+    """One failover. The leader sees all phases; other sentinels see only the result."""
 
     id: int
-    """The id of the journal entry with which it began."""
+    """The ID of its first journal entry."""
     master: str
     started_at: Moment
-    """When this sentinel found the master down, or the order of an operator came."""
+    """When the master was marked as down, or the request arrived."""
     ended_at: Moment | None = None
     epoch: int
     mode: str = "automatic"
-    """``automatic``, ``forced`` or ``coordinated``; ``unknown`` if another sentinel led it and this one did not see the
-    master down."""
+    """``automatic``, ``forced`` or ``coordinated``; ``unknown`` if another sentinel led it and this one saw no
+    outage."""
     cause: str = ""
-    """Why it began, for people."""
+    """Why it started, as text."""
     origin: Origin | None = None
-    """Who ordered it, if it was a switchover."""
+    """Who requested a switchover."""
     failing_ms: int | None = None
-    """For how long the master had given no good answer when it was found down. None: not known, or it was not down."""
+    """How long the master had been failing when it was marked as down, if known."""
     leader: str | None = None
-    """The id of the sentinel that led it. If it was another one: the one that got this sentinel's vote, else the one
-    that announced the new master."""
+    """The leader's ID. For another leader: whoever got this sentinel's vote, or else announced the new master."""
     old_address: str | None = None
     new_address: str | None = None
     result: FailoverResult
     given_up_because: str | None = None
     phases: tuple[PhaseTime, ...] = ()
     not_chosen: dict[str, str] = field(default_factory=dict)
-    """Each other replica, and why it was not chosen."""
+    """Why each other replica was not chosen."""
     lag_bytes: int | None = None
-    """How much of what the old master had written at its last INFO the new one had not read when it was chosen. What
-    was written after that INFO is not counted."""
+    """The new master's replication lag when it was chosen. Writes after the old master's last INFO are not counted."""
 
     def gap(self) -> tuple[PhaseTime, ...]:
-        """How long there was no master, in parts: ``detection`` until it was found down, and the phases until clients
-        got the new address. Only the leader knows these; for the others the rest is one ``failover``. Empty unless the
-        master was replaced."""
+        """The downtime by phase, from ``detection`` until the new address was published. Sentinels other than the
+        leader report the rest as ``failover``. Empty unless the master was replaced."""
         if self.result != "switched" or self.ended_at is None or self.mode == "unknown":
             return ()
         silence = () if self.failing_ms is None else (PhaseTime(name="detection", ms=self.failing_ms),)
@@ -130,12 +125,12 @@ class DataLoss(Struct, frozen=True, kw_only=True):
 
 
 class HistoryReport(Struct, frozen=True, kw_only=True):
-    """What one sentinel remembers, oldest first."""
+    """One sentinel's history, oldest first."""
 
     failovers: tuple[FailoverRecord, ...] = ()
     entries: tuple[JournalEntry, ...] = ()
     problem: str | None = None
-    """Why the journal is not kept on disk now. Then this is only what happened since the start."""
+    """Why the journal cannot be saved. The history then begins at the last start."""
     lost: int = 0
-    """How many entries were lost since the start, because they could not be written."""
+    """Entries that could not be written since the start."""
     data_losses: tuple[DataLoss, ...] = ()

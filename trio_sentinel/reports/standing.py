@@ -26,38 +26,38 @@ from trio_sentinel.reports.history import Moment
 
 
 class Hearer(Struct, frozen=True, kw_only=True):
-    """Another sentinel that should know an order."""
+    """Another sentinel that should know an override."""
 
     address: str
     knows: bool
-    """Whether it has said so."""
+    """Whether it has confirmed that."""
     down: bool = False
-    """It gets the order when it is back."""
+    """It gets the override when it returns."""
 
 
 class OrderReport(Struct, frozen=True, kw_only=True):
-    """One standing order."""
+    """One override, such as a pause or a drain."""
 
     order: str
-    """What is wanted, such as ``pause mymaster``."""
+    """Such as ``pause mymaster``."""
     kind: str
     """Its first word."""
     master: str | None = None
-    """The master that it is about; None: all, or none."""
+    """None if it applies to no single master."""
     given_at: Moment
     until: Moment
     origin: Origin
-    """Who gave it, from where, and why."""
+    """Who requested it, from where, and why."""
     others: tuple[Hearer, ...] = ()
-    """The other sentinels of the masters concerned."""
+    """The other sentinels concerned."""
     binding: bool = True
-    """Whether those that do not know it are too few to act against it."""
+    """True if the sentinels unaware of it cannot elect a leader."""
     awaits: tuple[Reason, ...] = ()
-    """Of a machine that is about to stop: the masters that are still there, and why."""
+    """For a drain: the masters still on the host, and why."""
 
     @property
     def is_known(self) -> bool:
-        """Whether all other sentinels that are up know it."""
+        """Whether all live sentinels know it."""
         return all(one.knows or one.down for one in self.others)
 
 

@@ -34,11 +34,11 @@ class ReplicaReport(Struct, frozen=True, kw_only=True):
 
     address: str
     state: InstanceState
-    """Whether the sentinel reaches it: ``ok``, ``disconnected``, or ``down`` when it has not answered for too long."""
+    """``ok``, ``disconnected`` or ``down``, as seen by this sentinel."""
     link: Literal["up", "down"]
     """Whether it is connected to its master."""
     lag_bytes: int | None = None
-    """How much of what the master had written at its last INFO the replica had not read at its own; None: not known."""
+    """Replication lag, from the last INFO of both servers; None if unknown."""
     priority: int | None = None
     zone: str | None = None
     promotable: bool
@@ -46,34 +46,34 @@ class ReplicaReport(Struct, frozen=True, kw_only=True):
     reasons: tuple[Reason, ...] = ()
     """Why not."""
     behind: Reason | None = None
-    """Why another replica would be chosen before it; None for the one that would be chosen."""
+    """Why another replica ranks higher; None for the best."""
     problems: tuple[Reason, ...] = ()
-    """What is wrong with it although it could be promoted."""
+    """Problems that do not prevent its promotion."""
 
 
 class SentinelReport(Struct, frozen=True, kw_only=True):
-    """One sentinel that watches a master. The one that was asked comes first."""
+    """One sentinel of a master."""
 
     id: str
     address: str
     state: InstanceState
     agrees: bool | None = None
-    """Whether it names the same address as the master; None: not known."""
+    """Whether it reports the same master; None if unknown."""
     master_address: str | None = None
-    """What it names."""
+    """The master that it reports."""
     finds_master_down: bool = False
-    """Its opinion: the master does not answer it."""
+    """Whether it marks the master as down."""
     voted_for: str | None = None
-    """The id of the sentinel that has its vote in the epoch ``vote_epoch``; None: nobody, or not known."""
+    """The ID that it voted for in `vote_epoch`, if known."""
     vote_epoch: int = 0
     proven: bool | None = None
-    """Whether it has proven that it has the common secret; None: this sentinel has none."""
+    """Whether it has authenticated; None without a shared secret."""
     reasons: tuple[Reason, ...] = ()
-    """Why it could not vote now, or what is wrong with what it says."""
+    """Why it cannot vote, or other problems."""
 
 
 class StrangerReport(Struct, frozen=True, kw_only=True):
-    """A process that claims to be a sentinel and does not prove it. Nothing that it says counts."""
+    """An unauthenticated peer, which is ignored."""
 
     id: str
     address: str
@@ -81,29 +81,29 @@ class StrangerReport(Struct, frozen=True, kw_only=True):
 
 
 class FailoverReport(Struct, frozen=True, kw_only=True):
-    """Whether the sentinels could carry out an automatic failover now: of a master that is down, or that dies now."""
+    """Whether an automatic failover would work now."""
 
     possible: bool
     reasons: tuple[Reason, ...] = ()
-    """Each rule that stands in the way."""
+    """Why not."""
     successor: str | None = None
-    """The replica that would be promoted, or the one that a running failover has chosen."""
+    """The replica that would be, or is being, promoted."""
     phase: str | None = None
-    """How far a running failover has come, in the words of ``SENTINEL MASTER``; None: none runs."""
+    """The phase of a failover in progress, as in ``SENTINEL MASTER``."""
     awaits: Reason | None = None
-    """What a running failover waits for."""
+    """What that failover is waiting for."""
     led_elsewhere: bool = False
-    """Whether only the other sentinels could lead it, because this one gives no votes now."""
+    """Whether only other sentinels could lead it, because this one cannot vote."""
 
 
 class MasterReport(Struct, frozen=True, kw_only=True):
-    """One master with all that belongs to it."""
+    """A master with its replicas and sentinels."""
 
     name: str
     address: str
     """Where clients write."""
     state: MasterState
-    """``ok``, ``sdown``, ``odown``, or ``failover`` while one runs."""
+    """``ok``, ``sdown``, ``odown`` or ``failover``."""
     quorum: int
     config_epoch: int = 0
     durable: int = 0
@@ -113,14 +113,13 @@ class MasterReport(Struct, frozen=True, kw_only=True):
     sentinels: tuple[SentinelReport, ...] = ()
     """The one that was asked comes first."""
     down_ms: int | None = None
-    """If it is down for the sentinel that was asked: for how long it has given no good answer there."""
+    """If it is marked as down here, the time since its last valid reply."""
     problems: tuple[Reason, ...] = ()
-    """What is wrong although a failover would work."""
+    """Problems that do not prevent a failover."""
     degraded: bool = False
-    """Whether something is wrong with it, or with one of its replicas or sentinels."""
+    """Whether it, a replica or a sentinel has a problem."""
     last_failover: FailoverRecord | None = None
-    """The last one that this sentinel saw since it started: why it chose this replica, took this long, or was given
-    up."""
+    """The last one since this sentinel started."""
     data_losses: tuple[DataLoss, ...] = ()
     """The last reports of data loss, oldest first."""
     zone: str | None = None
@@ -136,18 +135,18 @@ class OwnReport(Struct, frozen=True, kw_only=True):
     version: str = ""
     epoch: int = 0
     problems: tuple[Reason, ...] = ()
-    """Why it alone could not do its part."""
+    """What is wrong with it."""
 
 
 class StatusReport(Struct, frozen=True, kw_only=True):
-    """All that one sentinel knows."""
+    """Everything that one sentinel knows."""
 
     sentinel: OwnReport
     masters: tuple[MasterReport, ...] = ()
     strangers: tuple[StrangerReport, ...] = ()
-    """The first ones; the list has a limit."""
+    """Unauthenticated peers; the list is capped."""
     standing_orders: tuple[OrderReport, ...] = ()
-    """What operators want of all sentinels now."""
+    """The active overrides."""
 
 
 LastFailover: TypeAlias = Callable[[str], FailoverRecord | None]

@@ -30,15 +30,15 @@ class SwitchoverReport(Struct, frozen=True, kw_only=True):
     old_address: str | None = None
     new_address: str | None = None
     paused_ms: int | None = None
-    """For how long writers were held back."""
+    """How long writes were paused."""
     took_ms: int | None = None
-    """From the order until clients were sent to the new master."""
+    """From the request until the new address was published."""
     replicas_follow: bool | None = None
-    """Whether the other replicas, with the old master, followed the new one when this was told."""
+    """Whether all other servers were already replicating from the new master."""
     reasons: tuple[Reason, ...] = ()
-    """Why it cannot be done."""
+    """Why it is refused."""
     steps: tuple[str, ...] = ()
-    """Of a plan: what will be done."""
+    """The steps of a plan."""
 
 
 def report_of_move(master: str, moved: Moved) -> SwitchoverReport:

@@ -49,8 +49,7 @@ RunScript: TypeAlias = Callable[[str, tuple[str, ...]], None]
 
 
 class EventReaderTooSlow(SentinelError):
-    """A reader of events was too slow and its buffer was full. It got every event up to here, and gets none after
-    this."""
+    """An event reader's buffer overflowed. It has received every earlier event, and gets no more."""
 
 
 class Subscriber(Protocol):

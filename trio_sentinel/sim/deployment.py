@@ -48,11 +48,11 @@ CLIENT_HOST = "203.0.113.1"
 
 
 class ServerUnreachable(SentinelError, ConnectionError):
-    """The client cannot reach that server: it is down, frozen, or cut off."""
+    """The server is down, frozen or partitioned."""
 
 
 class ConditionTimeout(SentinelError, TimeoutError):
-    """The condition did not hold within its time."""
+    """The condition was not met in time."""
 
 
 @frozen
@@ -77,7 +77,7 @@ class SentinelEvent:
 
 
 class Deployment:
-    """One master with its replicas, and the sentinels that watch it."""
+    """A simulated master with its replicas and sentinels."""
 
     def __init__(
         self,
@@ -95,18 +95,16 @@ class Deployment:
         name: str = "mymaster",
         seed: int = 0,
     ) -> None:
-        """Start the deployment and wait until all sentinels know each other. That takes 15 s of virtual time.
+        """Start the deployment and advance 15 s, until the sentinels know each other. Raises ValueError for an
+        impossible deployment.
 
         Args:
-            quorum: by default a majority of the sentinels.
-            crash_after_s: ``crash_after`` of sentinel.toml: for how long a master must refuse connections to be down.
-            latency_ms: the shortest and the longest time that a packet takes.
-            durable: how many replicas must confirm a write in durable mode; 0 turns it off.
-            stock: a kind for each sentinel: ``None`` for ours, ``"redis 7"`` or ``"valkey 9"`` for a stock one.
-            name: the name under which the sentinels watch the master.
-            seed: chooses the delays, and the order of events where it is random.
-
-        Raises ValueError for a deployment that cannot exist.
+            quorum: defaults to a majority.
+            crash_after_s: ``crash_after`` of sentinel.toml.
+            latency_ms: the minimum and maximum packet delay.
+            durable: how many replicas must confirm a write in durable mode; 0 disables it.
+            stock: for each sentinel, None for trio-sentinel, ``"redis 7"`` or ``"valkey 9"``.
+            seed: determines all random delays and orderings.
         """
         require(1 <= sentinels <= MOST, f"sentinels: 1 to {MOST}, not {sentinels}")
         require(0 <= replicas < MOST, f"replicas: 0 to {MOST - 1}, not {replicas}")
@@ -176,7 +174,7 @@ class Deployment:
 
     @property
     def servers(self) -> tuple[Address, ...]:
-        """All servers; the first was the master at the beginning."""
+        """All servers; the first is the initial master."""
         return tuple(self.cluster.servers)
 
     @property
@@ -185,10 +183,7 @@ class Deployment:
         return tuple(self._sentinels)
 
     def master_address(self, sentinel: str | None = None) -> Address:
-        """The master that `sentinel` reports, or the first sentinel that answers the client.
-
-        Raises ServerUnreachable when none answers.
-        """
+        """The master according to `sentinel`, or to the first that answers. Raises ServerUnreachable."""
         asked = self._sentinels.values() if sentinel is None else [self._sentinel(sentinel)]
         for process in asked:
             master = process.master(self.name)
@@ -197,7 +192,7 @@ class Deployment:
         raise ServerUnreachable("no sentinel answers" if sentinel is None else f"no answer from {sentinel}")
 
     def replica_addresses(self) -> tuple[Address, ...]:
-        """The servers that replicate from the current master and are connected to it."""
+        """The connected replicas of the current master."""
         master = self.master_address()
         return tuple(a for a, server in self.cluster.servers.items() if server.master == master and server.link_up)
 
@@ -207,7 +202,7 @@ class Deployment:
 
     @property
     def events(self) -> tuple[SentinelEvent, ...]:
-        """The events of all sentinels, in order. Their classes are in ``trio_sentinel.events``."""
+        """The events of all sentinels, in order."""
         names = {process.name: name for name, process in self._sentinels.items()}
         began_ms = self._began_ms
         return tuple(SentinelEvent((t.at_ms - began_ms) / 1000, names[t.who], t.event) for t in self.cluster.event_log)
@@ -215,11 +210,8 @@ class Deployment:
     # ------------------------------------------------------------ writing
 
     def write(self, server: Address) -> Write:
-        """Write to `server`. The write is acknowledged when this returns.
-
-        Raises ServerUnreachable, or CommandRefused with the error code of a real server: READONLY, LOADING, NOREPLICAS
-        and so on.
-        """
+        """Make an acknowledged write. Raises ServerUnreachable, or CommandRefused with a code such as READONLY, LOADING
+        or NOREPLICAS."""
         target = self._connected(server)
         if target.condition is not Condition.WELL:
             raise CommandRefused(*target.condition.value.split(" ", 1))
@@ -237,7 +229,7 @@ class Deployment:
         return not self.cluster.servers[self.master_address()].has(write)
 
     def start_writing(self, every_s: float = 0.1) -> None:
-        """Start a client that asks a sentinel for the master and writes to it, every `every_s` seconds."""
+        """Start a client that looks up the master and writes every `every_s` seconds."""
         require(0.001 <= every_s <= LONGEST_S, f"every_s: at least 0.001 and finite, not {every_s}")
         self._writer.period_ms = round(every_s * 1000)
         if not self._writing:
@@ -259,8 +251,7 @@ class Deployment:
     # ------------------------------------------------------------ faults
 
     def kill(self, place: Place, *, power: bool = False) -> None:
-        """Kill the process of a server or a sentinel. With `power` its machine loses power, and nothing closes
-        its connections."""
+        """Kill a server or sentinel. With `power`, its host loses power and connections are not closed."""
         process = self._process(place)
         if isinstance(process, FakeServer):
             process.kill(with_host=power)
@@ -268,7 +259,7 @@ class Deployment:
             process.crash(with_host=power)
 
     def restart(self, place: Place, *, empty: bool = False) -> None:
-        """Start a killed process again, with its old role and data. A server may start with an `empty` disk."""
+        """Restart a killed process with its old role and data, or with an `empty` disk."""
         process = self._process(place)
         if isinstance(process, SimSentinel):
             process.start()
@@ -276,7 +267,7 @@ class Deployment:
             process.restart(self.cluster.new_id(), empty=empty)
 
     def freeze(self, place: Place) -> None:
-        """Stop a process as SIGSTOP does: its connections stay open, and it answers nothing."""
+        """Stop a process, like SIGSTOP."""
         process = self._process(place)
         if isinstance(process, FakeServer):
             process.frozen = True
@@ -284,12 +275,11 @@ class Deployment:
             process.freeze(None)
 
     def thaw(self, place: Place) -> None:
-        """Continue a frozen process, as SIGCONT does."""
+        """Resume a frozen process."""
         self._process(place).thaw()
 
     def partition(self, *groups: Iterable[Place]) -> None:
-        """Cut the connections between the groups. Places that are in none of them form one more group. Earlier cuts
-        stay until ``heal``."""
+        """Partition the network; everything not listed forms one more group. Earlier partitions remain."""
         group_of: dict[str, int] = {}
         for n, group in enumerate(groups):
             require(not isinstance(group, Address | str), f"a group is a list of places: [{group!r}]")
@@ -303,14 +293,13 @@ class Deployment:
                     self.cluster.network.cut.add((one, other))
 
     def heal(self) -> None:
-        """Repair all connections."""
+        """End all partitions."""
         self.cluster.network.heal()
 
     # ------------------------------------------------------------ operators
 
     def failover(self, sentinel: str = "s1", *, coordinated: bool = False) -> None:
-        """Send ``SENTINEL FAILOVER`` and let time pass until the answer. Raises CommandRefused for an error, and
-        ServerUnreachable when that sentinel does not run."""
+        """Send ``SENTINEL FAILOVER`` and advance until the reply. Raises CommandRefused or ServerUnreachable."""
         answers: list[fx.Answer] = []
         process = self._sentinel(sentinel)
         if not process.runs:

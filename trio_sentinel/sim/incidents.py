@@ -31,26 +31,26 @@ SLACK_MS = 60_000
 
 @frozen(kw_only=True)
 class Sample(OldFields):
-    """The measurements of one run. Lengths in ms."""
+    """The measurements of one run."""
 
     incident: str
     seed: int
     replaced: bool
     """Whether the master was replaced."""
     recovered_ms: int | None
-    """From the incident to the first write that the new master accepted from a client outside it. None without one."""
+    """From the incident to the new master's first write from an unaffected client, if any."""
     unavailable_ms: int
-    """The longest time without an acknowledged write, for clients that were not cut off themselves."""
+    """The longest write outage for clients that were not partitioned."""
     acknowledged: int
     lost: int
     lost_on_return: int
-    """How many of the lost writes were acknowledged after the repair had begun."""
+    """Lost writes that were acknowledged after the repair began."""
     lost_confirmed: int = 0
-    """How many of them WAIT had confirmed, for one replica or as many as durable mode requires."""
+    """Lost writes that WAIT had confirmed, for one replica or as durable mode requires."""
     split_brain_ms: int = 0
     """The longest time for which two masters accepted writes."""
     false_failover: bool
-    """The master was replaced although nothing was wrong with it."""
+    """A healthy master was replaced."""
     needs_operator: bool
     """No server accepted writes until everything was repaired."""
 
@@ -266,7 +266,7 @@ class Task:
 
 
 def tasks(plan: Plan, *, runs: int, first_seed: int = 0) -> Iterator[Task]:
-    """`runs` runs of each incident. The incidents take turns, so after an early end each has about as many runs."""
+    """`runs` runs of each incident, interleaved."""
     for seed in range(first_seed, first_seed + runs):
         for incident in incidents_of(plan):
             yield Task(plan, incident, seed)
@@ -366,7 +366,7 @@ class IncidentResults:
 
 
 def recommendations(results: IncidentResults) -> Iterator[str]:
-    """What an operator should know about the results, or change because of them."""
+    """Advice for an operator, based on the results."""
     for name, samples in results.samples.items():
         incident, count = INCIDENTS[name], len(samples)
         dead = sum(sample.needs_operator for sample in samples)

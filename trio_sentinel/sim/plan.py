@@ -15,11 +15,11 @@ MOST = 250
 
 @frozen(kw_only=True)
 class Plan(Layout):
-    """One master, its replicas and its sentinels, and the zone of each. Lengths in ms."""
+    """A master, its replicas and sentinels, and their zones. Durations are in ms."""
 
     name: str = "mymaster"
     extras: ExtraSettings = field(factory=ExtraSettings)
-    """What the sentinels read in ``sentinel.toml``."""
+    """The settings of ``sentinel.toml``."""
 
     @property
     def durable(self) -> int:
@@ -27,7 +27,7 @@ class Plan(Layout):
         return self.extras.confirmations(self.name)
 
     def with_durable(self, replicas: int) -> Plan:
-        """The same deployment with another setting of durable mode."""
+        """A copy with another `durable`."""
         return evolve(self, extras=replace(self.extras, durable={self.name: replicas} if replicas else {}))
 
     def __attrs_post_init__(self) -> None:
@@ -53,18 +53,15 @@ def require(fact: bool, otherwise: str) -> None:
 
 
 def distribute(zones: int, *, replicas: int, sentinels: int) -> tuple[tuple[int, ...], tuple[int, ...]]:
-    """Distribute servers and sentinels over the zones in turn. Raises ValueError when there is no zone."""
+    """Spread servers and sentinels over the zones round-robin. Raises ValueError without a zone."""
     if zones < 1:
         raise ValueError(f"{zones} zones: there must be one or more")
     return tuple(n % zones for n in range(replicas + 1)), tuple(n % zones for n in range(sentinels))
 
 
 def parse_zones(words: str) -> tuple[tuple[int, ...], tuple[int, ...]]:
-    """Read a list of zones. In ``ms,rs,rs`` the first has the master and a sentinel, the others a replica and a
-    sentinel each.
-
-    Raises ValueError for other letters and unless there is exactly one master.
-    """
+    """Parse zones such as ``ms,rs,rs`` (master, replica, sentinel). Raises ValueError for other letters, or without
+    exactly one master."""
     masters: list[int] = []
     replicas: list[int] = []
     sentinels: list[int] = []

@@ -88,7 +88,7 @@ class LoopThread:
                 self._token.run_sync_soon(self.nursery.cancel_scope.cancel)
         self._thread.join(END_LIMIT_S)
         if self._thread.is_alive():
-            raise TimeoutError("\n".join([f"the deployment has not ended within {END_LIMIT_S:g} s:", *self._stacks()]))
+            raise TimeoutError("\n".join([f"the deployment did not stop within {END_LIMIT_S:g} s:", *self._stacks()]))
 
     def _stacks(self) -> Iterator[str]:
         """Where the thread is, and where its tasks wait. They may go on meanwhile."""

@@ -143,7 +143,7 @@ class Server:
         """Wait until it answers, and `replicas` replicas have its data. Raises StartupError when it ends instead."""
         while True:
             if not self.running:
-                raise StartupError(f"{self.program[0]} ended while {self.name} started:", *self._last_words())
+                raise StartupError(f"{self.program[0]} exited while starting {self.name}:", *self._last_words())
             if (await self._ask(command("INFO", "replication"))).count(b"state=online") >= replicas:
                 return
             await trio.sleep(POLL_S)

@@ -72,7 +72,7 @@ def log_line(level: Level, text: str) -> Notification:
 
 
 def notifications_of(event: e.Event) -> Notifications:
-    """The notifications of `event`, in the order of redis-sentinel."""
+    """The Pub/Sub messages for `event`, in Redis Sentinel's order."""
     return TABLE[type(event)](event)
 
 

@@ -75,7 +75,7 @@ def test_on_asyncio_there_is_one_wait_too() -> None:
 def test_a_server_in_the_place_of_a_sentinel_is_called_so() -> None:
     with FakeServer() as server, follow_master("orders", [server.address], timeout=2) as master:
         server.refusal = b"-ERR unknown command 'SENTINEL', with args beginning with: 'MYID'\r\n"
-        with pytest.raises(NoMaster, match="it is no sentinel, but a server"):
+        with pytest.raises(NoMaster, match="it is a data server, not a sentinel"):
             master.address()
 
 
@@ -85,7 +85,7 @@ def test_after_the_end_everything_says_closed() -> None:
         with follower as master:
             client = redis.Redis.from_pool(master.redis_pool())
             assert client.incr("orders") == 1
-            with pytest.raises(RuntimeError, match="in use already"):
+            with pytest.raises(RuntimeError, match="already in use"):
                 follower.__enter__()
         for use in (master.address, client.ping, lambda: next(master.changes()), master.redis_pool().get_connection):
             with pytest.raises(FollowerClosed, match=r"'orders'\) is closed"):
@@ -100,7 +100,7 @@ async def test_after_its_block_a_follower_on_trio_says_closed() -> None:
         follower = follow_master("orders", [sentinel.address])
         async with follower as master:
             assert await master.address() == server.address
-            with pytest.raises(RuntimeError, match="in use already"):
+            with pytest.raises(RuntimeError, match="already in use"):
                 await follower.__aenter__()
             changes = master.changes()
             assert await anext(changes) == server.address

@@ -44,16 +44,19 @@ def test_sentinels_with_an_s_encrypts_everything() -> None:
 @pytest.mark.parametrize(
     ("wrong", "text"),
     [
-        ("redis://:secret@10.0.0.1/0", "begins with redis:// names no sentinels"),
-        ("sentinel://:secret@10.0.0.1", "names no master: write sentinel://"),
-        ("sentinel://:secret@/orders", "names no sentinel: write sentinel://"),
-        ("sentinel://:secret@10.0.0.1/orders/users", "number of a database"),
+        ("redis://:secret@10.0.0.1/0", "unsupported URL scheme redis://"),
+        ("sentinel://:secret@10.0.0.1", "has no master name: expected sentinel://"),
+        ("sentinel://:secret@/orders", "has no sentinel: expected sentinel://"),
+        ("sentinel://:secret@10.0.0.1/orders/users", "invalid database number"),
         ("sentinel://:secret@10.0.0.1:port/orders", "'10.0.0.1:port': write a sentinel as 'HOST:PORT'"),
-        ("sentinel://:secret@10.0.0.1/orders?time=3", "has an option 'time'; there are answer_timeout, ask_every"),
+        (
+            "sentinel://:secret@10.0.0.1/orders?time=3",
+            "has an unknown option 'time'; the options are answer_timeout, ask_every",
+        ),
         ("sentinel://:secret@10.0.0.1/orders?timeout=soon", "timeout in the URL must be a number of seconds"),
         ("sentinel://:secret@10.0.0.1/orders?timeout=nan", "timeout in the URL must be a number of seconds"),
-        ("sentinel://:secret@10.0.0.1/orders?timeout=0", "more than 0 seconds"),
-        ("sentinel://:secret@10.0.0.1/orders?ssl_ca_certs=ca.pem", "need a URL that begins with sentinels://"),
+        ("sentinel://:secret@10.0.0.1/orders?timeout=0", "must be positive"),
+        ("sentinel://:secret@10.0.0.1/orders?ssl_ca_certs=ca.pem", "need the scheme sentinels://"),
     ],
 )
 def test_a_mistake_is_told_without_the_password(wrong: str, text: str) -> None:
@@ -63,7 +66,7 @@ def test_a_mistake_is_told_without_the_password(wrong: str, text: str) -> None:
 
 
 def test_without_sentinels_a_name_is_not_enough() -> None:
-    with pytest.raises(ValueError, match="name the sentinels"):
+    with pytest.raises(ValueError, match="the sentinels are missing"):
         follow_master("orders")
 
 
@@ -98,7 +101,7 @@ def test_no_part_of_a_password_is_ever_shown(place: str) -> None:
 
 
 def test_a_login_without_a_host_is_not_quoted() -> None:
-    with pytest.raises(ValueError, match="HOST or HOST:PORT") as raised:
+    with pytest.raises(ValueError, match="invalid sentinel address") as raised:
         follow_master("sentinel://me:secret/orders")
     assert "secret" not in str(raised.value)
 

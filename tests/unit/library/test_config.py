@@ -124,7 +124,10 @@ WRONG: list[tuple[dict[str, Any], str]] = [
     ({"masters": [Monitor(*MASTER, quorum=0)]}, "Monitor('m', '10.0.0.1', 6379, quorum=0): Quorum must be 1"),
     ({"masters": [Monitor("m", "db", quorum=1)]}, "Monitor('m', 'db', 6379, quorum=1): Can't resolve instance"),
     ({"masters": [Monitor(*MASTER, quorum=1, down_after=-1)]}, "Monitor('m').down_after: negative or zero time"),
-    ({"masters": [Monitor(*MASTER, quorum=1, down_after=0.0001)]}, "Monitor('m').down_after: must be a millisecond"),
+    (
+        {"masters": [Monitor(*MASTER, quorum=1, down_after=0.0001)]},
+        "Monitor('m').down_after: must be at least a millisecond",
+    ),
     ({"masters": [Monitor(*MASTER, quorum=1, notification_script="/no")]}, "Monitor('m').notification_script: "),
 ]
 

@@ -152,7 +152,7 @@ def test_a_busy_machine_alone_leads_to_no_failover(deployment: LocalDeployment) 
 @pytest.mark.local_deployment(sentinels=1, replicas=0)
 def test_a_wait_in_vain_says_why(local_deployment: LocalDeployment) -> None:
     old = local_deployment.kill()
-    with pytest.raises(MasterTimeout, match=r"still name 127\.0\.0\.1:\d+; .*replica"):
+    with pytest.raises(MasterTimeout, match=r"still report 127\.0\.0\.1:\d+; .*replica"):
         local_deployment.wait_master(other_than=old, timeout=0.5)
 
 

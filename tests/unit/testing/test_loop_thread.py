@@ -27,7 +27,7 @@ def test_a_task_that_does_not_end_is_named(monkeypatch: pytest.MonkeyPatch) -> N
         await begun.wait()
 
     thread = LoopThread("a test")
-    with pytest.raises(TimeoutError, match=r"(?s)has not ended within 0.05 s:.*wait_in_vain\n.*sleep_forever"), thread:
+    with pytest.raises(TimeoutError, match=r"(?s)did not stop within 0.05 s:.*wait_in_vain\n.*sleep_forever"), thread:
         thread.call(begin)
 
 

@@ -39,7 +39,7 @@ class Layout:
 
     @property
     def majority(self) -> int:
-        """How many sentinels are more than half of them."""
+        """More than half of the sentinels."""
         return majority(len(self.sentinels))
 
     @property

@@ -27,7 +27,7 @@ NO_VOTES: Final = frozenset({Code.DISK.value, Code.DISK_SILENT.value, Code.TILT.
 
 
 class Reason(Struct, frozen=True, kw_only=True, eq=False):
-    """One rule that stands in the way of something, or one thing that is wrong."""
+    """A problem, or the reason why an action is not possible."""
 
     code: str
     """For programs; it never changes its meaning."""

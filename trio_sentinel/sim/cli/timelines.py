@@ -94,12 +94,8 @@ class Columns:
 
 
 def timeline(report: Report, *, width: int = 120, last: int | None = None, details: bool = False) -> Iterator[str]:
-    """The lines of a run, for a screen of `width` columns: its processes, its events, and the writes it lost.
-
-    `last` leaves out all events but the last ones, or the last ones before a finding.
-    With `details` every event is shown with all its fields; otherwise
-    only those that matter to the reader, in words.
-    """
+    """A run's processes, events and lost writes as lines of text. `last` keeps only the last events, or those before a
+    finding. `details` shows every event with all its fields."""
     names = Names(report)
     columns = Columns(names, width)
     if details:

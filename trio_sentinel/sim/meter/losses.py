@@ -53,8 +53,7 @@ class Verdict:
 
 @frozen(kw_only=True)
 class Loss(OldFields):
-    """Acknowledged writes that one server accepted during one time as a master, and that the final master lacks for the
-    same reason."""
+    """Acknowledged writes of one master's term that were lost for the same reason."""
 
     name: str
     count: int

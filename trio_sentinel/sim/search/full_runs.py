@@ -86,8 +86,7 @@ def run_full(seed: int) -> Report:
 
 
 def run_full_options(options: Options, extra: ExtraOptions | None = None) -> Report:
-    """Run one deployment in the full simulation. `extra` are by default those of the seed. This starts Trio, so it
-    cannot be called inside Trio."""
+    """Run one deployment in the full simulation; `extra` defaults to that of the seed. Cannot be called inside Trio."""
     clock = trio.testing.MockClock(autojump_threshold=0)
     clock.jump(EPOCH_MS / 1000)
     with repeatable(options.seed):

@@ -98,7 +98,7 @@ def run(seed: int) -> Report:
 
 
 def run_options(options: Options) -> Report:
-    """Run one deployment with its faults, the repair and the final failover. Any error on the way is a finding."""
+    """Run one deployment through its faults, the repair and a final failover. Any exception is a finding."""
     report = Report(options=options)
     cluster = Cluster(World(options.seed), options.latency_ms)
     try:

@@ -44,10 +44,8 @@ class Shrinking:
 
 
 def shrink(report: Report, *, runs: int = 200, seconds: float = 60.0, run: Run = run_options) -> Report:
-    """A shorter run in which the same property breaks, or `report` itself when `runs` runs or `seconds` find none.
-
-    Reports of the full simulation need ``run=run_full_options``. Raises ValueError when nothing is broken.
-    """
+    """A shorter run that violates the same property, or `report` if none is found within `runs` and `seconds`. For the
+    full simulation, pass ``run=run_full_options``. Raises ValueError if nothing is violated."""
     if report.broken is None:
         raise ValueError(f"seed {report.options.seed}: nothing is broken, so there is no failure to shorten")
     shrinking = Shrinking(report, run, runs, time.monotonic() + seconds)

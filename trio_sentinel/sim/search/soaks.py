@@ -154,7 +154,7 @@ class Totals(OldFields):
 
 @frozen
 class Simulation:
-    """One of the two simulations: how it draws the options of a seed, how it runs them, and what it must reach."""
+    """The fast or the full simulation, with its coverage targets."""
 
     draw: Callable[[int], Options]
     run: Run
@@ -225,12 +225,11 @@ def soak(
     on_report: OnReport | None = None,
     totals: Totals | None = None,
 ) -> Totals:
-    """Run `seeds` in `jobs` processes until all are done or the `seconds` are over, and return the sum. What is not
-    finished then does not count.
+    """Run `seeds` in `jobs` processes for at most `seconds`, and return the totals of the finished runs.
 
     Args:
-        on_report: called after each run with the sum so far and the report; by default it prints findings and progress.
-        totals: the sum to add to. The caller still has it after an interrupt.
+        on_report: called after each run; by default it prints findings and progress.
+        totals: updated in place, so it survives an interrupt.
     """
     totals = Totals() if totals is None else totals
     show = _printer() if on_report is None else on_report

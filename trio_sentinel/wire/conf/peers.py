@@ -27,15 +27,15 @@ class PeerProofs(Struct, frozen=True):
 def peer_proofs(
     secret: str | bytes, *, require: bool = False, admit: Iterable[str] = (), path: str = "The secret"
 ) -> PeerProofs:
-    """Make this sentinel prove that it has `secret`, the content of `path`.
+    """Authenticate sentinels with a shared `secret`. Errors refer to it as `path`.
 
     Args:
-        secret: one line, or two while one secret replaces the other.
-        require: believe only sentinels that prove the same.
-        admit: sentinels that need no proof, by id or ``host:port``.
+        secret: one line, or two during a rotation.
+        require: ignore unauthenticated sentinels.
+        admit: sentinels that are exempt, by ID or ``host:port``.
 
     Raises:
-        ConfigError: the secret is too short, or an entry of `admit` is neither an id nor an address.
+        ConfigError: the secret is too short, or an entry of `admit` is invalid.
     """
     keys = read_keys(secret.encode() if isinstance(secret, str) else secret, path=path)
     ids, addresses = [], []
