@@ -67,6 +67,14 @@ groups:
         annotations:
           summary: "{{ $value | humanize }}B of writes would be lost if {{ $labels.master_name }} failed now"
 
+      - alert: ReplicaUnfitForPromotion
+        expr: max by (master_name, replica_address, code) (trio_sentinel_replica_difference{severity!="minor"}) == 1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.replica_address }} is not fit to replace {{ $labels.master_name }}: {{ $labels.code }}"
+          description: "`trio-sentinel explain {{ $labels.master_name }}` shows how it differs from the master."
+
       - alert: SentinelsDisagree
         expr: count by (master_name) (count by (master_name, master_address) (redis_sentinel_master_status)) > 1
         for: 1m

@@ -43,6 +43,7 @@ OTHERS: Final = {
         trio_sentinel.reports.status: StatusReport OwnReport MasterReport FailoverReport ReplicaReport SentinelReport
         StrangerReport
         trio_sentinel.model.diagnosis.reasons: Reason
+        trio_sentinel.model.comparison.rules: Difference
     """,
     "What `Sentinel.history` returns": """
         trio_sentinel.reports.history: HistoryReport FailoverRecord PhaseTime JournalEntry

@@ -248,7 +248,14 @@ class Sentinel:
         raise trio.ClosedResourceError("this sentinel has been stopped")
 
     async def switchover(
-        self, name: str, *, to: Address | None = None, zone: str | None = None, within: float = 10.0, reason: str = ""
+        self,
+        name: str,
+        *,
+        to: Address | None = None,
+        zone: str | None = None,
+        within: float = 10.0,
+        reason: str = "",
+        force: bool = False,
     ) -> SwitchoverReport:
         """Make a replica the master without data loss, and wait for the result (``SENTINEL SWITCHOVER``).
 
@@ -257,6 +264,7 @@ class Sentinel:
             zone: instead of `to`, the zone whose best replica takes over.
             within: abort and roll back after this many seconds.
             reason: shown in the history and in notifications.
+            force: switch over although the replica lags, or differs from the master in a way that can lose data.
 
         Raises:
             CommandRefused: it cannot start; `plan_switchover` lists all reasons.
@@ -264,7 +272,7 @@ class Sentinel:
         """
         timeout_ms = to_ms(within)
         return await self._promote(
-            commands.SWITCHOVER, name=name, to=to, zone=zone, timeout_ms=timeout_ms, reason=reason
+            commands.SWITCHOVER, name=name, to=to, zone=zone, timeout_ms=timeout_ms, reason=reason, force=force
         )
 
     async def _run(self, command: OperatorCommand, **values: Any) -> tuple[Any, Answer]:

@@ -11,6 +11,7 @@ from typing import ClassVar, TypeAlias
 from msgspec import Struct
 
 from trio_sentinel.model.data.loss import SalvagePlan
+from trio_sentinel.model.diagnosis.reasons import Reason
 from trio_sentinel.model.diagnosis.refusals import Refusal as Refusal
 from trio_sentinel.model.events import Event
 from trio_sentinel.model.operator.override_kinds import StandingOrder
@@ -64,6 +65,13 @@ class PollInfo(Struct, frozen=True):
 
 class TryLogin(Struct, frozen=True):
     """Log in once more over a connection that is open, with what a new one would use; answered by LoginTried."""
+
+    audible: ClassVar[bool] = False
+    link: ServerLink
+
+
+class ReadUsers(Struct, frozen=True):
+    """Send ACL LIST over a connection of its own; answered by UsersHeard."""
 
     audible: ClassVar[bool] = False
     link: ServerLink
@@ -282,6 +290,8 @@ class Moved(Struct, frozen=True, kw_only=True):
     took_ms: Millis
     follow: bool
     """Whether the other replicas follow the new master already."""
+    risks: tuple[Reason, ...] = ()
+    """Why data may have been lost; only a forced switchover has any."""
 
 
 class Answer(Struct, frozen=True):
@@ -317,6 +327,7 @@ Effect: TypeAlias = (
     | PollInfo
     | TryLogin
     | TryOrders
+    | ReadUsers
     | ReadSettings
     | SetFence
     | DropReplicas

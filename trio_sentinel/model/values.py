@@ -274,3 +274,7 @@ class InfoReading(Struct, frozen=True, kw_only=True):
     """How many keys it loaded from its last snapshot (`rdb_last_load_keys_loaded`, since Redis 7.0)."""
     changes: tuple[int, int] | None = None
     """`rdb_last_save_time` and `rdb_changes_since_last_save`. While both stay the same, it applies no write."""
+    syncing: bool = False
+    """Of a replica: whether it is receiving a snapshot (`master_sync_in_progress`)."""
+    full_syncs: int | None = None
+    """Of a master: how many full resynchronisations it has begun (`sync_full`)."""

@@ -13,11 +13,13 @@ from typing import Literal, TypeAlias
 from msgspec import Struct
 
 from trio_sentinel.model import views
+from trio_sentinel.model.comparison import replicas as comparison
+from trio_sentinel.model.comparison.rules import Difference
 from trio_sentinel.model.diagnosis import explain, zone_loss
 from trio_sentinel.model.diagnosis.members import ReplicaOutlook, master_named_by, shown
 from trio_sentinel.model.diagnosis.problems import problems_of
 from trio_sentinel.model.diagnosis.reasons import Code, Reason
-from trio_sentinel.model.observations import Observations, lag_bytes
+from trio_sentinel.model.observations import Observations, ServerObservation, lag_bytes
 from trio_sentinel.model.state import PHASE_WORDS, Master, Peer, Replica, SentinelState
 from trio_sentinel.model.values import Address, Millis, Role
 from trio_sentinel.reports.history import DataLoss, FailoverRecord
@@ -49,6 +51,10 @@ class ReplicaReport(Struct, frozen=True, kw_only=True):
     """Why another replica ranks higher; None for the best."""
     problems: tuple[Reason, ...] = ()
     """Problems that do not prevent its promotion."""
+    version: str | None = None
+    """Such as ``Valkey 9.1.2``; None: not known."""
+    differences: tuple[Difference, ...] = ()
+    """How it differs from the master, the worst first. All but the minor ones are also in `reasons` or `problems`."""
 
 
 class SentinelReport(Struct, frozen=True, kw_only=True):
@@ -125,6 +131,10 @@ class MasterReport(Struct, frozen=True, kw_only=True):
     zone: str | None = None
     zone_risks: tuple[Reason, ...] = ()
     """What the loss of the master's zone would take with it. This does not make the master `degraded`."""
+    version: str | None = None
+    """Of the master server, such as ``Valkey 9.1.2``; None: not known."""
+    not_compared: tuple[Reason, ...] = ()
+    """What is left out of the comparison of its replicas, and why."""
 
 
 class OwnReport(Struct, frozen=True, kw_only=True):
@@ -282,7 +292,14 @@ def report_of_master(
         data_losses=data_losses(master.name),
         zone=placed.master,
         zone_risks=tuple(zone_loss.risks(placed)),
+        version=_version(observations.servers.get((master.name, master.current_address))),
+        not_compared=outlook.not_compared,
     )
+
+
+def _version(observed: ServerObservation | None) -> str | None:
+    version = None if observed is None else comparison.profile_of(observed).version
+    return None if version is None else str(version)
 
 
 def _state(s_down: bool, reached: bool) -> InstanceState:
@@ -311,6 +328,8 @@ def _replica(
         reasons=outlook.refused,
         behind=outlook.behind,
         problems=outlook.problems,
+        version=_version(observed),
+        differences=outlook.differences,
     )
 
 

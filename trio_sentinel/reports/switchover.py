@@ -2,18 +2,22 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from typing import Literal, TypeAlias
 
 from msgspec import Struct
 
+from trio_sentinel.model.comparison import replicas as comparison
 from trio_sentinel.model.data.ranking import rank
 from trio_sentinel.model.decide import switchover
 from trio_sentinel.model.decide.failover import SETTLING_MS, not_ready_yet
 from trio_sentinel.model.diagnosis import explain
 from trio_sentinel.model.diagnosis.members import shown
-from trio_sentinel.model.diagnosis.reasons import Reason, length
+from trio_sentinel.model.diagnosis.reasons import Code, Reason, because, length, listed, noted
+from trio_sentinel.model.diagnosis.wording import Note
 from trio_sentinel.model.effects import Moved
 from trio_sentinel.model.observations import Observations
+from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master, SentinelState
 from trio_sentinel.model.values import Address, Millis
 
@@ -39,6 +43,10 @@ class SwitchoverReport(Struct, frozen=True, kw_only=True):
     """Why it is refused."""
     steps: tuple[str, ...] = ()
     """The steps of a plan."""
+    warnings: tuple[Reason, ...] = ()
+    """Of a plan: how the new master differs from the old one, and which servers could not follow it."""
+    risks: tuple[Reason, ...] = ()
+    """Of a forced switchover or its plan: why data may be lost. Without any, no acknowledged write is lost."""
 
 
 def report_of_move(master: str, moved: Moved) -> SwitchoverReport:
@@ -51,6 +59,7 @@ def report_of_move(master: str, moved: Moved) -> SwitchoverReport:
         paused_ms=moved.paused_ms,
         took_ms=moved.took_ms,
         replicas_follow=moved.follow,
+        risks=moved.risks,
     )
 
 
@@ -61,6 +70,8 @@ def plan_of(
     now_ms: Millis,
     to: Address | None,
     zone: str | None = None,
+    *,
+    force: bool = False,
 ) -> SwitchoverReport:
     """What an order would do now, from the rules that decide about it."""
     s = explain.situation_at(state, observations, now_ms)
@@ -72,7 +83,7 @@ def plan_of(
         to = found
     if to is not None and switchover.is_there(s, master, to):
         return SwitchoverReport(master=master.name, result="unchanged", old_address=old, new_address=old)
-    reasons = tuple(switchover.in_the_way(s, master, to))
+    reasons = tuple(switchover.in_the_way(s, master, to, force=force))
     target = switchover.target(s, master, to)
     new = None if target is None else shown(state, target)
     steps: tuple[str, ...] = ()
@@ -94,4 +105,17 @@ def plan_of(
         new_address=new,
         reasons=reasons,
         steps=steps,
+        warnings=() if target is None or reasons else tuple(_warnings(s, master, target)),
+        risks=() if target is None or reasons else tuple(comparison.risks(s, master, target)),
     )
+
+
+def _warnings(s: Situation, master: Master, target: Address) -> Iterator[Reason]:
+    new = shown(s.state, target)
+    if stranded := [shown(s.state, one) for one in comparison.stranded(s, master, target)]:
+        version = comparison.profile_of(s.server(master, target)).version
+        yield because(Code.CANNOT_FOLLOW, servers=listed(stranded), address=new, its=version)
+    for one in comparison.differences(s, master, target):
+        if one.severity != "unsafe" and one.reason.code != Code.NEWER_VERSION.code:
+            yield noted(one.reason, Note.AT, address=new)
+    yield from comparison.not_compared(s, master)

@@ -3,7 +3,7 @@
 1. Families of one line for each master are written by `families`: with a thousand masters, prometheus_client would take
    fifteen times as long. Counters and histograms of the process are objects of prometheus_client.
 2. The names and labels ``redis_*`` are those of redis_exporter for a sentinel, so that its dashboards and alerts work.
-3. Labels are names of masters, addresses, and words from our own tables; their number is bounded by the masters.
+3. Labels are names of masters, addresses, and words from our own tables; their number is bounded by the servers.
 """
 
 from __future__ import annotations
@@ -169,6 +169,7 @@ def families(
     yield _family("redis_sentinel_masters", "gauge", "Masters that are monitored", [""], [len(figures)])
     yield from _of_masters(list(figures), list(figures.values()))
     yield from _of_failovers(counters, figures, reports)
+    yield _of_differences(reports)
     yield from _of_losses(counters, figures)
     yield generate_latest(counters)
 
@@ -216,6 +217,18 @@ def _of_failovers(counters: Counters, names: Iterable[str], reports: Sequence[Ma
     about = "What would be lost if the master failed now"
     with_lag, sizes = [label for label, _ in lags], [lag for _, lag in lags]
     yield _family("trio_sentinel_failover_lag_bytes", "gauge", about, with_lag, sizes)
+
+
+def _of_differences(reports: Sequence[MasterReport]) -> bytes:
+    """Only differences that exist have a series."""
+    labels = {
+        f'{{master_name="{_escaped(report.name)}",replica_address="{_escaped(replica.address)}",'
+        f'code="{one.reason.code}",severity="{one.severity}"}}': None
+        for report in reports
+        for replica in report.replicas
+        for one in replica.differences
+    }
+    return _family("trio_sentinel_replica_difference", "gauge", "How a replica differs from its master", [*labels])
 
 
 def _of_losses(counters: Counters, names: Iterable[str]) -> Iterator[bytes]:

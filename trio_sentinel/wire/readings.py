@@ -49,7 +49,8 @@ _REWRITE_KEYS: Final = (b"\r\naof_rewrite_in_progress:", b"\r\naof_rewrite_sched
 _LOADED_KEY: Final = b"\r\nrdb_last_load_keys_loaded:"
 _SAVED_KEY: Final = b"\r\nrdb_last_save_time:"
 _CHANGES_KEY: Final = b"\r\nrdb_changes_since_last_save:"
-_PERSISTENCE_SECTION: Final = 4096  # bytes, at most
+_FULL_SYNCS_KEY: Final = b"\r\nsync_full:"
+_PERSISTENCE_SECTION: Final = 4096  # bytes, at most, with the first lines of ``# Stats``
 _KEYSPACE: Final = b"# Keyspace\r\n"
 _RUN_ID_KEY: Final = b"run_id:"
 _NO_CONFIG_FILE: Final = b"\nconfig_file:\r"
@@ -114,6 +115,7 @@ _OF_REPLICAS: Final = _OF_ALL | {
     b"master_port",
     b"master_link_status",
     b"master_last_io_seconds_ago",
+    b"master_sync_in_progress",
     b"slave_priority",
     b"slave_repl_offset",
     b"replica_announced",
@@ -160,6 +162,8 @@ def _reading(fields: dict[bytes, bytes], replicas: dict[Address, int], text: byt
         zone=_zone(text),
         loaded_keys=_persisted(text, persistence, _LOADED_KEY),
         changes=None if saved is None or changes is None else (saved, changes),
+        syncing=fields.get(b"master_sync_in_progress") == b"1",
+        full_syncs=None if host is not None else _persisted(text, persistence, _FULL_SYNCS_KEY),
     )
 
 

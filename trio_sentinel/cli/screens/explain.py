@@ -14,7 +14,7 @@ from trio_sentinel.cli.client import access
 from trio_sentinel.cli.screens import page
 from trio_sentinel.cli.screens.history import failover_lines
 from trio_sentinel.cli.screens.page import BAD, POOR, safe
-from trio_sentinel.cli.screens.status import heading, is_alone, outlook, unproven
+from trio_sentinel.cli.screens.status import comparison, heading, is_alone, outlook, unproven
 from trio_sentinel.model.diagnosis.reasons import Code, Reason, because, noted
 from trio_sentinel.model.diagnosis.wording import Note
 from trio_sentinel.reports.cluster import ClusterReport
@@ -81,6 +81,7 @@ def _master(report: ClusterReport, master: MasterReport) -> Iterator[RenderableT
     broken = [(one.address, one.problems) for one in master.replicas if one.problems]
     if broken:
         yield from _group("Replicas with problems:", broken, POOR)
+    yield from comparison(master, hints=True)
     yield from _sentinels(report, master)
     if master.last_failover is not None:
         yield Text()

@@ -14,6 +14,7 @@ from rich.table import Table
 from rich.text import Text
 
 from trio_sentinel.model.diagnosis.reasons import Reason
+from trio_sentinel.model.diagnosis.reasons import size as size_in_words
 from trio_sentinel.terminal import printable
 
 PIPE_WIDTH: Final = 160
@@ -150,13 +151,7 @@ def moment(at: datetime) -> str:
 
 def size(number: int | None) -> str:
     """Bytes as people read them."""
-    if number is None:
-        return UNKNOWN
-    amount, unit = float(number), "B"
-    for larger in ("kB", "MB", "GB"):
-        if amount >= 1000:
-            amount, unit = amount / 1000, larger
-    return f"{amount:.0f} {unit}" if unit == "B" or amount >= 10 else f"{amount:.1f} {unit}"
+    return UNKNOWN if number is None else size_in_words(number)
 
 
 def length(ms: int) -> str:

@@ -17,7 +17,8 @@ from trio_sentinel.cli.client.access import CRITICAL, GOOD, WARNING
 from trio_sentinel.cli.screens import page
 from trio_sentinel.cli.screens.losses import loss_lines
 from trio_sentinel.cli.screens.page import BAD, POOR, QUIET, safe, say
-from trio_sentinel.model.diagnosis.reasons import LOGIN, Code, Reason, can_vote, lowered, told_of
+from trio_sentinel.model.diagnosis.reasons import LOGIN, Code, Reason, can_vote, listed, lowered, noted, told_of
+from trio_sentinel.model.diagnosis.wording import Note
 from trio_sentinel.reports.cluster import AskedSentinel, ClusterReport
 from trio_sentinel.reports.history import DataLoss
 from trio_sentinel.reports.status import MasterReport, ReplicaReport, SentinelReport
@@ -187,12 +188,34 @@ def _master(report: ClusterReport, master: MasterReport) -> Iterator[RenderableT
     first = (_in_zone(master.address, master.zone), "master", "", "", "", "")
     rows = [first, *(_replica(master, one) for one in master.replicas)]
     yield page.table(("SERVER", "ROLE", "LINK", "BEHIND", "PRIORITY", "NEXT MASTER?"), rows, right=(3, 4))
+    yield from comparison(master)
     yield Text()
     yield page.table(
         ("SENTINEL", "ID", "STATE", "NAMES AS MASTER"), [_sentinel(report, master, one) for one in master.sentinels]
     )
     members = {master.address, *(one.address for one in master.replicas)}
     yield from _losses([one for one in master.data_losses if one.verdict != "none" or one.server in members])
+
+
+def comparison(master: MasterReport, *, hints: bool = False) -> Iterator[RenderableType]:
+    """The versions if they differ, the differences that are no problems, and what was not compared."""
+    versions: dict[str, list[str]] = {}
+    for server in (master, *master.replicas):
+        if server.version is not None:
+            versions.setdefault(server.version, []).append(server.address)
+    if len(versions) > 1:
+        yield Text()
+        yield page.table(("VERSION", "SERVERS"), [(version, listed(servers)) for version, servers in versions.items()])
+    minor = [
+        noted(one.reason, Note.AT, address=replica.address)
+        for replica in master.replicas
+        for one in replica.differences
+        if one.severity == "minor"
+    ]
+    if minor or master.not_compared:
+        yield Text()
+        yield Text("  Compared with the master:", style=QUIET)
+        yield page.reasons((*minor, *master.not_compared), QUIET, hints=hints)
 
 
 def _losses(losses: Sequence[DataLoss]) -> Iterator[RenderableType]:
@@ -214,6 +237,9 @@ def outlook(report: ClusterReport, master: MasterReport, *, hints: bool = False)
         yield page.indented(Text(f"{text} on another machine before you change anything.", style=BAD))
     if master.state == "failover":
         yield Text("  A failover is running.", style=POOR)
+    elif failover.possible and master.state == "ok" and _is_successor_unsafe(master):
+        text = f"A failover now could lose data: {failover.successor} is next, and is not fit to be the master."
+        yield page.indented(say(text, BAD))
     elif failover.possible:
         what = "A failover would work now" if master.state == "ok" else "It is about to be replaced"
         text = f"  {what}" + (f": {safe(failover.successor)} is next." if failover.successor else ".")
@@ -234,6 +260,11 @@ def outlook(report: ClusterReport, master: MasterReport, *, hints: bool = False)
     if problems:
         yield Text("  Problems:", style=POOR)
         yield page.reasons(problems, hints=hints)
+
+
+def _is_successor_unsafe(master: MasterReport) -> bool:
+    successors = (one for one in master.replicas if one.address == master.failover.successor)
+    return any(one.severity == "unsafe" for replica in successors for one in replica.differences)
 
 
 def _explain(report: ClusterReport, master: MasterReport) -> str:

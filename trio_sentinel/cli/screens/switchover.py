@@ -7,7 +7,8 @@ from collections.abc import Iterator
 from rich.console import RenderableType
 
 from trio_sentinel.cli.screens import page
-from trio_sentinel.cli.screens.page import BAD, GOOD, say
+from trio_sentinel.cli.screens.page import BAD, GOOD, POOR, say
+from trio_sentinel.model.diagnosis.reasons import Code
 from trio_sentinel.reports.switchover import SwitchoverReport
 
 
@@ -21,20 +22,34 @@ def _lines(report: SwitchoverReport) -> Iterator[RenderableType]:
     match report.result:
         case "moved":
             yield say(f"{name}: the master is {new} now, instead of {old}.", GOOD)
-            yield say(f"Writers waited for {report.paused_ms} ms, and no acknowledged write was lost.")
+            if report.risks:
+                yield say(f"Writers waited for {report.paused_ms} ms. Data may have been lost on {new}:", BAD)
+                yield page.reasons(report.risks, BAD, hints=False)
+            else:
+                yield say(f"Writers waited for {report.paused_ms} ms, and no acknowledged write was lost.")
             if not report.replicas_follow:
                 yield say(f"Some replicas do not follow it yet: trio-sentinel status --master {name}")
         case "unchanged":
             yield say(f"{name}: {new} is the master already.", GOOD)
         case "possible":
-            yield say(f"{name}: {new} can take over from {old}.", GOOD)
-            yield page.steps(report.steps)
+            yield from _plan(report)
         case "refused":
             yield say(f"{name}: the master cannot be moved now. Nothing was changed.", BAD)
             yield page.reasons(report.reasons)
         case "given-up":
             yield say(f"{name}: the master was not moved.", BAD)
             yield page.reasons(report.reasons)
+
+
+def _plan(report: SwitchoverReport) -> Iterator[RenderableType]:
+    has_warnings = any(one.code != Code.NOT_COMPARED.code for one in report.warnings)
+    but, style = (", but may lose data:", BAD) if report.risks else (", but:", POOR) if has_warnings else (".", GOOD)
+    yield say(f"{report.master}: {report.new_address} can take over from {report.old_address}{but}", style)
+    if report.risks:
+        yield page.reasons(report.risks, BAD)
+    if report.warnings:
+        yield page.reasons(report.warnings, POOR)
+    yield page.steps(report.steps)
 
 
 def rescue_page(report: SwitchoverReport) -> RenderableType:

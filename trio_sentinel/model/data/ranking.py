@@ -2,6 +2,7 @@
 
 The position on the master's timeline comes first. Redis Sentinel's order (priority, offset, run ID) decides between
 replicas that have the same data. While the master works, all replicas that receive its stream count as equal.
+Among equals, a replica whose version or settings would lose data comes last (``comparison/``).
 
 In a switchover, writers wait until the chosen replica has everything. Among those with the best priority, the replica
 that was started last is chosen: in a rolling update, its next restart is the farthest away.
@@ -15,6 +16,8 @@ from typing import NamedTuple
 from msgspec import Struct
 
 from trio_sentinel.model import zones
+from trio_sentinel.model.comparison import replicas as comparison
+from trio_sentinel.model.comparison.rules import LAG_BYTES
 from trio_sentinel.model.data import positions
 from trio_sentinel.model.data.ledger import NO_END, NO_REPLID, Point, Position, Timeline
 from trio_sentinel.model.diagnosis.problems import refusal, refused_orders
@@ -36,7 +39,7 @@ FAILED_MS = 60_000
 """A failed promotion counts against a replica for this long."""
 MOST_FAILURES = 2
 """After this many failures even a replica with older data is better: the master may never come back."""
-SOON_BYTES = 2**24
+SOON_BYTES = LAG_BYTES
 """Writers hardly notice it when a replica that is so far behind another one catches up."""
 SHORT_LIFE_MS = 20_000
 """A server that has run no longer than this, and no longer before its last start, may be in a crash loop."""
@@ -63,7 +66,11 @@ class Rank(NamedTuple):
     failures: int
     silent: bool
     """It has not answered INFO since the master went down, so it may hang."""
+    unsafe: bool
+    """It differs from the master in a way that would lose data."""
     priority: int
+    strands: int
+    """How many servers are too old to replicate it."""
     other_zone: bool
     ran_ms: Millis
     offset: int
@@ -230,7 +237,8 @@ def rank(
         ranks = {one: key._replace(ran_ms=_ran_ms(s, s.server(master, one), most)) for one, key in ranks.items()}
     best, *others = sorted(ranks, key=lambda one: (ranks[one], one))
     behind = {one: _why_behind(s, master, timeline, (one, ranks[one]), (best, ranks[best])) for one in others}
-    better = [one for one in others if ranks[one].priority < ranks[best].priority and not ranks[one].failures]
+    fit = [one for one in others if not (ranks[one].failures or ranks[one].unsafe)]
+    better = [one for one in fit if ranks[one].priority < ranks[best].priority]
     return Ranking(best, refused, behind, min(better, key=lambda one: ranks[one].priority, default=None))
 
 
@@ -254,7 +262,9 @@ def _rank_of(s: Situation, master: Master, replica: Replica, timeline: Timeline)
         beyond=0 if streaming else -timeline.beyond(point),
         failures=failures,
         silent=master.s_down and (observed.info_at_ms or 0) < (master.s_down_since_ms or 0),
+        unsafe=bool(comparison.risks(s, master, replica.address)),
         priority=observed.priority,
+        strands=len(comparison.stranded(s, master, replica.address)),
         other_zone=zones.is_elsewhere(s, master, replica.address),
         ran_ms=0,
         offset=-offset,
@@ -322,6 +332,10 @@ def _why_behind(
             return because(Code.PROMOTION_FAILED)
         case "silent":
             return because(Code.NO_INFO_SINCE_DOWN)
+        case "unsafe":
+            return because(Code.UNSAFE_CHOICE)
+        case "strands":
+            return because(Code.STRANDS_OTHERS)
         case "priority":
             return because(Code.LOWER_PRIORITY, priority=key.priority, best=best.priority)
         case "other_zone":

@@ -10,8 +10,10 @@ from typing import Any
 
 from msgspec.structs import replace
 
+from trio_sentinel.model.comparison import replicas as comparison
 from trio_sentinel.model.data import restarts
-from trio_sentinel.model.data.ranking import SOON_BYTES, Ranking, awaited, has_the_only_data, is_ready_soon, rank
+from trio_sentinel.model.data.ranking import Ranking, awaited, has_the_only_data, is_ready_soon, rank
+from trio_sentinel.model.diagnosis.reasons import size, told_of
 from trio_sentinel.model.durable import fence, membership
 from trio_sentinel.model.events import (
     Abort,
@@ -67,6 +69,10 @@ PAUSE_MS = 6000
 CATCH_UP_MS = 1000
 """How long the replica may take to catch up. After that the master itself decides when the replica has everything, as
 in stock; it hears so once a second."""
+NEAR_BYTES = 16_384
+"""A replica that lacks no more than this has nearly caught up, even over a slow link."""
+FRESH_OFFSET_MS = 1000
+"""The master's offset must be this recent to judge that by."""
 SHORT_PAUSE_MS = 10
 """Nothing can end the pause of a master without FAILOVER before its time. So it is this short, and repeated until the
 candidate has caught up."""
@@ -216,7 +222,7 @@ def _without_replica(s: Situation, master: Master, failover: Failover, ranking: 
 
 def _can_wait(s: Situation, master: Master, failover: Failover, ranking: Ranking) -> bool:
     """Whether a move that an operator ordered waits for a replica that is ready soon. The master works meanwhile, so a
-    busy machine is no reason to give up, and no writer is held back for a replica that hangs or is far behind."""
+    busy machine is no reason to give up, and no writer is held back for a replica that hangs."""
     if failover.mode is not FailoverMode.COORDINATED or failover.order is None or master.s_down:
         return False
     if s.now_ms >= _ends_ms(master, failover) - HANDOVER_MIN_MS:
@@ -225,7 +231,7 @@ def _can_wait(s: Situation, master: Master, failover: Failover, ranking: Ranking
     chosen = ranking.best if to is None else to
     if chosen is None or chosen in refused:
         return any(is_ready_soon(s, master, one, why) for one, why in refused.items() if to in (None, one))
-    if chosen in awaited_info(s, master, failover) or _bytes_behind(s, master, chosen):
+    if chosen in awaited_info(s, master, failover):
         return True
     settling = s.now_ms - failover.phase_since_ms < SETTLING_MS
     return settling and any(_is_connecting(s, master, replica) for replica in master.replicas.values())
@@ -239,14 +245,30 @@ def not_ready_yet(s: Situation, master: Master, ranking: Ranking) -> Iterator[Ad
             yield address
 
 
-def _bytes_behind(s: Situation, master: Master, address: Address) -> int:
-    """How much a replica lacks of what the master had written before the replica told its offset; 0 for what it reads
-    in a moment."""
-    observed, its = s.server(master), s.server(master, address)
-    if observed.info_at_ms is None or its.info_at_ms is None or observed.info_at_ms > its.info_at_ms:
-        return 0
-    behind = lag_bytes(observed, its) or 0
-    return behind if behind > SOON_BYTES else 0
+def _is_careful(failover: Failover) -> bool:
+    """Whether it is a switchover that protects data and writers. SENTINEL FAILOVER COORDINATED works as in stock."""
+    return failover.is_switchover and failover.order is not None and not failover.order.force
+
+
+def awaits_catching_up(master: Master) -> bool:
+    """Whether a switchover has yet to pause the writers, which it does when the replica has nearly caught up."""
+    running = master.failover
+    if running is None or not _is_careful(running) or running.pauses_writers:
+        return False
+    return isinstance(running.phase, SelectingReplica | SendingPromotion)
+
+
+def _too_far_behind(s: Situation, master: Master, address: Address) -> str:
+    """How far a replica is behind the master's last INFO; empty if it has nearly caught up."""
+    behind = lag_bytes(s.server(master), s.server(master, address)) or 0
+    return f"{address} was still {size(behind)} behind" if behind > NEAR_BYTES else ""
+
+
+def _why_not_pause(s: Situation, master: Master, address: Address) -> str:
+    """Why writers would wait too long for this replica; empty if they would not."""
+    if s.now_ms - (s.server(master).info_at_ms or 0) > FRESH_OFFSET_MS:
+        return "it did not report its offset"
+    return _too_far_behind(s, master, address)
 
 
 def _is_connecting(s: Situation, master: Master, replica: Replica) -> bool:
@@ -308,28 +330,43 @@ def _hand_over(s: Situation, master: Master, failover: Failover, phase: SendingP
     if master.o_down or (is_replica and not _may_be_restored(s, master, failover)):
         yield _abort(s, master, Abort.MASTER_TIMEOUT, "it went down" if master.o_down else "it is a replica")
     elif left_ms < HANDOVER_MIN_MS:
-        behind = _bytes_behind(s, master, phase.candidate)
-        why = f"{phase.candidate} was {behind} bytes behind" if behind else ""
+        why = _why_not_pause(s, master, phase.candidate) if _is_careful(failover) else ""
         yield _abort(s, master, Abort.MASTER_TIMEOUT, why if linked else f"{phase.candidate} had no link to it")
     elif is_replica or (phase.demoted_at_ms is None and not (observed.command.open and linked)):
         return  # A master aborts a FAILOVER to a replica that has not finished its synchronisation.
+    elif (
+        phase.paused_at_ms is None and _is_careful(failover) and (risks := comparison.risks(s, master, phase.candidate))
+    ):
+        yield _abort(s, master, Abort.NO_GOOD_REPLICA, told_of(phase.candidate, risks[0]))
     elif phase.paused_at_ms is None:
+        if _is_careful(failover) and _why_not_pause(s, master, phase.candidate):
+            return
         subject, old = s.state.subject_of_master(master), not _knows_failover(s, master)
         pause_ms = _short_pause_ms(master) if old else min(PAUSE_MS, left_ms)
         yield WritersPaused(subject=subject, pause_ms=pause_ms, everybody=old, at_ms=s.now_ms)
     elif not _knows_failover(s, master):
         yield from _exchange_roles(s, master, phase, phase.paused_at_ms)
     else:
-        waited = s.now_ms - phase.paused_at_ms >= CATCH_UP_MS
-        caught_up = not waited and _has_caught_up(s, master, phase)
-        if caught_up or waited or observed.writers_paused is False:
-            yield PromotionSent(
-                subject=s.state.subject_of_replica(master, phase.candidate),
-                address=phase.candidate,
-                handover_ms=left_ms,
-                caught_up=caught_up,
-                at_ms=s.now_ms,
-            )
+        yield from _order_handover(s, master, failover, phase, phase.paused_at_ms)
+
+
+def _order_handover(
+    s: Situation, master: Master, failover: Failover, phase: SendingPromotion, paused_at_ms: Millis
+) -> Iterator[Event]:
+    """While the writers are paused: send FAILOVER when the candidate has everything, or has had its time."""
+    waited, has_all = s.now_ms - paused_at_ms >= CATCH_UP_MS, _has_caught_up(s, master, phase)
+    if _is_careful(failover) and has_all and (missing := comparison.missing_keys(s, master, phase.candidate)):
+        yield _abort(s, master, Abort.NO_GOOD_REPLICA, f"{told_of(phase.candidate, missing)}. {missing.hint}")
+    elif _is_careful(failover) and waited and (why := _too_far_behind(s, master, phase.candidate)):
+        yield _abort(s, master, Abort.MASTER_TIMEOUT, why)
+    elif has_all or waited or s.server(master).writers_paused is False:
+        yield PromotionSent(
+            subject=s.state.subject_of_replica(master, phase.candidate),
+            address=phase.candidate,
+            handover_ms=_ends_ms(master, failover) - s.now_ms,
+            caught_up=has_all and not waited,
+            at_ms=s.now_ms,
+        )
 
 
 def _may_be_restored(s: Situation, master: Master, failover: Failover) -> bool:

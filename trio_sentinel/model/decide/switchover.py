@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 
 from trio_sentinel.model import zones
+from trio_sentinel.model.comparison import replicas as comparison
 from trio_sentinel.model.data.ranking import Ranking, is_ready_soon, rank
 from trio_sentinel.model.diagnosis.reasons import Code, Reason, because, length, noted
 from trio_sentinel.model.diagnosis.refusals import Refusal, Refused
@@ -40,11 +41,11 @@ def begin(
     master = s.state.masters.get(asked.name)
     if master is None:
         return Refusal.NO_SUCH_MASTER
-    reason = next(in_the_way(s, master, asked.to), None)
+    reason = next(in_the_way(s, master, asked.to, force=asked.force), None)
     if reason is not None:
         return Refused(reason)
     to = None if asked.to is None else replica_at(s, master, asked.to)
-    order = Switchover(to=to, until_ms=s.now_ms + asked.timeout_ms, origin=asked.origin)
+    order = Switchover(to=to, until_ms=s.now_ms + asked.timeout_ms, origin=asked.origin, force=asked.force)
     if before is not None:
         order = before
     return tuple(start(s, master, FailoverMode.COORDINATED, order))
@@ -143,7 +144,7 @@ def in_zone(s: Situation, master: Master, zone: str) -> Address | Reason:
     return next(one for one in (master.address, ranking.best, *ranking.behind, *there) if one in there and one)
 
 
-def in_the_way(s: Situation, master: Master, to: Address | None) -> Iterator[Reason]:
+def in_the_way(s: Situation, master: Master, to: Address | None, *, force: bool = False) -> Iterator[Reason]:
     """Why the master cannot be moved now to `to`, or to the best replica; what matters most comes first."""
     if master.failover is not None:
         yield because(Code.FAILOVER_RUNNING)
@@ -153,6 +154,9 @@ def in_the_way(s: Situation, master: Master, to: Address | None) -> Iterator[Rea
     if master.s_down or not s.server(master).command.open:
         yield because(Code.CANNOT_HAND_OVER)
     yield from _about_replicas(s, master, to, rank(s, master, moved=True, to=to and replica_at(s, master, to)))
+    if not force and master.failover is None and (new := target(s, master, to)) is not None:
+        for risk in comparison.risks(s, master, new):
+            yield because(Code.UNSAFE_REPLICA, address=new, why=risk.text, remedy=risk.hint, master=master.name)
     up = 1 + sum(1 for peer in master.peers.values() if not peer.s_down)
     if up < master.votes_needed:
         yield because(Code.TOO_FEW_TO_MOVE, usable=up, voters=master.voters, needed=master.votes_needed)

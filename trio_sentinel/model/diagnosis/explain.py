@@ -7,6 +7,7 @@ from collections.abc import Mapping
 from msgspec import Struct
 
 from trio_sentinel.model import views
+from trio_sentinel.model.comparison import replicas as comparison
 from trio_sentinel.model.data.ranking import rank
 from trio_sentinel.model.decide import departures, liveness
 from trio_sentinel.model.diagnosis import blockers, durability, master_health, progress, votes
@@ -44,6 +45,8 @@ class Outlook(Struct, frozen=True, kw_only=True):
     replicas: Mapping[Address, ReplicaOutlook]
     sentinels: Mapping[RunId, tuple[Reason, ...]]
     """Why each other sentinel could not vote, or what is wrong with what it says."""
+    not_compared: tuple[Reason, ...] = ()
+    """What is left out of the comparison of the replicas with the master."""
 
 
 class _NoDice:
@@ -84,6 +87,7 @@ def outlook(state: SentinelState, observations: Observations, master: Master, no
         led_elsewhere=led_elsewhere,
         replicas={one.address: of_replica(s, master, one, ranking, leaving) for one in master.replicas.values()},
         sentinels={run_id: tuple(of_peer(s, master, peer, quorum, leaving)) for run_id, peer in master.peers.items()},
+        not_compared=tuple(comparison.not_compared(s, master)),
     )
 
 

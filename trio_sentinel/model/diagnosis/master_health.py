@@ -6,6 +6,7 @@ from collections.abc import Iterator
 
 from msgspec.structs import replace
 
+from trio_sentinel.model.comparison import replicas as comparison
 from trio_sentinel.model.data import positions
 from trio_sentinel.model.decide import conflicts, liveness
 from trio_sentinel.model.diagnosis import advice, durability, votes
@@ -37,6 +38,8 @@ def problems(s: Situation, master: Master, found: QuorumView) -> Iterator[Reason
     yield from _of_master(s, master)
     for replica in master.replicas.values() if master.failover is None else ():
         yield from _takes_writes(s, master, replica)
+    if (loop := comparison.resync_loop(s, master)) is not None:
+        yield loop
     yield from durability.problems(s, master)
     yield from _stuck_leaders(s, master)
     yield from _of_addresses(s, master)
@@ -84,7 +87,7 @@ def _takes_writes(s: Situation, master: Master, replica: Replica) -> Iterator[Re
     if observed.foreign and observed.command.open:
         yield belonging.foreign_server(s, master, replica.address, Phrase.THE_SERVER(address=address))
         return
-    if replica.role is Role.MASTER and not replica.s_down:
+    if replica.role is Role.MASTER and not (replica.s_down or s.same_server(replica, master)):
         yield because(Code.SECOND_MASTER, address=address)
     if observed.refuses_login and observed.info_at_ms is None and not s.server(master).refuses_login:
         yield from (noted(reason, Note.MAY_TAKE_WRITES, address=address) for reason in refusals(observed, master))

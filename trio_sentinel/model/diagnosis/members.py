@@ -8,6 +8,8 @@ from typing import Final
 from msgspec import Struct
 from msgspec.structs import replace
 
+from trio_sentinel.model.comparison import replicas as comparison
+from trio_sentinel.model.comparison.rules import Difference
 from trio_sentinel.model.data import positions
 from trio_sentinel.model.data.ranking import UNPLACED, Ranking
 from trio_sentinel.model.diagnosis import advice
@@ -40,6 +42,7 @@ RECENT_MS: Final = 30_000
 """How long it is reported that two sentinels were heard with one id."""
 SAME_CAUSE: Final = (Code.CUT_OFF.value, Code.LINK_DOWN.value)
 """Where the first one is reported, the second one adds nothing."""
+NOT_SYNCED: Final = (*SAME_CAUSE, Code.NO_DATA.value)
 
 
 class ReplicaOutlook(Struct, frozen=True, kw_only=True):
@@ -51,6 +54,8 @@ class ReplicaOutlook(Struct, frozen=True, kw_only=True):
     """Why another one would be chosen first."""
     problems: tuple[Reason, ...]
     """What is wrong with it although it could be promoted."""
+    differences: tuple[Difference, ...] = ()
+    """How it differs from the master. All but the minor ones are also in `refused` or `problems`."""
 
 
 def shown(state: SentinelState, address: Address) -> str:
@@ -93,10 +98,14 @@ def _until_forgotten(reason: Reason, s: Situation, successor: Address, at_ms: Mi
 def of_replica(s: Situation, master: Master, replica: Replica, ranking: Ranking, leaving: Leaving) -> ReplicaOutlook:
     """The place of a replica in `ranking`, with the causes."""
     address = replica.address
+    if replica.run_id is not None and replica.run_id == master.run_id and master.failover is None:
+        return ReplicaOutlook(refused=(because(Code.MASTER_AGAIN, master=master.name),), behind=None, problems=())
+    differences = () if replica.s_down or master.failover else tuple(comparison.differences(s, master, address))
     causes = (
+        *(one.reason for one in differences if one.severity != "minor"),
         *refusals(s.server(master, address), master),
         *_of_place(s, master, address, Code.REPLICA_ON_LOOPBACK),
-        *_of_replication(s, master, replica),
+        *(_with_cause(one, differences) for one in _of_replication(s, master, replica)),
         *_of_data(s, master, replica),
     )
     refused = ranking.refused.get(address)
@@ -106,8 +115,17 @@ def of_replica(s: Situation, master: Master, replica: Replica, ranking: Ranking,
         if replica.s_down and address in leaving:
             refused = _until_forgotten(refused, s, *leaving[address])
         more = [one for one in causes if one != refused and (refused.code, one.code) != SAME_CAUSE]
-        return ReplicaOutlook(refused=(refused, *more), behind=None, problems=())
-    return ReplicaOutlook(refused=(), behind=ranking.behind.get(address), problems=causes)
+        return ReplicaOutlook(
+            refused=(_with_cause(refused, differences), *more), behind=None, problems=(), differences=differences
+        )
+    return ReplicaOutlook(refused=(), behind=ranking.behind.get(address), problems=causes, differences=differences)
+
+
+def _with_cause(reason: Reason, differences: tuple[Difference, ...]) -> Reason:
+    """A replica that is too old for its master fails to synchronise, whatever its password and its network."""
+    if reason.code in NOT_SYNCED and any(one.reason.code == Code.OLDER_VERSION.code for one in differences):
+        return noted(reason, Note.VERSION_IS_CAUSE)
+    return reason
 
 
 def _of_data(s: Situation, master: Master, replica: Replica) -> Iterator[Reason]:
@@ -128,6 +146,8 @@ def _of_replication(s: Situation, master: Master, replica: Replica) -> Iterator[
         yield because(Code.DETACHED)
     elif positions.follows_another(s, master, observed):
         yield because(Code.FOLLOWS_ANOTHER, leader=observed.leader)
+    elif observed.syncing and not observed.master_link_up:
+        yield because(Code.SYNCING)
     elif not observed.master_link_up:
         for_ms = observed.master_link_down_ms
         yield because(Code.NEVER_LINKED if for_ms == NEVER_SYNCED_MS else Code.LINK_DOWN, since=length(for_ms))

@@ -94,6 +94,15 @@ def length(ms: Millis) -> str:
     return f"{ms // 86_400_000} days"
 
 
+def size(count: int) -> str:
+    """A number of bytes for people."""
+    amount, unit = float(count), "B"
+    for larger in ("kB", "MB", "GB"):
+        if amount >= 1000:
+            amount, unit = amount / 1000, larger
+    return f"{amount:.0f} {unit}" if unit == "B" or amount >= 10 else f"{amount:.1f} {unit}"
+
+
 def listed(texts: Sequence[str], separator: str = ", ") -> str:
     """The first few of a list."""
     first, more = separator.join(texts[:MAX_NAMED]), len(texts) - MAX_NAMED

@@ -273,6 +273,11 @@ class Code(enum.Enum):
         "It says that it is a master",
         "It will be ordered to follow the master soon. If not: REPLICAOF with the address of the master")
     SECOND_MASTER = ("says-master/second", "{address} is a master, too, by its own word: what is written there is lost")
+    MASTER_AGAIN = ("says-master/same",
+        "This address leads to the master itself, which has the same run ID. Usually a proxy or NAT hides the "
+        "real address of a replica",
+        "Set replica-announce-ip on every server (and replica-announce-port, if ports are mapped). Then, on each "
+        "sentinel: SENTINEL RESET {master}")
     FOREIGN_SERVER = ("foreign-server",
         "{who} does not belong to this master, and is left alone: {evidence}",
         "Nothing to do if it is somebody else's: it gets no order. If it is yours, and its data may be deleted: "
@@ -282,8 +287,71 @@ class Code(enum.Enum):
     SYNC_UNKNOWN = ("master-alive/unknown", "It is not known whether it is in sync" + _ALIVE)
     LINK_DOWN = ("link-down", "It has had no link to the master for {since}", _REPLICA_LOG)
     NEVER_LINKED = ("link-down/never", "It has never had a link to the master")
+    SYNCING = ("link-down/syncing",
+        "It is copying the master's data (full resynchronisation)", "Wait until the copy is complete")
     FOLLOWS_ANOTHER = ("follows-another",
         "It follows {leader}, not the master", "It will be ordered to follow the master after failover-timeout")
+
+    # ---- How a replica differs from its master
+    OLDER_VERSION = ("older-version",
+        "Its version ({its}) cannot replicate the master's ({wanted}): it drops commands that it does not know",
+        "Upgrade it, and start it without its data files so that it resynchronises (docs/upgrades.md)")
+    OLDER_FORMAT = ("older-version/rdb",
+        "Its version ({its}) cannot replicate the master's ({wanted}): it drops commands that it does not know, and a "
+        "full resynchronisation fails on the newer RDB format")
+    NEWER_VERSION = ("newer-version",
+        "It runs {its}, and the master {wanted}: once it is promoted, older servers cannot replicate it",
+        "Upgrade the other replicas first, then switch over and upgrade the master (docs/upgrades.md)")
+    STRANDS_OTHERS = ("newer-version/rank", "Its version is too new for other servers to replicate it")
+    CANNOT_FOLLOW = ("newer-version/plan",
+        "{servers} could not follow {address}, which runs a newer version ({its})",
+        "Upgrade all replicas before the switchover, and the old master right after it (docs/upgrades.md)")
+    MISSING_MODULE = ("missing-module",
+        "It lacks modules of the master ({modules}): it drops their commands, and cannot load their data",
+        "Load the same modules on every server, and restart it without its data files")
+    DROPPED_WRITES = ("dropped-writes",
+        "It lacks writes: replicated commands have failed there (unexpected_error_replies is {count})",
+        "Its log names the commands. Fix the cause, then restart it without its data files so that it resynchronises")
+    FEWER_KEYS = ("dropped-writes/keys",
+        "It lacks writes: at the same replication offset it has {its} keys, and the master {wanted}",
+        "Restart it without its data files so that it resynchronises")
+    WOULD_EVICT = ("low-maxmemory",
+        "Its maxmemory is too low: with a limit of {limit} and {used} in use, it would evict keys as the master "
+        "({policy})",
+        "Give it the maxmemory and maxmemory-policy of the master: CONFIG SET, then CONFIG REWRITE")
+    WOULD_BE_FULL = ("low-maxmemory/noeviction",
+        "Its maxmemory is too low: with a limit of {limit} and {used} in use, it would refuse writes as the master")
+    LOW_MAXCLIENTS = ("low-maxclients",
+        "Its maxclients is too low: the limit is {its}, and the master has {clients} clients",
+        "Raise maxclients there, and its limit of open files if that caps it")
+    MISSING_USER = ("missing-user",
+        "It lacks ACL users of the master: {users}",
+        "Users are not replicated. Run the same ACL SETUSER on every server, then ACL SAVE or CONFIG REWRITE")
+    USER_PASSWORD = ("missing-user/password", "It would refuse passwords that the master accepts, for: {users}")
+    OTHER_SETTING = ("other-setting",
+        "Its {setting} setting is {its}, and the master's is {wanted}",
+        "Settings are not replicated. Unless this is intended, run CONFIG SET and CONFIG REWRITE there")
+    USER_PERMISSIONS = ("other-setting/acl",
+        "ACL users have other permissions there than on the master: {users}", "Compare ACL LIST on both servers")
+    MODULE_VERSION = ("other-setting/module",
+        "Its module {module} has version {its}, and the master's has {wanted}", "Load the same version on every server")
+    LAGGING = ("lagging",
+        "It is {lag} behind the master: a failover would lose these writes, and a switchover has to wait for them",
+        "Check the load of the replica and the network between the two")
+    RESYNC_LOOP = ("resync-loop",
+        "The master has begun {count} full resynchronisations in the last {period}, and a replica still has no link",
+        "Check that replica's log. Common causes are an older version, a full disk, repl-timeout, and "
+        "client-output-buffer-limit replica on the master")
+    NOT_COMPARED = ("not-compared",
+        "ACL users are not compared: the user {user} may not run ACL LIST",
+        "To compare them, on every server: ACL SETUSER {user} +acl|list")
+    NOT_IN_INFO = ("not-compared/info",
+        "Not compared, because INFO does not report them: {names}", "Compare them by hand")
+    UNSAFE_REPLICA = ("unsafe-replica",
+        "A switchover to {address} could lose data. {why}",
+        "{remedy}. To accept the risk: trio-sentinel switchover {master} --to {address} --force")
+    UNSAFE_CHOICE = ("unsafe-replica/rank",
+        "It could lose data as the master, and the chosen one would not", "Fix the problem that is listed for it")
 
     # ---- Why another replica is chosen first
     OTHER_HISTORY = ("other-history",
@@ -620,6 +688,7 @@ class Note(enum.Enum):
         "Put a replica in order, or take the best data that there are: trio-sentinel rescue --plan {master}")
     SEE_EXPLAIN = ("{text}", "{hint}" + _EXPLAIN)
     CANNOT_TAKE_OVER = ("{address} cannot take over: {text}",)
+    VERSION_IS_CAUSE = ("{text}", "The likely cause is its version: upgrade it (docs/upgrades.md)")
     KNOWN_MACHINES = ("{text}", "Known are {known}")
 
     # ---- Comparing the sentinels

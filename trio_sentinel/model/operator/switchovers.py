@@ -9,6 +9,8 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from trio_sentinel.model import events as e
+from trio_sentinel.model.comparison import replicas as comparison
+from trio_sentinel.model.diagnosis.reasons import Reason, length
 from trio_sentinel.model.effects import Answer, Moved
 from trio_sentinel.model.inputs import SwitchoverAsked
 from trio_sentinel.model.observations import NEVER_MS
@@ -42,6 +44,9 @@ class _Move(Struct, eq=False):
     began_ms: Millis
     paused_at_ms: Millis | None = None
     paused_ms: Millis = 0
+    held_ms: Millis = 0
+    """How long writers were paused in attempts that were aborted."""
+    risks: tuple[Reason, ...] = ()
     new: Address | None = None
     """From when clients are sent there."""
     released_at_ms: Millis = 0
@@ -98,13 +103,17 @@ class Switchovers:
         move = self._moves.get(name) if name is not None else None
         if name is None or move is None:
             return
+        if isinstance(event, e.FailoverAborted) and move.paused_at_ms is not None:
+            move.held_ms, move.paused_at_ms = move.held_ms + event.at_ms - move.paused_at_ms, None
         match event:
+            case e.PromotionSent():
+                move.risks = self._risks(name, event)
             case e.WritersPaused():
                 move.paused_at_ms = move.paused_at_ms or event.at_ms
             case e.PromotionPublished():
                 move.new = Address(event.replica.host, event.replica.port)
                 move.released_at_ms = event.at_ms
-                move.paused_ms = event.at_ms - (move.paused_at_ms or event.at_ms)
+                move.paused_ms = move.held_ms + event.at_ms - (move.paused_at_ms or event.at_ms)
             case e.MasterReinstated():
                 yield self._fulfilled(name, move, move.old)
             case e.MasterSwitched() if event.by is None:
@@ -124,7 +133,7 @@ class Switchovers:
                 move.again_at_ms = event.retry_at_ms
             case e.FailoverAborted():
                 why = GIVEN_UP[event.reason] + (f" ({event.why})" if event.why else "")
-                yield self._fail(name, move, f"{why}. {self._what_holds(name)}")
+                yield self._fail(name, move, f"{why}. {self._writers(move)}{self._what_holds(name)}")
             case e.MasterReset() | e.MasterRemoved():
                 yield self._fail(name, move, GIVEN_UP[e.Abort.BY_OPERATOR])
             case _:
@@ -136,6 +145,15 @@ class Switchovers:
             if move.new is not None and self._s.now_ms - move.released_at_ms > FOLLOWING_MS:
                 yield self._end(name, move, follow=False)
 
+    def _risks(self, name: str, sent: e.PromotionSent) -> tuple[Reason, ...]:
+        """Why the server that is being promoted may lose data, although it has the whole replication stream."""
+        s, master = self._s, self._s.state.masters[name]
+        missing = comparison.missing_keys(s, master, sent.address) if sent.caught_up and sent.handover_ms else None
+        return (*comparison.risks(s, master, sent.address), *filter(None, [missing]))
+
+    def _writers(self, move: _Move) -> str:
+        return f"Writers waited for {length(move.held_ms)}. " if move.held_ms else ""
+
     def _has_time(self, move: _Move) -> bool:
         return move.order is not None and self._s.now_ms + LEAST_MS < move.order.until_ms
 
@@ -146,7 +164,9 @@ class Switchovers:
         del self._moves[name]
         assert move.new is not None
         took_ms = (move.released_at_ms or self._s.now_ms) - move.began_ms
-        moved = Moved(old=move.old, new=move.new, paused_ms=move.paused_ms, took_ms=took_ms, follow=follow)
+        moved = Moved(
+            old=move.old, new=move.new, paused_ms=move.paused_ms, took_ms=took_ms, follow=follow, risks=move.risks
+        )
         return Answer(move.asked.request, None, moved=moved)
 
     def _fulfilled(self, name: str, move: _Move, at: Address) -> Answer:

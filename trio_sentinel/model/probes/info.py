@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from trio_sentinel.model import crash, links
 from trio_sentinel.model import inputs as i
+from trio_sentinel.model.comparison import replicas
 from trio_sentinel.model.data import divergence, positions, restarts
 from trio_sentinel.model.data.ranking import WAIT_MS
 from trio_sentinel.model.decide import (
@@ -21,6 +22,7 @@ from trio_sentinel.model.observations import (
     NEVER_MS,
     ServerObservation,
 )
+from trio_sentinel.model.probes import users
 from trio_sentinel.model.situation import NO_MASTERS, Situation
 from trio_sentinel.model.state import (
     Master,
@@ -48,6 +50,8 @@ LOGIN_PERIOD_MS = 30_000
 whether a new one could log in."""
 ORDERS_PERIOD_MS = 600_000
 """How often we check that a server would let us promote it. While it refuses, we check with each INFO."""
+CATCHING_UP_INFO_MS = 500
+"""INFO period of a master whose switchover waits for the replica to reach its offset."""
 INFO_BYTES_PER_MS = 4096
 FREE_INFO_BYTES = 65536
 """The share of one master: this many bytes of INFO in a millisecond, for all its servers together, beyond the free
@@ -63,6 +67,8 @@ def poll(s: Situation, master: Master, observed: ServerObservation, effects: lis
     """INFO, and none before the last one was answered (defect Q9)."""
     if observed.polling.in_flight:
         return NEVER_MS
+    if s.now_ms >= observed.users_due_ms:
+        users.ask(s, master, observed, effects)
     due_ms = _info_due_ms(s, master, observed)
     if s.state.extras.detect.crash_after is not None:
         due_ms = min(due_ms, crash.info_due_ms(s, master, observed))
@@ -122,6 +128,8 @@ def _info_due_ms(s: Situation, master: Master, observed: ServerObservation) -> M
 def _info_period_ms(s: Situation, master: Master, observed: ServerObservation) -> Millis:
     info_period_ms = s.state.timing.info_period_ms
     if observed.is_master and not _hands_over(master):
+        if failover.awaits_catching_up(master):
+            return CATCHING_UP_INFO_MS
         well = master.role is Role.MASTER and observed.identified and not s.confirmations(master)
         return info_period_ms if well else min(FAST_INFO_MS, info_period_ms)
     eager_since_ms = _eager_since_ms(s, master, observed)
@@ -158,7 +166,7 @@ def _eager_since_ms(s: Situation, master: Master, observed: ServerObservation) -
             heard = observed.info_at_ms is not None and observed.info_at_ms >= wanted_ms
             return None if heard else running.phase_since_ms
         case SendingPromotion(candidate, paused_at_ms) if observed.address in (candidate, master.address):
-            return paused_at_ms
+            return running.phase_since_ms if failover.awaits_catching_up(master) else paused_at_ms
         case WaitingForPromotion(candidate) if observed.address in (candidate, master.address):
             return running.phase_since_ms
         case ReconfiguringReplicas(_, True):
@@ -190,7 +198,7 @@ def answered(s: Situation, heard: i.InfoHeard) -> tuple[str, ...] | None:
         return waiting
     observed.info_at_ms = s.now_ms
     _note_link(s, master, observed, reading)
-    _note_restart(s, observed, reading)
+    _note_restart(s, master, observed, reading)
     durable, before = s.confirmations(master) > 0, observed.data
     if durable:
         membership.note_process(s, master, observed, reading)
@@ -203,7 +211,10 @@ def answered(s: Situation, heard: i.InfoHeard) -> tuple[str, ...] | None:
         _note_unusable_replicas(s, master, reading)
     if observed.denied:
         links.allow(observed, "info")
-    observed.info_text, observed.listed, observed.zone = heard.text, reading.replicas, reading.zone
+    observed.info_text, observed.profile = heard.text, None
+    observed.listed, observed.zone = reading.replicas, reading.zone
+    if observed.is_master:
+        replicas.note_full_syncs(s, master, observed, reading)
     _note_replication(s, observed, reading)
     if not observed.loading:  # a server that loads its file has no replication ID yet
         _note_data(s, master, observed, reading)
@@ -227,7 +238,7 @@ def _note_replication(s: Situation, observed: ServerObservation, reading: InfoRe
     server = s.server_of(observed.link)
     if reading.role is Role.REPLICA and server is not None and (server[1] or server[0]).role is Role.MASTER:
         observed.conf_changed_at_ms = s.now_ms  # it follows this master only since now, even if it did so before
-    observed.master_link_down_ms = reading.master_link_down_ms
+    observed.master_link_down_ms, observed.syncing = reading.master_link_down_ms, reading.syncing
     if reading.master_host is not None and reading.master_host.lower() != (observed.master_host or "").lower():
         observed.master_host = reading.master_host
         observed.conf_changed_at_ms = s.now_ms
@@ -259,6 +270,7 @@ def _note_data(s: Situation, master: Master, observed: ServerObservation, readin
     observed.keys, before = reading.keys, observed.data
     if observed.foreign:
         return
+    observed.earlier_data = before
     positions.note_data(s, master, observed, reading)
     divergence.note(s, master, observed, reading)
     if observed.is_master and reading.role is Role.MASTER:
@@ -291,10 +303,12 @@ def _note_link(s: Situation, master: Master, observed: ServerObservation, readin
         s.due_sooner.append(at_master)
 
 
-def _note_restart(s: Situation, observed: ServerObservation, reading: InfoReading) -> None:
+def _note_restart(s: Situation, master: Master, observed: ServerObservation, reading: InfoReading) -> None:
     """Note that another process answers than before."""
     if reading.run_id is not None and observed.process not in (None, reading.run_id):
         observed.reborn_at_ms = observed.restarted_at_ms = s.now_ms
+        replicas.note_restart(s, master, observed)
+        observed.users, observed.users_due_ms = None, s.now_ms
         if observed.started_at_ms is not None:
             observed.before_ran_ms = observed.process_at_ms - observed.started_at_ms
     if reading.role is Role.REPLICA and not observed.is_master:

@@ -57,7 +57,8 @@ def _plan(session: Session, asked: _Asked) -> Reply:
         master = state.masters[asked.name]
         if asked.rescue:
             return documents.write(plan_of_rescue(state, observations, master, now_ms), session.proto)
-        return documents.write(plan_of(state, observations, master, now_ms, asked.to, asked.zone), session.proto)
+        plan = plan_of(state, observations, master, now_ms, asked.to, asked.zone, force=asked.force)
+        return documents.write(plan, session.proto)
     s = situation_at(state, observations, now_ms)
     found = give(s, asked) if isinstance(asked, StandingOrderAsked) else take_back(s, asked)
     if isinstance(found, Refusal | Refused):

@@ -23,7 +23,7 @@ from trio_sentinel.interfaces import Handler, Transport
 from trio_sentinel.runtime.sockets.dialing import Dialing, MakeHandler
 from trio_sentinel.runtime.sockets.transport import CHUNK, CLOSED_BY_PEER
 from trio_sentinel.wire.orders import Order, Renamed, commands
-from trio_sentinel.wire.replies import Reply, ReplyReader
+from trio_sentinel.wire.replies import Limits, Reply, ReplyReader
 
 MAX_UNREAD: Final = CHUNK
 """The socket is not read while this many bytes wait for the task."""
@@ -107,6 +107,10 @@ class Conversation:
     def local_host(self) -> str:
         """The IP of our end; empty until the connection is open."""
         return "" if self._inbox.transport is None else self._inbox.transport.local_host
+
+    def accept(self, limits: Limits) -> None:
+        """Read replies with other limits than those of a link. Call it before the first command is sent."""
+        self._reader = ReplyReader(limits=limits)
 
     def raise_if_lost(self) -> None:
         """Raise `ConversationError` if the connection has failed. For a connection that is not being read."""

@@ -1,7 +1,7 @@
 """One supervisor for each master: the task that owns what is done for it, from the moment it is monitored until it is
 removed. It has three kinds of child scopes:
 
-    probing     the links to the master and its replicas; permission checks; salvages
+    probing     the links to the master and its replicas; permission checks; user lists; salvages
     gossip      the links to the other sentinels, which masters share; introductions
     failover    one for each attempt, cancelled when the attempt ends: the legacy handover; the log of slow phases
 
@@ -19,7 +19,7 @@ import trio
 from attrs import Factory, define, field
 
 from trio_sentinel.interfaces import Log, Model
-from trio_sentinel.model.effects import Introduce, PauseWriters, PollInfo, Repoint, TryOrders
+from trio_sentinel.model.effects import Introduce, PauseWriters, PollInfo, ReadUsers, Repoint, TryOrders
 from trio_sentinel.model.events import Event, MasterRemoved
 from trio_sentinel.model.state import PHASE_WORDS, Failover
 from trio_sentinel.model.values import Epoch, Level, Millis
@@ -29,6 +29,7 @@ from trio_sentinel.runtime.links.peers import Prover, introduce
 from trio_sentinel.runtime.links.permission_check import check_permissions
 from trio_sentinel.runtime.links.salvage import SalvageStore, Salvaging
 from trio_sentinel.runtime.links.scope import Scope
+from trio_sentinel.runtime.links.user_list import list_users
 
 SLOW_PHASE_S: Final = 5.0
 """A failover that stays in one phase for longer than this gets a line in the log."""
@@ -36,7 +37,7 @@ MAX_INTRODUCTIONS: Final = 64
 """At most this many introductions are in flight, for all masters together. The model repeats those that are dropped."""
 SALVAGE_THREADS: Final = 4
 
-ConversationEffect: TypeAlias = TryOrders | Introduce | PauseWriters | Repoint
+ConversationEffect: TypeAlias = TryOrders | ReadUsers | Introduce | PauseWriters | Repoint
 
 
 @define(eq=False, repr=False)
@@ -122,6 +123,10 @@ class Supervisors:
                 task = f"permission check of {link.address}"
                 if not supervisor.probing.is_running(task):
                     supervisor.probing.start(task, check_permissions, self._model, link, self._links.connect(link))
+            case ReadUsers(link):
+                task = f"user list of {link.address}"
+                if not supervisor.probing.is_running(task):
+                    supervisor.probing.start(task, list_users, self._model, link, self._links.connect(link))
             case Introduce():
                 supervisor.gossip.start(f"introduction to {effect.address}", self._introduce, effect)
             case PauseWriters(link, pause_ms):

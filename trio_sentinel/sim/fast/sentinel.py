@@ -685,6 +685,7 @@ EFFECT_HANDLERS: dict[type[fx.Effect], Callable[[SimSentinel, Any], None]] = {  
     fx.SendPing: SimSentinel._send,
     fx.PollInfo: SimSentinel._send,
     fx.TryLogin: SimSentinel._ignore,
+    fx.ReadUsers: SimSentinel._ignore,
     fx.TryOrders: SimSentinel._try_orders,
     fx.ReadSettings: SimSentinel._send,
     fx.SetFence: SimSentinel._send,

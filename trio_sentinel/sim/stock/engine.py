@@ -391,6 +391,7 @@ HANDLERS: Final[dict[type[i.Input], Callable[[StockEngine, Any], None]]] = {
     i.SettingHeard: StockEngine._unheard,
     i.LoginTried: StockEngine._unheard,
     i.OrdersTried: StockEngine._unheard,
+    i.UsersHeard: StockEngine._unheard,
     i.PingAnswered: replies.ping_answered,
     i.InfoHeard: replies.info_heard,
     i.PauseAnswered: StockEngine._unheard,

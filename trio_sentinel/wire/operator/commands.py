@@ -94,6 +94,14 @@ REASON: Final = Argument(
 PLAN: Final = Argument(
     "plan", types.Flag(), "change nothing: show what would be done, or why not", "PLAN", "--plan", default=False
 )
+FORCE: Final = Argument(
+    "force",
+    types.Flag(),
+    "switch over although the replica lags, or differs from the master in a way that can lose data",
+    "FORCE",
+    "--force",
+    default=False,
+)
 
 
 def _member(state: SentinelState, values: Values) -> Forget:
@@ -120,7 +128,7 @@ def _member(state: SentinelState, values: Values) -> Forget:
 SWITCHOVER: Final = OperatorCommand(
     "switchover",
     "Promotes a replica without losing a write.",
-    (NAME, TO, ZONE, TIMEOUT, REASON, PLAN),
+    (NAME, TO, ZONE, TIMEOUT, REASON, PLAN, FORCE),
     Promote(),
     "The master pauses writes until the replica has caught up. If that takes too long, nothing changes.",
 )

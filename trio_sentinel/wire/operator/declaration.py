@@ -81,7 +81,7 @@ class Promote(Struct, frozen=True):
         to, zone = values.get("to"), values.get("zone")
         if to is not None and zone is not None:
             raise refuse("Give a replica or a zone, not both")
-        return SwitchoverAsked(0, name, to, timeout_ms, origin, self.rescue, zone)
+        return SwitchoverAsked(0, name, to, timeout_ms, origin, self.rescue, zone, values.get("force", False))
 
 
 class OperatorCommand(Struct, frozen=True):

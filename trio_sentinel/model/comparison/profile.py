@@ -1,0 +1,140 @@
+"""The facts by which servers are compared.
+
+They are in the INFO text that a sentinel keeps anyway. It is parsed here on demand, and not by ``wire/readings.py`` on
+arrival, so monitoring costs nothing extra until somebody asks.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping
+from typing import Final, NamedTuple, TypeAlias
+
+from msgspec import Struct
+
+REDIS: Final = "Redis"
+VALKEY: Final = "Valkey"
+FORK: Final = (7, 2)
+"""The last release that Redis and Valkey have in common."""
+_PRODUCTS: Final = {VALKEY: b"valkey", "Kvrocks": b"kvrocks", "Dragonfly": b"dragonfly", REDIS: b"redis"}
+"""Redis comes last, because the others also report a ``redis_version``."""
+_RDB_FORMATS: Final = (((7, 4), 12), ((7, 2), 11), ((7, 0), 10), ((0, 0), 9))
+"""The first release with each format. Valkey 9 still sends format 11 to older replicas."""
+_BUILT_IN_MODULES: Final = ("lua",)
+_SERVER_SECTION: Final = 1024  # bytes; versions are in the first lines
+_VERSION: Final = re.compile(rb"[a-z-]{0,8}([0-9]{1,4})\.([0-9]{1,4})\.([0-9]{1,4})")
+_NUMBER: Final = re.compile(rb"[0-9]{1,19}")
+_WORD: Final = re.compile(rb"[a-z-]{1,32}")
+_MODULE: Final = re.compile(rb"\nmodule:name=([\w.-]{1,64}),ver=([0-9]{1,10})")
+_MODULES_SECTION: Final = 16_384  # bytes
+
+
+class Version(NamedTuple):
+    """Which server it is."""
+
+    product: str
+    release: tuple[int, int]
+    patch: int
+
+    def __str__(self) -> str:
+        return f"{self.product} {self.release[0]}.{self.release[1]}.{self.patch}"
+
+    @property
+    def is_redis_family(self) -> bool:
+        """Whether it is Redis or Valkey, and not another implementation of the protocol."""
+        return self.product in (REDIS, VALKEY)
+
+    def can_follow(self, master: Version) -> bool:
+        """Whether it knows every command that `master` may replicate. Patch releases add none."""
+        before_fork = self.is_redis_family and master.is_redis_family and master.release <= FORK
+        return (before_fork or self.product == master.product) and self.release >= master.release
+
+    def cannot_load(self, master: Version) -> bool:
+        """Whether the snapshot of `master` is known to be in a format that it rejects."""
+        return self.is_redis_family and master.is_redis_family and self._rdb_format < master._rdb_format
+
+    @property
+    def _rdb_format(self) -> int:
+        release = min(self.release, FORK) if self.product == VALKEY else self.release
+        return next(number for since, number in _RDB_FORMATS if release >= since)
+
+
+class Account(Struct, frozen=True):
+    """An enabled ACL user. It has digests only, from which no password hash can be recovered."""
+
+    passwords: frozenset[int] | None
+    """None: any password is accepted."""
+    permissions: int
+
+
+Users: TypeAlias = Mapping[str, Account]
+
+
+class Profile(Struct, frozen=True, kw_only=True):
+    """One server. None: it does not report that."""
+
+    version: Version | None = None
+    maxmemory: int | None = None
+    used_memory: int = 0
+    """What counts against ``maxmemory``."""
+    eviction_policy: str | None = None
+    maxclients: int | None = None
+    clients: int = 0
+    appendonly: bool | None = None
+    modules: Mapping[str, int] | None = None
+    """Their versions, by name."""
+    rejected: int = 0
+    """How many replicated commands have failed there since its start."""
+
+
+UNKNOWN: Final = Profile()
+
+
+def read_profile(info: bytes) -> Profile:
+    """The profile in an INFO text. It never raises, whatever the server has sent."""
+    if not info:
+        return UNKNOWN
+    at = 0
+
+    def find(key: bytes, pattern: re.Pattern[bytes] = _NUMBER) -> bytes | None:
+        """Keys are asked for in their usual order, so the text is scanned once."""
+        nonlocal at
+        if (begin := info.find(key, at)) < 0 and (begin := info.find(key, 0, at)) < 0:
+            return None
+        at = begin + len(key)
+        found = pattern.match(info, at)
+        return None if found is None else found[0]
+
+    clients, maxclients = find(b"\nconnected_clients:"), find(b"\nmaxclients:")
+    used, maxmemory, policy = find(b"\nused_memory:"), find(b"\nmaxmemory:"), find(b"\nmaxmemory_policy:", _WORD)
+    not_counted, appendonly = find(b"\nmem_not_counted_for_evict:"), find(b"\naof_enabled:")
+    return Profile(
+        version=_version(info),
+        maxmemory=None if maxmemory is None else int(maxmemory),
+        used_memory=max(0, int(used or 0) - int(not_counted or 0)),
+        eviction_policy=None if policy is None else policy.decode(),
+        maxclients=None if maxclients is None else int(maxclients),
+        clients=int(clients or 0),
+        appendonly=None if appendonly is None else appendonly != b"0",
+        rejected=int(find(b"\nunexpected_error_replies:") or 0),
+        modules=_modules(info),
+    )
+
+
+def _version(info: bytes) -> Version | None:
+    for product, name in _PRODUCTS.items():
+        key = b"\n%b_version:" % name
+        at = info.find(key, 0, _SERVER_SECTION)
+        if at >= 0 and (found := _VERSION.match(info, at + len(key))):
+            return Version(product, (int(found[1]), int(found[2])), int(found[3]))
+    return None
+
+
+def _modules(info: bytes) -> dict[str, int] | None:
+    """None if the section is missing, as in Redis 5, or was cut off."""
+    begin = info.rfind(b"\n# Modules\r")
+    end = -1 if begin < 0 else info.find(b"\r\n\r\n", begin, begin + _MODULES_SECTION)
+    if end < 0:
+        return None
+    found = ((name.decode(), int(version)) for name, version in _MODULE.findall(info, begin, end))
+    return {name: version for name, version in found if name not in _BUILT_IN_MODULES}
