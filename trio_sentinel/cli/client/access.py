@@ -102,14 +102,15 @@ def access_of(given: argparse.Namespace, environ: Mapping[str, str] = os.environ
     """What the options and the environment say. Raises Unusable."""
     password = next((environ[name] for name in PASSWORD_VARIABLES if environ.get(name)), None)
     if given.password_file is not None:
-        password = _password(given.password_file)
+        password = read_password(given.password_file)
     user = given.user or environ.get(USER_VARIABLE) or None
     if user is not None and password is None:
         raise Unusable(f"The user {user} needs a password: --password-file FILE, or set {PASSWORD_VARIABLES[0]}")
     return Access(user=user, password=password, tls=tls_of(given), timeout_s=given.timeout)
 
 
-def _password(path: str) -> str:
+def read_password(path: str) -> str:
+    """The first line of a file. Raises Unusable."""
     try:
         line = read_small(path).partition(b"\n")[0][:MAX_PASSWORD].rstrip(b"\r")
     except OSError as error:

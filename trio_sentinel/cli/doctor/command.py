@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import argparse
+import os
 import secrets
 import time
 from collections.abc import Iterator, Sequence
@@ -10,8 +12,8 @@ from typing import TYPE_CHECKING, Final
 
 from trio_sentinel.cli.client import access
 from trio_sentinel.cli.client.access import CRITICAL, GOOD, UNKNOWN, WARNING
-from trio_sentinel.client.access import TIMEOUT_S
-from trio_sentinel.model.diagnosis.preflight import Finding, finding
+from trio_sentinel.client.access import TIMEOUT_S, Unusable
+from trio_sentinel.model.diagnosis.preflight import Finding, Login, finding
 from trio_sentinel.model.diagnosis.reasons import Code, because
 
 if TYPE_CHECKING:
@@ -21,14 +23,17 @@ if TYPE_CHECKING:
 
 ABOUT: Final = """\
 Check a configuration, then connect to its servers and sentinels as a sentinel
-would: passwords, rights, masterauth, persistence, who reaches whom, and how long
-a save takes. Changes nothing on the servers."""
+would: passwords, permissions, masterauth, persistence, who reaches whom, how
+each replica differs from its master, and how long a save takes. Changes nothing
+on the servers."""
 EPILOG: Final = """\
 --DIRECTIVE VALUE after FILE is read like a line at its end, as by check.
 Exit status: 0 nothing was found; 1 warnings; 2 problems, with which a failover
 may fail; 3 the file cannot be read.
 """
 SLOW_SAVE_MS: Final = 100
+SERVER_PASSWORD: Final = "TRIO_SENTINEL_SERVER_PASSWORD"
+SKIPPED: Final = (Code.NO_CONFIG_GET.code, Code.NOT_COMPARED.code)
 
 
 def make_parser() -> access.Parser:
@@ -36,13 +41,22 @@ def make_parser() -> access.Parser:
     parser = access.make_parser("doctor", ABOUT, epilog=EPILOG)
     parser.add_argument("file", metavar="FILE", help="a sentinel.conf")
     parser.add_argument("--timeout", metavar="S", type=access.seconds, default=TIMEOUT_S, help="for each answer")
+    about = "for the settings and ACL users that the sentinel's user may not read"
+    add = parser.add_argument_group("second login at the servers", about).add_argument
+    add("--server-user", metavar="NAME", help="a user with +config|get and +acl|list")
+    add("--server-password-file", metavar="FILE", help=f"its password (or set {SERVER_PASSWORD})")
     access.add_output(parser)
     return parser
 
 
 def doctor(words: Sequence[str]) -> int:
     """Run the words after ``doctor``; the exit status."""
-    given, directives = make_parser().parse_known_args(words)
+    parser = make_parser()
+    given, directives = parser.parse_known_args(words)
+    try:
+        reader = _reader(given)
+    except Unusable as error:
+        parser.error(str(error))
     from trio_sentinel.cli.check import read
 
     checked = read([given.file, *directives], "doctor")
@@ -55,13 +69,22 @@ def doctor(words: Sequence[str]) -> int:
     from trio_sentinel.cli.doctor.deployment import examine
 
     # Each finding is shown once: many masters have the same sentinels.
-    examined = trio.run(examine, checked, given.timeout)
+    examined = trio.run(examine, checked, given.timeout, reader)
     told = {finding.text for finding in examined}
     findings = list(dict.fromkeys([*(one for one in _about_file(checked) if one.text not in told), *examined]))
     document = {"file": checked.path, "verdict": checked.verdict, "findings": findings}
     tell(given, document, lambda: _page(checked, findings))
     levels = {finding.level for finding in findings}
     return CRITICAL if "problem" in levels else WARNING if "warning" in levels else GOOD
+
+
+def _reader(given: argparse.Namespace) -> Login | None:
+    """The second login at the servers. Raises Unusable."""
+    file, user = given.server_password_file, given.server_user
+    password = (os.environ.get(SERVER_PASSWORD) or None) if file is None else access.read_password(file)
+    if user is not None and password is None:
+        raise Unusable(f"The user {user} needs a password: --server-password-file FILE, or set {SERVER_PASSWORD}")
+    return None if password is None else (user, password)
 
 
 # ---------------------------------------------------------------- the file
@@ -104,11 +127,12 @@ def _page(checked: Checked, findings: Sequence[Finding]) -> RenderableType:
     from trio_sentinel.terminal import counted
 
     marks = {"ok": ("ok", page.GOOD), "warning": ("WARNING", page.POOR), "problem": ("PROBLEM", page.BAD)}
+    special = {Code.NOT_RUNNING.code: ("off", page.POOR), **dict.fromkeys(SKIPPED, ("skipped", page.QUIET))}
     parts: list[RenderableType] = [Text(f"{page.safe(checked.path)}: {checked.verdict}", style="bold")]
     parts += [Padding(page.say(line), (0, 0, 0, 2)) for line in checked.summary()]
     parts.append(Text())
     for found in findings:
-        mark, style = ("off", page.POOR) if found.code == Code.NOT_RUNNING.value else marks[found.level]
+        mark, style = special.get(found.code) or marks[found.level]
         about = "" if found.about == checked.path else f"{found.about}: "
         parts.append(page.marked(mark, style, f"{about}{page.sentence(found.text)}", page.sentence(found.hint)))
     count = {level: sum(found.level == level for found in findings) for level in marks}
@@ -118,6 +142,8 @@ def _page(checked: Checked, findings: Sequence[Finding]) -> RenderableType:
         parts.append(Text(words, style=page.BAD if count["problem"] else page.POOR))
     elif any(found.code == Code.NOT_RUNNING.value for found in findings):
         parts.append(Text("Nothing is wrong, but this sentinel does not run.", style=page.POOR))
+    elif any(found.code in SKIPPED for found in findings):
+        parts.append(Text("Nothing is wrong, but some checks were skipped.", style=page.GOOD))
     else:
         parts.append(Text("Nothing is wrong.", style=page.GOOD))
     return page.pages(parts)

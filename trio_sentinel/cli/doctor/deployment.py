@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Sequence
+from collections.abc import Awaitable, Callable, Collection, Sequence
+from functools import partial
 from itertools import chain, islice
 from typing import Final
 
@@ -19,7 +20,7 @@ from trio_sentinel.client.access import Access
 from trio_sentinel.client.connection import at_once
 from trio_sentinel.errors import StartupError
 from trio_sentinel.model.diagnosis import preflight
-from trio_sentinel.model.diagnosis.preflight import Finding, Server, finding
+from trio_sentinel.model.diagnosis.preflight import Finding, Login, Server, finding
 from trio_sentinel.model.diagnosis.reasons import Code, Reason, because
 from trio_sentinel.model.snapshot import MasterSnapshot
 from trio_sentinel.model.values import Address, Hello, Role, RunId
@@ -32,8 +33,9 @@ AT_ONCE: Final = 20
 """Masters that are looked at together."""
 
 
-async def examine(checked: Checked, timeout_s: float) -> list[Finding]:
-    """What is found at the servers and the other sentinels of every master."""
+async def examine(checked: Checked, timeout_s: float, reader: Login | None = None) -> list[Finding]:
+    """What is found at the servers and the other sentinels of every master. `reader` is a second login at the servers,
+    for what the sentinel's user may not read."""
     directives, snapshot = checked.configuration.directives, checked.configuration.snapshot
     try:
         contexts = make_contexts(directives)
@@ -47,20 +49,23 @@ async def examine(checked: Checked, timeout_s: float) -> list[Finding]:
 
     async def look(master: MasterSnapshot) -> list[Finding]:
         async with limit:
-            return await _about_master(checked, master, peers, answer)
+            return await _about_master(checked, master, peers, answer, reader)
 
     found = await at_once(look, snapshot.masters)
     return [*about_itself(directives, snapshot.my_id, answer), *chain.from_iterable(found)]
 
 
 async def _about_master(
-    checked: Checked, master: MasterSnapshot, peers: Access, answer: bool | Reason
+    checked: Checked, master: MasterSnapshot, peers: Access, answer: bool | Reason, reader: Login | None
 ) -> list[Finding]:
     settings, snapshot, trust = master.settings, checked.configuration.snapshot, Trust(checked.proofs)
     login = replace(peers, user=settings.auth_user, password=settings.auth_pass)
     directives = checked.configuration.directives
     foreign = await foreign_servers(directives, master.name, peers) if answer is True else {}
-    known = await _all_servers(master, login, foreign)
+    reading = None if reader is None else replace(peers, user=reader[0], password=reader[1])
+    salvage = checked.extras.salvage is not None
+    ask = partial(ask_server, settings=settings, access=login, reader=reading, salvage=salvage)
+    known, mirrors = preflight.without_mirrors(await _all_servers(master, ask, foreign))
     logins = list(dict.fromkeys(filter(None, map(preflight.login_of, known))))[:MAX_LOGINS]
     refused = await refused_logins([server.address for server in known], logins, login)
     reached = [server.address for server in known if server.unreachable is None]
@@ -80,11 +85,14 @@ async def _about_master(
         )
     ]
     found += [finding("warning", at, why) for at, why in foreign.items()]
+    found += [finding("problem", at, because(Code.MASTER_AGAIN, master=master.name)) for at in mirrors]
+    found += preflight.about_features(master, known, salvage=salvage)
+    found += preflight.about_differences(master, known)
     found += preflight.about_masterauth(master, known, refused)
     found += preflight.about_data(master, known, durable=durable > 0)
     found += preflight.about_durable_mode(master, known, durable) if durable else ()
     found += preflight.about_ids(master, snapshot.my_id, hellos, running=bool(answer))  # also if it does not let us in
-    poor = {one.about for one in found}
+    poor = {one.about for one in found if one.level != "ok"}
     found += [
         finding("ok", server.address, because(Code.SERVER_READY if server.is_master else Code.REPLICA_READY))
         for server in known
@@ -101,14 +109,16 @@ async def _about_master(
     )
 
 
-async def _all_servers(master: MasterSnapshot, login: Access, foreign: Collection[Address]) -> list[Server]:
+async def _all_servers(
+    master: MasterSnapshot, ask: Callable[[Address], Awaitable[Server]], foreign: Collection[Address]
+) -> list[Server]:
     """The master of the file, the replicas that are known there, and those that any of them names, without `foreign`
     ones."""
     found: dict[Address, Server] = {}
     wanted = [address for address in (master.address, *master.replicas) if address not in foreign]
 
     for _ in range(3):  # from a replica to its master, and from there to the other replicas
-        asked = await at_once(lambda address: ask_server(address, master.settings, login), wanted)
+        asked = await at_once(ask, wanted)
         found |= {server.address: server for server in asked}
         told = [server.reading for server in found.values()]
         named = [address for reading in told for address in reading.replicas]

@@ -11,6 +11,7 @@ from itertools import product
 from typing import Any, Final
 
 import trio
+from attrs import evolve
 from msgspec.structs import replace
 
 from trio_sentinel.client.access import Access
@@ -23,6 +24,7 @@ from trio_sentinel.client.connection import (
     denial,
     open_connection,
 )
+from trio_sentinel.model.comparison.profile import Profile, read_profile
 from trio_sentinel.model.diagnosis.preflight import NO_INFO, Login, Server
 from trio_sentinel.model.diagnosis.reasons import Code
 from trio_sentinel.model.settings import MasterSettings
@@ -31,9 +33,19 @@ from trio_sentinel.wire import readings, resp
 from trio_sentinel.wire.fields import fields_of
 from trio_sentinel.wire.orders import HELLO_CHANNEL, TRIED
 from trio_sentinel.wire.replies import ErrorText
+from trio_sentinel.wire.server_users import read_users
 
-ORDERS: Final = (*TRIED, ("PUBLISH", HELLO_CHANNEL, ""), ("SCRIPT", "KILL"), ("CONFIG", "SET", "nothing", "0"))
-"""What a sentinel must be allowed to do in a failover, and to keep the fence of durable mode."""
+ORDERS: Final = (*TRIED, ("PUBLISH", HELLO_CHANNEL, ""), ("SCRIPT", "KILL"))
+"""What a sentinel must be allowed to do in a failover."""
+FEATURES: Final = (
+    ("FAILOVER", "ABORT"),
+    ("CLIENT", "PAUSE", "0"),
+    ("CLIENT", "UNPAUSE"),
+    ("CONFIG", "GET", "nothing"),
+    ("CONFIG", "SET", "nothing", "0"),
+)
+"""What only a switchover, salvage or durable mode needs."""
+PSYNC: Final = ("PSYNC", "?", "no-offset")
 ASKED: Final = (
     "requirepass",
     "masteruser",
@@ -50,8 +62,11 @@ HELLOS_S: Final = 2.5
 MAX_HELLOS: Final = 10_000
 
 
-async def ask_server(address: Address, settings: MasterSettings, access: Access) -> Server:
-    """Log in as the sentinel does, and try what it will need."""
+async def ask_server(
+    address: Address, settings: MasterSettings, access: Access, *, reader: Access | None = None, salvage: bool = False
+) -> Server:
+    """Log in as the sentinel does, and try what it will need. Settings and users are read as `reader`, if given."""
+    tried = (*ORDERS, *FEATURES, *([PSYNC] if salvage else []))
     try:
         async with open_connection(address, access, resp3=False, longest=FOUND_SERVER) as connection:
             renamed = settings.renamed
@@ -63,18 +78,72 @@ async def ask_server(address: Address, settings: MasterSettings, access: Access)
             info = await connection.ask(renamed("INFO"))
             if isinstance(info, ErrorText):
                 refused["INFO"] = info.text
-            config = await _ask_config(connection, settings)
+            text = resp.encode(info) if isinstance(info, str) else b""
+            profile = read_profile(text)
+            denied = await _try_psync(connection, settings, profile) if salvage else {}
+            server = await _with_settings(Server(address=address, refused={}, config=None), connection, settings)
             refused |= await _try_subscribe(connection, settings)  # after this it may ask nothing else
         async with open_connection(address, access, resp3=False, longest=FOUND_SERVER) as connection:
-            refused |= await _try_orders(connection, settings)  # nor after this
+            errors = await _try_orders(connection, settings, tried)  # nor after this
     except NoAnswer as error:
         return Server(address=address, unreachable=error.reason, refused={}, config=None)
-    reading = readings.info(resp.encode(info)) if isinstance(info, str) else NO_INFO
-    no_set = refused.pop("CONFIG SET", None) is not None
-    return Server(address=address, refused=refused, reading=reading, config=config, refuses_config_set=no_set)
+    optional = {_name(words) for words in (*FEATURES, PSYNC)}
+    server = evolve(
+        server,
+        refused=refused | {name: error for name, error in errors.items() if name not in optional},
+        denied=denied | {name: error for name, error in errors.items() if name in optional},
+        reading=readings.info(text) if text else NO_INFO,
+        profile=profile,
+    )
+    return server if reader is None else await _read_as(reader, server, settings)
 
 
-async def _try_orders(connection: Connection, settings: MasterSettings) -> dict[str, str]:
+async def _read_as(reader: Access, server: Server, settings: MasterSettings) -> Server:
+    try:
+        async with open_connection(server.address, reader, resp3=False, longest=FOUND_SERVER) as connection:
+            return await _with_settings(server, connection, settings)
+    except NoAnswer as error:
+        return evolve(server, reader_refused=error.reason)
+
+
+async def _with_settings(server: Server, connection: Connection, settings: MasterSettings) -> Server:
+    """`server` with the settings and users that this connection may read."""
+    if server.config is None:
+        server = evolve(server, config=await _ask_config(connection, settings))
+    if server.users is not None:
+        return server
+    reply = await connection.ask(settings.renamed("ACL"), "LIST")
+    if not isinstance(reply, list):
+        return evolve(server, hides_users=isinstance(reply, ErrorText) and reply.text.startswith("NOPERM"))
+    return evolve(
+        server, hides_users=False, users=read_users(resp.encode(one) for one in reply if isinstance(one, str))
+    )
+
+
+async def _try_psync(connection: Connection, settings: MasterSettings, profile: Profile) -> dict[str, str]:
+    """Since Redis 7.0, PSYNC cannot be queued, and one with an invalid offset is rejected. Older servers would start a
+    full resynchronisation, so there it is only queued."""
+    version = profile.version
+    if version is None or not version.is_redis_family or version.release < (7, 0):
+        return {}
+    reply = await connection.ask(settings.renamed(PSYNC[0]), *PSYNC[1:])
+    return {PSYNC[0]: reply.text} if _is_refusal(reply) else {}
+
+
+def _is_refusal(reply: Any) -> bool:
+    """The arguments that are tried are invalid on purpose, and some servers check them before EXEC."""
+    if not isinstance(reply, ErrorText):
+        return reply != "QUEUED"
+    return not reply.text.startswith("ERR") or reply.text.startswith("ERR unknown command")
+
+
+def _name(words: tuple[str, ...]) -> str:
+    return " ".join(words[:2]) if words[0] in ("CONFIG", "CLIENT", "SCRIPT") else words[0]
+
+
+async def _try_orders(
+    connection: Connection, settings: MasterSettings, orders: Iterable[tuple[str, ...]]
+) -> dict[str, str]:
     renamed = settings.renamed
     begun = await connection.ask(renamed("MULTI"))
     if begun != "OK":
@@ -82,10 +151,10 @@ async def _try_orders(connection: Connection, settings: MasterSettings) -> dict[
     if await connection.ask(renamed("PING")) != "QUEUED":
         return {}  # whatever this is, it gets no orders from us
     refused = {}
-    for name, *words in ORDERS:
-        reply = await connection.ask(renamed(name), *words)
-        if reply != "QUEUED":
-            refused[f"{name} {words[0]}" if name in ("CONFIG", "CLIENT", "SCRIPT") else name] = _text(reply)
+    for words in orders:
+        reply = await connection.ask(renamed(words[0]), *words[1:])
+        if _is_refusal(reply):
+            refused[_name(words)] = _text(reply)
     return refused
 
 

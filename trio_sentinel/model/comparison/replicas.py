@@ -73,8 +73,8 @@ def not_compared(s: Situation, master: Master) -> Iterator[Reason]:
         return
     if any(one.hides_users for one in (at_master, *replicas)):
         yield because(Code.NOT_COMPARED, user=user)
-    if names := dict.fromkeys(name for its in known for name in rules.not_reported(wanted, its)):
-        yield because(Code.NOT_IN_INFO, names=", ".join(names))
+    if (unreported := rules.not_reported(wanted, known)) is not None:
+        yield unreported
 
 
 def _lasting_lag(at_master: ServerObservation, observed: ServerObservation) -> int:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from typing import Final, Literal, TypeAlias
 
 from msgspec import Struct
@@ -43,10 +43,11 @@ def compare(
     return sorted(found, key=lambda one: _ORDER.index(one.severity))
 
 
-def not_reported(master: Profile, replica: Profile) -> list[str]:
-    """What cannot be compared, because the INFO of one of the two lacks it."""
+def not_reported(master: Profile, replicas: Sequence[Profile]) -> Reason | None:
+    """What cannot be compared, because the INFO of a server lacks it."""
     names = ("version", "maxmemory", "maxclients", "appendonly", "modules")
-    return [name for name in names if getattr(master, name) is None or getattr(replica, name) is None]
+    missing = [name for name in names if any(getattr(one, name) is None for one in (master, *replicas))]
+    return because(Code.NOT_IN_INFO, names=", ".join(missing)) if missing else None
 
 
 def incompatibility(master: Version | None, replica: Version | None) -> Reason | None:

@@ -9,6 +9,8 @@ from attrs import frozen
 from msgspec.structs import replace
 
 from trio_sentinel.model import zones
+from trio_sentinel.model.comparison import rules
+from trio_sentinel.model.comparison.profile import UNKNOWN, Profile, Users
 from trio_sentinel.model.diagnosis import zone_loss
 from trio_sentinel.model.diagnosis.reasons import LOGIN, Code, Reason, because, hint_about, noted
 from trio_sentinel.model.diagnosis.wording import Note
@@ -20,6 +22,8 @@ Level: TypeAlias = Literal["ok", "warning", "problem"]
 Login: TypeAlias = tuple[str | None, str | None]
 """User and password."""
 NO_INFO: Final = InfoReading()
+SWITCHOVER_NEEDS: Final = ("FAILOVER", "CLIENT PAUSE", "CLIENT UNPAUSE")
+SALVAGE_NEEDS: Final = ("PSYNC", "CLIENT PAUSE", "CLIENT UNPAUSE")
 
 
 @frozen(kw_only=True)
@@ -34,8 +38,13 @@ class Server:
     """Its INFO."""
     config: Mapping[str, str] | None
     """None: CONFIG GET is refused."""
-    refuses_config_set: bool = False
-    """Only durable mode needs it."""
+    denied: Mapping[str, str] = {}
+    """Like `refused`, for the commands that only a switchover, salvage or durable mode needs."""
+    profile: Profile = UNKNOWN
+    users: Users | None = None
+    hides_users: bool = False
+    reader_refused: Reason | None = None
+    """Why the second login failed."""
 
     @property
     def is_master(self) -> bool:
@@ -74,10 +83,55 @@ def about_server(
         yield finding("warning", about, because(Code.STILL_LOADING))
         return
     yield from (finding("problem", about, reason) for reason in _refused(master, server.refused))
+    if server.reader_refused is not None:
+        yield finding("warning", about, noted(server.reader_refused, Note.SECOND_LOGIN))
     if server.config is None and "CONFIG REWRITE" not in server.refused:
-        yield finding("warning", about, because(Code.NO_CONFIG_GET))
+        yield finding("ok", about, because(Code.NO_CONFIG_GET, user=master.settings.auth_user or "default"))
     if server.reading.role is Role.REPLICA and server.reading.master_link_up is False and is_master_ready:
-        yield finding("problem", about, because(Code.UNLINKED))
+        syncing = server.reading.syncing
+        yield finding("warning" if syncing else "problem", about, because(Code.SYNCING if syncing else Code.UNLINKED))
+
+
+def without_mirrors(servers: Sequence[Server]) -> tuple[list[Server], list[Address]]:
+    """Each master once, and the other addresses under which one of them has answered."""
+    first = {one.reading.run_id: one for one in reversed(servers) if one.is_master and one.reading.run_id}
+    mirrors = [one.address for one in servers if one.is_master and first.get(one.reading.run_id or "", one) is not one]
+    return [one for one in servers if one.address not in mirrors], mirrors
+
+
+def about_features(master: MasterSnapshot, servers: Sequence[Server], *, salvage: bool) -> Iterator[Finding]:
+    """The permissions of a switchover, and those of salvage if it is enabled."""
+    user = master.settings.auth_user or "default"
+    features: list[tuple[Level, Code, tuple[str, ...]]] = [("warning", Code.NO_SWITCHOVER, SWITCHOVER_NEEDS)]
+    features += [("problem", Code.NO_SALVAGE, SALVAGE_NEEDS)] if salvage else []
+    for server in servers:
+        for level, row, needed in features:
+            if missing := [one for one in needed if server.denied.get(one, "").startswith("NOPERM")]:
+                reason = because(row, commands=", ".join(missing), user=user, rights=" ".join(_rights(missing)))
+                yield finding(level, server.address, reason)
+
+
+def about_differences(master: MasterSnapshot, servers: Sequence[Server]) -> Iterator[Finding]:
+    """How each replica differs from the master, and what could not be compared."""
+    masters = [one for one in servers if one.is_master]
+    replicas = [one for one in servers if one.reading.role is Role.REPLICA and not one.reading.loading]
+    if len(masters) != 1 or not replicas:
+        return
+    (wanted,) = masters
+    for one in replicas:
+        linked = one.reading.master_link_up and one.reading.replid == wanted.reading.replid
+        lag = (wanted.reading.written_offset or 0) - (one.reading.repl_offset or 0) if linked else 0
+        for found in rules.compare(wanted.profile, one.profile, lag_bytes=lag, users=(wanted.users, one.users)):
+            yield finding("problem" if found.severity == "unsafe" else "warning", one.address, found.reason)
+    if any(one.hides_users for one in (wanted, *replicas)):
+        reason = because(Code.NOT_COMPARED, user=master.settings.auth_user or "default")
+        yield finding("ok", master.name, noted(reason, Note.OR_SECOND_LOGIN))
+    if (unreported := rules.not_reported(wanted.profile, [one.profile for one in replicas])) is not None:
+        yield finding("ok", master.name, unreported)
+
+
+def _rights(commands: Sequence[str]) -> list[str]:
+    return [f"+{command.lower().replace(' ', '|')}" for command in commands]
 
 
 def _unreachable(master: MasterSnapshot, address: Address, reason: Reason) -> Reason:
@@ -93,7 +147,7 @@ def _unreachable(master: MasterSnapshot, address: Address, reason: Reason) -> Re
 
 def _refused(master: MasterSnapshot, errors: Mapping[str, str]) -> Iterator[Reason]:
     if forbidden := [command for command, error in errors.items() if "NOPERM" in error]:
-        rights = [f"+{command.lower().replace(' ', '|')}" for command in forbidden]
+        rights = _rights(forbidden)
         rights += ["&__sentinel__:hello"] if {"PUBLISH", "SUBSCRIBE"} & set(forbidden) else []
         user = master.settings.auth_user or "default"
         yield because(Code.RIGHTS_MISSING, commands=", ".join(forbidden), user=user, rights=" ".join(rights))
@@ -164,8 +218,8 @@ def about_durable_mode(master: MasterSnapshot, servers: Sequence[Server], replic
     reached = [server for server in servers if server.unreachable is None]
     user = master.settings.auth_user or "default"
     for server in reached:
-        if server.config is None or server.refuses_config_set:
-            error = "it refuses CONFIG GET" if server.config is None else "it refuses CONFIG SET"
+        if server.config is None or server.denied.keys() & {"CONFIG GET", "CONFIG SET"}:
+            error = f"it refuses CONFIG {'GET' if server.config is None or 'CONFIG GET' in server.denied else 'SET'}"
             yield finding("problem", server.address, because(Code.NO_FENCE, address="it", error=error, user=user))
     if fileless := [str(server.address) for server in reached if not server.reading.has_config_file]:
         yield finding("problem", master.name, because(Code.NO_CONFIG_FILE, servers=", ".join(fileless)))

@@ -489,8 +489,8 @@ class Code(enum.Enum):
         "If it is one of yours, name its address in the command, too")
 
     # ---- What `doctor` finds at servers
-    SERVER_READY = ("server", "Master: login, rights and settings are in order", "")
-    REPLICA_READY = ("server/replica", "Replica: login, rights and settings are in order")
+    SERVER_READY = ("server", "Master: no problems found", "")
+    REPLICA_READY = ("server/replica", "Replica: no problems found")
     STILL_LOADING = ("loading/doctor",
         "It is loading its data, so not everything could be tried", "Wait until it is done, and ask again")
     RIGHTS_MISSING = ("not-permitted/doctor",
@@ -501,8 +501,11 @@ class Code(enum.Enum):
         "If the command has another name there, say so: sentinel rename-command {master} {name} NEW-NAME")
     ANSWERS_BADLY = ("answers-badly", "It answers {command} with an error: {error}", "")
     NO_CONFIG_GET = ("no-config-get",
-        "CONFIG GET is refused, so masterauth, min-replicas-to-write and persistence cannot be looked at",
-        "Look at them on the server")
+        "Not checked: masterauth, min-replicas-to-write and persistence, because CONFIG GET is denied",
+        "Allow it with ACL SETUSER {user} +config|get, or pass --server-user and --server-password-file")
+    NO_SWITCHOVER = ("not-permitted/switchover",
+        "A switchover would fail: the user {user} may not run {commands}", _ACL)
+    NO_SALVAGE = ("not-permitted/salvage", "Salvage would fail: the user {user} may not run {commands}", _ACL)
     UNLINKED = ("link-down/doctor",
         "It has no connection to its master, so its data are old",
         "Its own log says why. Often masterauth there is missing or wrong")
@@ -709,6 +712,8 @@ class Note(enum.Enum):
     STOP_STOCK = ("{text}", "Stop them meanwhile, or use trio-sentinel there")
 
     # ---- A connection of `doctor` has failed
+    SECOND_LOGIN = ("The second login failed: {text}", "Check --server-user and its password")
+    OR_SECOND_LOGIN = ("{text}", "{hint}, or pass --server-user and --server-password-file")
     IS_THE_MASTER = ("{text}. This is the master",)
     AUTH_PASS_IN_FILE = ("{text}",
         "Set the right one: sentinel auth-pass {master} PASSWORD (and auth-user, with ACL users)")
