@@ -45,6 +45,9 @@ SCENARIOS = {
     "swap": Scenario("moves.swapping", "as root: two deployments swap their addresses for ten minutes"),
     "replace": Scenario("moves.replacing", "as root: all machines of a deployment are replaced while a client writes"),
     "sites": Scenario("sites.run", "as root: two sites, and the manual change from one to the other"),
+    "upgrade": Scenario(
+        "moves.upgrading", "as root: a rolling upgrade from Redis to Valkey, also in the wrong order", one_flavour=False
+    ),
     "cluster": Scenario("cluster.run", "as root: the Helm chart in a real Kubernetes on this machine", False),
     "hostile": Scenario("hostile.run", "a deployment with and without 500 hostile connections", False),
     "strangers": Scenario("hostile.strangers", "failover time under each attack of unauthenticated peers", False),

@@ -18,6 +18,7 @@ from tests.lab.history import faults, setups
 from tests.lab.history.outcome import Outcome, Round, judge_reports, judge_rounds
 from tests.lab.history.reports import loss_reports, salvaged
 from tests.lab.history.setups import SETUPS, Setup, Side
+from tests.lab.hosts import claims
 from tests.lab.hosts.connection import LOST, ask
 from tests.lab.hosts.faults import Planned
 from tests.lab.hosts.records import Fault, Records, ServerLook
@@ -69,6 +70,7 @@ def check(task: Task) -> Outcome:
             outcome = judge_rounds(run.rounds, records, run.followers)
             if task.side is not Side.STOCK:
                 judge_reports(run.rounds, records, loss_reports(lab.machines[0]), salvaged(lab.machines))
+            outcome.claims = [*claims.findings(records)]
             outcome.tracebacks = [one.name for one in lab.machines if _has_traceback(one)]
             (directory / "rounds.txt").write_text("".join(f"{one.summary}\n" for one in run.rounds))
             return outcome

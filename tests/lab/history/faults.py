@@ -216,7 +216,10 @@ async def leader_fails(job: Job, cause: Callable[[Job], Awaitable[None]]) -> Non
 
 
 async def failover_requested(job: Job, *, coordinated: bool = True) -> None:
-    """Redis 7.0's sentinel has no coordinated failover, so it gets the forced one."""
+    """Redis 7.0's sentinel has no coordinated failover, so it gets the forced one. Ours mostly get a switchover."""
+    if coordinated and job.side is not Side.STOCK and job.rng.random() < 0.75:
+        await faults.switchover(job)
+        return
     can = job.side is not Side.STOCK or job.setup.flavour is Flavour.VALKEY9
     words = ["SENTINEL", "FAILOVER", MASTER, *(["COORDINATED"] if coordinated and can else [])]
     job.tell(f"{' '.join(words)} at {job.other.name}: {await faults.send(job.other.sentinel, *words)}")

@@ -78,6 +78,8 @@ class Outcome:
     confirmed: int
     tracebacks: list[str] = field(factory=list)
     """The hosts on which a process of ours wrote one."""
+    claims: list[tuple[bool, str]] = field(factory=list)
+    """The findings about what switchovers have claimed."""
 
 
 def judge_rounds(rounds: list[Round], records: Records, followers: Sequence[Write]) -> Outcome:
@@ -134,6 +136,7 @@ def _woke_up_partitioned(split: SplitBrain, changes: Sequence[Change]) -> float 
 def findings(outcome: Outcome, side: Side, *, timed: bool) -> Iterator[tuple[bool, str]]:
     """What happened that is of interest, and whether it is wrong on this side."""
     durable = side is Side.DURABLE
+    yield from outcome.claims
     for host in outcome.tracebacks:
         yield True, f"a traceback on host {host}"
     for number, this in enumerate(outcome.rounds, 1):

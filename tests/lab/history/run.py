@@ -2,7 +2,8 @@
 masters were writable, on each side: durable mode, the default mode, and stock sentinels.
 
 Bad in durable mode: a confirmed write is lost, or two masters are writable. A master that wakes up partitioned may be
-writable for four seconds. Bad in both modes: the deployment does not recover after a round.
+writable for four seconds. Bad in both modes: the deployment does not recover after a round, or a switchover
+wrongly says that no acknowledged write was lost.
 """
 
 from __future__ import annotations

@@ -3,7 +3,10 @@
 from __future__ import annotations
 
 import random
+import re
 import signal
+import subprocess
+import sys
 import time
 from collections.abc import Awaitable, Callable
 
@@ -13,8 +16,9 @@ from attrs import evolve, frozen
 from tests.lab.harness.machines import Machine
 from tests.lab.harness.processes import Node
 from tests.lab.harness.sentinels import MASTER
+from tests.lab.hosts.claims import NO_LOSS
 from tests.lab.hosts.connection import LOST, ask
-from tests.lab.hosts.records import Fault, Records
+from tests.lab.hosts.records import Claim, Fault, Records
 from tests.lab.hosts.site import Site
 
 AT_ONCE = 2
@@ -40,7 +44,7 @@ def plan(seed: int, seconds: float, kinds: tuple[str, ...] = ()) -> list[Planned
     planned: list[Planned] = []
     free_at_s = [1.0] * AT_ONCE
     while True:
-        kind = rng.choices(names, [KINDS[name][1] for name in names])[0]
+        kind = rng.choices(names, [KINDS[name][1] or bool(kinds) for name in names])[0]
         free_at_s.sort()
         at_s = free_at_s[-1 if kind in DOUBLE else 0]
         if planned:
@@ -237,7 +241,7 @@ async def _sleep_whole(seconds: float) -> None:
 async def two_orders(job: Job) -> None:
     """Two operators order a failover at two sentinels."""
     words = ["SENTINEL", "FAILOVER", MASTER]
-    if job.rng.random() < 0.3:
+    if coordinated := job.rng.random() < 0.3:
         words.append("COORDINATED")
     else:
         job.records.orders.append(time.time())
@@ -249,6 +253,21 @@ async def two_orders(job: Job) -> None:
     async with trio.open_nursery() as nursery:
         nursery.start_soon(order, job.machine)
         nursery.start_soon(order, job.other)
+    if coordinated:
+        await switchover(job)
+
+
+async def switchover(job: Job) -> None:
+    """An operator runs ``trio-sentinel switchover``. What it claims is recorded."""
+    command = job.other.command(sys.executable, "-m", "trio_sentinel", "switchover", MASTER)
+    job.tell(f"trio-sentinel switchover at {job.other.name}")
+    done = await trio.run_process(command, capture_stdout=True, stderr=subprocess.STDOUT, check=False)
+    text = " ".join(done.stdout.decode().split())
+    job.tell(f"the switchover at {job.other.name} answers: {text}")
+    if NO_LOSS in text:
+        names = {one.address: one.name for one in job.site.machines.values()}
+        new, old, *_ = (names[host] for host in re.findall(r"([\d.]+):\d+", text))
+        job.records.claims.append(Claim(time.time(), old, new))
 
 
 KINDS: dict[str, tuple[Callable[[Job], Awaitable[None]], int]] = {
@@ -267,12 +286,13 @@ KINDS: dict[str, tuple[Callable[[Job], Awaitable[None]], int]] = {
     "slow-copies": (slow_copies, 2),
     "host-busy": (host_busy, 2),
     "two-orders": (two_orders, 2),
+    "switchover": (switchover, 0),
 }
-"""Each fault, and how often it is chosen beside the others."""
+"""Each fault, and how often it is chosen beside the others; 0: only when it is named."""
 DOUBLE = ("lost-after-cut", "lost-in-a-row")
 """These are two faults in a row, and take about so much longer than other ones:"""
 DOUBLE_S = 15.0
-SHORT = ("server-restarted", "two-orders")
+SHORT = ("server-restarted", "two-orders", "switchover")
 OF_SENTINELS = ("sentinel-killed", "sentinel-frozen", "two-orders")
 
 

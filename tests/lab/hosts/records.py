@@ -51,6 +51,15 @@ class Fault:
     text: str
 
 
+@frozen
+class Claim:
+    """A switchover between two hosts has said that no acknowledged write was lost."""
+
+    at: float
+    old: str
+    new: str
+
+
 @define
 class Records:
     """Everything about one run, each list in the order of time."""
@@ -68,3 +77,4 @@ class Records:
     """Their `server` is the name of a host."""
     orders: list[float] = field(factory=list)
     """When operators ordered a failover that does not wait for replicas."""
+    claims: list[Claim] = field(factory=list)

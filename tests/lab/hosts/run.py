@@ -14,6 +14,7 @@ from tests.lab.harness.lab import open_lab
 from tests.lab.harness.machines import SENTINEL_PORT, SERVER_PORT, Machine
 from tests.lab.harness.sentinels import Kind
 from tests.lab.harness.writer import Client, Writer
+from tests.lab.hosts import claims
 from tests.lab.hosts.faults import KINDS, configure, hurt, plan
 from tests.lab.hosts.records import Records
 from tests.lab.hosts.site import Site, start_site
@@ -123,6 +124,11 @@ def tell(verdict: Verdict, settled_s: float, records: Records, bound_s: float | 
     for loss in verdict.losses:
         text = f"at {loss.at - begun:.1f} lost {describe(loss)}"
         if loss.avoidable or (bound_s is not None and loss.reached_s > REPLACED_S):
+            found.append(text)
+        else:
+            print(text)
+    for wrong, text in claims.findings(records):
+        if wrong:
             found.append(text)
         else:
             print(text)

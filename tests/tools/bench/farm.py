@@ -16,8 +16,13 @@ from typing import Final
 import hiredis
 from attrs import Factory, define
 
-FILLER: Final = "".join(f"filler_{number}:{'x' * 16}\r\n" for number in range(100))
+FILLER: Final = "".join(f"filler_{number}:{'x' * 16}\r\n" for number in range(90))
 """Makes INFO about as long as that of a real server."""
+COMPARED: Final = (
+    "connected_clients:7\r\nmaxclients:10000\r\nused_memory:1000000\r\nmaxmemory:0\r\nmaxmemory_policy:noeviction\r\n"
+    "mem_not_counted_for_evict:0\r\naof_enabled:0\r\nunexpected_error_replies:0\r\n# Modules\r\n\r\n"
+)
+"""What replicas are compared with their master by."""
 HELLO: Final = "__sentinel__:hello"
 
 
@@ -162,6 +167,8 @@ class Farm:
             case b"SUBSCRIBE":
                 link.fake.subscribers[link.sock.fileno()] = link
                 return b"*3\r\n$9\r\nsubscribe\r\n$18\r\n" + HELLO.encode() + b"\r\n:1\r\n"
+            case b"ACL":
+                return b"*1\r\n$34\r\nuser default on nopass ~* &* +@all\r\n"
             case b"MULTI":
                 link.queued = []
             case b"SLAVEOF" | b"REPLICAOF":
@@ -177,7 +184,7 @@ class Farm:
 
     def _info(self, fake: Fake) -> str:
         run_id = fake.host.replace(".", "0").ljust(40, "a")
-        lines = [f"# Server\r\nredis_version:7.0.15\r\nrun_id:{run_id}\r\n{FILLER}# Replication"]
+        lines = [f"# Server\r\nredis_version:7.0.15\r\nrun_id:{run_id}\r\n{FILLER}{COMPARED}# Replication"]
         if fake.master is None:
             lines += ["role:master", f"connected_slaves:{len(fake.replicas)}"]
             for number, host in enumerate(fake.replicas):

@@ -3,7 +3,8 @@ nothing fails, all programs at the same time.
 
 So they can be compared on a machine that other programs use, too. Three sentinels of each program watch masters with a
 replica each, or with `--replicas`, and no client is there. With `--mixed`, one sentinel of each program has two stock
-peers, and a client that asks it for the address of a master 100 times a second.
+peers, and a client that asks it for the address of a master 100 times a second. With `--scrape`, only the
+first sentinel counts, and its /metrics are fetched every ten seconds; that needs sides with an HTTP port.
 """
 
 from __future__ import annotations
@@ -12,6 +13,7 @@ import argparse
 import random
 import statistics
 import time
+import urllib.request
 from collections.abc import Sequence
 from contextlib import ExitStack, closing
 
@@ -19,7 +21,7 @@ from attrs import Factory, define
 
 from tests.lab.harness.processes import Child
 from tests.tools.bench.fleet import farm, three_sentinels
-from tests.tools.bench.harness import Conn, Side, compile_all, connect_when_up, cpu_s, rss_kib, sandbox, sides
+from tests.tools.bench.harness import LOOPBACK, Conn, Side, compile_all, connect_when_up, cpu_s, rss_kib, sandbox, sides
 
 SETTLE_S = 20.0
 """The first save, and the first INFO of everybody."""
@@ -37,6 +39,7 @@ class Deployment:
     masters: int
     sentinels: list[Child]
     client: Conn | None = None
+    metrics_url: str = ""
     cpu: list[float] = Factory(list)
     """Of one sentinel in each period, in percent of a core."""
     rss_mib: float = 0.0
@@ -46,10 +49,16 @@ class Deployment:
         return statistics.mean(cpu_s(child.pid) for child in self.sentinels)
 
 
-def deploy(running: ExitStack, side: Side, masters: int, replicas: int, peers: Side | None) -> Deployment:
+def deploy(
+    running: ExitStack, side: Side, masters: int, replicas: int, peers: Side | None, *, scrape: bool = False
+) -> Deployment:
     """Start servers and sentinels that end with `running`. With `peers`, only the first sentinel is of `side`."""
     here = running.enter_context(sandbox())
     fakes = running.enter_context(farm(here, masters, replicas))
+    if scrape:
+        listen = f"{LOOPBACK}:{here.ports.claim()}"
+        first, *_ = three_sentinels(here, side, masters, fakes.port, peers, f'[http]\nlisten = "{listen}"\n').values()
+        return Deployment(masters, [first], metrics_url=f"http://{listen}/metrics")
     children = three_sentinels(here, side, masters, fakes.port, peers)
     if peers is None:
         return Deployment(masters, list(children.values()))
@@ -79,7 +88,10 @@ def measure(running: dict[tuple[int, str], Deployment], periods: int) -> None:
     run_clients(deployments, SETTLE_S)
     for _ in range(periods):
         before, began_s = [one.cpu_s() for one in deployments], time.monotonic()
-        run_clients(deployments, PERIOD_S)
+        for url in filter(None, (one.metrics_url for one in deployments)):
+            with urllib.request.urlopen(url, timeout=60) as page:
+                page.read()
+        run_clients(deployments, max(1.0, began_s + PERIOD_S - time.monotonic()))
         took_s = time.monotonic() - began_s
         for one, used_s in zip(deployments, before, strict=True):
             one.cpu.append(100 * (one.cpu_s() - used_s) / took_s)
@@ -105,6 +117,7 @@ def main() -> None:
     parser.add_argument("--masters", default="1,10,100")
     parser.add_argument("--replicas", type=int, default=1, help="of each master")
     parser.add_argument("--mixed", action="store_true", help="with two stock peers and a client")
+    parser.add_argument("--scrape", action="store_true", help="with a monitoring system that fetches /metrics")
     parser.add_argument("--in-turn", action="store_true", help="one deployment at a time, if there are too few cores")
     parser.add_argument("--periods", type=int, default=6, help=f"of {PERIOD_S:.0f} s")
     parser.add_argument("--side", action="append", default=[], help="one more: 'name=command with {conf}'")
@@ -116,7 +129,10 @@ def main() -> None:
     found: dict[tuple[int, str], Deployment] = {}
     for group in [[case] for case in cases] if words.in_turn else [cases]:
         with ExitStack() as running:
-            started = {(size, side.name): deploy(running, side, size, words.replicas, peers) for size, side in group}
+            started = {
+                (size, side.name): deploy(running, side, size, words.replicas, peers, scrape=words.scrape)
+                for size, side in group
+            }
             measure(started, words.periods)
         found |= started
     print_table(found)
