@@ -83,6 +83,8 @@ class Server:
     """Whether its machine refuses connections where it is not reachable."""
     pong: str | None = "PONG"
     info: InfoReading | None = None
+    text: bytes = b""
+    """The text of its INFO, which only the comparison of servers reads."""
     takes_hellos: bool = True
     pauses: bool | None = True
     """Whether it accepts CLIENT PAUSE; None for no answer."""
@@ -279,7 +281,9 @@ class Given:
         """A reply to INFO; the server gives it from now on."""
         if reading is not None:
             self.servers[address].info = reading
-        return self.hear(i.InfoHeard(ServerLink(NAME, address), reading, b""))
+        return self.hear(
+            i.InfoHeard(ServerLink(NAME, address), reading, self.servers[address].text if reading else b"")
+        )
 
     def opinion(
         self,
@@ -471,11 +475,11 @@ class Given:
                 return [] if script.pauses is None else [i.PauseAnswered(link, script.pauses, offset)]
             case fx.PollInfo(link) | fx.Promote(link) | fx.Repoint(link):
                 info = self.servers[link.address].info
-                return [] if info is None else [i.InfoHeard(link, info, b"")]
+                return [] if info is None else [i.InfoHeard(link, info, self.servers[link.address].text)]
             case fx.PauseWriters(link):
                 script = self.servers[link.address]
                 answer = [] if script.pauses is None else [i.PauseAnswered(link, script.pauses)]
-                return [*answer, *([] if script.info is None else [i.InfoHeard(link, script.info, b"")])]
+                return [*answer, *([] if script.info is None else [i.InfoHeard(link, script.info, script.text)])]
             case fx.SayHello(link, hello):
                 return [i.HelloAccepted(link, hello.master, True)] if self._partner(link).takes_hellos else []
             case fx.AskPeer():

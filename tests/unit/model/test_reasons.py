@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from tests.unit.model import durable_situations, test_zones
+from tests.unit.model import comparison_situations, durable_situations, test_zones
 from tests.unit.model.given import (
     DOWN_AFTER_MS,
     MASTER,
@@ -49,7 +49,11 @@ from trio_sentinel.reports.rescue import plan_of_rescue
 from trio_sentinel.reports.status import StatusReport, status
 from trio_sentinel.reports.switchover import plan_of
 
-SITUATIONS: dict[Code, tuple[str, Callable[[], Given]]] = {**durable_situations.SITUATIONS, **test_zones.SITUATIONS}
+SITUATIONS: dict[Code, tuple[str, Callable[[], Given]]] = {
+    **comparison_situations.SITUATIONS,
+    **durable_situations.SITUATIONS,
+    **test_zones.SITUATIONS,
+}
 """What the operator reads, with its place, and what has happened."""
 
 
@@ -72,8 +76,9 @@ def reasons(told: StatusReport) -> Iterator[tuple[str, Reason]]:
     yield from (("failover", one) for one in master.failover.reasons)
     if master.failover.awaits is not None:
         yield "awaits", master.failover.awaits
-    yield from (("master", one) for one in (*master.problems, *master.zone_risks))
+    yield from (("master", one) for one in (*master.problems, *master.zone_risks, *master.not_compared))
     for replica in master.replicas:
+        yield from ((replica.address, one.reason) for one in replica.differences if one.severity == "minor")
         yield from ((replica.address, one) for one in (*replica.reasons, *replica.problems))
         if replica.behind is not None:
             yield replica.address, replica.behind

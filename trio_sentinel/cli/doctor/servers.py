@@ -133,7 +133,7 @@ async def _try_psync(connection: Connection, settings: MasterSettings, profile: 
 def _is_refusal(reply: Any) -> bool:
     """The arguments that are tried are invalid on purpose, and some servers check them before EXEC."""
     if not isinstance(reply, ErrorText):
-        return reply != "QUEUED"
+        return bool(reply != "QUEUED")
     return not reply.text.startswith("ERR") or reply.text.startswith("ERR unknown command")
 
 

@@ -200,9 +200,12 @@ def _master(report: ClusterReport, master: MasterReport) -> Iterator[RenderableT
 def comparison(master: MasterReport, *, hints: bool = False) -> Iterator[RenderableType]:
     """The versions if they differ, the differences that are no problems, and what was not compared."""
     versions: dict[str, list[str]] = {}
-    for server in (master, *master.replicas):
-        if server.version is not None:
-            versions.setdefault(server.version, []).append(server.address)
+    for address, version in (
+        (master.address, master.version),
+        *((one.address, one.version) for one in master.replicas),
+    ):
+        if version is not None:
+            versions.setdefault(version, []).append(address)
     if len(versions) > 1:
         yield Text()
         yield page.table(("VERSION", "SERVERS"), [(version, listed(servers)) for version, servers in versions.items()])
