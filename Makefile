@@ -7,6 +7,7 @@
 #   make soak    simulate random deployments in search of bugs (SECONDS=3600, JOBS=2, SEEDS=1..500, ARGS=--full)
 #   make scopes  delay or lose every message and save of a failover, in pairs (ARGS='--most 3 --steps 12 machine')
 #   make lab     list the long scenarios with real servers, or run one (ARGS='hosts --seed 7')
+#   make cluster the same as make lab ARGS='cluster ...': the Helm chart in a real Kubernetes
 #   make tool    list the other tools, such as the fuzzer, or run one (ARGS='fuzz --inputs 1000000')
 #   make lowest  the quick tests with the lowest versions that pyproject.toml allows
 #   make lock    write the lock files anew after a change of pyproject.toml (ARGS=--upgrade: with the newest versions)
@@ -24,7 +25,7 @@ BIN := $(VENV)/bin
 PIP := $(BIN)/python -m pip --disable-pip-version-check --quiet
 SHELL := /bin/sh
 
-.PHONY: help demo test quick check bench soak scopes lab tool lowest lock clean
+.PHONY: help demo test quick check bench soak scopes lab cluster tool lowest lock clean
 .DEFAULT_GOAL := help
 
 help:
@@ -57,6 +58,9 @@ scopes: $(VENV)/.dev-ready
 
 lab: $(VENV)/.dev-ready
 	@$(BIN)/python -m tests.lab $(ARGS)
+
+cluster: $(VENV)/.dev-ready
+	@$(BIN)/python -m tests.lab cluster $(ARGS)
 
 tool: $(VENV)/.dev-ready
 	@$(BIN)/python -m tests.tools$(if $(ARGS),.$(ARGS))

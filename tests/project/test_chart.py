@@ -13,17 +13,24 @@ from typing import Any, Final
 
 import pytest
 
-from tests.project.test_deploy import DEPLOY, OLDEST_KUBERNETES, ROOT, said
+from tests.project.chart_files import CHART, MANIFEST
+from tests.project.test_deploy import OLDEST_KUBERNETES, ROOT, said
+from trio_sentinel.wire.conf.extras import load_extras
 
 yaml = pytest.importorskip("yaml", reason="left out: PyYAML is not installed (pip install '.[dev]')")
 
-CHART: Final = DEPLOY / "helm"
 EVERYTHING: Final = (
     *("--set", "tls.enabled=true", "--set", "tls.existingSecret=certificates"),
     *("--set", "metrics.enabled=true", "--set", "metrics.serviceMonitor.enabled=true"),
     *("--set", "networkPolicy.enabled=true", "--set", "networkPolicy.allowExternal=false"),
     *("--set", "podAntiAffinityPreset=hard", "--set", "persistence.storageClass=fast", "--set", "podLabels.team=shop"),
     *("--set", "configuration=maxmemory 1gb", "--set", "sentinel.extras=log_format = 'json'"),
+    *("--set", "tls.extraPort=6380,metrics.exporter.enabled=true,metrics.prometheusRule.enabled=true"),
+    *("--set", "auth.aclUsers.app.permissions=+@read,auth.aclUsers.app.password=one,sentinel.password=two"),
+    *("--set", "commonLabels.owner=us,replicaService.enabled=true,serviceAccount.annotations.role=x"),
+    *("--set", "service.type=LoadBalancer,service.loadBalancerSourceRanges={10.0.0.0/8},service.ipFamilies={IPv6}"),
+    *("--set", "extraContainers[0].name=a,extraInitContainers[0].name=b,extraEnv[0].name=C,extraVolumes[0].name=d"),
+    *("--set", "extraVolumeMounts[0].name=d,extraVolumeMounts[0].mountPath=/d,sentinel.extraContainers[0].name=e"),
 )
 HARDLY_ANYTHING: Final = (
     *("--set", "auth.enabled=false", "--set", "persistence.enabled=false"),
@@ -48,12 +55,21 @@ def manifest() -> list[dict[str, Any]]:
     return list(filter(None, yaml.safe_load_all((CHART / "manifest.yaml").read_text())))
 
 
+def named(documents: list[dict[str, Any]], kind: str, name: str = "shop") -> Any:
+    (found,) = (one for one in documents if (one["kind"], one["metadata"]["name"]) == (kind, name))
+    return found
+
+
+def pod(documents: list[dict[str, Any]], component: str) -> Any:
+    return named(documents, "StatefulSet", f"shop-{component}")["spec"]["template"]
+
+
 def check(documents: list[dict[str, Any]]) -> None:
     schemas = pytest.importorskip(
         "kubernetes_validate", reason="left out: kubernetes-validate is not installed (pip install '.[dev]')"
     )
     for document in documents:
-        if document["kind"] != "ServiceMonitor":
+        if not document["apiVersion"].startswith("monitoring.coreos.com"):
             for version in (OLDEST_KUBERNETES, schemas.latest_version()):
                 schemas.validate(document, version, strict=True)
 
@@ -64,8 +80,18 @@ def test_helm_finds_nothing_wrong() -> None:
 
 
 def test_the_manifest_is_what_the_chart_makes() -> None:
-    """If not: ``helm template shop docs/deploy/helm --namespace default --set auth.existingSecret=shop``."""
-    assert manifest() == rendered("--set", "auth.existingSecret=shop")
+    """If not: ``python -m tests.project.chart_files``."""
+    assert manifest() == rendered(*MANIFEST)
+    assert json.loads((CHART / "defaults.json").read_text()) == yaml.safe_load((CHART / "values.yaml").read_text())
+
+
+def test_the_values_of_the_first_release_get_the_defaults_of_this_one(tmp_path: Path) -> None:
+    """``helm upgrade --reuse-values`` renders with the installed chart's values.yaml instead of ours."""
+    shutil.copytree(CHART, chart := tmp_path / "chart")
+    (chart / "values.yaml").write_text("auth: {enabled: true}\nsentinel: {replicas: 3}\n")
+    status, output = helm("template", "shop", str(chart), *MANIFEST)
+    assert status == 0, output
+    assert list(filter(None, yaml.safe_load_all(output))) == manifest()
 
 
 def test_the_manifest_follows_the_schemas_of_kubernetes() -> None:
@@ -77,6 +103,43 @@ def test_all_that_the_chart_can_make_follows_the_schemas_of_kubernetes(options: 
     documents = rendered(*options)
     check(documents)
     assert ("ServiceMonitor" in {document["kind"] for document in documents}) is (options is EVERYTHING)
+    assert {one["metadata"]["labels"].get("owner") for one in documents} == {"us" if options is EVERYTHING else None}
+
+
+@pytest.mark.parametrize(
+    ("values", "confirmations"), [("replicas=3", 1), ("replicas=2", 0), ("durability.enabled=false", 0)]
+)
+def test_three_servers_are_durable_by_default(values: str, confirmations: int) -> None:
+    files = named(rendered("--set", values, "--set", "sentinel.extras=log_format = 'json'"), "ConfigMap")["data"]
+    extras = load_extras(files["sentinel.toml"].encode(), path="sentinel.toml")
+    assert (extras.durable, extras.salvage is not None) == ({"mymaster": confirmations}, bool(confirmations))
+    assert extras.log_format == "json"
+    assert "appendonly yes" in files["valkey.conf"].splitlines()
+
+
+def test_scaling_restarts_no_server() -> None:
+    assert pod(rendered(*MANIFEST, "--set", "replicas=1"), "server") == pod(manifest(), "server")
+
+
+def test_readiness_takes_the_place_of_min_ready_seconds_where_kubernetes_ignores_it() -> None:
+    (old,) = pod(rendered("--kube-version", "v1.33.4-eks-1"), "server")["spec"]["containers"]
+    (new,) = pod(manifest(), "server")["spec"]["containers"]
+    assert [one["readinessProbe"]["initialDelaySeconds"] for one in (old, new)] == [35, 0]
+
+
+@pytest.mark.parametrize(
+    ("values", "text"),
+    [
+        ("sentinel.replicas=1", "Lower the quorum"),
+        ("durability.confirmations=2", "replicas to 4"),
+        ("stopped=true,persistence.enabled=false", "would delete all data"),
+        ("auth.aclUsers.app.permissions=+@read", "has no password"),
+    ],
+)
+def test_values_that_cannot_work_are_refused(values: str, text: str) -> None:
+    status, output = helm("template", "shop", str(CHART), "--set", values)
+    assert status != 0
+    assert text in output
 
 
 def test_a_misspelt_value_is_refused() -> None:
@@ -112,7 +175,7 @@ def test_check_finds_the_configuration_of_the_sentinels_valid(tmp_path: Path) ->
 
 def test_nothing_of_the_chart_runs_a_shell() -> None:
     text = "".join(path.read_text() for path in CHART.glob("templates/*"))
-    assert re.findall(r"\b(?:ba|/)sh\b|preStop|postStart|initContainers", text) == []
+    assert re.findall(r"\b(?:ba|/)sh\b|preStop|postStart", text.replace("docker-entrypoint.sh", "")) == []
 
 
 def test_the_image_is_made_of_what_exists() -> None:
@@ -124,8 +187,14 @@ def test_the_image_is_made_of_what_exists() -> None:
 
 def test_a_sentinel_may_take_minutes_to_start() -> None:
     """PING is answered only when the program has loaded, which is slow under a CPU limit."""
-    sets = [one["spec"]["template"]["spec"] for one in manifest() if one["kind"] == "StatefulSet"]
-    (sentinel,) = (one for pod in sets for one in pod["containers"] if "exec" in one["livenessProbe"])
+    (sentinel,) = pod(manifest(), "sentinel")["spec"]["containers"]
     probe = sentinel["startupProbe"]
-    assert probe["exec"] == sentinel["livenessProbe"]["exec"]
+    assert probe["httpGet"]["port"] == sentinel["livenessProbe"]["httpGet"]["port"]
     assert probe["periodSeconds"] * probe["failureThreshold"] >= 300
+
+
+def test_no_probe_starts_a_process() -> None:
+    containers = [one for kind in ("server", "sentinel") for one in pod(manifest(), kind)["spec"]["containers"]]
+    probes = [probe for one in containers for name, probe in one.items() if name.endswith("Probe")]
+    assert len(probes) == 6
+    assert not any("exec" in probe for probe in probes)

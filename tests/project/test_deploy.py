@@ -137,10 +137,11 @@ def test_the_containerfile_copies_what_exists_and_ends_without_root() -> None:
     assert last["HEALTHCHECK"].endswith('CMD ["trio-sentinel", "ping"]')
 
 
-@pytest.mark.parametrize("path", ["Containerfile", "helm/Containerfile"])
-def test_no_start_of_a_container_compiles_the_standard_library(path: str) -> None:
-    """The official images of Python come without its bytecode."""
-    stage = (DEPLOY / path).read_text().rpartition("\nFROM ")[2]
+def test_no_start_of_a_container_compiles_the_standard_library() -> None:
+    """The official images of Python come without its bytecode. The chart's runtime is compiled by its script."""
+    assert "python runtime.py" in (DEPLOY / "helm" / "Containerfile").read_text()
+    assert "compileall.compile_dir(stdlib" in (DEPLOY / "helm" / "runtime.py").read_text()
+    stage = (DEPLOY / "Containerfile").read_text().rpartition("\nFROM ")[2]
     version = re.match(r"docker\.io/library/python:(\d+\.\d+)-", stage)
     assert version is not None
     assert f"\nRUN python -m compileall -q /usr/local/lib/python{version[1]}\n" in stage

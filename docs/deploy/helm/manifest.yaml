@@ -5,18 +5,18 @@ kind: PodDisruptionBudget
 metadata:
   name: shop-server
   labels:
-    app.kubernetes.io/name: trio-sentinel
-    app.kubernetes.io/instance: shop
     app.kubernetes.io/component: server
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/instance: shop
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: trio-sentinel-0.1.0
+    app.kubernetes.io/name: trio-sentinel
+    app.kubernetes.io/version: 0.1.0
+    helm.sh/chart: trio-sentinel-0.2.0
 spec:
   maxUnavailable: 1
   selector:
     matchLabels:
       app.kubernetes.io/name: trio-sentinel
-      app.kubernetes.io/instance: shop
+      app.kubernetes.io/instance: "shop"
       app.kubernetes.io/component: server
 ---
 # Source: trio-sentinel/templates/protection.yaml
@@ -25,18 +25,18 @@ kind: PodDisruptionBudget
 metadata:
   name: shop-sentinel
   labels:
-    app.kubernetes.io/name: trio-sentinel
-    app.kubernetes.io/instance: shop
     app.kubernetes.io/component: sentinel
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/instance: shop
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: trio-sentinel-0.1.0
+    app.kubernetes.io/name: trio-sentinel
+    app.kubernetes.io/version: 0.1.0
+    helm.sh/chart: trio-sentinel-0.2.0
 spec:
   maxUnavailable: 1
   selector:
     matchLabels:
       app.kubernetes.io/name: trio-sentinel
-      app.kubernetes.io/instance: shop
+      app.kubernetes.io/instance: "shop"
       app.kubernetes.io/component: sentinel
 
 ---
@@ -46,12 +46,12 @@ kind: ServiceAccount
 metadata:
   name: shop-sentinel
   labels:
-    app.kubernetes.io/name: trio-sentinel
-    app.kubernetes.io/instance: shop
     app.kubernetes.io/component: sentinel
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/instance: shop
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: trio-sentinel-0.1.0
+    app.kubernetes.io/name: trio-sentinel
+    app.kubernetes.io/version: 0.1.0
+    helm.sh/chart: trio-sentinel-0.2.0
 automountServiceAccountToken: false
 ---
 # Source: trio-sentinel/templates/configuration.yaml
@@ -60,17 +60,18 @@ kind: ConfigMap
 metadata:
   name: shop
   labels:
-    app.kubernetes.io/name: trio-sentinel
-    app.kubernetes.io/instance: shop
     app.kubernetes.io/component: server
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/instance: shop
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: trio-sentinel-0.1.0
+    app.kubernetes.io/name: trio-sentinel
+    app.kubernetes.io/version: 0.1.0
+    helm.sh/chart: trio-sentinel-0.2.0
 data:
   valkey.conf: |
     port 6379
     dir /data
     protected-mode no
+    appendonly yes
   sentinel.conf: |
     port 26379
     sentinel resolve-hostnames yes
@@ -86,6 +87,20 @@ data:
     [detect]
     crash_after = 0.25
 
+    [expected]
+    sentinels = 3
+    servers = 3
+
+    [durable]
+    "mymaster" = 1
+
+    [salvage]
+    dir = "/var/lib/trio-sentinel/salvage"
+    max_mb = 32
+
+    [http]
+    listen = "[::]:8080"
+
 ---
 # Source: trio-sentinel/templates/rights.yaml
 apiVersion: rbac.authorization.k8s.io/v1
@@ -93,12 +108,12 @@ kind: Role
 metadata:
   name: shop-sentinel
   labels:
-    app.kubernetes.io/name: trio-sentinel
-    app.kubernetes.io/instance: shop
     app.kubernetes.io/component: sentinel
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/instance: shop
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: trio-sentinel-0.1.0
+    app.kubernetes.io/name: trio-sentinel
+    app.kubernetes.io/version: 0.1.0
+    helm.sh/chart: trio-sentinel-0.2.0
 rules:
   - apiGroups: [""]
     resources: [services]
@@ -109,7 +124,7 @@ rules:
     verbs: [create]
   - apiGroups: [discovery.k8s.io]
     resources: [endpointslices]
-    resourceNames: [shop-master]
+    resourceNames: [shop-master, shop-master-dual-stack]
     verbs: [get, update, delete]
   - apiGroups: [""]
     resources: [pods]
@@ -125,12 +140,12 @@ kind: RoleBinding
 metadata:
   name: shop-sentinel
   labels:
-    app.kubernetes.io/name: trio-sentinel
-    app.kubernetes.io/instance: shop
     app.kubernetes.io/component: sentinel
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/instance: shop
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: trio-sentinel-0.1.0
+    app.kubernetes.io/name: trio-sentinel
+    app.kubernetes.io/version: 0.1.0
+    helm.sh/chart: trio-sentinel-0.2.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -140,65 +155,65 @@ subjects:
 
 ---
 # Source: trio-sentinel/templates/services.yaml
-# Leads to the master. The sentinels say where that is, so there is no selector.
+# Points to the master. It has no selector, because the sentinels write its EndpointSlice.
 apiVersion: v1
 kind: Service
 metadata:
   name: shop-master
   labels:
-    app.kubernetes.io/name: trio-sentinel
-    app.kubernetes.io/instance: shop
     app.kubernetes.io/component: server
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/instance: shop
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: trio-sentinel-0.1.0
+    app.kubernetes.io/name: trio-sentinel
+    app.kubernetes.io/version: 0.1.0
+    helm.sh/chart: trio-sentinel-0.2.0
 spec:
   type: ClusterIP
   ports:
     - {name: redis, port: 6379}
 ---
 # Source: trio-sentinel/templates/services.yaml
-# The servers that are ready, for clients that only read. Without an address of its own: kube-proxy updates its rules once
-# a second at most, and a server that stops must not use up the turn of the Service above.
+# The servers that are ready, for read-only clients. It is headless because kube-proxy updates its rules at most once a
+# second: a stopping server would otherwise delay the update of the master's Service.
 apiVersion: v1
 kind: Service
 metadata:
   name: shop-read
   labels:
-    app.kubernetes.io/name: trio-sentinel
-    app.kubernetes.io/instance: shop
     app.kubernetes.io/component: server
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/instance: shop
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: trio-sentinel-0.1.0
+    app.kubernetes.io/name: trio-sentinel
+    app.kubernetes.io/version: 0.1.0
+    helm.sh/chart: trio-sentinel-0.2.0
 spec:
   clusterIP: None
   selector:
     app.kubernetes.io/name: trio-sentinel
-    app.kubernetes.io/instance: shop
+    app.kubernetes.io/instance: "shop"
     app.kubernetes.io/component: server
   ports:
     - {name: redis, port: 6379, targetPort: redis}
 ---
 # Source: trio-sentinel/templates/services.yaml
-# Gives each server the name that it keeps.
+# Gives each server a stable DNS name, even while it is not ready.
 apiVersion: v1
 kind: Service
 metadata:
   name: shop-server
   labels:
-    app.kubernetes.io/name: trio-sentinel
-    app.kubernetes.io/instance: shop
     app.kubernetes.io/component: server
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/instance: shop
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: trio-sentinel-0.1.0
+    app.kubernetes.io/name: trio-sentinel
+    app.kubernetes.io/version: 0.1.0
+    helm.sh/chart: trio-sentinel-0.2.0
 spec:
   clusterIP: None
   publishNotReadyAddresses: true
   selector:
     app.kubernetes.io/name: trio-sentinel
-    app.kubernetes.io/instance: shop
+    app.kubernetes.io/instance: "shop"
     app.kubernetes.io/component: server
   ports:
     - {name: redis, port: 6379, targetPort: redis}
@@ -209,16 +224,16 @@ kind: Service
 metadata:
   name: shop-sentinel
   labels:
-    app.kubernetes.io/name: trio-sentinel
-    app.kubernetes.io/instance: shop
     app.kubernetes.io/component: sentinel
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/instance: shop
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: trio-sentinel-0.1.0
+    app.kubernetes.io/name: trio-sentinel
+    app.kubernetes.io/version: 0.1.0
+    helm.sh/chart: trio-sentinel-0.2.0
 spec:
   selector:
     app.kubernetes.io/name: trio-sentinel
-    app.kubernetes.io/instance: shop
+    app.kubernetes.io/instance: "shop"
     app.kubernetes.io/component: sentinel
   ports:
     - {name: sentinel, port: 26379, targetPort: sentinel}
@@ -230,12 +245,12 @@ kind: StatefulSet
 metadata:
   name: shop-sentinel
   labels:
-    app.kubernetes.io/name: trio-sentinel
-    app.kubernetes.io/instance: shop
     app.kubernetes.io/component: sentinel
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/instance: shop
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: trio-sentinel-0.1.0
+    app.kubernetes.io/name: trio-sentinel
+    app.kubernetes.io/version: 0.1.0
+    helm.sh/chart: trio-sentinel-0.2.0
 spec:
   serviceName: shop-sentinel
   replicas: 3
@@ -243,18 +258,28 @@ spec:
   selector:
     matchLabels:
       app.kubernetes.io/name: trio-sentinel
-      app.kubernetes.io/instance: shop
+      app.kubernetes.io/instance: "shop"
       app.kubernetes.io/component: sentinel
   template:
     metadata:
       labels:
-        app.kubernetes.io/name: trio-sentinel
-        app.kubernetes.io/instance: shop
         app.kubernetes.io/component: sentinel
+        app.kubernetes.io/instance: shop
+        app.kubernetes.io/name: trio-sentinel
       annotations:
-        checksum/configuration: fd1b849d50a2fb30cb3b9d2c589fe3d09d70519bf18b5419dbf43200ece46d01
+        checksum/configuration: 30dd18be9ca5df96f737833dfcd9f358efcb28072ade3d678a35fe56eedb5ec4
+        checksum/passwords: 6d8da964b9d3e854a082db78be7e97281299a196079ed377d4e19c5efb530556
+        kubectl.kubernetes.io/default-container: sentinel
     spec:
       enableServiceLinks: false
+      securityContext:
+        fsGroup: 65532
+        fsGroupChangePolicy: OnRootMismatch
+        runAsGroup: 65532
+        runAsNonRoot: true
+        runAsUser: 65532
+        seccompProfile:
+          type: RuntimeDefault
       affinity:
         podAntiAffinity:
           preferredDuringSchedulingIgnoredDuringExecution:
@@ -263,68 +288,95 @@ spec:
                 topologyKey: kubernetes.io/hostname
                 labelSelector:
                   matchLabels:
-                    app.kubernetes.io/name: trio-sentinel
-                    app.kubernetes.io/instance: shop
                     app.kubernetes.io/component: sentinel
-      securityContext:
-        runAsNonRoot: true
-        runAsUser: 65532
-        runAsGroup: 65532
-        fsGroup: 65532
-        fsGroupChangePolicy: OnRootMismatch
-        seccompProfile: {type: RuntimeDefault}
+                    app.kubernetes.io/instance: shop
+                    app.kubernetes.io/name: trio-sentinel
+      topologySpreadConstraints:
+        - labelSelector:
+            matchLabels:
+              app.kubernetes.io/component: sentinel
+              app.kubernetes.io/instance: shop
+              app.kubernetes.io/name: trio-sentinel
+          maxSkew: 1
+          topologyKey: topology.kubernetes.io/zone
+          whenUnsatisfiable: ScheduleAnyway
       serviceAccountName: shop-sentinel
       automountServiceAccountToken: true
       terminationGracePeriodSeconds: 10
       containers:
         - name: sentinel
-          image: "registry.example.com/trio-sentinel-valkey:0.1.0"
+          image: "registry.example.com/trio-sentinel-runtime:0.1.0"
           imagePullPolicy: IfNotPresent
-          command: [trio-sentinel, /etc/trio-sentinel/sentinel.conf]
-          args:
-            - --requirepass
-            - $(PASSWORD)
-            - --sentinel
-            - auth-pass
-            - mymaster
-            - $(PASSWORD)
+          # Writes the configuration with the passwords to memory, and runs the arguments.
+          command:
+            - /opt/trio-sentinel/bin/python
+            - -Im
+            - trio_sentinel.kubernetes.launch
+            - --copy
+            - /etc/trio-sentinel/sentinel.conf
+            - /run/trio-sentinel/sentinel.conf
+            - --append=sentinel auth-user mymaster default
+            - --append=sentinel auth-pass mymaster $PASSWORD
+            - --append=sentinel sentinel-user default
+            - --append=sentinel sentinel-pass $TRIO_SENTINEL_PASSWORD
+            - "--append=user default on #$TRIO_SENTINEL_PASSWORD #$TRIO_SENTINEL_PASSWORD_ADDITIONAL? ~* &* +@all"
+            - --
+          args: [trio-sentinel, /run/trio-sentinel/sentinel.conf, --extras, /etc/trio-sentinel/sentinel.toml]
           env:
             - {name: TRIO_SENTINEL_STATE_DIR, value: /var/lib/trio-sentinel}
             - name: PASSWORD
               valueFrom:
-                secretKeyRef:
-                  name: shop
-                  key: password
-            - {name: TRIO_SENTINEL_PASSWORD, value: $(PASSWORD)}
+                secretKeyRef: {name: "shop", key: "password"}
+            - name: TRIO_SENTINEL_PASSWORD
+              valueFrom:
+                secretKeyRef: {name: "shop", key: "password"}
+            - name: TRIO_SENTINEL_PASSWORD_ADDITIONAL
+              valueFrom:
+                secretKeyRef: {name: "shop", key: "additional-password", optional: true}
           ports:
             - {name: sentinel, containerPort: 26379}
+            - {name: http, containerPort: 8080}
+          livenessProbe:
+            failureThreshold: 6
+            httpGet:
+              path: /liveness
+              port: http
+            initialDelaySeconds: 0
+            periodSeconds: 10
+            timeoutSeconds: 10
           readinessProbe:
-            tcpSocket: {port: sentinel}
+            failureThreshold: 3
+            initialDelaySeconds: 0
             periodSeconds: 2
-          # Five minutes for a start under a low CPU limit.
+            tcpSocket:
+              port: sentinel
+            timeoutSeconds: 5
           startupProbe:
-            exec: {command: [trio-sentinel, ping]}
+            failureThreshold: 150
+            httpGet:
+              path: /health
+              port: http
+            initialDelaySeconds: 0
             periodSeconds: 2
             timeoutSeconds: 10
-            failureThreshold: 150
-          livenessProbe:
-            exec: {command: [trio-sentinel, ping]}
-            periodSeconds: 30
-            timeoutSeconds: 5
           resources:
             limits:
               memory: 256Mi
             requests:
               cpu: 50m
-              memory: 64Mi
+              memory: 96Mi
           securityContext:
             allowPrivilegeEscalation: false
+            capabilities:
+              drop:
+              - ALL
             readOnlyRootFilesystem: true
-            capabilities: {drop: [ALL]}
           volumeMounts:
             - {name: configuration, mountPath: /etc/trio-sentinel, readOnly: true}
+            - {name: run, mountPath: /run/trio-sentinel}
             - {name: state, mountPath: /var/lib/trio-sentinel}
       volumes:
+        - {name: run, emptyDir: {medium: Memory}}
         - name: configuration
           configMap:
             name: shop
@@ -335,9 +387,9 @@ spec:
     - metadata:
         name: state
       spec:
-        accessModes: [ReadWriteOnce]
+        accessModes: ["ReadWriteOnce"]
         resources:
-          requests: {storage: 100Mi}
+          requests: {storage: "100Mi"}
 
 ---
 # Source: trio-sentinel/templates/servers.yaml
@@ -346,12 +398,16 @@ kind: StatefulSet
 metadata:
   name: shop-server
   labels:
-    app.kubernetes.io/name: trio-sentinel
-    app.kubernetes.io/instance: shop
     app.kubernetes.io/component: server
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/instance: shop
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: trio-sentinel-0.1.0
+    app.kubernetes.io/name: trio-sentinel
+    app.kubernetes.io/version: 0.1.0
+    helm.sh/chart: trio-sentinel-0.2.0
+  # The next upgrade compares its values with these.
+  annotations:
+    trio-sentinel/replicas: "3"
+    trio-sentinel/pod-checksum: 059cf2e49dcc9b52e457ab47d848178f4d026623c32ac194bbd49d708e48038b
 spec:
   serviceName: shop-server
   replicas: 3
@@ -360,18 +416,28 @@ spec:
   selector:
     matchLabels:
       app.kubernetes.io/name: trio-sentinel
-      app.kubernetes.io/instance: shop
+      app.kubernetes.io/instance: "shop"
       app.kubernetes.io/component: server
   template:
     metadata:
       labels:
-        app.kubernetes.io/name: trio-sentinel
-        app.kubernetes.io/instance: shop
         app.kubernetes.io/component: server
+        app.kubernetes.io/instance: shop
+        app.kubernetes.io/name: trio-sentinel
       annotations:
-        checksum/configuration: 85e22a16d189650925a6121f580f01de17973d3112699000b727a495c6cc731c
+        checksum/configuration: fe50924625e595fa9934b2691121be8819698cc9c41b3716834f5b5c9e2f005a
+        checksum/passwords: c113db86db3308f75f0b91da49b4ae3331249b59fe78b0c9f08f9bab4ac1498f
+        kubectl.kubernetes.io/default-container: server
     spec:
       enableServiceLinks: false
+      securityContext:
+        fsGroup: 65532
+        fsGroupChangePolicy: OnRootMismatch
+        runAsGroup: 65532
+        runAsNonRoot: true
+        runAsUser: 65532
+        seccompProfile:
+          type: RuntimeDefault
       affinity:
         podAntiAffinity:
           preferredDuringSchedulingIgnoredDuringExecution:
@@ -380,56 +446,106 @@ spec:
                 topologyKey: kubernetes.io/hostname
                 labelSelector:
                   matchLabels:
-                    app.kubernetes.io/name: trio-sentinel
-                    app.kubernetes.io/instance: shop
                     app.kubernetes.io/component: server
-      securityContext:
-        runAsNonRoot: true
-        runAsUser: 65532
-        runAsGroup: 65532
-        fsGroup: 65532
-        fsGroupChangePolicy: OnRootMismatch
-        seccompProfile: {type: RuntimeDefault}
+                    app.kubernetes.io/instance: shop
+                    app.kubernetes.io/name: trio-sentinel
+      topologySpreadConstraints:
+        - labelSelector:
+            matchLabels:
+              app.kubernetes.io/component: server
+              app.kubernetes.io/instance: shop
+              app.kubernetes.io/name: trio-sentinel
+          maxSkew: 1
+          topologyKey: topology.kubernetes.io/zone
+          whenUnsatisfiable: ScheduleAnyway
       automountServiceAccountToken: false
       terminationGracePeriodSeconds: 60
+      initContainers:
+        - name: runtime
+          image: "registry.example.com/trio-sentinel-runtime:0.1.0"
+          imagePullPolicy: IfNotPresent
+          command: [cp, -Rf, /opt/trio-sentinel/bin, /opt/trio-sentinel/lib, /runtime]
+          resources:
+            requests:
+              cpu: 50m
+              memory: 32Mi
+          securityContext:
+            allowPrivilegeEscalation: false
+            capabilities:
+              drop:
+              - ALL
+            readOnlyRootFilesystem: true
+          volumeMounts:
+            - {name: runtime, mountPath: /runtime}
       containers:
         - name: server
-          image: "registry.example.com/trio-sentinel-valkey:0.1.0"
+          image: "docker.io/valkey/valkey:9.1"
           imagePullPolicy: IfNotPresent
-          # Asks the sentinels what this server is now, starts it so, and hands over before it stops.
-          command: [trio-sentinel, serve, mymaster, --sentinels, "shop-sentinel:26379", --]
-          args:
-            - valkey-server
+          # Writes the configuration with the passwords to memory, and runs the arguments.
+          command:
+            - /opt/trio-sentinel/bin/python
+            - -Im
+            - trio_sentinel.kubernetes.launch
+            - --copy
             - /etc/valkey/valkey.conf
-            - --replica-announce-ip
-            - $(POD).shop-server.default.svc.cluster.local
-            - --requirepass
-            - $(PASSWORD)
-            - --masterauth
-            - $(PASSWORD)
+            - /run/trio-sentinel/valkey.conf
+            - --append=replica-announce-ip $(POD).shop-server.default.svc.cluster.local
+            - --append=masteruser default
+            - --append=masterauth $PASSWORD
+            - --append=requirepass $PASSWORD
+            - "--append=user default on #$PASSWORD #$PASSWORD_ADDITIONAL? ~* &* +@all"
+            - --
+          # Starts the server in the role that the sentinels give it, and switches over before it stops.
+          args:
+            - /opt/trio-sentinel/bin/trio-sentinel
+            - serve
+            - "mymaster"
+            - --sentinels=shop-sentinel:26379
+            - --readiness-port=8379
+            - --salvage-dir=/data/salvage
+            - --salvage-max-mb=1000
+            - --
+            - docker-entrypoint.sh
+            - valkey-server
+            - /run/trio-sentinel/valkey.conf
           env:
             - name: POD
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
             - name: PASSWORD
               valueFrom:
-                secretKeyRef:
-                  name: shop
-                  key: password
-            - {name: TRIO_SENTINEL_PASSWORD, value: $(PASSWORD)}
+                secretKeyRef: {name: "shop", key: "password"}
+            - name: PASSWORD_ADDITIONAL
+              valueFrom:
+                secretKeyRef: {name: "shop", key: "additional-password", optional: true}
+            - {name: REDISCLI_AUTH, value: $(PASSWORD)}
+            - name: TRIO_SENTINEL_PASSWORD
+              valueFrom:
+                secretKeyRef: {name: "shop", key: "password"}
           ports:
             - {name: redis, containerPort: 6379}
-          # A server that waits for the sentinels is not to be killed for it.
-          startupProbe:
-            tcpSocket: {port: redis}
-            periodSeconds: 1
-            failureThreshold: 3600
-          readinessProbe:
-            tcpSocket: {port: redis}
-            periodSeconds: 5
+            - {name: readiness, containerPort: 8379}
           livenessProbe:
-            tcpSocket: {port: redis}
-            periodSeconds: 10
             failureThreshold: 6
+            initialDelaySeconds: 0
+            periodSeconds: 10
+            tcpSocket:
+              port: redis
+            timeoutSeconds: 5
+          readinessProbe:
+            failureThreshold: 3
+            httpGet:
+              path: /
+              port: readiness
+            initialDelaySeconds: 0
+            periodSeconds: 2
+            timeoutSeconds: 5
+          startupProbe:
+            failureThreshold: 86400
+            initialDelaySeconds: 0
+            periodSeconds: 1
+            tcpSocket:
+              port: redis
+            timeoutSeconds: 5
           resources:
             limits: {}
             requests:
@@ -437,12 +553,18 @@ spec:
               memory: 256Mi
           securityContext:
             allowPrivilegeEscalation: false
+            capabilities:
+              drop:
+              - ALL
             readOnlyRootFilesystem: true
-            capabilities: {drop: [ALL]}
           volumeMounts:
+            - {name: runtime, mountPath: /opt/trio-sentinel, readOnly: true}
             - {name: configuration, mountPath: /etc/valkey, readOnly: true}
+            - {name: run, mountPath: /run/trio-sentinel}
             - {name: data, mountPath: /data}
       volumes:
+        - {name: runtime, emptyDir: {}}
+        - {name: run, emptyDir: {medium: Memory}}
         - name: configuration
           configMap:
             name: shop
@@ -451,7 +573,6 @@ spec:
     - metadata:
         name: data
       spec:
-        accessModes:
-          - ReadWriteOnce
+        accessModes: ["ReadWriteOnce"]
         resources:
-          requests: {storage: 8Gi}
+          requests: {storage: "8Gi"}

@@ -1,59 +1,117 @@
-# The image has both programs: trio-sentinel and valkey-server (README.md says how to build it).
+# The trio-sentinel image (README.md shows how to build it). It runs the sentinels, and an init container copies its
+# runtime into each server's pod.
 image:
-  repository: registry.example.com/trio-sentinel-valkey
+  repository: registry.example.com/trio-sentinel-runtime
   tag: 0.1.0
   pullPolicy: IfNotPresent
+# The official Valkey or Redis image, such as docker.io/library/redis. Change the tag to upgrade the servers.
+serverImage:
+  repository: docker.io/valkey/valkey
+  tag: "9.1"
+  pullPolicy: IfNotPresent
+# By default the image's docker-entrypoint.sh with valkey-server, or with redis-server if the image is named redis.
+serverCommand: []
 imagePullSecrets: []
 
-# Of the servers: a master and its replicas.
+# The number of servers, including the master.
 replicas: 3
+# Stops all pods and keeps their volumes, for changes that cannot be rolled out one pod at a time.
+stopped: false
 
-auth:
+# Additional lines for valkey.conf, such as "maxmemory 1gb".
+configuration: ""
+
+durability:
+  # Durable mode and salvage, with three servers or more. The master then refuses writes while it has no replica.
   enabled: true
-  # Empty: one is made at the first installation, and kept.
-  password: ""
-  # A Secret of yours instead, with the password under this key.
-  existingSecret: ""
-  existingSecretPasswordKey: password
+  # The number of replicas that must confirm a write. Clients send WAIT with this number.
+  confirmations: 1
 
 persistence:
+  # A volume for each server, with "appendonly yes".
   enabled: true
   size: 8Gi
-  # Empty: the usual one of the cluster.
+  # Empty for the cluster's default class.
   storageClass: ""
   accessModes: [ReadWriteOnce]
 
-resources:
-  requests: {cpu: 100m, memory: 256Mi}
-  limits: {}
-
-# More lines for valkey.conf, such as "maxmemory 1gb".
-configuration: ""
-# The program: valkey-server, or redis-server if the image has it.
-serverCommand: [valkey-server]
-# Time for another server to take over, and for the last save.
-terminationGracePeriodSeconds: 60
-# So long after its start a server counts as available. The name service of a cluster may give its old address for 30 s.
-minReadySeconds: 35
-
-service:
-  type: ClusterIP
-  port: 6379
-  annotations: {}
+auth:
+  enabled: true
+  # false admits clients without a password. It is the step between no authentication and authentication.
+  required: true
+  # If empty, a password is generated at installation and kept across upgrades.
+  password: ""
+  # A second valid password, during a rotation.
+  additionalPassword: ""
+  # Your own Secret instead of those two values, and its keys. The second key is optional.
+  existingSecret: ""
+  existingSecretPasswordKey: password
+  existingSecretAdditionalPasswordKey: additional-password
+  # Further ACL users on the servers. For example:
+  #   app: {permissions: "~app:* +@all -@dangerous"}
+  # Each password is in usersExistingSecret under the user's name or passwordKey, or inline as password.
+  # During a rotation the key NAME-additional, or additionalPassword, holds a second one.
+  aclUsers: {}
+  usersExistingSecret: ""
 
 tls:
+  # TLS on every connection.
   enabled: false
-  # A Secret as cert-manager makes it.
+  # A further port of the master Service with TLS, such as 6380. It lets clients move to TLS before you enable it.
+  extraPort: 0
+  # A Secret with the certificate. The file names are those that cert-manager uses.
   existingSecret: ""
   certFilename: tls.crt
   certKeyFilename: tls.key
   certCAFilename: ca.crt
-  # Whether clients need a certificate.
+  # Whether clients must present a certificate.
   authClients: true
+
+# The Service NAME-master.
+service:
+  type: ClusterIP
+  port: 6379
+  annotations: {}
+  clusterIP: ""
+  nodePort: 0
+  loadBalancerClass: ""
+  loadBalancerSourceRanges: []
+  # These two apply to all Services.
+  ipFamilyPolicy: ""
+  ipFamilies: []
+# The Service NAME-read is headless. This adds NAME-replicas, with the same endpoints behind one address.
+replicaService:
+  enabled: false
+  type: ClusterIP
+  annotations: {}
+
+resources:
+  requests: {cpu: 100m, memory: 256Mi}
+  limits: {}
+initResources:
+  requests: {cpu: 50m, memory: 32Mi}
+# Must cover the switchover (up to 20 s), the server's wait for its replicas (up to 10 s) and its final save.
+terminationGracePeriodSeconds: 60
+# An update waits this long after a server is ready, because cluster DNS may return a pod's old address for 30 s.
+minReadySeconds: 35
+
+# Probes of the servers. customProbe replaces a probe entirely.
+# A server may wait a long time for the sentinels or for a replica before it opens its port.
+startupProbe: {enabled: true, initialDelaySeconds: 0, periodSeconds: 1, timeoutSeconds: 5, failureThreshold: 86400, customProbe: {}}
+livenessProbe: {enabled: true, initialDelaySeconds: 0, periodSeconds: 10, timeoutSeconds: 5, failureThreshold: 6, customProbe: {}}
+# Passes when the data is loaded and a replica is in sync. Updates and evictions rely on it, so it cannot be disabled.
+readinessProbe: {enabled: true, initialDelaySeconds: 0, periodSeconds: 2, timeoutSeconds: 5, failureThreshold: 3, customProbe: {}}
+
+# Additions to the servers' pods.
+extraEnv: []
+extraContainers: []
+extraInitContainers: []
+extraVolumes: []
+extraVolumeMounts: []
 
 sentinel:
   replicas: 3
-  # The name of the master: clients that ask sentinels ask for it.
+  # The master's name, which Sentinel-aware clients ask for.
   masterSet: mymaster
   quorum: 2
   downAfterMilliseconds: 5000
@@ -61,37 +119,86 @@ sentinel:
   crashAfterSeconds: 0.25
   failoverTimeout: 60000
   parallelSyncs: 1
-  # More lines for sentinel.conf and for sentinel.toml.
+  # A separate password for the sentinels, inline or from a Secret. By default they use that of the servers.
+  password: ""
+  additionalPassword: ""
+  existingSecret: ""
+  passwordKey: sentinel
+  additionalPasswordKey: sentinel-additional
+  # false lets anyone who reaches the sentinels query and control them without a password.
+  authRequired: true
+  # Additional lines for sentinel.conf and for sentinel.toml.
   configuration: ""
   extras: ""
-  # Votes must survive a restart, so there is always a volume.
+  # Votes must survive a restart, so each sentinel always has a volume.
   persistence: {size: 100Mi, storageClass: ""}
   resources:
-    requests: {cpu: 50m, memory: 64Mi}
+    requests: {cpu: 50m, memory: 96Mi}
     limits: {memory: 256Mi}
+  startupProbe: {enabled: true, initialDelaySeconds: 0, periodSeconds: 2, timeoutSeconds: 10, failureThreshold: 150, customProbe: {}}
+  livenessProbe: {enabled: true, initialDelaySeconds: 0, periodSeconds: 10, timeoutSeconds: 10, failureThreshold: 6, customProbe: {}}
+  readinessProbe: {enabled: true, initialDelaySeconds: 0, periodSeconds: 2, timeoutSeconds: 5, failureThreshold: 3, customProbe: {}}
+  extraEnv: []
+  extraContainers: []
+  extraInitContainers: []
+  extraVolumes: []
+  extraVolumeMounts: []
 
 metrics:
-  # The HTTP port of the sentinels, with /metrics. It needs auth.enabled.
+  # Publishes the sentinels' HTTP port, with /metrics, in their Service. It requires a password.
   enabled: false
   port: 8080
+  # redis_exporter next to each server.
+  exporter:
+    enabled: false
+    image: {repository: ghcr.io/oliver006/redis_exporter, tag: v1.88.0, pullPolicy: IfNotPresent}
+    port: 9121
+    args: []
+    extraEnv: []
+    resources: {}
+  # These two need the Prometheus Operator. Your rules are added to the chart's own alerts.
   serviceMonitor: {enabled: false, interval: 30s, labels: {}}
+  prometheusRule: {enabled: false, labels: {}, rules: []}
 
 podDisruptionBudget: {enabled: true}
 
 networkPolicy:
   enabled: false
-  # false: only pods with the label NAME-client: "true" may connect.
+  # false admits only pods with the label NAME-client: "true".
   allowExternal: true
 
-# soft: on machines that do not fail together, where there are enough of them; hard: else a pod is not started.
+# Of the sentinels. The servers do not use the Kubernetes API.
+serviceAccount: {annotations: {}}
+
+# The remaining values apply to both servers and sentinels.
+
+# On OpenShift, set runAsUser, runAsGroup and fsGroup to null.
+podSecurityContext:
+  runAsNonRoot: true
+  runAsUser: 65532
+  runAsGroup: 65532
+  fsGroup: 65532
+  fsGroupChangePolicy: OnRootMismatch
+  seccompProfile: {type: RuntimeDefault}
+securityContext:
+  allowPrivilegeEscalation: false
+  readOnlyRootFilesystem: true
+  capabilities: {drop: [ALL]}
+
+# soft prefers a separate node for each pod, and hard requires one.
 podAntiAffinityPreset: soft
 # Replaces the preset.
 affinity: {}
+# Without a labelSelector, a constraint spreads the servers and the sentinels separately.
+topologySpreadConstraints:
+  - {maxSkew: 1, topologyKey: topology.kubernetes.io/zone, whenUnsatisfiable: ScheduleAnyway}
 nodeSelector: {}
 tolerations: []
 priorityClassName: ""
 podAnnotations: {}
 podLabels: {}
+# Labels on every object.
+commonLabels: {}
 
 clusterDomain: cluster.local
 fullnameOverride: ""

@@ -9,16 +9,13 @@ import signal
 import subprocess
 import sys
 from collections.abc import Iterator, Mapping
-from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
-from tests.lab.cluster.images import make_images
+from tests.lab.cluster.images import PYTHON, make_images
 
 HERE = Path(__file__).parent
-ROOT = HERE.parents[2]
-CHART = ROOT / "docs" / "deploy" / "helm"
 PROGRAMS = ("micromamba", "apt-get", "dpkg-deb", "gcc", "nsenter", "unshare", "ip", "nft")
 
 
@@ -46,18 +43,17 @@ class Cluster:
         words = (HERE / "node" / "inside", *words)
         return subprocess.run(words, check=True, stdout=subprocess.PIPE, text=True, env=self._environment).stdout
 
-    def install(self, *options: str) -> None:
-        """Install the chart as ``shop``, and wait until a client can write through its Service."""
-        self.run("helm", "install", "shop", CHART, *options)
-        self.run(sys.executable, HERE / "events.py", "first-write")
+    def load(self, image: Path) -> None:
+        """Make an image available on the first node."""
+        self.run("ctr", "--namespace", "k8s.io", "images", "import", image)
 
-    def happen(self, event: str, times: int = 1) -> Iterator[dict[str, Any]]:
-        """Let something happen while clients write: what `events.measure` tells of each time."""
-        words = [HERE / "node" / "inside", sys.executable, HERE / "events.py", event, str(times)]
-        with subprocess.Popen(words, stdout=subprocess.PIPE, text=True, env=self._environment) as process:
+    def play(self, *words: str) -> Iterator[dict[str, Any]]:
+        """Run ``play.py`` with these arguments, and yield its results."""
+        command = [HERE / "node" / "inside", sys.executable, HERE / "play.py", *words]
+        with subprocess.Popen(command, stdout=subprocess.PIPE, text=True, env=self._environment) as process:
             yield from map(json.loads, process.stdout or ())
         if process.returncode:
-            raise subprocess.CalledProcessError(process.returncode, words)
+            raise subprocess.CalledProcessError(process.returncode, command)
 
 
 @contextmanager
@@ -70,7 +66,7 @@ def open_cluster(
     cache: bool = False,
     within_s: float | None = None,
 ) -> Iterator[Cluster]:
-    """A cluster with the images of the chart; its files are in `place`.
+    """A cluster with the images of the chart; its files are in `place`. One that was kept there is used again.
 
     `nodes`: one or two. `keep`: let it run. `shares`: its part of the processors, as if it were so many processes.
     `cache`: its name service gives old addresses for up to 30 seconds. `within_s`: how long fetching and starting may
@@ -89,13 +85,17 @@ def open_cluster(
         "CLUSTER_HELD": "" if keep else str(held),
     }
     try:
-        with ThreadPoolExecutor(1) as pool:
-            fetched = pool.submit(_prepare, "fetch.sh", environment, within_s)
-            make_images(place)
-            fetched.result()
+        _prepare(["fetch.sh", PYTHON], environment, within_s)
+        make_images(place)
+        cluster = Cluster(environment)
+        if _is_running(place):
+            for image in (place / "images").iterdir():
+                cluster.load(image)
+            yield cluster
+            return
         try:
-            _prepare("up.sh", environment, within_s, held)
-            yield Cluster(environment)
+            _prepare(["up.sh"], environment, within_s, held)
+            yield cluster
         finally:
             if not keep:
                 subprocess.run([HERE / "node" / "down.sh"], check=True, env=environment)
@@ -104,10 +104,20 @@ def open_cluster(
         os.close(holding)
 
 
-def _prepare(script: str, environment: Mapping[str, str], within_s: float | None, *descriptors: int) -> None:
+def _is_running(place: Path) -> bool:
+    """Whether an earlier run has kept its cluster."""
+    try:
+        pid = (place / "run" / "pid").read_text().strip()
+        return f"CLUSTER_DIR={place}\0".encode() in Path("/proc", pid, "environ").read_bytes()
+    except OSError:
+        return False
+
+
+def _prepare(words: list[str], environment: Mapping[str, str], within_s: float | None, *descriptors: int) -> None:
     """Run a script of ``node/`` to its end. Raises Unavailable."""
+    script, *arguments = words
     with subprocess.Popen(
-        [HERE / "node" / script],
+        [HERE / "node" / script, *arguments],
         env=environment,
         pass_fds=descriptors,
         start_new_session=True,

@@ -8,22 +8,26 @@ import json
 import tarfile
 import tempfile
 from collections.abc import Mapping
-from fnmatch import fnmatch
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple
 
 KIND = "application/vnd.oci.image"
 
 
-def make(
-    out: Path, name: str, config: Mapping[str, Any], files: Mapping[str, Path | str], left_out: tuple[str, ...] = ()
-) -> None:
-    """Write the image to `out`. `config` says what runs in it, and how. `files`: from the place in the image to a file
-    or folder, or to a text. `left_out`: patterns of names that are not copied from folders."""
+class Link(NamedTuple):
+    """A symbolic link in an image."""
 
-    def as_root(about: tarfile.TarInfo) -> tarfile.TarInfo | None:
-        if any(fnmatch(about.name.rpartition("/")[2], pattern) for pattern in left_out):
-            return None
+    target: str
+
+
+Files = Mapping[str, Path | Link | str]
+"""By their place in the image: a file or directory to copy, a link, or the text of an executable file."""
+
+
+def make(out: Path, name: str, config: Mapping[str, Any], files: Files) -> None:
+    """Write the image to `out`. `config` has its entry point, user and environment."""
+
+    def as_root(about: tarfile.TarInfo) -> tarfile.TarInfo:
         about.uid, about.gid, about.uname, about.gname = 0, 0, "", ""
         return about
 
@@ -32,6 +36,10 @@ def make(
             for place, source in files.items():
                 if isinstance(source, Path):
                     content.add(source, place, filter=as_root)
+                elif isinstance(source, Link):
+                    link = tarfile.TarInfo(place)
+                    link.type, link.linkname = tarfile.SYMTYPE, source.target
+                    content.addfile(link)
                 else:
                     _add(content, place, source.encode(), mode=0o755)
         size = layer.tell()

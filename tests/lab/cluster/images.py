@@ -1,92 +1,105 @@
-"""The images of the cluster, made without a registry: from the Python, the packages and the Valkey that run the tests.
+"""The images of the cluster, made without a registry.
 
-So they have exactly the versions of ``requirements-dev.lock``, and nothing is fetched for them.
+Ours has the runtime that the Containerfile builds, and no C library besides it. The servers' images have nothing of
+ours, and follow the layout of the official Debian variants: programs and entry point in ``/usr/local/bin``, a user
+with ID 999, and ``/data`` as the working directory.
 """
 
 from __future__ import annotations
 
+import hashlib
+import os
 import re
 import shutil
 import subprocess
-import sys
-import sysconfig
-from importlib import metadata
 from pathlib import Path
 
-from tests.lab.cluster.image import make
-from trio_sentinel.adapters.bundled_server import bundled_server
+from tests.lab.cluster.image import Files, Link, make
 
 ROOT = Path(__file__).parents[3]
-PAUSE = "localhost/pause:1"
-CHART = "registry.example.com/trio-sentinel-valkey:0.1.0"
-"""The default of the chart."""
-SETTINGS = {
-    "Entrypoint": ["trio-sentinel"],
-    "User": "65532:65532",
-    "Env": ["PATH=/usr/local/bin", "PYTHONPATH=/opt/trio-sentinel", "LD_LIBRARY_PATH=/lib64"],
-}
-PROGRAM = """\
-#!/usr/local/bin/python3
-import sys
-from trio_sentinel.__main__ import main
-sys.exit(main())
+CHART = ROOT / "docs" / "deploy" / "helm"
+PYTHON = re.findall(r"library/python:(\d+\.\d+)-", (CHART / "Containerfile").read_text())[0]
+"""The version in the chart's image."""
+FIRST_RELEASE = "6f253960"
+"""The commit with chart 0.1.0."""
+PATH = "PATH=/usr/local/bin:/bin"
+OURS = {"Entrypoint": ["trio-sentinel"], "User": "65532:65532", "Env": [PATH.replace("=", "=/opt/trio-sentinel/bin:")]}
+TOOLS = ("sh", "cat", "cp", "cut", "grep", "head", "id", "ls", "mv", "seq", "sleep", "tar", "test", "timeout", "tr")
+ENTRY_POINT = """\
+#!/bin/sh
+# Like the official entry point, for a user other than root.
+case $1 in -* | *.conf) set -- {server} "$@" ;; esac
+umask 077
+exec "$@"
 """
-NOT_NEEDED = (
-    *("site-packages", "dist-packages", "config-*", "ensurepip", "idlelib", "lib2to3", "pydoc_data", "test", "tests"),
-    *("_tests", "tkinter", "_tkinter*", "turtledemo", "*.opt-?.pyc"),
-)
-"""Large parts of Python that no server uses."""
 
 
 def make_images(place: Path) -> None:
-    """Write the archives into ``place/images``."""
-    images = place / "images"
-    images.mkdir(exist_ok=True)
-    source, pause = Path(__file__).parent / "node" / "pause.c", place / "pause"
-    subprocess.run(["gcc", "-static", "-Os", "-s", "-o", pause, source], check=True)
-    make(images / "pause.tar", PAUSE, {"Entrypoint": ["/pause"]}, {"pause": pause})
-    make(images / "chart.tar", CHART, SETTINGS, _files(), NOT_NEEDED)
+    """Write the archives into ``place/images``. ``fetch.sh`` has filled `place`."""
+    images, pause = place / "images", place / "pause"
+    shutil.rmtree(images, ignore_errors=True)
+    images.mkdir()
+    _run("gcc", "-static", "-Os", "-s", "-o", pause, Path(__file__).parent / "node" / "pause.c")
+    make(images / "pause.tar", "localhost/pause:1", {"Entrypoint": ["/pause"]}, {"pause": pause})
+    ours = {**_tools(place), **_runtime(place, ROOT / "trio_sentinel")}
+    make(images / "ours.tar", "registry.example.com/trio-sentinel-runtime:0.1.0", OURS, ours)
+    servers = {"valkey": ("valkey/valkey:9.1", place / "contents" / "bin")}
+    if redis := shutil.which("redis-server"):
+        servers["redis"] = ("library/redis:7", Path(redis).parent)
+    for kind, (name, programs) in servers.items():
+        config = {"Entrypoint": ["docker-entrypoint.sh"], "Cmd": [f"{kind}-server"], "WorkingDir": "/data"}
+        make(images / f"{kind}.tar", f"docker.io/{name}", {**config, "Env": [PATH]}, _server(place, kind, programs))
 
 
-def _files() -> dict[str, Path | str]:
-    """Everything that the pods of the chart need."""
-    stdlib = Path(sysconfig.get_path("stdlib"))
-    programs = {"python3": Path(sys.executable).resolve(), "valkey-server": bundled_server().resolve()}
-    if other := shutil.which("redis-server"):  # unlike the first one, it knows TLS
-        programs["redis-server"] = Path(other).resolve()
-    packages = {"trio_sentinel": ROOT / "trio_sentinel"}
-    for name in re.findall(r"^([a-z0-9-]+)==", (ROOT / "requirements-web.lock").read_text(), re.MULTILINE):
-        packages |= _package(name)
+def make_first_release(place: Path) -> Path:
+    """Check out chart 0.1.0 into ``place/first-release``, and return the archive of its image with both programs."""
+    source, archive = place / "first-release", place / "first-release.tar"
+    source.mkdir(exist_ok=True)
+    _run("git", "-C", ROOT, "archive", "--output", archive, FIRST_RELEASE, "trio_sentinel", "docs/deploy/helm")
+    _run("tar", "-C", source, "-xf", archive)
+    files = {**_server(place, "valkey", place / "contents" / "bin"), **_runtime(place, source / "trio_sentinel")}
+    make(archive, "registry.example.com/trio-sentinel-valkey:0.1.0", OURS, files)
+    return archive
+
+
+def _runtime(place: Path, package: Path) -> Files:
+    """The runtime with this version of our package. The rest of it is built once."""
+    python, script, lock = place / "contents" / "bin" / "python", CHART / "runtime.py", ROOT / "requirements-web.lock"
+    runtime = place / f"runtime-{PYTHON}-{hashlib.sha256(script.read_bytes() + lock.read_bytes()).hexdigest()[:12]}"
+    draft, packages, compiled = place / "draft", place / "packages", place / "compiled"
+    for directory in (draft, packages, compiled):
+        shutil.rmtree(directory, ignore_errors=True)
+    if not runtime.exists():
+        _run(
+            python, "-Im", "pip", "install", "-qq", "--target", packages, "--no-compile", "--require-hashes", "-r", lock
+        )
+        _run(python, "-I", script, packages, draft, PATH=f"{place}/tools/usr/bin:{os.environ['PATH']}")
+        draft.rename(runtime)
+    shutil.copytree(package, compiled, ignore=shutil.ignore_patterns("__pycache__"))
+    _run(python, "-Im", "compileall", "-q", "--invalidation-mode", "unchecked-hash", compiled)
+    return {"opt/trio-sentinel": runtime, f"opt/trio-sentinel/lib/python{PYTHON}/site-packages/trio_sentinel": compiled}
+
+
+def _tools(place: Path) -> Files:
+    return {"bin/busybox": place / "tools" / "bin" / "busybox", **{f"bin/{name}": Link("busybox") for name in TOOLS}}
+
+
+def _server(place: Path, kind: str, directory: Path) -> Files:
+    programs = [directory / f"{kind}-{name}" for name in ("server", "cli")]
+    libraries = re.findall(r"(?:=> |^\t)(/\S+) \(0x", _run("ldd", *programs), re.MULTILINE)
     return {
-        "etc/passwd": "root:x:0:0::/:/bin/false\nnobody:x:65534:65534::/:/bin/false\n",
+        **_tools(place),
+        "etc/passwd": f"root:x:0:0::/root:/bin/sh\n{kind}:x:999:999::/home/{kind}:/bin/sh\n",
         "etc/nsswitch.conf": "hosts: files dns\n",
-        "usr/local/bin/trio-sentinel": PROGRAM,
-        **{f"usr/local/bin/{name}": path for name, path in programs.items()},
-        f"usr/local/lib/{stdlib.name}": stdlib,
-        **{f"opt/trio-sentinel/{name}": path for name, path in packages.items()},
+        "usr/local/bin/docker-entrypoint.sh": ENTRY_POINT.format(server=f"{kind}-server"),
+        f"usr/local/bin/{kind}-sentinel": Link(f"{kind}-server"),
+        **{f"usr/local/bin/{path.name}": path for path in programs},
         **{
-            f"lib64/{path.name}": path
-            for path in _libraries([*programs.values(), stdlib / "lib-dynload", *packages.values()])
+            f"{'lib64' if path.name.startswith('ld-') else 'lib/x86_64-linux-gnu'}/{path.name}": path
+            for path in map(Path, libraries)
         },
     }
 
 
-def _package(name: str) -> dict[str, Path]:
-    """The files and folders of an installed package; none if the lock file has it for other systems."""
-    try:
-        files = metadata.distribution(name).files or ()
-    except metadata.PackageNotFoundError:
-        return {}
-    tops = {
-        file.parts[0]: Path(str(file.locate())).parents[len(file.parts) - 2] for file in files if len(file.parts) > 1
-    }
-    single = {file.name: Path(str(file.locate())) for file in files if len(file.parts) == 1}
-    return {top: path for top, path in (tops | single).items() if top not in ("..", "__pycache__")}
-
-
-def _libraries(places: list[Path]) -> set[Path]:
-    """The libraries of the system to which programs and packages are linked."""
-    found = [path for place in places for path in (place.rglob("*.so") if place.is_dir() else [place])]
-    programs = [path for path in found if "tkinter" not in path.name]
-    told = subprocess.run(["ldd", *programs], check=False, capture_output=True, text=True).stdout
-    return {Path(found) for found in re.findall(r"(?:=> |^\t)(/\S+) \(0x", told, re.MULTILINE)}
+def _run(*words: str | Path, **environment: str) -> str:
+    return subprocess.run(words, check=True, stdout=subprocess.PIPE, text=True, env=os.environ | environment).stdout

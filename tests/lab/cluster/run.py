@@ -1,4 +1,4 @@
-"""Installs the Helm chart in a Kubernetes on this machine, and lets things happen to it.
+"""Installs the Helm chart in a Kubernetes on this machine, and operates or breaks it while clients write.
 
 It needs root, micromamba, apt, nft, and cgroups of version 1; README.md has more.
 """
@@ -6,60 +6,97 @@ It needs root, micromamba, apt, nft, and cgroups of version 1; README.md has mor
 from __future__ import annotations
 
 import argparse
-import time
+from collections.abc import Iterable
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from statistics import median
 from typing import Any
 
+from tests.lab.cluster.cases import CASES
 from tests.lab.cluster.cluster import Cluster, Unavailable, open_cluster
 from tests.lab.cluster.events import EVENTS
+from tests.lab.cluster.images import make_first_release
 
 USUAL = ("delete-master", "kill-server")
-FIRST_WRITE_S = 120
-WAYS = ("service", "sentinels")
+COMPARED = ("delete-master", "kill-container", "partition", "update-servers")
+Result = dict[str, Any]
 
 
 def add_options(parser: argparse.ArgumentParser) -> None:
-    parser.add_argument("events", nargs="*", default=USUAL, metavar="EVENT", help=f"{', '.join(EVENTS)}, or none")
-    parser.add_argument("--times", type=int, default=1, help="how often each of them happens (default: 1)")
+    steps = {**{name: event.happen for name, event in EVENTS.items()}, **CASES}
+    parser.epilog = "\n".join(f"{name}\n    {step.__doc__}" for name, step in steps.items())
+
+    def name(word: str) -> str:
+        if word not in (*steps, "cases", "compare", "none"):
+            raise ValueError(word)
+        return word
+
+    parser.add_argument(
+        "names", nargs="*", type=name, default=USUAL, metavar="NAME", help="below; cases; compare; none"
+    )
+    parser.add_argument("--times", type=int, default=1, help="how often each of them runs (default: 1)")
     parser.add_argument("--dir", default="/tmp/trio-sentinel-cluster", help="where packages and the cluster are kept")
-    parser.add_argument("--keep", action="store_true", help="let the cluster run; node/down.sh ends it")
+    parser.add_argument("--keep", action="store_true", help="leave the cluster running; node/down.sh ends it")
     parser.add_argument("--nodes", type=int, choices=(1, 2), default=1, help="'drain' needs 2 (default: 1)")
     parser.add_argument("--set", metavar="VALUES", default="", help="values of the chart, as for helm")
-    parser.add_argument("--cache", action="store_true", help="names of pods lead to old addresses for up to 30 s")
+    parser.add_argument("--cache", action="store_true", help="DNS returns the old address of a pod for up to 30 s")
 
 
 def run(given: argparse.Namespace) -> int:
-    """Returns 1 if a write was lost, or if two masters took writes."""
+    """Returns 1 if anything was wrong."""
+    names = [name for word in given.names for name in (CASES if word == "cases" else [word])]
+    options, place = ("--times", str(given.times), "--set", given.set), Path(given.dir)
+    results: list[Result] = []
     try:
-        with open_cluster(Path(given.dir), nodes=given.nodes, keep=given.keep, cache=given.cache) as cluster:
-            return _measure(cluster, [name for name in given.events if name != "none"], given.times, given.set)
+        with open_cluster(place, nodes=given.nodes, keep=given.keep, cache=given.cache) as cluster:
+            if "upgrade-from-first-release" in names:
+                cluster.load(make_first_release(place))
+            if played := [name for name in names if name not in ("compare", "none")]:
+                results += _shown(cluster.play(*played, *options))
+                if given.times > 1:
+                    _print_medians({"": [one for one in results if one["name"] in EVENTS]})
+            if "compare" in names:
+                results += _compare(cluster, options)
     except Unavailable as why:
         print(f"left out: {why}")
-        return 0
+    return int(any(one["is_wrong"] for one in results))
 
 
-def _measure(cluster: Cluster, names: list[str], times: int, values: str) -> int:
-    began_s = time.monotonic()
-    cluster.install("--set", values)
-    first_write_s = time.monotonic() - began_s
-    print(f"{first_write_s:.0f} s from the installation to the first write", flush=True)
-    bad = first_write_s > FIRST_WRITE_S
-    for name in names:
-        outages: dict[str, list[float]] = {way: [] for way in WAYS}
-        for found in cluster.happen(name, times):
-            print(_told(found), flush=True)
-            bad |= bool(found["service"]["lost"] or found["sentinels"]["lost"] or found["two_masters_s"])
-            for way in WAYS:
-                outages[way].append(found[way]["s"])
-        if times > 1:
-            print(f"{name:18} median: " + "; ".join(f"{way} {median(outages[way]):.2f} s" for way in WAYS), flush=True)
-    return int(bad)
+def _compare(cluster: Cluster, options: tuple[str, ...]) -> list[Result]:
+    """Both designs run at the same time, each in its own namespace. Returns our results."""
+    with ThreadPoolExecutor() as pool:
+        stock = pool.submit(_shown, cluster.play(*COMPARED, *options, "--stock"), "stock: ")
+        ours = _shown(cluster.play(*COMPARED, *options))
+    _print_medians({"this chart, ": ours, "stock design, ": stock.result()})
+    return ours
 
 
-def _told(found: dict[str, Any]) -> str:
-    ways = [
-        f"{way} {found[way]['s']:6.2f} s in {len(found[way]['outages'])}, {found[way]['lost']} lost" for way in WAYS
-    ]
-    masters = " > ".join(name.removeprefix("shop-") for name in found["masters"])
-    return f"{found['event']:18} {'; '.join(ways)}; {masters}; two masters {found['two_masters_s']:.1f} s"
+def _shown(results: Iterable[Result], prefix: str = "") -> list[Result]:
+    kept = []
+    for found in results:
+        kept.append(found)
+        verdict = f"WRONG (logs in {found['logs']})" if found["is_wrong"] else "ok"
+        lines = [f"{prefix}{found['name']} {found.get('step', '')}".strip() + f": {verdict}", found.get("error")]
+        for way, one in found.get("clients", {}).items():
+            lost = f"{one['lost']} of {one['acknowledged']} lost, {one['confirmed_lost']} confirmed"
+            lines.append(f"{way:9} {one['s']:6.2f} s without writes; {lost}  {one['last_error']}".rstrip())
+        if "masters" in found:
+            lines.append(f"{' -> '.join(found['masters'])}; two masters for {found['two_masters_s']:.1f} s")
+        print("\n  ".join(filter(None, lines)), flush=True)
+    return kept
+
+
+def _print_medians(sides: dict[str, list[Result]]) -> None:
+    rows: dict[tuple[str, str], list[tuple[float, ...]]] = {}
+    for side, results in sides.items():
+        for found in results:
+            for way, one in found.get("clients", {}).items():
+                figures = (one["s"], one["lost"], one["confirmed_lost"], found["two_masters_s"])
+                rows.setdefault((found["name"], side + way), []).append(figures)
+    if rows:
+        print("\n| event | client | runs | without writes | writes lost | confirmed ones, in all | two masters |")
+        print("|---" * 7 + "|")
+    for (name, way), runs in sorted(rows.items()):
+        down_s, lost, confirmed, two_s = zip(*runs, strict=True)
+        figures = f"{median(down_s):.2f} s | {median(lost):g} | {sum(confirmed)} | {median(two_s):.1f} s"
+        print(f"| {name} | {way} | {len(runs)} | {figures} |")

@@ -4,7 +4,6 @@
 from __future__ import annotations
 
 import tempfile
-import time
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -31,15 +30,11 @@ def cluster() -> Iterator[Cluster]:
 @pytest.mark.timeout(900)
 def test_no_write_is_lost_while_all_servers_of_the_chart_are_replaced(cluster: Cluster) -> None:
     # A busy machine must not be taken for a dead master.
-    cluster.install("--set", "minReadySeconds=1,sentinel.downAfterMilliseconds=60000")
-    (found,) = cluster.happen("update-servers")
-    for client in (found["service"], found["sentinels"]):
+    # After the events the release is uninstalled, and anything that is left behind is a further result.
+    (found,) = cluster.play("update-servers", "--set", "sentinel.downAfterMilliseconds=60000")
+    assert not found["is_wrong"], found
+    for client in (found["clients"]["service"], found["clients"]["sentinels"]):
         assert client["acknowledged"] > 0
         assert client["lost"] == 0, found
     assert found["two_masters_s"] == 0, found
     assert found["masters"][0] != found["masters"][-1], found
-
-    cluster.run("helm", "uninstall", "shop", "--wait")
-    while "shop" in (left := cluster.run("kubectl", "get", "all,endpointslices,configmaps,roles", "--output", "name")):
-        print(left)
-        time.sleep(1)

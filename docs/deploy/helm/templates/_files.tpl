@@ -1,50 +1,79 @@
-{{/* The files of servers and sentinels. What changes in one of them restarts only the pods that read it. */}}
-{{- define "valkey.conf" -}}
+{{/* The configuration files, without passwords. A change restarts only the pods that read that file. */}}
+{{- define "trio-sentinel.valkey.conf" -}}
 {{- if .Values.tls.enabled }}
-{{- include "tls-lines" (dict "root" . "port" 6379) | nindent 0 }}
+port 0
+tls-replication yes
+{{ include "trio-sentinel.tlsPort" (list . 6379) }}
 {{- else }}
 port 6379
+{{- with .Values.tls.extraPort }}
+{{ include "trio-sentinel.tlsPort" (list $ .) }}
+{{- end }}
 {{- end }}
 dir /data
 protected-mode no
-{{- with .Values.configuration }}
-{{- trim . | nindent 0 }}
+{{- if .Values.persistence.enabled }}
+appendonly yes
 {{- end }}
+{{ trim .Values.configuration }}
 {{- end -}}
 
-{{- define "sentinel.conf" -}}
+{{- define "trio-sentinel.sentinel.conf" -}}
 {{- if .Values.tls.enabled }}
-{{- include "tls-lines" (dict "root" . "port" 26379) | nindent 0 }}
+port 0
+tls-replication yes
+{{ include "trio-sentinel.tlsPort" (list . 26379) }}
 {{- else }}
 port 26379
 {{- end }}
 sentinel resolve-hostnames yes
 sentinel announce-hostnames yes
+{{ include "trio-sentinel.monitor" . }} {{ .Values.sentinel.quorum }}
 {{- with .Values.sentinel }}
-sentinel monitor {{ .masterSet }} {{ include "name" $ }}-server-0.{{ include "domain" $ }} 6379 {{ .quorum }}
 sentinel down-after-milliseconds {{ .masterSet }} {{ int .downAfterMilliseconds }}
 sentinel failover-timeout {{ .masterSet }} {{ int .failoverTimeout }}
 sentinel parallel-syncs {{ .masterSet }} {{ int .parallelSyncs }}
-{{- with .configuration }}
-{{- trim . | nindent 0 }}
-{{- end }}
+{{ trim .configuration }}
 {{- end }}
 {{- end -}}
 
-{{- define "sentinel.toml" -}}
-[kubernetes]
-services = { {{- .Values.sentinel.masterSet | quote }} = "{{ include "name" . }}-master"}
+{{- define "trio-sentinel.monitor" -}}
+sentinel monitor {{ .Values.sentinel.masterSet }} {{ include "trio-sentinel.name" . }}-server-0.{{ include "trio-sentinel.domain" . }} 6379
+{{- end -}}
 
-[detect]
-crash_after = {{ .Values.sentinel.crashAfterSeconds }}
-{{- if .Values.metrics.enabled }}
-{{- if not .Values.auth.enabled }}{{ fail "metrics.enabled needs auth.enabled: without a password the HTTP port answers only its own pod" }}{{ end }}
+{{/* Takes (list ROOT PORT). */}}
+{{- define "trio-sentinel.tlsPort" -}}
+{{- with (first .).Values.tls -}}
+tls-port {{ last $ | int }}
+tls-cert-file /tls/{{ .certFilename }}
+tls-key-file /tls/{{ .certKeyFilename }}
+tls-ca-cert-file /tls/{{ .certCAFilename }}
+tls-auth-clients {{ ternary "yes" "no" .authClients }}
+{{- end -}}
+{{- end -}}
 
-[http]
-listen = "0.0.0.0:{{ .Values.metrics.port }}"
+{{/* A table in sentinel.extras replaces the chart's. TOML needs a key outside of any table to come first. */}}
+{{- define "trio-sentinel.sentinel.toml" -}}
+{{- $extras := .Values.sentinel.extras -}}
+{{- $topLevel := `(?m)^\s*log_format\s*=.*$` -}}
+{{- $master := quote .Values.sentinel.masterSet -}}
+{{- $durable := include "trio-sentinel.durable" . -}}
+{{- $tables := dict
+  "detect" (printf "crash_after = %v" .Values.sentinel.crashAfterSeconds)
+  "durable" (printf "%s = %d" $master (ternary (int .Values.durability.confirmations) 0 (ne $durable "")))
+  "expected" (printf "sentinels = %d\nservers = %d" (int .Values.sentinel.replicas) (int .Values.replicas))
+  "http" (printf "listen = \"[::]:%d\"" (int .Values.metrics.port))
+  "kubernetes" (printf "services = {%s = \"%s-master\"}" $master (include "trio-sentinel.name" .))
+  "salvage" (ternary "dir = \"/var/lib/trio-sentinel/salvage\"\nmax_mb = 32" "" (ne $durable ""))
+-}}
+{{ regexFind $topLevel $extras }}
+{{- range $table := list "kubernetes" "detect" "expected" "durable" "salvage" "http" }}
+{{- if and (get $tables $table) (not (regexMatch (printf `(?m)^\s*\[%s\]` $table) $extras)) }}
+
+[{{ $table }}]
+{{ get $tables $table }}
 {{- end }}
-{{- with .Values.sentinel.extras }}
-
-{{- trim . | nindent 0 }}
 {{- end }}
+
+{{ regexReplaceAll $topLevel $extras "" | trim }}
 {{- end -}}

@@ -1,58 +1,65 @@
-{{- define "name" -}}
+{{/*
+Every template starts with this. "helm upgrade --reuse-values" replaces the defaults of this chart with those of the
+installed one, so values that were added since then are taken from defaults.json.
+*/}}
+{{- define "trio-sentinel.defaults" -}}
+{{- include "trio-sentinel.fill" (list .Values (.Files.Get "defaults.json" | fromJson)) -}}
+{{- end -}}
+
+{{- define "trio-sentinel.fill" -}}
+{{- $values := first . -}}
+{{- range $key, $default := last . -}}
+  {{- if not (hasKey $values $key) -}}
+    {{- $_ := set $values $key $default -}}
+  {{- else if and (kindIs "map" $default) (not (regexMatch "(?i)(securityContext|resources)$" $key)) -}}
+    {{- include "trio-sentinel.fill" (list (get $values $key) $default) -}}
+  {{- end -}}
+{{- end -}}
+{{- end -}}
+
+{{- define "trio-sentinel.name" -}}
 {{- default .Release.Name .Values.fullnameOverride | trunc 40 | trimSuffix "-" -}}
 {{- end -}}
 
-{{- define "labels" -}}
+{{/* A server's stable name is POD.DOMAIN. */}}
+{{- define "trio-sentinel.domain" -}}
+{{ include "trio-sentinel.name" . }}-server.{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}
+{{- end -}}
+
+{{/* Not empty in durable mode. */}}
+{{- define "trio-sentinel.durable" -}}
+{{- if and .Values.durability.enabled (ge (int .Values.replicas) 3) }}yes{{ end -}}
+{{- end -}}
+
+{{/* The next three take (list ROOT COMPONENT). */}}
+{{- define "trio-sentinel.selector" -}}
 app.kubernetes.io/name: trio-sentinel
-app.kubernetes.io/instance: {{ .root.Release.Name }}
-app.kubernetes.io/component: {{ .component }}
+app.kubernetes.io/instance: {{ (first .).Release.Name | quote }}
+app.kubernetes.io/component: {{ index . 1 }}
 {{- end -}}
 
-{{- define "metadata" -}}
-labels:
-  {{- include "labels" . | nindent 2 }}
-  app.kubernetes.io/version: {{ .root.Chart.AppVersion | quote }}
-  app.kubernetes.io/managed-by: {{ .root.Release.Service }}
-  helm.sh/chart: {{ .root.Chart.Name }}-{{ .root.Chart.Version }}
+{{/* A third item has further labels. */}}
+{{- define "trio-sentinel.labels" -}}
+{{- $root := first . -}}
+{{- $chart := dict "app.kubernetes.io/version" $root.Chart.AppVersion "app.kubernetes.io/managed-by" $root.Release.Service "helm.sh/chart" (printf "%s-%s" $root.Chart.Name $root.Chart.Version) -}}
+labels: {{- merge (include "trio-sentinel.selector" . | fromYaml) $chart (index (append . dict) 2) $root.Values.commonLabels | toYaml | nindent 2 }}
 {{- end -}}
 
-{{- define "secret" -}}
-{{- default (include "name" .) .Values.auth.existingSecret -}}
+{{- define "trio-sentinel.podLabels" -}}
+{{- $values := (first .).Values -}}
+labels: {{- merge (include "trio-sentinel.selector" . | fromYaml) $values.podLabels $values.commonLabels | toYaml | nindent 2 }}
 {{- end -}}
 
-{{/* The domain of the servers: POD.DOMAIN is the name that a server keeps. */}}
-{{- define "domain" -}}
-{{ include "name" . }}-server.{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}
-{{- end -}}
-
-{{- define "image" -}}
-image: "{{ .Values.image.repository }}:{{ .Values.image.tag }}"
-imagePullPolicy: {{ .Values.image.pullPolicy }}
-{{- end -}}
-
-{{- define "password" -}}
-- name: PASSWORD
-  valueFrom:
-    secretKeyRef:
-      name: {{ include "secret" . }}
-      key: {{ if .Values.auth.existingSecret }}{{ .Values.auth.existingSecretPasswordKey }}{{ else }}password{{ end }}
-{{- end -}}
-
-{{/* What both StatefulSets say of their pods. */}}
-{{- define "pod" -}}
-{{- $values := .root.Values -}}
+{{/* The fields that the pods of servers and sentinels share. Takes (list ROOT COMPONENT). */}}
+{{- define "trio-sentinel.pod" -}}
+{{- $values := (first .).Values -}}
+{{- $selector := dict "matchLabels" (include "trio-sentinel.selector" . | fromYaml) -}}
 enableServiceLinks: false
-{{- with $values.imagePullSecrets }}
-imagePullSecrets: {{ toYaml . | nindent 2 }}
+securityContext: {{- toYaml $values.podSecurityContext | nindent 2 }}
+{{- range $field := list "imagePullSecrets" "priorityClassName" "nodeSelector" "tolerations" }}
+{{- with get $values $field }}
+{{ dict $field . | toYaml }}
 {{- end }}
-{{- with $values.priorityClassName }}
-priorityClassName: {{ . }}
-{{- end }}
-{{- with $values.nodeSelector }}
-nodeSelector: {{ toYaml . | nindent 2 }}
-{{- end }}
-{{- with $values.tolerations }}
-tolerations: {{ toYaml . | nindent 2 }}
 {{- end }}
 affinity:
   {{- if $values.affinity }}
@@ -61,47 +68,60 @@ affinity:
   podAntiAffinity:
     requiredDuringSchedulingIgnoredDuringExecution:
       - topologyKey: kubernetes.io/hostname
-        labelSelector:
-          matchLabels: {{- include "labels" . | nindent 12 }}
+        labelSelector: {{- toYaml $selector | nindent 10 }}
   {{- else }}
   podAntiAffinity:
     preferredDuringSchedulingIgnoredDuringExecution:
       - weight: 100
         podAffinityTerm:
           topologyKey: kubernetes.io/hostname
-          labelSelector:
-            matchLabels: {{- include "labels" . | nindent 14 }}
+          labelSelector: {{- toYaml $selector | nindent 12 }}
   {{- end }}
-securityContext:
-  runAsNonRoot: true
-  runAsUser: 65532
-  runAsGroup: 65532
-  fsGroup: 65532
-  fsGroupChangePolicy: OnRootMismatch
-  seccompProfile: {type: RuntimeDefault}
+{{- with $values.topologySpreadConstraints }}
+topologySpreadConstraints:
+  {{- range . }}
+  - {{ set (deepCopy .) "labelSelector" (default $selector .labelSelector) | toYaml | indent 4 | trim }}
+  {{- end }}
+{{- end }}
 {{- end -}}
 
-{{- define "container-security" -}}
-securityContext:
-  allowPrivilegeEscalation: false
-  readOnlyRootFilesystem: true
-  capabilities: {drop: [ALL]}
+{{/* Takes a value with repository, tag and pullPolicy. */}}
+{{- define "trio-sentinel.image" -}}
+image: "{{ .repository }}:{{ .tag }}"
+imagePullPolicy: {{ .pullPolicy }}
 {{- end -}}
 
-{{/* How a command of trio-sentinel connects with TLS. */}}
-{{- define "tls-options" -}}
-{{- if .Values.tls.enabled -}}
-, --tls, --cacert, /tls/{{ .Values.tls.certCAFilename }}, --cert, /tls/{{ .Values.tls.certFilename }}, --key, /tls/{{ .Values.tls.certKeyFilename }}
-{{- end -}}
+{{/* Takes (list VALUES HANDLERS), where HANDLERS has a handler for each kind of probe. */}}
+{{- define "trio-sentinel.probes" -}}
+{{- range $kind, $handler := last . }}
+{{- $probe := get (first $) $kind }}
+{{- if $probe.enabled }}
+{{ $kind }}: {{- default (merge (omit $probe "enabled" "customProbe") $handler) $probe.customProbe | toYaml | nindent 2 }}
+{{- end }}
+{{- end }}
 {{- end -}}
 
-{{/* Lines that valkey.conf and sentinel.conf share. */}}
-{{- define "tls-lines" -}}
-port 0
-tls-port {{ .port }}
-tls-replication yes
-tls-cert-file /tls/{{ .root.Values.tls.certFilename }}
-tls-key-file /tls/{{ .root.Values.tls.certKeyFilename }}
-tls-ca-cert-file /tls/{{ .root.Values.tls.certCAFilename }}
-tls-auth-clients {{ ternary "yes" "no" .root.Values.tls.authClients }}
+{{- define "trio-sentinel.ipFamilies" -}}
+{{- range $field := list "ipFamilyPolicy" "ipFamilies" }}
+{{- with get $.Values.service $field }}
+  {{ $field }}: {{ toJson . }}
+{{- end }}
+{{- end }}
+{{- end -}}
+
+{{/* The options with which a trio-sentinel command connects, separated by spaces. */}}
+{{- define "trio-sentinel.tlsOptions" -}}
+{{- with .Values.tls }}{{ if .enabled -}}
+--tls --cacert /tls/{{ .certCAFilename }} --cert /tls/{{ .certFilename }} --key /tls/{{ .certKeyFilename }}
+{{- end }}{{ end -}}
+{{- end -}}
+
+{{/* Takes a value with size, storageClass and accessModes. */}}
+{{- define "trio-sentinel.claim" -}}
+accessModes: {{ default (list "ReadWriteOnce") .accessModes | toJson }}
+{{- with .storageClass }}
+storageClassName: {{ quote . }}
+{{- end }}
+resources:
+  requests: {storage: {{ quote .size }}}
 {{- end -}}

@@ -1,12 +1,11 @@
+{{- include "trio-sentinel.defaults" . -}}
 apiVersion: v1
 kind: ConfigMap
 metadata:
-  name: {{ include "name" . }}
-  {{- include "metadata" (dict "root" . "component" "server") | nindent 2 }}
+  name: {{ include "trio-sentinel.name" . }}
+  {{- include "trio-sentinel.labels" (list . "server") | nindent 2 }}
 data:
-  valkey.conf: |
-    {{- include "valkey.conf" . | trim | nindent 4 }}
-  sentinel.conf: |
-    {{- include "sentinel.conf" . | trim | nindent 4 }}
-  sentinel.toml: |
-    {{- include "sentinel.toml" . | trim | nindent 4 | replace "\n    \n" "\n\n" }}
+  {{- range $file := list "valkey.conf" "sentinel.conf" "sentinel.toml" }}
+  {{ $file }}: |
+    {{- include (print "trio-sentinel." $file) $ | trim | nindent 4 | replace "\n    \n" "\n\n" }}
+  {{- end }}

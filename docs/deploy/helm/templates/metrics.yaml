@@ -1,18 +1,84 @@
-{{- if and .Values.metrics.enabled .Values.metrics.serviceMonitor.enabled }}
+{{- include "trio-sentinel.defaults" . }}
+{{- $name := include "trio-sentinel.name" . }}
+{{- $metrics := .Values.metrics }}
+{{- if and $metrics.serviceMonitor.enabled $metrics.enabled }}
+{{- $password := (include "trio-sentinel.passwords" . | fromJson).sentinel }}
+---
 apiVersion: monitoring.coreos.com/v1
 kind: ServiceMonitor
 metadata:
-  name: {{ include "name" . }}-sentinel
-  {{- include "metadata" (dict "root" . "component" "sentinel") | nindent 2 }}
-    {{- with .Values.metrics.serviceMonitor.labels }}{{ toYaml . | nindent 4 }}{{ end }}
+  name: {{ $name }}-sentinel
+  {{- include "trio-sentinel.labels" (list . "sentinel" $metrics.serviceMonitor.labels) | nindent 2 }}
 spec:
   selector:
-    matchLabels: {{- include "labels" (dict "root" . "component" "sentinel") | nindent 6 }}
+    matchLabels: {{- include "trio-sentinel.selector" (list . "sentinel") | nindent 6 }}
   endpoints:
     - port: http
-      interval: {{ .Values.metrics.serviceMonitor.interval }}
+      interval: {{ $metrics.serviceMonitor.interval }}
       authorization:
-        credentials:
-          name: {{ include "secret" . }}
-          key: {{ if .Values.auth.existingSecret }}{{ .Values.auth.existingSecretPasswordKey }}{{ else }}password{{ end }}
+        credentials: {name: {{ quote $password.secret }}, key: {{ quote $password.key }}}
+{{- end }}
+{{- if and $metrics.serviceMonitor.enabled $metrics.exporter.enabled }}
+---
+apiVersion: monitoring.coreos.com/v1
+kind: ServiceMonitor
+metadata:
+  name: {{ $name }}-server
+  {{- include "trio-sentinel.labels" (list . "server" $metrics.serviceMonitor.labels) | nindent 2 }}
+spec:
+  selector:
+    matchLabels: {{- include "trio-sentinel.selector" (list . "server") | nindent 6 }}
+  endpoints:
+    - port: metrics
+      interval: {{ $metrics.serviceMonitor.interval }}
+{{- end }}
+{{- if $metrics.prometheusRule.enabled }}
+{{- $of := printf `{namespace="%s", service="%s-sentinel"}` .Release.Namespace $name }}
+{{- $release := printf "%s/%s" .Release.Namespace $name }}
+{{- $run := printf "kubectl exec %s-sentinel-0 --namespace %s -- trio-sentinel" $name .Release.Namespace }}
+---
+apiVersion: monitoring.coreos.com/v1
+kind: PrometheusRule
+metadata:
+  name: {{ $name }}
+  {{- include "trio-sentinel.labels" (list . "sentinel" $metrics.prometheusRule.labels) | nindent 2 }}
+spec:
+  groups:
+    - name: {{ $name }}
+      rules:
+        - alert: MasterDown
+          expr: max by (namespace, service) (redis_sentinel_master_status{{ $of }}) == 0
+          for: 1m
+          labels: {severity: critical}
+          annotations:
+            summary: The master of {{ $release }} is down and has not been replaced
+            description: "Run: {{ $run }} explain {{ .Values.sentinel.masterSet }}"
+        - alert: FailoverNotPossible
+          expr: max by (namespace, service) (trio_sentinel_failover_possible{{ $of }}) == 0
+          for: 2m
+          labels: {severity: critical}
+          annotations:
+            summary: The master of {{ $release }} could not be replaced if it failed now
+            description: "Run: {{ $run }} explain {{ .Values.sentinel.masterSet }}"
+        - alert: ReplicaMissing
+          expr: max by (namespace, service) (redis_sentinel_master_ok_slaves{{ $of }}) < {{ sub .Values.replicas 1 }}
+          for: 10m
+          labels: {severity: warning}
+          annotations:
+            summary: A replica of {{ $release }} is down
+            description: "Run: {{ $run }} status"
+        - alert: SentinelMissing
+          expr: (sum(up{{ $of }}) or vector(0)) < {{ .Values.sentinel.replicas }}
+          for: 10m
+          labels: {severity: warning, namespace: {{ quote .Release.Namespace }}}
+          annotations:
+            summary: A sentinel of {{ $release }} is down or cannot be scraped
+            description: "Run: kubectl get pods --namespace {{ .Release.Namespace }}"
+        - alert: DataLoss
+          expr: max by (namespace, service) (increase(trio_sentinel_data_loss_bytes_total{{ $of }}[15m])) > 0
+          labels: {severity: warning}
+          annotations:
+            summary: A server of {{ $release }} has discarded writes
+            description: "Run: {{ $run }} history"
+        {{- with $metrics.prometheusRule.rules }}{{ toYaml . | nindent 8 }}{{ end }}
 {{- end }}

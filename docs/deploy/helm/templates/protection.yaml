@@ -1,15 +1,17 @@
+{{- include "trio-sentinel.defaults" . }}
+{{- $name := include "trio-sentinel.name" . }}
 {{- if .Values.podDisruptionBudget.enabled }}
 {{- range $component := list "server" "sentinel" }}
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
-  name: {{ include "name" $ }}-{{ $component }}
-  {{- include "metadata" (dict "root" $ "component" $component) | nindent 2 }}
+  name: {{ $name }}-{{ $component }}
+  {{- include "trio-sentinel.labels" (list $ $component) | nindent 2 }}
 spec:
   maxUnavailable: 1
   selector:
-    matchLabels: {{- include "labels" (dict "root" $ "component" $component) | nindent 6 }}
+    matchLabels: {{- include "trio-sentinel.selector" (list $ $component) | nindent 6 }}
 {{- end }}
 {{- end }}
 {{- if .Values.networkPolicy.enabled }}
@@ -17,29 +19,36 @@ spec:
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
-  name: {{ include "name" . }}
-  {{- include "metadata" (dict "root" . "component" "server") | nindent 2 }}
+  name: {{ $name }}
+  {{- include "trio-sentinel.labels" (list . "server") | nindent 2 }}
 spec:
   podSelector:
     matchLabels:
       app.kubernetes.io/name: trio-sentinel
-      app.kubernetes.io/instance: {{ .Release.Name }}
+      app.kubernetes.io/instance: {{ quote .Release.Name }}
   policyTypes: [Ingress]
   ingress:
     - ports:
         - {port: 6379}
         - {port: 26379}
+        {{- with .Values.tls.extraPort }}
+        - {port: {{ . }}}
+        {{- end }}
       {{- if not .Values.networkPolicy.allowExternal }}
       from:
         - podSelector:
             matchLabels:
               app.kubernetes.io/name: trio-sentinel
-              app.kubernetes.io/instance: {{ .Release.Name }}
+              app.kubernetes.io/instance: {{ quote .Release.Name }}
         - podSelector:
-            matchLabels: { {{- include "name" . }}-client: "true"}
+            matchLabels: { {{- $name }}-client: "true"}
       {{- end }}
     {{- if .Values.metrics.enabled }}
     - ports:
         - {port: {{ .Values.metrics.port }}}
+    {{- end }}
+    {{- if .Values.metrics.exporter.enabled }}
+    - ports:
+        - {port: {{ .Values.metrics.exporter.port }}}
     {{- end }}
 {{- end }}

@@ -1,43 +1,48 @@
+{{- include "trio-sentinel.defaults" . }}
+{{- $name := include "trio-sentinel.name" . -}}
 apiVersion: v1
 kind: ServiceAccount
 metadata:
-  name: {{ include "name" . }}-sentinel
-  {{- include "metadata" (dict "root" . "component" "sentinel") | nindent 2 }}
+  name: {{ $name }}-sentinel
+  {{- include "trio-sentinel.labels" (list . "sentinel") | nindent 2 }}
+  {{- with .Values.serviceAccount.annotations }}
+  annotations: {{- toYaml . | nindent 4 }}
+  {{- end }}
 automountServiceAccountToken: false
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
-  name: {{ include "name" . }}-sentinel
-  {{- include "metadata" (dict "root" . "component" "sentinel") | nindent 2 }}
+  name: {{ $name }}-sentinel
+  {{- include "trio-sentinel.labels" (list . "sentinel") | nindent 2 }}
 rules:
   - apiGroups: [""]
     resources: [services]
-    resourceNames: [{{ include "name" . }}-master]
+    resourceNames: [{{ $name }}-master]
     verbs: [get]
   - apiGroups: [discovery.k8s.io]
     resources: [endpointslices]
     verbs: [create]
   - apiGroups: [discovery.k8s.io]
     resources: [endpointslices]
-    resourceNames: [{{ include "name" . }}-master]
+    resourceNames: [{{ $name }}-master, {{ $name }}-master-dual-stack]
     verbs: [get, update, delete]
   - apiGroups: [""]
     resources: [pods]
     resourceNames:
       {{- range until (int .Values.replicas) }}
-      - {{ include "name" $ }}-server-{{ . }}
+      - {{ $name }}-server-{{ . }}
       {{- end }}
     verbs: [get]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
 metadata:
-  name: {{ include "name" . }}-sentinel
-  {{- include "metadata" (dict "root" . "component" "sentinel") | nindent 2 }}
+  name: {{ $name }}-sentinel
+  {{- include "trio-sentinel.labels" (list . "sentinel") | nindent 2 }}
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
-  name: {{ include "name" . }}-sentinel
+  name: {{ $name }}-sentinel
 subjects:
-  - {kind: ServiceAccount, name: {{ include "name" . }}-sentinel}
+  - {kind: ServiceAccount, name: {{ $name }}-sentinel}

@@ -1,20 +1,21 @@
-{{- if and .Values.auth.enabled (not .Values.auth.existingSecret) }}
-{{- $known := lookup "v1" "Secret" .Release.Namespace (include "name" .) }}
-{{- if and $known .Values.auth.password (ne (b64enc .Values.auth.password) (get $known.data "password")) }}
-{{- fail "auth.password is another one than in the Secret: servers that run keep the old one, and the next one that starts could not follow them" }}
+{{- include "trio-sentinel.defaults" . }}
+{{- $name := include "trio-sentinel.name" . }}
+{{- $passwords := include "trio-sentinel.passwords" . | fromJson }}
+{{- $data := dict }}
+{{- if $passwords.server.generated }}
+  {{- $known := lookup "v1" "Secret" .Release.Namespace $name }}
+  {{- $_ := set $data "password" (dig "data" "password" (randAlphaNum 32 | b64enc) $known) }}
 {{- end }}
+{{- range concat (list $passwords.server $passwords.sentinel) (values $passwords.users) }}
+  {{- if .inline }}{{ $_ := set $data .key (b64enc .inline) }}{{ end }}
+  {{- if .additionalInline }}{{ $_ := set $data .additionalKey (b64enc .additionalInline) }}{{ end }}
+{{- end }}
+{{- if $data }}
 apiVersion: v1
 kind: Secret
 metadata:
-  name: {{ include "name" . }}
-  {{- include "metadata" (dict "root" . "component" "server") | nindent 2 }}
+  name: {{ $name }}
+  {{- include "trio-sentinel.labels" (list . "server") | nindent 2 }}
 type: Opaque
-data:
-  {{- if .Values.auth.password }}
-  password: {{ .Values.auth.password | b64enc }}
-  {{- else if $known }}
-  password: {{ $known.data.password }}
-  {{- else }}
-  password: {{ randAlphaNum 32 | b64enc }}
-  {{- end }}
+data: {{- toYaml $data | nindent 2 }}
 {{- end }}

@@ -1,50 +1,88 @@
-# Leads to the master. The sentinels say where that is, so there is no selector.
+{{- include "trio-sentinel.defaults" . }}
+{{- $name := include "trio-sentinel.name" . }}
+{{- $service := .Values.service }}
+{{- $tlsPort := int .Values.tls.extraPort }}
+{{- $annotations := deepCopy $service.annotations }}
+{{- if $tlsPort }}
+  {{- $_ := set $annotations "trio-sentinel/target-port.tls" (ternary 6379 $tlsPort .Values.tls.enabled | toString) }}
+{{- end -}}
+# Points to the master. It has no selector, because the sentinels write its EndpointSlice.
 apiVersion: v1
 kind: Service
 metadata:
-  name: {{ include "name" . }}-master
-  {{- include "metadata" (dict "root" . "component" "server") | nindent 2 }}
-  {{- with .Values.service.annotations }}
+  name: {{ $name }}-master
+  {{- include "trio-sentinel.labels" (list . "server") | nindent 2 }}
+  {{- with $annotations }}
   annotations: {{- toYaml . | nindent 4 }}
   {{- end }}
 spec:
-  type: {{ .Values.service.type }}
+  type: {{ $service.type }}
+  {{- range $field := list "clusterIP" "loadBalancerClass" "loadBalancerSourceRanges" }}
+  {{- with get $service $field }}
+  {{ $field }}: {{ toJson . }}
+  {{- end }}
+  {{- end }}
+  {{- include "trio-sentinel.ipFamilies" . }}
   ports:
-    - {name: redis, port: {{ .Values.service.port }}}
+    - {name: redis, port: {{ $service.port }}{{ with $service.nodePort }}, nodePort: {{ . }}{{ end }}}
+    {{- with $tlsPort }}
+    - {name: tls, port: {{ . }}}
+    {{- end }}
 ---
-# The servers that are ready, for clients that only read. Without an address of its own: kube-proxy updates its rules once
-# a second at most, and a server that stops must not use up the turn of the Service above.
+# The servers that are ready, for read-only clients. It is headless because kube-proxy updates its rules at most once a
+# second: a stopping server would otherwise delay the update of the master's Service.
 apiVersion: v1
 kind: Service
 metadata:
-  name: {{ include "name" . }}-read
-  {{- include "metadata" (dict "root" . "component" "server") | nindent 2 }}
+  name: {{ $name }}-read
+  {{- include "trio-sentinel.labels" (list . "server") | nindent 2 }}
 spec:
   clusterIP: None
-  selector: {{- include "labels" (dict "root" . "component" "server") | nindent 4 }}
+  {{- include "trio-sentinel.ipFamilies" . }}
+  selector: {{- include "trio-sentinel.selector" (list . "server") | nindent 4 }}
   ports:
     - {name: redis, port: 6379, targetPort: redis}
+{{- if .Values.replicaService.enabled }}
 ---
-# Gives each server the name that it keeps.
 apiVersion: v1
 kind: Service
 metadata:
-  name: {{ include "name" . }}-server
-  {{- include "metadata" (dict "root" . "component" "server") | nindent 2 }}
+  name: {{ $name }}-replicas
+  {{- include "trio-sentinel.labels" (list . "server") | nindent 2 }}
+  annotations: {{- toYaml .Values.replicaService.annotations | nindent 4 }}
+spec:
+  type: {{ .Values.replicaService.type }}
+  {{- include "trio-sentinel.ipFamilies" . }}
+  selector: {{- include "trio-sentinel.selector" (list . "server") | nindent 4 }}
+  ports:
+    - {name: redis, port: 6379, targetPort: redis}
+{{- end }}
+---
+# Gives each server a stable DNS name, even while it is not ready.
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ $name }}-server
+  {{- include "trio-sentinel.labels" (list . "server") | nindent 2 }}
 spec:
   clusterIP: None
   publishNotReadyAddresses: true
-  selector: {{- include "labels" (dict "root" . "component" "server") | nindent 4 }}
+  {{- include "trio-sentinel.ipFamilies" . }}
+  selector: {{- include "trio-sentinel.selector" (list . "server") | nindent 4 }}
   ports:
     - {name: redis, port: 6379, targetPort: redis}
+    {{- if .Values.metrics.exporter.enabled }}
+    - {name: metrics, port: {{ .Values.metrics.exporter.port }}, targetPort: metrics}
+    {{- end }}
 ---
 apiVersion: v1
 kind: Service
 metadata:
-  name: {{ include "name" . }}-sentinel
-  {{- include "metadata" (dict "root" . "component" "sentinel") | nindent 2 }}
+  name: {{ $name }}-sentinel
+  {{- include "trio-sentinel.labels" (list . "sentinel") | nindent 2 }}
 spec:
-  selector: {{- include "labels" (dict "root" . "component" "sentinel") | nindent 4 }}
+  {{- include "trio-sentinel.ipFamilies" . }}
+  selector: {{- include "trio-sentinel.selector" (list . "sentinel") | nindent 4 }}
   ports:
     - {name: sentinel, port: 26379, targetPort: sentinel}
     {{- if .Values.metrics.enabled }}

@@ -79,33 +79,14 @@ log controllers kube-controller-manager --kubeconfig $R/super-admin.conf --servi
   --use-service-account-credentials --leader-elect=false
 log scheduler kube-scheduler --kubeconfig $R/scheduler.conf --leader-elect=false
 log dns coredns -conf $R/Corefile
-# Nobody makes volumes here. Both nodes see the same disk, so a volume can be used on each.
-{
-  cat <<Y
+# There is no provisioner: each scenario creates its own volumes.
+kubectl apply -f - >$R/log/volumes 2>&1 <<Y
 apiVersion: storage.k8s.io/v1
 kind: StorageClass
 metadata: {name: local, annotations: {storageclass.kubernetes.io/is-default-class: "true"}}
 provisioner: kubernetes.io/no-provisioner
 volumeBindingMode: WaitForFirstConsumer
 Y
-  for number in $(seq 0 7); do
-    mkdir -p $R/volumes/$number
-    cat <<Y
----
-apiVersion: v1
-kind: PersistentVolume
-metadata: {name: volume-$number}
-spec:
-  storageClassName: local
-  capacity: {storage: 10Gi}
-  accessModes: [ReadWriteOnce]
-  persistentVolumeReclaimPolicy: Retain
-  local: {path: $R/volumes/$number}
-  nodeAffinity:
-    required: {nodeSelectorTerms: [{matchExpressions: [{key: kubernetes.io/hostname, operator: In, values: [node1, node2]}]}]}
-Y
-  done
-} | kubectl apply -f - >$R/log/volumes 2>&1
 wait $nodes
 touch $R/ready
 while :; do wait; sleep 5; done

@@ -1,0 +1,31 @@
+{{- /* Renders nothing. It refuses values that cannot work, and changes that are unsafe to roll out. */}}
+{{- include "trio-sentinel.defaults" . }}
+{{- $values := .Values }}
+{{- $passwords := include "trio-sentinel.passwords" . | fromJson }}
+
+{{- if gt (int $values.sentinel.quorum) (int $values.sentinel.replicas) }}
+  {{- fail (printf "\n\nsentinel.quorum is %v, but sentinel.replicas is %v, so no failover could start.\nLower the quorum, or add sentinels." $values.sentinel.quorum $values.sentinel.replicas) }}
+{{- end }}
+{{- if and (include "trio-sentinel.durable" .) (gt (add $values.durability.confirmations 2) (int $values.replicas)) }}
+  {{- fail (printf "\n\nWith durability.confirmations=%v, writes would stop whenever a server restarts.\nLower it, or set replicas to %d or more." $values.durability.confirmations (add $values.durability.confirmations 2)) }}
+{{- end }}
+{{- if and $values.metrics.enabled (not $passwords.sentinel.required) }}
+  {{- fail "\n\nmetrics.enabled needs auth.enabled, or a sentinel.password that is required.\nWithout a password, the sentinels serve metrics only inside their own pod." }}
+{{- end }}
+{{- if and $values.metrics.prometheusRule.enabled (not $values.metrics.enabled) }}
+  {{- fail "\n\nThe alerts of metrics.prometheusRule use the sentinels' metrics.\nSet metrics.enabled=true." }}
+{{- end }}
+{{- if has (int $values.tls.extraPort) (list 6379 8379 (int $values.service.port)) }}
+  {{- fail (printf "\n\ntls.extraPort cannot be %v, which is in use. Try 6380." $values.tls.extraPort) }}
+{{- end }}
+{{- if hasKey $values.auth.aclUsers "default" }}
+  {{- fail "\n\nServers and sentinels log in as the user \"default\", so it cannot be in\nauth.aclUsers. Set its password with auth.password or auth.existingSecret." }}
+{{- end }}
+{{- if and $values.auth.aclUsers (not $values.auth.enabled) }}
+  {{- fail "\n\nauth.aclUsers needs auth.enabled. Without it, anyone can connect as the user\n\"default\", who has all permissions." }}
+{{- end }}
+{{- if and $values.stopped (not $values.persistence.enabled) }}
+  {{- fail "\n\nstopped=true would delete all data, because persistence.enabled is false.\nMigrate to a new release instead (moving.md), or uninstall this one." }}
+{{- end }}
+
+{{- include "trio-sentinel.checkUpgrade" . }}

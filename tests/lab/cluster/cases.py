@@ -1,0 +1,347 @@
+"""Routine operations and bad days, each on a fresh release. A case raises Wrong, and `Release.writing` judges what
+the clients saw."""
+
+from __future__ import annotations
+
+import json
+import shutil
+import ssl
+import time
+from collections.abc import Callable
+from contextlib import closing, suppress
+
+import trustme
+
+from tests.lab.cluster import events
+from tests.lab.cluster.images import CHART
+from tests.lab.cluster.release import Release, expect, run, wait_until
+from tests.lab.harness.waiting import Wrong
+
+KEYS = 4000
+SERVERS = tuple(f"shop-server-{number}" for number in range(3))
+SENTINELS = tuple(f"shop-sentinel-{number}" for number in range(3))
+
+
+def _fill(shop: Release) -> None:
+    shop.ask("EVAL", f"for i=1,{KEYS} do redis.call('set', 'k'..i, redis.sha1hex(i)) end", 0)
+
+
+def _expect_keys(shop: Release) -> None:
+    expect(len(shop.ask("KEYS", "k*")) == KEYS, "all keys are there")
+
+
+def _set_secret(shop: Release, **values: str) -> None:
+    data = {key.replace("_", "-"): value for key, value in values.items()}
+    secret = {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "shop"}, "stringData": data}
+    shop.kubectl("apply", "--filename", "-", stdin=json.dumps(secret))
+
+
+def _is_locked_out(connect: Callable[[], object]) -> bool:
+    try:
+        connect()
+    except OSError as error:
+        return str(error).startswith(("WRONGPASS", "NOAUTH"))
+    return False
+
+
+def _wait_log(shop: Release, pod: str, text: str) -> None:
+    wait_until(lambda: text in shop.kubectl("logs", pod), f"the log of {pod} has {text!r}")
+
+
+def rotate_password(shop: Release) -> None:
+    """The password in an existing Secret is replaced: first carelessly, then in steps."""
+    old, new = "first", 'second "one" $HOME'
+    _set_secret(shop, password=old)
+    shop.install("auth.existingSecret=shop")
+    with shop.writing("replaced at once"):
+        _set_secret(shop, password=new)
+        shop.restart("sentinel", "server")
+        _wait_log(shop, SERVERS[2], "WRONGPASS")
+        time.sleep(10)
+    with shop.writing("in steps"):
+        for password, additional in ((old, new), (new, old), (new, "")):
+            _set_secret(shop, password=password, additional_password=additional)
+            shop.restart("sentinel", "server")
+            shop.settle()
+            shop.clients.password = new
+    shop.clients.password = old
+    expect(_is_locked_out(shop.clients.by_service) and _is_locked_out(shop.clients.sentinel), "the old one is refused")
+
+
+def enable_tls(shop: Release) -> None:
+    """TLS is refused as a rolling update, and enabled in steps."""
+    authority, context = trustme.CA(), ssl.create_default_context()
+    certificate = authority.issue_cert(f"*.{shop.clients.domain}")
+    files = {"ca.crt": authority.cert_pem, "tls.crt": certificate.cert_chain_pems[0]}
+    literals = [f"--from-literal={name}={pem.bytes().decode()}" for name, pem in files.items()]
+    literals.append(f"--from-literal=tls.key={certificate.private_key_pem.bytes().decode()}")
+    shop.kubectl("create", "secret", "generic", "certificate", *literals)
+    authority.configure_trust(context)
+    certificate.configure_cert(context)
+    context.check_hostname = False
+    shop.install()
+    with shop.writing("second port"):
+        shop.expect_refusal("tls.enabled=true,tls.existingSecret=certificate", saying="tls.extraPort=6380")
+        shop.change("tls.extraPort=6380,tls.existingSecret=certificate")
+    shop.clients.service_tls = (6380, context)
+    with shop.writing("stop and start"):
+        shop.upgrade("stopped=true")
+        shop.wait_gone()
+        shop.clients.tls = context
+        shop.change("stopped=false,tls.enabled=true")
+    events.measure(shop, "delete-master")
+    shop.expect_healthy()
+
+
+def slow_update(shop: Release, *values: str) -> None:
+    """A rolling update with data that loads slowly: only one server at a time may lack it."""
+    shop.install("configuration=key-load-delay 1000\nloading-process-events-interval-bytes 1024", *values)
+    _fill(shop)
+    loading: list[int] = []
+
+    def is_done() -> bool:
+        loading.append(0)
+        for name in SERVERS:
+            with suppress(OSError), closing(shop.clients.server(f"{name}.shop-server.{shop.clients.domain}")) as server:
+                loading[-1] += "loading:1" in server.ask("INFO", "persistence")
+        return shop.is_settled()
+
+    with shop.writing():
+        shop.restart("server")
+        wait_until(is_done, "the update has finished")
+    expect(max(loading) == 1, f"one server loads at a time, not {max(loading)}")
+    _expect_keys(shop)
+
+
+def slow_update_without_volumes(shop: Release) -> None:
+    """The same without persistence."""
+    slow_update(shop, "persistence.enabled=false")
+
+
+def empty_master_first(shop: Release) -> None:
+    """All servers stop, and the master comes back first, with an empty volume."""
+    shop.install()
+    _fill(shop)
+    with shop.writing():
+        shop.kubectl("scale", "statefulset", "shop-server", "--replicas=0")
+        shop.wait_gone("server")
+        for path in shop.volume("data-shop-server-0").iterdir():
+            shutil.rmtree(path) if path.is_dir() else path.unlink()
+        shop.kubectl("scale", "statefulset", "shop-server", "--replicas=1")
+        time.sleep(15)
+        shop.kubectl("scale", "statefulset", "shop-server", "--replicas=3")
+        shop.settle()
+    _expect_keys(shop)
+
+
+def partitioned_master(shop: Release) -> None:
+    """The master is partitioned from the other pods, but not from its clients."""
+    shop.install()
+    shop.expect_healthy()
+    events.measure(shop, "partition")
+    expect(shop.master() != SERVERS[0], "the master was replaced")
+
+
+def kill_all(shop: Release) -> None:
+    """All containers die at once."""
+    shop.install()
+    with shop.writing(may_lose=True):
+        time.sleep(5)
+        shop.kill(*SERVERS, *SENTINELS)
+        time.sleep(3)
+        shop.settle()
+
+
+def delete_all_pods(shop: Release) -> None:
+    """All pods are deleted while the master is not the first server."""
+    shop.install()
+    shop.move_to(2)
+    events.measure(shop, "delete-all")
+
+
+def enable_aof(shop: Release) -> None:
+    """A single server gets an append-only file."""
+    shop.install("replicas=1", "configuration=appendonly no")
+    _fill(shop)
+    with shop.writing():
+        shop.change("configuration=appendonly yes")
+    _expect_keys(shop)
+
+
+def scale_down(shop: Release) -> None:
+    """Five sentinels and five servers become three. Then a node with the master and a sentinel fails."""
+    shop.install("replicas=5,sentinel.replicas=5")
+    shop.move_to(4)
+    with shop.writing("scaling"):
+        shop.change("replicas=3,sentinel.replicas=3")
+    shop.expect_healthy()
+    master = shop.master()
+    with shop.writing("node failure", may_lose=True):
+        with shop.frozen(master, SENTINELS[2]):
+            wait_until(lambda: shop.master() != master and shop.ask("SET", "again", 1), "the master is replaced")
+        shop.settle()
+    shop.kubectl("delete", "persistentvolumeclaim", f"state-{SENTINELS[1]}", "--wait=false")
+    shop.delete(SENTINELS[1])
+    shop.settle()
+    shop.expect_healthy()
+
+
+def lose_sentinel_volumes(shop: Release) -> None:
+    """All sentinels lose their volumes. The Service must still follow the next failover."""
+    shop.install()
+    shop.move_to(1)
+    shop.move_to(2)
+    with shop.writing():
+        shop.kubectl("delete", "persistentvolumeclaims", *(f"state-{name}" for name in SENTINELS), "--wait=false")
+        shop.delete(*SENTINELS)
+        shop.settle()
+        shop.expect_healthy()
+        shop.delete(shop.master())
+        shop.settle()
+
+
+def render_twice(shop: Release) -> None:
+    """As Argo CD does it: each rendering generates a password. The update must stop, and log why."""
+
+    def apply(*options: str) -> None:
+        shop.kubectl(
+            "apply", "-f", "-", stdin=shop.helm("template", "shop", CHART, "--set=minReadySeconds=0", *options)
+        )
+
+    apply()
+    shop.clients.password = shop.secret("password")
+    shop.settle()
+    with shop.writing():
+        apply("--set=configuration=maxmemory 100mb")
+        _wait_log(shop, SERVERS[2], "password")
+        time.sleep(10)
+
+
+def scale_to_one(shop: Release) -> None:
+    """Three servers become one, and the master is among those that go."""
+    shop.install()
+    shop.move_to(2)
+    with shop.writing():
+        shop.expect_refusal("replicas=1", saying="durability.enabled=false")
+        shop.change("durability.enabled=false")
+        shop.move_to(2)
+        shop.expect_refusal("replicas=1,configuration=maxmemory 1gb", saying="would restart")
+        shop.change("replicas=1")
+
+
+def starve_sentinels(shop: Release) -> None:
+    """Each sentinel gets 3 % of a core for 100 seconds. No probe may kill it."""
+    shop.install()
+    with shop.writing():
+        for group in shop.cgroups("cpu", *SENTINELS):
+            (group / "cpu.cfs_quota_us").write_text("3000")
+        time.sleep(100)
+    restarts = [one["restartCount"] for pod in shop.pods().values() for one in pod["status"]["containerStatuses"]]
+    expect(not any(restarts), "no container has restarted")
+
+
+def upgrade_from_first_release(shop: Release) -> None:
+    """Chart 0.1.0 is upgraded in place, rolled back, and upgraded again."""
+    image = "image.repository=registry.example.com/trio-sentinel-runtime"
+    shop.install(chart=shop.place / "first-release" / "docs" / "deploy" / "helm")
+    _fill(shop)
+    shop.expect_refusal(saying="Build and push the new image")
+    with shop.writing("upgrade"):
+        shop.change(image)
+    shop.expect_healthy()
+    with shop.writing("rollback"):
+        shop.helm("rollback", "shop")
+        shop.settle()
+    shop.ask("SET", "rolled-back", 1)
+    with shop.writing("upgrade again"):
+        shop.change(image)
+    expect(shop.ask("GET", "rolled-back"), "a write after the rollback is there")
+    _expect_keys(shop)
+
+
+def enable_authentication(shop: Release) -> None:
+    """Authentication is enabled in steps, and the chart's own password is rotated."""
+    shop.install("auth.enabled=false")
+    with shop.writing("enabling"):
+        shop.expect_refusal("auth.enabled=true", saying="auth.required=false")
+        shop.change("auth.enabled=true,auth.required=false")
+        shop.clients.password = old = shop.secret("password")
+        shop.change("auth.required=true")
+    with shop.writing("rotating"):
+        shop.expect_refusal("auth.password=new", saying="auth.additionalPassword=NEW")
+        shop.upgrade("auth.additionalPassword=new")
+        shop.expect_refusal(f"auth.password=new,auth.additionalPassword={old}", saying="has not finished")
+        shop.settle()
+        shop.clients.password = "new"
+        shop.change(f"auth.password=new,auth.additionalPassword={old}")
+        shop.change("auth.additionalPassword=")
+    for shop.clients.password in ("", old):
+        expect(_is_locked_out(lambda: shop.clients.by_service().ask("PING")), "only the new password is accepted")
+
+
+def restore_backup(shop: Release) -> None:
+    """A backup is taken and restored with the commands of the chart's README."""
+    shop.install()
+    _fill(shop)
+    master, backup = shop.master(), shop.files / "backup.rdb"
+    shop.kubectl("exec", master, "--", "valkey-cli", "--rdb", "/data/backup.rdb")
+    shop.kubectl("cp", f"{master}:/data/backup.rdb", backup)
+    shop.ask("FLUSHALL")
+    shop.ask("SET", "later", 1)
+    shop.command("pause", "mymaster", "--for", "1h")
+    shop.kubectl("cp", backup, f"{master}:/data/restore.tmp")
+    shop.kubectl("exec", master, "--", "mv", "/data/restore.tmp", "/data/restore.rdb")
+    shop.delete(master)
+    shop.settle()
+    shop.command("resume", "mymaster")
+    shop.expect_healthy()
+    events.measure(shop, "delete-master")
+    _expect_keys(shop)
+    expect(shop.ask("GET", "later") is None, "later writes are gone")
+
+
+def other_values(shop: Release) -> None:
+    """The Redis image, another user ID, ACL users and a separate sentinel password; then unsafe changes."""
+    shop.kubectl("create", "secret", "generic", "users", "--from-literal=app=for app", "--from-literal=sentinel=own")
+    shop.clients.sentinel_password = "own"
+    shop.install(
+        "serverImage.repository=docker.io/library/redis,serverImage.tag=7",
+        *(f"podSecurityContext.{field}=1000680000" for field in ("runAsUser", "fsGroup")),
+        "podSecurityContext.runAsGroup=null,commonLabels.team=shop,metrics.enabled=true",
+        "auth.usersExistingSecret=users,auth.aclUsers.app.permissions=~app:* +@write,sentinel.existingSecret=users",
+    )
+    events.measure(shop, "update-servers")
+    with closing(shop.clients.by_service()) as connection:
+        connection.ask("AUTH", "app", "for app")
+        connection.ask("SET", "app:key", 1)
+        with suppress(OSError):
+            connection.ask("SET", "other", 1)
+    expect(shop.ask("GET", "other") is None, "the ACL user is restricted")
+    expect(shop.clients.password not in run("ps", "axww"), "no command line has the password")
+    for values, text in {
+        "sentinel.existingSecret=": "sentinel.additionalPassword=NEW",
+        "auth.existingSecret=missing": "does not exist",
+        "sentinel.masterSet=other": "switchover",
+        "fullnameOverride=other": "empty ones",
+        "persistence.size=9Gi": "--cascade=orphan",
+        "persistence.enabled=false": "cannot be changed in place",
+        "configuration=dir /elsewhere": "The directive dir",
+        "stopped=true,replicas=2": "newest data",
+    }.items():
+        shop.expect_refusal(values, saying=text)
+    try:
+        shop.upgrade("persistence.size=8192Mi")
+    except Wrong as refusal:
+        raise Wrong(f"the same size in other units is no change: {refusal}") from None
+    shop.expect_healthy()
+
+
+CASES: dict[str, Callable[[Release], None]] = {
+    case.__name__.replace("_", "-"): case
+    for case in (
+        *(rotate_password, enable_tls, slow_update, slow_update_without_volumes, empty_master_first),
+        *(partitioned_master, kill_all, delete_all_pods, enable_aof, scale_down, lose_sentinel_volumes),
+        *(render_twice, scale_to_one, starve_sentinels),
+        *(upgrade_from_first_release, enable_authentication, restore_backup, other_values),
+    )
+}
