@@ -15,7 +15,7 @@ import trustme
 from tests.lab.cluster import events
 from tests.lab.cluster.images import CHART
 from tests.lab.cluster.release import Release, expect, run, wait_until
-from tests.lab.harness.waiting import Wrong
+from tests.lab.cluster.stock import StockRelease
 
 KEYS = 4000
 SERVERS = tuple(f"shop-server-{number}" for number in range(3))
@@ -300,6 +300,33 @@ def restore_backup(shop: Release) -> None:
     expect(shop.ask("GET", "later") is None, "later writes are gone")
 
 
+def migrate(shop: Release) -> None:
+    """The data of another deployment is taken over with the commands of moving.md."""
+    old = StockRelease(f"{shop.namespace}-old")
+    old.prepare()
+    try:
+        old.install()
+        _fill(old)
+        shop.install()
+        shop.command("pause", "mymaster", "--for", "6h")
+        for words in (("CONFIG", "SET", "masterauth", "old"), ("REPLICAOF", old.clients.named_master(), "6379")):
+            shop.kubectl("exec", SERVERS[0], "--", "valkey-cli", *words)
+        time.sleep(30)  # the sentinels must leave it alone for as long as it takes
+        info = shop.kubectl("exec", SERVERS[0], "--", "valkey-cli", "INFO", "replication")
+        expect("master_link_status:up" in info and info.count("state=online") == 2, f"all are in sync: {info}")
+        shop.kubectl("exec", SERVERS[0], "--", "valkey-cli", "REPLICAOF", "NO", "ONE")
+        shop.settle()
+        with shop.writing():
+            shop.command("resume", "mymaster")
+            shop.restart("server")
+            shop.settle()
+        expect(old.is_settled(), "the old deployment is intact")
+    finally:
+        old.remove()
+    _expect_keys(shop)
+    shop.expect_healthy()
+
+
 def other_values(shop: Release) -> None:
     """The Redis image, another user ID, ACL users and a separate sentinel password; then unsafe changes."""
     shop.kubectl("create", "secret", "generic", "users", "--from-literal=app=for app", "--from-literal=sentinel=own")
@@ -329,10 +356,7 @@ def other_values(shop: Release) -> None:
         "stopped=true,replicas=2": "newest data",
     }.items():
         shop.expect_refusal(values, saying=text)
-    try:
-        shop.upgrade("persistence.size=8192Mi")
-    except Wrong as refusal:
-        raise Wrong(f"the same size in other units is no change: {refusal}") from None
+    shop.upgrade("persistence.size=8192Mi")  # the same size
     shop.expect_healthy()
 
 
@@ -342,6 +366,6 @@ CASES: dict[str, Callable[[Release], None]] = {
         *(rotate_password, enable_tls, slow_update, slow_update_without_volumes, empty_master_first),
         *(partitioned_master, kill_all, delete_all_pods, enable_aof, scale_down, lose_sentinel_volumes),
         *(render_twice, scale_to_one, starve_sentinels),
-        *(upgrade_from_first_release, enable_authentication, restore_backup, other_values),
+        *(upgrade_from_first_release, enable_authentication, restore_backup, migrate, other_values),
     )
 }
