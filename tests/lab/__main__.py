@@ -42,6 +42,7 @@ SCENARIOS = {
     "situations": Scenario(
         "situations.run", "as root: what operators read on three hosts, from a partition to a full disk"
     ),
+    "haproxy": Scenario("balancers.run", "as root: failover times and split brain behind HAProxy, and keepalived"),
     "swap": Scenario("moves.swapping", "as root: two deployments swap their addresses for ten minutes"),
     "replace": Scenario("moves.replacing", "as root: all machines of a deployment are replaced while a client writes"),
     "sites": Scenario("sites.run", "as root: two sites, and the manual change from one to the other"),

@@ -25,6 +25,19 @@ _LAG: Final = {
     "schema": {"type": "string", "examples": ["1048576", "10MB"]},
     "description": "How far behind its master a replica may be",
 }
+_WAIT: Final = {
+    "name": "wait",
+    "in": "query",
+    "schema": {"type": "number", "minimum": 0, "maximum": 60},
+    "description": "Long poll: hold the answer for up to this many seconds while it equals state",
+}
+_STATE: Final = {
+    "name": "state",
+    "in": "query",
+    "schema": {"type": "string", "enum": ["up", "down"]},
+    "description": "The result of the last check; HAProxy can send it in X-Haproxy-Server-State instead",
+}
+_ROLE: Final[list[dict[str, Any]]] = [_NAME, _ADDRESS, _WAIT, _STATE]
 _ONE_MASTER: Final = {"name": "master", "in": "query", "schema": {"type": "string"}, "description": "Only this master"}
 _LIMIT: Final = {"name": "limit", "in": "query", "schema": {"type": "integer", "maximum": 1000, "default": 100}}
 
@@ -40,9 +53,9 @@ _DOCUMENTS: Final[dict[str, tuple[str, type, list[dict[str, Any]]]]] = {
     ),
 }
 _CHECKS: Final[dict[str, tuple[str, list[dict[str, Any]]]]] = {
-    "/masters/{name}/primary": ("Whether clients should write to this server", [_NAME, _ADDRESS]),
-    "/masters/{name}/replica": ("Whether it is a replica that clients can read from", [_NAME, _ADDRESS, _LAG]),
-    "/masters/{name}/read-only": ("Whether clients can read from it", [_NAME, _ADDRESS, _LAG]),
+    "/masters/{name}/primary": ("Whether clients should write to this server", _ROLE),
+    "/masters/{name}/replica": ("Whether it is a replica that clients can read from", [*_ROLE, _LAG]),
+    "/masters/{name}/read-only": ("Whether clients can read from it", [*_ROLE, _LAG]),
     "/masters/{name}/majority": ("Whether this sentinel speaks for the majority; if not, role checks fail", [_NAME]),
     "/health": ("Whether this sentinel could do its part in a failover", []),
     "/liveness": ("Whether it runs; if not, only a restart helps", []),
@@ -61,7 +74,10 @@ def description() -> dict[str, Any]:
         kind = "text/event-stream" if path.endswith("/events") else "application/json"
         paths[path] = _get(about, parameters, {"200": {"description": about, "content": {kind: {"schema": schema}}}})
     for path, (about, parameters) in _CHECKS.items():
-        paths[path] = _get(about, parameters, {"200": {"description": "Yes"}, "503": {"description": "No"}})
+        responses = {"200": {"description": "Yes"}, "503": {"description": "No"}}
+        if _WAIT in parameters:
+            responses["409"] = {"description": "No, with wait; 503 then means that this sentinel has no majority"}
+        paths[path] = _get(about, parameters, responses)
     return {
         "openapi": "3.1.0",
         "info": {"title": "trio-sentinel", "version": VERSION},

@@ -11,9 +11,11 @@ from collections.abc import Callable, Mapping
 from typing import Final
 
 from trio_sentinel.model.majority import Support
+from trio_sentinel.model.values import Address
 from trio_sentinel.reports.status import MasterReport
 from trio_sentinel.web.access import Refused
 
+MAX_WAIT_S: Final = 60
 _SIZE: Final = re.compile(r"(\d{1,18})\s*(B|kB|MB|GB|TB)?", re.IGNORECASE)
 _UNITS: Final = {"": 1, "b": 1, "kb": 1024, "mb": 1024**2, "gb": 1024**3, "tb": 1024**4}
 _STATE_FIELD: Final = re.compile(r"\s*(address|port)=([^;]*)")
@@ -31,12 +33,32 @@ def address_of(query: Mapping[str, str], headers: Mapping[str, str]) -> str:
     """Whom a check is about: ``?address=HOST:PORT``, or what HAProxy tells with ``http-check send-state``. Raises
     Refused."""
     if "address" in query:
-        return query["address"]
+        address = Address.read(query["address"])  # HAProxy allows no brackets in the name of a server
+        return query["address"] if address is None else str(address)
     told = dict(_STATE_FIELD.findall(headers.get("x-haproxy-server-state", "")))
     if "address" not in told or "port" not in told:
         raise Refused(400, "Add the address of the server: ?address=HOST:PORT")
     host = told["address"].strip()
     return f"[{host}]:{told['port'].strip()}" if ":" in host else f"{host}:{told['port'].strip()}"
+
+
+def wait_of(query: Mapping[str, str]) -> float | None:
+    """How long a long poll may be held, in seconds; None for a plain check. Raises Refused."""
+    if "wait" not in query:
+        return None
+    if not re.fullmatch(r"[0-9]{1,2}(\.[0-9]{1,3})?", query["wait"]) or float(query["wait"]) > MAX_WAIT_S:
+        raise Refused(400, f"wait must be a number of seconds from 0 to {MAX_WAIT_S}")
+    return float(query["wait"])
+
+
+def was_up(query: Mapping[str, str], headers: Mapping[str, str]) -> bool | None:
+    """The result of the client's last check: ``?state=up``, or HAProxy's header. None if unknown. Raises Refused."""
+    if "state" in query:
+        if query["state"] not in ("up", "down"):
+            raise Refused(400, "state must be up or down")
+        return query["state"] == "up"
+    state = headers.get("x-haproxy-server-state")
+    return None if state is None else not state.startswith("DOWN")
 
 
 def why_no_majority(name: str, support: Support | None) -> str | None:

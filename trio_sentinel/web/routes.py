@@ -17,6 +17,7 @@ from trio_sentinel.web import metrics, openapi, roles
 from trio_sentinel.web.access import Access, Refused
 from trio_sentinel.web.entries import Entries
 from trio_sentinel.web.reports import Reports
+from trio_sentinel.web.switches import Switches
 from trio_sentinel.wire.documents import as_json
 from trio_sentinel.wire.resp import Argv, encode
 
@@ -27,6 +28,11 @@ PROBES: Final = frozenset({"/health", "/liveness", "/readiness"})
 ALIVE_S: Final = 10.0
 """A loop that has not reacted for this long hangs."""
 BEAT_S: Final = 1.0
+RECHECK_S: Final = 0.25
+"""A held role check wakes up when the master changes, and this often for lag and for the loss of the majority."""
+SUCCESSOR_FIRST_S: Final = 0.005
+"""A server is reported down this much later than its successor is reported up. The load balancer closes connections
+then, and their clients reconnect immediately."""
 MAX_STREAMS: Final = 300
 """The other connections are left for probes and pages."""
 MAX_ENTRIES: Final = 1000
@@ -47,6 +53,7 @@ class Routes:
     access: Access
     ask_beat: Callable[[Callable[[], None]], None]
     """Makes the loop that monitors call back."""
+    switches: Switches = field(factory=Switches)
     _beat_at_s: float = field(factory=time.monotonic, init=False)
     _streams: int = field(default=0, init=False)
 
@@ -111,16 +118,29 @@ class Routes:
     # ------------------------------------------------------------ roles
 
     async def role(self, request: Request, why_not: Callable[[MasterReport, str, int | None], str | None]) -> Response:
-        """Whether a server has a role."""
+        """Whether a server has a role. With ``wait``, the answer is held while it is the one that the client has, and a
+        definite no is 409: after a 503 the client should ask another sentinel."""
         name = request.path_params["name"]
         self._allow(request, (b"sentinel", b"get-master-addr-by-name", encode(name)))
         address = roles.address_of(request.query_params, request.headers)
         lag = request.query_params.get("lag")
         limit = None if lag is None else roles.size_of(lag)
-        if (no_majority := roles.why_no_majority(name, await self.reports.support(name))) is not None:
-            return _verdict(request, no_majority)
-        master = await self.reports.master(name)
-        return _verdict(request, f"No such master: {name}" if master is None else why_not(master, address, limit))
+        wait_s, was_up = roles.wait_of(request.query_params), roles.was_up(request.query_params, request.headers)
+        until_s = trio.current_time() + (wait_s or 0)
+        while True:
+            switched = self.switches.next(name) if wait_s and name in (await self.reports.overview()).names else None
+            no_majority = roles.why_no_majority(name, await self.reports.support(name))
+            master = None if no_majority else await self.reports.master(name)
+            if master is None:
+                return _verdict(request, no_majority or f"No such master: {name}")
+            reason = why_not(master, address, limit)
+            if switched is None or was_up != (reason is None) or trio.current_time() >= until_s:
+                break
+            with trio.move_on_at(min(until_s, trio.current_time() + RECHECK_S)):
+                await switched.wait()
+        if wait_s and was_up and reason:
+            await trio.sleep(SUCCESSOR_FIRST_S)
+        return _verdict(request, reason, 503 if wait_s is None else 409)
 
     async def majority(self, request: Request) -> Response:
         """Whether this sentinel can answer role checks."""
@@ -197,10 +217,10 @@ def _number(text: str | None, name: str) -> int | None:
     return int(text)
 
 
-def _verdict(request: Request, why_not: str | None) -> Response:
-    """200 or 503, with the reason for people."""
+def _verdict(request: Request, why_not: str | None, failed: int = 503) -> Response:
+    """200 or `failed`, with the reason for people."""
     body = b"" if request.method != "GET" else as_json({"error": why_not} if why_not else {"ok": True})
-    return Response(body, 503 if why_not else 200, media_type="application/json")
+    return Response(body, failed if why_not else 200, media_type="application/json")
 
 
 def _found(document: object | None) -> Response:

@@ -22,6 +22,7 @@ from trio_sentinel.running import Running
 from trio_sentinel.web.access import Access
 from trio_sentinel.web.entries import PAGE, Entries, follow
 from trio_sentinel.web.reports import Reports
+from trio_sentinel.web.switches import Switches
 
 if TYPE_CHECKING:
     from trio_sentinel.web.server import Server
@@ -73,7 +74,9 @@ class ServerThread:
     _stopping: bool = field(default=False, init=False)
     _stop: Callable[[], None] = field(default=lambda: None, init=False)
     _deliver: Callable[[tuple[JournalEntry, ...]], None] = field(default=lambda entries: None, init=False)
-    """The thread replaces this and `_stop` when it is ready."""
+    _announce: Callable[[tuple[str, ...]], None] = field(default=lambda names: None, init=False)
+    """The thread replaces these three when it is ready."""
+    _switches: Switches = field(factory=Switches, init=False)
 
     async def run(self) -> None:
         """Serve until cancelled, and raise the exception that ends the thread."""
@@ -81,6 +84,7 @@ class ServerThread:
         try:
             async with trio.open_nursery() as nursery:
                 nursery.start_soon(follow, self._sentinel, lambda entries: self._deliver(entries))  # noqa: PLW0108
+                nursery.start_soon(self._switches.watch, self._sentinel, lambda names: self._announce(names))  # noqa: PLW0108
                 await self._ended.wait()
                 raise self._error or RuntimeError("the thread of the HTTP server has ended")
         finally:
@@ -122,6 +126,7 @@ class ServerThread:
             counters=counters,
             access=self._access,
             ask_beat=lambda callback: self._monitoring.call(loop.call, callback),
+            switches=self._switches,
         )
         server = server_class()(
             self._listener,
@@ -136,6 +141,10 @@ class ServerThread:
             counters.receive(news)
             entries.receive(news)
 
+        def announce(names: tuple[str, ...]) -> None:
+            reports.invalidate(names)
+            self._switches.wake(names)
+
         def stop() -> None:
             server.stopping.set()
             entries.end()
@@ -144,6 +153,7 @@ class ServerThread:
             if self._stopping:
                 return
             self._stop, self._deliver = partial(loop.call, stop), partial(loop.call, receive)
+            self._announce = partial(loop.call, announce)
         async with trio.open_nursery() as nursery:
             nursery.start_soon(routes.beat)
             await server.run()

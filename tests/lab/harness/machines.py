@@ -130,6 +130,10 @@ class Machine:
         finally:
             self._ip(f"rule delete ipproto tcp dport {port} blackhole")
 
+    def has_address(self, address: str) -> bool:
+        words = ["ip", "-n", self.namespace, "address", "show", "to", address]
+        return bool(subprocess.run(words, capture_output=True, check=True).stdout)
+
     def unplug(self) -> None:
         """Take its address away."""
         self._ip("link set eth0 down")

@@ -1,0 +1,194 @@
+"""Clients without Sentinel support behind HAProxy: redis-cli and GLIDE (pip install valkey-glide).
+
+Measures the time from a switchover or a crash to the first write on the new master, with trio-sentinel and its HAProxy
+file, and with Valkey Sentinel and the usual recipe. Then it partitions the master together with a proxy, and counts the
+writes that reach it after its successor was promoted. With keepalived installed, it also tests the floating address.
+"""
+
+from __future__ import annotations
+
+import argparse
+import shutil
+import statistics
+import sys
+import time
+from collections.abc import Callable, Mapping
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
+from importlib.util import find_spec
+from typing import Final, TypeAlias
+
+from tests.lab.balancers.deployment import CLIENTS, HAPROXY, Client, Deployment
+from tests.lab.harness.lab import MASTER
+from tests.lab.harness.machines import SERVER_PORT, Machine, open_machines
+from tests.lab.harness.processes import REPOSITORY
+from tests.lab.harness.waiting import check, wait_until
+
+TARGETS_MS: Final = {"switchover": 100, "crash": 500}
+FLOATING: Final = "10.0.0.100"
+KEEPALIVED: Final = shutil.which("keepalived", path="/usr/sbin:/usr/local/sbin:/usr/bin")
+Results: TypeAlias = dict[tuple[bool, str, str], list[float]]
+"""Whether it is ours, the event, and the client -> the result of each round."""
+
+
+def add_options(parser: argparse.ArgumentParser) -> None:
+    parser.add_argument("--rounds", type=int, default=20, help="switchovers and crashes (default: 20)")
+    parser.add_argument("--partitions", type=int, default=3, help="default: 3")
+    parser.add_argument("--no-stock", action="store_true", help="leave out Valkey Sentinel")
+
+
+def run(options: argparse.Namespace) -> int:
+    if HAPROXY is None or shutil.which("redis-cli") is None or find_spec("glide") is None:
+        print("This needs: apt-get install haproxy redis-tools; pip install valkey-glide", file=sys.stderr)
+        return 2
+    rounds, partitions = options.rounds, options.partitions
+    # Stock mostly waits, so each of its events has a deployment of its own.
+    plans: list[tuple[bool, dict[str, int]]] = [(True, {"switchover": rounds, "crash": rounds, "partition": partitions})]
+    if not options.no_stock:
+        plans += [(False, {event: count}) for event, count in plans[0][1].items()]
+    results: Results = {}
+    with open_machines(options.directory, [f"{n}{one}" for n in range(len(plans)) for one in "abcpq"]) as machines:
+
+        def follow(number: int) -> None:
+            ours, events = plans[number]
+            mine = machines[5 * number : 5 * number + 5]
+            deployment = Deployment(mine[:3], mine[3:], ours)
+            deployment.start(options.servers)
+            for event, count in events.items():
+                for kind, values in repeat(deployment, event, count).items():
+                    results[ours, event, kind] = values
+            if ours:
+                print(floating_address(deployment), flush=True)
+
+        with ThreadPoolExecutor(len(plans)) as pool:
+            list(pool.map(follow, range(len(plans))))
+    return report(results)
+
+
+def repeat(deployment: Deployment, event: str, count: int) -> dict[str, list[float]]:
+    play: Callable[[Deployment, Mapping[str, Client]], dict[str, float]]
+    play = {"switchover": switchover, "crash": crash, "partition": partition}[event]
+    clients = deployment.clients_on(deployment.proxies[0])
+    rounds = [play(deployment, clients) for _ in range(count)]
+    for client in clients.values():
+        client.child.kill()
+    return {kind: [one[kind] for one in rounds] for kind in CLIENTS if rounds}
+
+
+def ready(deployment: Deployment, clients: Mapping[str, Client]) -> Machine:
+    """The master's host, once all is healthy and the clients write there."""
+    master = deployment.settle()
+    since_s, run_id = time.monotonic(), master.server.run_id
+    for client in clients.values():
+        wait_until(lambda one=client: run_id in dict(one.writes_since(since_s)).values(), "it writes", pause=0.05)
+    return master
+
+
+def resumed_ms(clients: Mapping[str, Client], since_s: float, old_id: str) -> dict[str, float]:
+    """The time until the first write of each client on another server."""
+
+    def first(client: Client) -> float | None:
+        return next((at_s for at_s, run_id in client.writes_since(since_s) if run_id != old_id), None)
+
+    time.sleep(0.5)  # leaves the CPU to what is measured
+    return {
+        kind: 1000 * (wait_until(lambda one=client: first(one), f"{kind} writes again", pause=0.1) - since_s)
+        for kind, client in clients.items()
+    }
+
+
+def switchover(deployment: Deployment, clients: Mapping[str, Client]) -> dict[str, float]:
+    """Each sentinel takes the command in turn, not only the one that answers HAProxy."""
+    old = ready(deployment, clients)
+    old_id, words = old.server.run_id, ("SWITCHOVER" if deployment.ours else "FAILOVER", MASTER)
+    sentinel = deployment.hosts[int(old.sentinel.master(MASTER)["config-epoch"]) % 3].sentinel
+    since_s = time.monotonic()
+    sentinel.ask("SENTINEL", *words)
+    return resumed_ms(clients, since_s, old_id)
+
+
+def crash(deployment: Deployment, clients: Mapping[str, Client]) -> dict[str, float]:
+    old = ready(deployment, clients)
+    old_id, since_s = old.server.run_id, time.monotonic()
+    old.server.kill()
+    took = resumed_ms(clients, since_s, old_id)
+    new = next(host for host in deployment.hosts if host is not old and host.server.role == "master")
+    old.server.spawn("--replicaof", new.address, str(SERVER_PORT))
+    return took
+
+
+def partition(deployment: Deployment, clients: Mapping[str, Client]) -> dict[str, float]:
+    """How many writes the old master acknowledges from the promotion until it is a replica."""
+    old = ready(deployment, clients)
+    old_id, minority = old.server.run_id, [old, deployment.proxies[0]]
+    deployment.set_partition(minority)
+    deposed_s = time.monotonic()
+
+    def is_replaced() -> bool:
+        nonlocal deposed_s
+        asked_s = time.monotonic()
+        replaced = any(host.server.role == "master" for host in deployment.hosts if host is not old)
+        deposed_s = deposed_s if replaced else asked_s
+        return replaced
+
+    wait_until(is_replaced, "the majority promotes a replica", pause=0.02)
+    time.sleep(3)
+    check(old.server.role == "master", "the old master has heard of the failover")
+    deployment.set_partition(minority, healed=True)
+    ready(deployment, clients)
+    return {kind: sum(by == old_id for _, by in one.writes_since(deposed_s)) for kind, one in clients.items()}
+
+
+def floating_address(deployment: Deployment) -> str:
+    """Run keepalived.conf as it is. The address leaves a proxy that is partitioned, and one whose HAProxy has died."""
+    if KEEPALIVED is None:
+        return "left out: the floating address (apt-get install keepalived)"
+    conf, client = REPOSITORY / "docs" / "deploy" / "keepalived.conf", deployment.hosts[0]
+    for proxy in deployment.proxies:
+        pids = [f"--{option}={proxy.directory / option}" for option in ("pid", "vrrp_pid")]
+        proxy.run("keepalived", KEEPALIVED, "--dont-fork", "--log-console", "--vrrp", f"--use-file={conf}", *pids)
+
+    def holders() -> list[Machine]:
+        return [proxy for proxy in deployment.proxies if proxy.has_address(FLOATING)]
+
+    def writes_through(proxy: Machine) -> bool:
+        with suppress(OSError):
+            return holders() == [proxy] and client.ask(FLOATING, SERVER_PORT, "SET", "floating", "1") == "OK"
+        return False
+
+    wait_until(lambda: any(map(writes_through, deployment.proxies)), "one proxy has the address", pause=0.1)
+    (first,) = holders()
+    (second,) = set(deployment.proxies) - {first}
+    since_s = time.monotonic()
+    for host in deployment.hosts:  # the other proxy still hears its VRRP messages
+        first.block(host)
+    wait_until(lambda: writes_through(second), "the address leaves the partitioned proxy", pause=0.1)
+    partitioned_s = time.monotonic() - since_s
+    for host in deployment.hosts:
+        first.unblock(host)
+    time.sleep(6)
+    check(holders() == [second], "the address has moved back")
+    since_s = time.monotonic()
+    deployment.haproxies[second].kill()
+    wait_until(lambda: writes_through(first), "the address leaves the dead proxy", pause=0.1)
+    killed_s = time.monotonic() - since_s
+    return f"keepalived moved the address {partitioned_s:.1f} s after a partition, {killed_s:.1f} s after HAProxy died"
+
+
+def report(results: Results) -> int:
+    """Print the table; 1 if a target is missed."""
+    print(f"{'':52}{'trio-sentinel':>16}{'stock':>18}")
+    missed = []
+    for (_, event, kind), values in [one for one in results.items() if one[0][0]]:
+        sides = [values, results.get((False, event, kind))]
+        if event == "partition":
+            about, cells = "writes to the deposed master", [f"{sum(one):.0f}" if one else "" for one in sides]
+            is_met = not any(values)
+        else:
+            about = "ms, median and worst"
+            cells = [f"{statistics.median(one):.0f}, {max(one):.0f}" if one else "" for one in sides]
+            is_met = statistics.median(values) <= TARGETS_MS[event]
+        print(f"{f'{len(values)} x {event}, {kind}: {about}':58}{cells[0]:>10}{cells[1]:>18}")
+        missed += [] if is_met else [f"{event} with {kind}"]
+    print(f"verdict: missed the target for {', '.join(missed)}" if missed else "verdict: good")
+    return int(bool(missed))
