@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import signal
 
 import hypothesis
@@ -11,6 +12,7 @@ import pytest
 hypothesis.settings.register_profile("no deadline", deadline=None, derandomize=True)
 hypothesis.settings.register_profile("quick", deadline=None, max_examples=25)  # `make quick` tries others
 hypothesis.settings.load_profile("no deadline")
+os.environ["TRIO_SENTINEL_PROFILE"] = "none"  # no test may reach the sentinels in the developer's own profile
 
 
 def pytest_configure() -> None:

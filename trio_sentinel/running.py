@@ -9,7 +9,7 @@ from __future__ import annotations
 import ssl
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Mapping
 from contextlib import asynccontextmanager, suppress
-from typing import TYPE_CHECKING, Final, TypeVar
+from typing import TYPE_CHECKING, Any, Final, TypeVar
 
 import trio
 from attrs import frozen
@@ -143,16 +143,22 @@ class Running:
     def status(self, name: str | None = None) -> StatusReport:
         """The whole status, or what SENTINEL EXPLAIN answers about one master. Raises KeyError for an unknown one."""
         state, observations, now_ms = self.bridge.state, self.bridge.observations, self.bridge.now_ms()
-        version, last, losses = self.port.identity.version, self.journal.last_failover, self.journal.data_losses
+        known: dict[str, Any] = {
+            "version": self.port.identity.version,
+            "certificates": self.port.certificates,
+            "last_failover": self.journal.last_failover,
+            "data_losses": self.journal.data_losses,
+        }
         if name is None:
-            return status(state, observations, now_ms, version=version, last_failover=last, data_losses=losses)
-        return report_on(
-            state, observations, state.masters[name], now_ms, version=version, last_failover=last, data_losses=losses
-        )
+            return status(state, observations, now_ms, **known)
+        return report_on(state, observations, state.masters[name], now_ms, **known)
 
     def own_report(self) -> OwnReport:
         """The part of the status on this sentinel itself."""
-        return own_report(self.bridge.state, self.bridge.observations, version=self.port.identity.version)
+        bridge, port = self.bridge, self.port
+        return own_report(
+            bridge.state, bridge.observations, version=port.identity.version, certificates=port.certificates
+        )
 
     def report(self, name: str) -> MasterReport | None:
         """The part of the status on one master; None for an unknown one."""
@@ -191,6 +197,7 @@ class Running:
             saves=saving.saves,
             failed_saves=saving.failed_saves,
             save_s=saving.took_s,
+            certificates=port.certificates,
         )
 
     def address(self, name: str) -> Address:
@@ -369,7 +376,7 @@ async def run_sentinel(
                 for sock in listeners.without_tls:
                     parts.listen(sock)
                 if contexts is not None:
-                    running.certificates = certificates = _serve_tls(running, parts, start, contexts.server)
+                    running.certificates = certificates = _serve_tls(running, parts, start, contexts)
                     if directives.tls_auto_reload_interval:
                         resolving.start_soon(
                             certificates.watch, directives.tls_auto_reload_interval, name="certificates"
@@ -414,15 +421,15 @@ def _prepared(configuration: Configuration, listeners: network.Listeners | None)
     return _Start(acl=acl, contexts=contexts, listeners=listeners, warnings=tuple(warnings))
 
 
-def _serve_tls(running: Running, parts: Assembly, start: _Start, context: ssl.SSLContext) -> CertificateReloader:
+def _serve_tls(running: Running, parts: Assembly, start: _Start, first: tls.TlsContexts) -> CertificateReloader:
     """Listen with TLS; the returned object renews the certificates."""
-    tls_listeners = [parts.listen(sock, context) for sock in start.listeners.tls]
+    tls_listeners = [parts.listen(sock, first.server) for sock in start.listeners.tls]
 
     def use(contexts: tls.TlsContexts) -> None:
-        running.server_tls = contexts.server
+        running.server_tls, running.port.certificates = contexts.server, contexts.certificates
         for listener in tls_listeners:
             listener.use(contexts.server)
         parts.service.links.use(contexts.client)
 
-    running.server_tls = context
+    running.server_tls, running.port.certificates = first.server, first.certificates
     return CertificateReloader(parts.configuration.directives, use, parts.log)

@@ -105,6 +105,14 @@ groups:
         annotations:
           summary: "The sentinel {{ $labels.instance }} cannot do its part: {{ $labels.code }}"
 
+      - alert: SentinelCertificateExpiring
+        expr: >
+          trio_sentinel_certificate_expiry_timestamp_seconds - time()
+          and trio_sentinel_certificate_renew_by_timestamp_seconds < time()
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.file }} at {{ $labels.instance }} expires in {{ $value | humanizeDuration }}"
+
       - alert: SentinelNotScraped
         expr: up{job="sentinel"} == 0
         for: 2m

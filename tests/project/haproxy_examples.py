@@ -9,7 +9,9 @@ from trio_sentinel.haproxy import HTTP_PORT, PERMISSIONS, Service, render_haprox
 from trio_sentinel.model.values import Address
 
 DEPLOY: Final = Path(__file__).parents[2] / "docs" / "deploy"
-GENERATED: Final = "# Generated from trio_sentinel/haproxy.py. See docs/load-balancing.md. Needs HAProxy 2.6 or later.\n\n"
+GENERATED: Final = (
+    "# Generated from trio_sentinel/haproxy.py. See docs/load-balancing.md. Needs HAProxy 2.6 or later.\n\n"
+)
 
 
 def on_three_hosts(port: int) -> list[Address]:

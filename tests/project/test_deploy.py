@@ -11,7 +11,15 @@ import sys
 from pathlib import Path
 from typing import Any, Final
 
+from typing import Any
+
 import pytest
+from msgspec.structs import replace
+
+from tests.lab.harness.certificates import Certificates
+from tests.project.haproxy_examples import examples
+from trio_sentinel.haproxy import Service, render_haproxy
+from trio_sentinel.model.values import Address
 
 from tests.real.files.test_places import PLACES
 
@@ -88,6 +96,43 @@ def test_every_section_has_a_name_of_its_own(name: str) -> None:
     """HAProxy 3.3 and later refuse a frontend and a backend with one name."""
     names = re.findall(r"^(?:frontend|backend|listen) +(\S+)", (DEPLOY / name).read_text(), re.MULTILINE)
     assert len(names) == len(set(names)) >= 4
+
+
+def test_the_examples_are_what_the_renderer_writes() -> None:
+    """To update them: python -m tests.project.haproxy_examples"""
+    assert {name: (DEPLOY / name).read_text() for name in examples()} == examples()
+
+
+def service(name: str = "a", **changes: Any) -> Service:
+    places = [Address(host, 6379) for host in ("10.0.0.1", "fd00::2", "localhost")]
+    return replace(Service(name=name, servers=places, sentinels=places, password='a "#$%'), **changes)
+
+
+def test_haproxy_understands_several_masters_with_names_ipv6_and_tls(tmp_path: Path) -> None:
+    (folder := tmp_path / "a #$folder").mkdir()
+    files = Certificates(folder)
+    (both := folder / "both.pem").write_text(Path(files.certificate).read_text() + Path(files.key).read_text())
+    other = service("b.c-d", write_port=1, read_port=2, bind="::1", ca_file=files.authority, cert_file=str(both))
+    (tmp_path / "haproxy.cfg").write_text(render_haproxy([service(), other]))
+    status, output = said(program("haproxy"), "-c", "-f", str(tmp_path / "haproxy.cfg"))
+    assert (status, "WARNING" in output) == (0, False), output
+
+
+@pytest.mark.parametrize(
+    ("services", "message"),
+    [
+        ([service("a b")], "cannot use the name 'a b'"),
+        ([service(servers=[Address("a\n    bind", 1)])], "cannot use the name"),
+        ([service(), service("b")], "port 6379 twice"),
+        ([service(read_port=8099)], "port 8099 twice"),
+        ([service(), service(write_port=1, read_port=2)], "The master a is listed twice"),
+        ([service(sentinels=[])], "at least one server and one sentinel"),
+        ([service(ca_file="it's")], "cannot use the path"),
+    ],
+)
+def test_what_haproxy_would_misread_is_refused(services: list[Service], message: str) -> None:
+    with pytest.raises(ValueError, match=message):
+        render_haproxy(services)
 
 
 def test_the_expression_for_replicas_needs_no_pcre() -> None:

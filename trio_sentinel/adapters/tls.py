@@ -15,8 +15,10 @@ from typing import Final
 
 from msgspec import Struct
 
+from trio_sentinel.adapters.expiry import read_expiry
 from trio_sentinel.errors import StartupError
 from trio_sentinel.files import check_small
+from trio_sentinel.reports.certificates import CertificateReport
 from trio_sentinel.wire.conf.directives import Directives
 
 FAILED: Final = "Failed to configure TLS. Check logs for more info."
@@ -45,6 +47,7 @@ class TlsContexts(Struct, frozen=True, kw_only=True):
     server: ssl.SSLContext
     client: ssl.SSLContext | None
     warnings: tuple[str, ...]
+    certificates: tuple[CertificateReport, ...] = ()
 
 
 def make_contexts(directives: Directives) -> TlsContexts | None:
@@ -68,7 +71,9 @@ def make_contexts(directives: Directives) -> TlsContexts | None:
         client.verify_mode = ssl.CERT_REQUIRED
         _load_certificate(client, *_client_pair(directives))
         _configure(client, directives)
-    return TlsContexts(server=server, client=client, warnings=tuple(odd))
+    chains = directives.tls_cert_file, None if client is None else _client_pair(directives)[0]
+    certificates = read_expiry(chains, directives.tls_ca_cert_file)
+    return TlsContexts(server=server, client=client, warnings=tuple(odd), certificates=certificates)
 
 
 def renew_contexts(directives: Directives) -> TlsContexts:

@@ -12,6 +12,7 @@ from trio_sentinel.cli.client import access
 from trio_sentinel.cli.client.access import GOOD, UNKNOWN
 
 if TYPE_CHECKING:
+    from trio_sentinel.cli.client.groups import Target
     from trio_sentinel.client.access import Access, Where
     from trio_sentinel.client.connection import Connection
     from trio_sentinel.reports.history import JournalEntry
@@ -26,7 +27,9 @@ RETRY_S: Final = 1.0
 def make_parser() -> access.Parser:
     """The options of ``events``."""
     parser = access.make_parser("events", "Show the events of sentinels, oldest first.", epilog=EPILOG)
-    parser.add_argument("where", nargs="*", metavar="HOST:PORT", help=f"one sentinel or several ({access.USUAL})")
+    parser.add_argument(
+        "where", nargs="*", metavar="HOST:PORT", help=f"one sentinel or several ({access.DEFAULT_SENTINELS})"
+    )
     parser.add_argument("-f", "--follow", action="store_true", help="go on with each new event until Ctrl-C")
     parser.add_argument("-n", "--limit", type=int, default=20, metavar="N", help="the last N events (default: 20)")
     access.add_output(parser)
@@ -36,17 +39,39 @@ def make_parser() -> access.Parser:
 
 def events(words: Sequence[str]) -> int:
     """Run the words after ``events``; the exit status."""
-    return access.ask(_events, make_parser().read(words), endless=True)
+    return access.ask_groups(_events, make_parser().read(words), endless=True)
 
 
-async def _events(given: argparse.Namespace, wheres: Sequence[Where], login: Access) -> int:
+async def _sources(given: argparse.Namespace, targets: Sequence[Target]) -> dict[Where, Access]:
+    """The sentinels that were typed, or one of each group. Raises NoAnswer if no group answers."""
+    from trio_sentinel.cli.client.groups import first_answer
+    from trio_sentinel.cli.client.run import refuse
+    from trio_sentinel.client.connection import NoAnswer
+
+    if given.where or not targets[0].name:
+        return dict.fromkeys(targets[0].wheres, targets[0].login())
+    found = {}
+    for target in targets:
+        try:
+            found[(await first_answer(target))[0]] = target.login()
+        except NoAnswer as error:
+            if target is targets[-1] and not found:
+                raise
+            refuse(error, as_json=False)
+    return found
+
+
+async def _events(given: argparse.Namespace, targets: Sequence[Target]) -> int:
     import trio
 
     from trio_sentinel.cli.client.history import ask_history
     from trio_sentinel.reports.merged import SeenEntry, gaps_of
 
-    output = _Output(given, several=len(wheres) > 1)
-    remembered = [(where, await ask_history(where, login, limit=max(given.limit, 1))) for where in wheres]
+    wheres = await _sources(given, targets)
+    output = _Output(given, several=len(wheres) > 1 or len(targets) > 1)
+    remembered = [
+        (where, await ask_history(where, login, limit=max(given.limit, 1))) for where, login in wheres.items()
+    ]
     found = [
         SeenEntry(entry=entry, sentinels=(str(where),))
         for where, history in remembered
@@ -62,9 +87,9 @@ async def _events(given: argparse.Namespace, wheres: Sequence[Where], login: Acc
         silent = [str(where) for where, history in remembered if history is None]
         if silent:
             print(f"{', '.join(silent)}: it remembers no events. --follow shows those to come.", file=sys.stderr)
-        return UNKNOWN if len(silent) == len(wheres) else GOOD
+        return UNKNOWN if len(silent) == len(wheres) or len(wheres) < len(targets) else GOOD
     async with trio.open_nursery() as nursery:
-        for where in wheres:
+        for where, login in wheres.items():
             nursery.start_soon(_follow, where, login, output)
     return GOOD
 

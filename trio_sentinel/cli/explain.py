@@ -23,7 +23,7 @@ def make_parser() -> access.Parser:
     about = "Tell what stands in the way of a failover, and what to do about it."
     parser = access.make_parser("explain", about, epilog=EPILOG)
     parser.add_argument("name", metavar="NAME", help="the name of the master, as in sentinel monitor")
-    parser.add_argument("where", nargs="*", metavar="HOST:PORT", help=f"a sentinel ({access.USUAL})")
+    parser.add_argument("where", nargs="*", metavar="HOST:PORT", help=f"a sentinel ({access.DEFAULT_SENTINELS})")
     parser.add_argument("--only", action="store_true", help="ask no sentinels but those that are named here")
     access.add_output(parser)
     access.add_login(parser)

@@ -29,7 +29,12 @@ def make_parser() -> access.Parser:
     about = "Show failovers, with their reasons and times, and what else happened, as all\nsentinels remember it."
     parser = access.make_parser("history", about, epilog=EPILOG)
     add = parser.add_argument
-    add("words", nargs="*", metavar="NAME | HOST:PORT", help=f"only this master; a sentinel ({access.USUAL})")
+    add(
+        "words",
+        nargs="*",
+        metavar="NAME | HOST:PORT",
+        help=f"only this master; a sentinel ({access.DEFAULT_SENTINELS})",
+    )
     add("--since", type=_length, metavar="TIME", help="only the last TIME, such as 30m, 12h or 7d")
     add("-n", "--limit", type=int, default=20, metavar="N", help="at most N failovers and N events (default: 20)")
     add("--only", action="store_true", help="ask no sentinels but those that are named here")

@@ -6,10 +6,14 @@ import socket
 import sys
 import time
 from collections.abc import Sequence
+from contextlib import suppress
 from typing import TYPE_CHECKING, Final
 
 from trio_sentinel.cli.client import access
+from trio_sentinel.cli.client.selection import select
 from trio_sentinel.client.access import Unusable, parse_where
+from trio_sentinel.client.profile import Group
+from trio_sentinel.model.values import is_loopback
 
 if TYPE_CHECKING:
     import ssl
@@ -29,7 +33,7 @@ def make_parser() -> access.Parser:
     parser = access.make_parser("ping", ABOUT, epilog=EPILOG)
     parser.refused = 1
     parser.add_argument(
-        "where", nargs="?", metavar="HOST:PORT", help=f"the sentinel, or the path of its socket ({access.USUAL})"
+        "where", nargs="?", metavar="HOST:PORT", help="the sentinel, or the path of its socket (default: this host's)"
     )
     access.add_connection(parser)
     return parser
@@ -40,7 +44,11 @@ def ping(words: Sequence[str]) -> int:
     given = make_parser().read(words)
     where = given.where or str(access.USUAL)
     try:
-        with _connected(where, access.tls_of(given), given.timeout) as sock:
+        groups = select(given, [parse_where(where)] if given.where else [], is_service=True).groups
+        group = groups[0] if groups else None
+        if groups and not given.where:
+            where, group = _local_sentinel(groups)
+        with _connected(where, access.tls_of(access.tls_options(given, group)), given.timeout) as sock:
             sock.sendall(b"PING\r\n")
             answer = _first_line(sock, given.timeout)
     except Unusable as error:
@@ -58,6 +66,20 @@ def ping(words: Sequence[str]) -> int:
         return 1
     print(text[1:])
     return 0
+
+
+def _local_sentinel(groups: Sequence[Group]) -> tuple[str, Group | None]:
+    """The first sentinel of the profile on this host: a health check must not pass because another host is well."""
+    for group in groups:
+        for where in group.addresses:
+            if isinstance(where, str):
+                return where, group
+            family = socket.AF_INET6 if ":" in where.host else socket.AF_INET
+            with suppress(OSError), socket.socket(family, socket.SOCK_DGRAM) as sock:
+                sock.connect(where)  # sends nothing, and picks the source address
+                if sock.getsockname()[0] == sock.getpeername()[0] or is_loopback(sock.getpeername()[0]):
+                    return str(where), group
+    return str(access.USUAL), None
 
 
 def _first_line(sock: socket.socket, timeout_s: float) -> bytes:

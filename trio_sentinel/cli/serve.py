@@ -5,13 +5,16 @@ from __future__ import annotations
 import argparse
 import os
 from collections.abc import Sequence
+from functools import partial
 from typing import Final
 
 import trio
 
 from trio_sentinel.adapters.system import NAME
 from trio_sentinel.cli.client import access
-from trio_sentinel.client.access import Access, Unusable
+from trio_sentinel.cli.client.groups import group_of
+from trio_sentinel.cli.client.selection import select
+from trio_sentinel.client.access import Access, Unusable, parse_where
 from trio_sentinel.follow.start import settings_of
 from trio_sentinel.model.settings import Salvage
 from trio_sentinel.model.values import Level
@@ -47,7 +50,7 @@ def make_parser() -> access.Parser:
     parser.add_argument(
         "--sentinels",
         metavar="HOST:PORT,...",
-        help=f"the sentinels (or set {SENTINELS_VARIABLE}; default: {access.USUAL})",
+        help=f"the sentinels (or set {SENTINELS_VARIABLE}; {access.DEFAULT_SENTINELS})",
     )
     parser.add_argument(
         "--handover-timeout",
@@ -128,12 +131,11 @@ async def _run(plan: Plan, readiness_port: int | None) -> int:
 
 def _plan(given: argparse.Namespace, command: Sequence[str], conf: ServerConf) -> Plan:
     """Raises Unusable and ValueError."""
-    sentinels = access.access_of(given)
+    places, sentinels = _sentinels(given)
     servers = _access_to_servers(conf)
-    places = given.sentinels or os.environ.get(SENTINELS_VARIABLE) or str(access.USUAL)
     settings = settings_of(
         given.name,
-        [place for place in places.replace(",", " ").split() if place],
+        places,
         user=servers.user,
         password=servers.password,
         tls=servers.tls,
@@ -152,6 +154,17 @@ def _plan(given: argparse.Namespace, command: Sequence[str], conf: ServerConf) -
         handover_timeout_s=given.handover_timeout,
         salvage=None if given.salvage_dir is None else _salvage(given),
     )
+
+
+def _sentinels(given: argparse.Namespace) -> tuple[list[str], Access]:
+    """The sentinels that were typed, or those of the master's group in the profile, and the login. Raises Unusable."""
+    import trio
+
+    typed = (given.sentinels or os.environ.get(SENTINELS_VARIABLE) or "").replace(",", " ").split()
+    wheres = [parse_where(place) for place in typed]
+    targets = access.targets_of(given, wheres, select(given, wheres, is_service=True))
+    target = trio.run(partial(group_of, given.name, targets, certain=True))
+    return typed or [str(where) for where in target.wheres], target.login()
 
 
 def _salvage(given: argparse.Namespace) -> Salvage:

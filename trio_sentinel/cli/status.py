@@ -12,9 +12,10 @@ if TYPE_CHECKING:
     from trio_sentinel.client.access import Access, Where
 
 EPILOG: Final = """\
-Exit status: 0 all is well; 1 the masters work, and the next failure would hurt;
-2 a master is down or loads its data; 3 no sentinel could be asked. The other
-sentinels are found through the first one, and asked with the same login.
+Exit status: 0 all is well; 1 the masters work, and the next failure would hurt
+or a certificate expires soon; 2 a master is down or loads its data; 3 no
+sentinel could be asked. The other sentinels are found through the first one,
+and asked with the same login. With a profile, all its groups are shown.
 """
 
 
@@ -30,7 +31,7 @@ def make_parser(command: str = "status") -> access.Parser:
         nargs="*",
         default=(),
         metavar="HOST:PORT",
-        help=f"a sentinel, or the path of its socket ({access.USUAL})",
+        help=f"a sentinel, or the path of its socket ({access.DEFAULT_SENTINELS})",
     )
     add("--master", metavar="NAME", help="only this master")
     add("--all", action="store_true", help="show every master in full, however many there are")
@@ -52,8 +53,9 @@ def status(words: Sequence[str]) -> int:
 async def _status(given: argparse.Namespace, wheres: Sequence[Where], login: Access) -> int:
     from trio_sentinel.cli.client.cluster import look
     from trio_sentinel.cli.client.run import tell
+    from trio_sentinel.cli.screens.certificates import due
     from trio_sentinel.cli.screens.status import status_page, worst
 
     report = await look(wheres, login, master=given.master, others=not given.only)
     tell(given, report, lambda: status_page(report, everything=given.all))
-    return worst(report)
+    return max(worst(report), access.WARNING if due(report) else access.GOOD)

@@ -16,7 +16,9 @@ if TYPE_CHECKING:
 
     from rich.console import RenderableType
 
-    from trio_sentinel.client.access import Access, Where
+    from trio_sentinel.cli.client.groups import Target
+    from trio_sentinel.client.access import Where
+    from trio_sentinel.client.connection import NoAnswer
     from trio_sentinel.reports.cluster import ClusterReport
 
 KEPT = 16
@@ -25,36 +27,72 @@ KEPT = 16
 
 def watch(words: Sequence[str]) -> int:
     """Run the words after ``watch``; the exit status."""
-    return access.ask(_watch, make_parser("watch").read(words), endless=True)
+    return access.ask_groups(_watch, make_parser("watch").read(words), endless=True)
 
 
-async def _watch(given: argparse.Namespace, wheres: Sequence[Where], login: Access) -> int:
+class _View:
+    """The last status of one group, and the error if it is out of date."""
+
+    def __init__(self, given: argparse.Namespace, target: Target) -> None:
+        self.given, self.target = given, target
+        self.login, self.places = target.login(), list(target.wheres)
+        self.report: ClusterReport | None = None
+        self.refused: NoAnswer | None = None
+
+    async def refresh(self) -> None:
+        from trio_sentinel.cli.client.cluster import look
+        from trio_sentinel.client.connection import NoAnswer
+
+        try:
+            self.report = await look(self.places, self.login, master=self.given.master, others=not self.given.only)
+        except NoAnswer as error:
+            self.refused = error
+            return
+        self.refused = None
+        if not self.given.only:
+            self.places = _places(self.target.wheres, self.report)
+
+
+async def _watch(given: argparse.Namespace, targets: Sequence[Target]) -> int:
     """Never ends by itself, except when nobody answers the first time."""
     import trio
 
-    from trio_sentinel.cli.client.cluster import look
     from trio_sentinel.cli.client.run import print_json
-    from trio_sentinel.cli.screens.status import status_page
-    from trio_sentinel.client.connection import NoAnswer
+    from trio_sentinel.client.connection import at_once
 
-    report: ClusterReport | None = None
+    views = [_View(given, target) for target in targets]
     with nullcontext(_ignore) if given.json else _screen(given.plain) as update:
-        places = list(wheres)
         while True:
-            refused = None
-            try:
-                report = await look(places, login, master=given.master, others=not given.only)
-            except NoAnswer as error:
-                if report is None:
-                    raise
-                refused = error
-            if given.json and refused is None:
-                print_json(report)
-            elif not given.json:
-                update(_head(report, refused), status_page(report, everything=given.all))
-            if refused is None and not given.only:
-                places = _places(wheres, report)
+            await at_once(_View.refresh, views)
+            if views[0].refused is not None and not any(view.report for view in views):
+                raise views[0].refused
+            if not given.json:
+                update(*_frame(views))
+            for view in views if given.json else ():
+                if view.refused is None:
+                    print_json(view.report if len(views) == 1 else {"name": view.target.name, "result": view.report})
             await trio.sleep(given.interval)
+
+
+def _frame(views: Sequence[_View]) -> tuple[RenderableType, RenderableType]:
+    """The head and the body of the screen."""
+    from rich.text import Text
+
+    from trio_sentinel.cli.client.groups import heading
+    from trio_sentinel.cli.screens import page
+    from trio_sentinel.cli.screens.status import status_page
+
+    if len(views) == 1 and (report := views[0].report) is not None:
+        return _head(report, views[0].refused), status_page(report, everything=views[0].given.all)
+    parts: list[RenderableType] = []
+    for view in views:
+        parts.append(heading(view.target.name))
+        if view.refused is not None:
+            parts.append(page.say(f"NO ANSWER  {view.refused.where}: {view.refused.reason.text}", page.BAD))
+        elif view.report is not None:
+            parts.append(status_page(view.report, everything=view.given.all))
+        parts.append(Text())
+    return Text.assemble((time.strftime("%H:%M:%S"), "bold"), ("  Ctrl-C ends this", page.QUIET)), page.pages(parts)
 
 
 def _ignore(head: RenderableType, body: RenderableType) -> None:

@@ -13,6 +13,8 @@ from trio_sentinel.model.values import Address, is_ip
 if TYPE_CHECKING:
     import ssl  # slow to import
 
+    from trio_sentinel.reports.certificates import CertificateReport
+
 PORT: Final = 26379
 LOCAL_HOST: Final = "127.0.0.1"
 TIMEOUT_S: Final = 3.0
@@ -32,6 +34,8 @@ class Access(Struct, frozen=True, kw_only=True):
     user: str | None = None
     password: str | None = None
     tls: ssl.SSLContext | None = None
+    certificates: tuple[CertificateReport, ...] = ()
+    """When the files in `tls` expire."""
     timeout_s: float = TIMEOUT_S
 
     __repr__ = hiding("password")

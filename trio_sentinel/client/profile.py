@@ -11,6 +11,7 @@ import os
 import re
 import stat
 from collections.abc import Mapping, Sequence
+from pathlib import Path
 from typing import Any, Final
 
 from msgspec import Struct
@@ -76,8 +77,12 @@ class Unreadable(Unusable):
 
 def default_path(environ: Mapping[str, str] = os.environ) -> str | None:
     """The user's profile, or else the system's; None if there is neither."""
-    config = environ.get("XDG_CONFIG_HOME") or os.path.join(environ.get("HOME") or os.path.expanduser("~"), ".config")
-    return next(filter(os.path.lexists, (os.path.join(config, "trio-sentinel", "profile.toml"), SYSTEM_PATH)), None)
+    config = environ.get("XDG_CONFIG_HOME") or _expanded("~/.config")
+    return next(filter(os.path.lexists, (f"{config}/trio-sentinel/profile.toml", SYSTEM_PATH)), None)
+
+
+def _expanded(path: str) -> str:
+    return os.path.expanduser(path)  # noqa: PTH111 - pathlib raises for a user without a home, as in a container
 
 
 def render_profile(groups: Sequence[Group]) -> str:
@@ -128,14 +133,14 @@ def parse_profile(data: bytes, path: str) -> tuple[Group, ...]:
     except tomllib.TOMLDecodeError as error:
         raise Unusable(f'{path}: invalid TOML: {error}. Write lines like: sentinels = ["10.0.0.1:26379"]') from None
     try:
-        groups = _groups(table, os.path.dirname(os.path.abspath(path)))
+        groups = _groups(table, Path(path).absolute().parent)
         _refuse_shared_sentinels(groups)
     except Unusable as error:
         raise Unusable(f"{path}: {error}") from None
     return groups
 
 
-def _groups(table: dict[str, Any], directory: str) -> tuple[Group, ...]:
+def _groups(table: dict[str, Any], directory: Path) -> tuple[Group, ...]:
     """Keys at the top are the only group, or else the defaults of all groups."""
     named = table.pop("groups", None)
     _check_keys(table, "")
@@ -175,7 +180,7 @@ def _check_keys(table: Mapping[str, Any], place: str) -> None:
             raise Unusable(f"'{key}'{place} must be a string in quotes, and not empty")
 
 
-def _group(name: str, table: Mapping[str, Any], directory: str, place: str) -> Group:
+def _group(name: str, table: Mapping[str, Any], directory: Path, place: str) -> Group:
     if not table.get("sentinels"):
         raise Unusable(f"'sentinels' is missing or empty{place}. Add: sentinels = [\"10.0.0.1:26379\"]")
     for text in table["sentinels"]:
@@ -190,7 +195,7 @@ def _group(name: str, table: Mapping[str, Any], directory: str, place: str) -> G
     values = {**table, **{key: tuple(dict.fromkeys(table.get(key, ()))) for key in _LISTS}}
     if values.get("tls") is False:  # also overrides the files that it inherits
         values |= dict.fromkeys(("cacert", "cert", "key"))
-    paths = {key: os.path.join(directory, os.path.expanduser(values[key])) for key in _PATHS if values.get(key)}
+    paths = {key: str(directory / _expanded(values[key])) for key in _PATHS if values.get(key)}
     return Group(name=name, **(values | paths))
 
 

@@ -12,6 +12,7 @@ from msgspec.structs import replace
 from trio_sentinel.model.diagnosis import partitions, quorum
 from trio_sentinel.model.diagnosis.reasons import Code, Reason, can_vote, noted
 from trio_sentinel.model.diagnosis.wording import Note
+from trio_sentinel.reports.certificates import CertificateReport
 from trio_sentinel.reports.history import FailoverRecord
 from trio_sentinel.reports.losses import best_losses, located
 from trio_sentinel.reports.old_reasons import with_fields
@@ -44,6 +45,7 @@ class AskedSentinel:
     """The masters for which it names another address."""
     problems: tuple[Reason, ...] = ()
     """What keeps it from doing its part, as it reports itself. Other sentinels do not see that."""
+    certificates: tuple[CertificateReport, ...] = ()
 
 
 @frozen(kw_only=True)
@@ -64,6 +66,8 @@ class ClusterReport(StatusReport, frozen=True, kw_only=True):
     asked: tuple[AskedSentinel, ...] = ()
     where: str = ""
     """How the first one was reached."""
+    client_certificates: tuple[CertificateReport, ...] = ()
+    """Those with which the command has connected."""
 
 
 def compared(report: StatusReport, answers: Sequence[Answer]) -> ClusterReport:

@@ -13,6 +13,7 @@ from trio_sentinel.model.settings import MasterSettings
 from trio_sentinel.model.state import Master, SentinelState
 from trio_sentinel.model.values import Millis
 from trio_sentinel.model.views import QuorumView
+from trio_sentinel.reports.certificates import CertificateReport
 
 
 class MasterFigures(Struct, frozen=True, kw_only=True):
@@ -49,6 +50,7 @@ class ProcessFigures(Struct, frozen=True, kw_only=True):
     failed_saves: int
     save_s: float
     """How long the last save took."""
+    certificates: tuple[CertificateReport, ...] = ()
 
 
 def figures_of_master(

@@ -22,6 +22,7 @@ from trio_sentinel.model.diagnosis.reasons import Code, Reason
 from trio_sentinel.model.observations import Observations, ServerObservation, lag_bytes
 from trio_sentinel.model.state import PHASE_WORDS, Master, Peer, Replica, SentinelState
 from trio_sentinel.model.values import Address, Millis, Role
+from trio_sentinel.reports.certificates import CertificateReport
 from trio_sentinel.reports.history import DataLoss, FailoverRecord
 from trio_sentinel.reports.standing import OrderReport, orders_of
 
@@ -146,6 +147,8 @@ class OwnReport(Struct, frozen=True, kw_only=True):
     epoch: int = 0
     problems: tuple[Reason, ...] = ()
     """What is wrong with it."""
+    certificates: tuple[CertificateReport, ...] = ()
+    """The TLS certificates that it has loaded."""
 
 
 class StatusReport(Struct, frozen=True, kw_only=True):
@@ -181,12 +184,13 @@ def status(
     now_ms: Millis,
     *,
     version: str = "",
+    certificates: tuple[CertificateReport, ...] = (),
     last_failover: LastFailover = _none,
     data_losses: DataLosses = _no_losses,
 ) -> StatusReport:
     """The whole document."""
     return StatusReport(
-        sentinel=own_report(state, observations, version=version),
+        sentinel=own_report(state, observations, version=version, certificates=certificates),
         masters=tuple(
             report_of_master(state, observations, master, now_ms, last_failover, data_losses)
             for master in state.masters.values()
@@ -203,12 +207,13 @@ def report_on(
     now_ms: Millis,
     *,
     version: str = "",
+    certificates: tuple[CertificateReport, ...] = (),
     last_failover: LastFailover = _none,
     data_losses: DataLosses = _no_losses,
 ) -> StatusReport:
     """The document with only one of the masters."""
     return StatusReport(
-        sentinel=own_report(state, observations, version=version),
+        sentinel=own_report(state, observations, version=version, certificates=certificates),
         masters=(report_of_master(state, observations, master, now_ms, last_failover, data_losses),),
         strangers=tuple(one for one in strangers_of(observations) if one.master == master.name),
         standing_orders=orders_of(state, observations, now_ms, (master,)),
@@ -225,7 +230,13 @@ def strangers_of(observations: Observations) -> tuple[StrangerReport, ...]:
     )
 
 
-def own_report(state: SentinelState, observations: Observations, *, version: str = "") -> OwnReport:
+def own_report(
+    state: SentinelState,
+    observations: Observations,
+    *,
+    version: str = "",
+    certificates: tuple[CertificateReport, ...] = (),
+) -> OwnReport:
     """The report on this sentinel itself."""
     local_host = next((one.local_host for one in observations.servers.values() if one.local_host), None)
     return OwnReport(
@@ -234,6 +245,7 @@ def own_report(state: SentinelState, observations: Observations, *, version: str
         version=version,
         epoch=state.current_epoch,
         problems=problems_of(state),
+        certificates=certificates,
     )
 
 

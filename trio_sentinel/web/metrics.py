@@ -166,12 +166,23 @@ def families(
     yield _family("trio_sentinel_saves_total", "counter", "Saves of sentinel.conf", results, saves)
     codes = [f'{{code="{code}"}}' for code in process.problems]
     yield _family("trio_sentinel_problem", "gauge", "What keeps this sentinel from its part", codes)
+    yield from _of_certificates(process)
     yield _family("redis_sentinel_masters", "gauge", "Masters that are monitored", [""], [len(figures)])
     yield from _of_masters(list(figures), list(figures.values()))
     yield from _of_failovers(counters, figures, reports)
     yield _of_differences(reports)
     yield from _of_losses(counters, figures)
     yield generate_latest(counters)
+
+
+def _of_certificates(process: ProcessFigures) -> Iterator[bytes]:
+    files = [f'{{file="{_escaped(one.file)}"}}' for one in process.certificates]
+    ends = [int(one.expires_at.timestamp()) for one in process.certificates]
+    about = "When a TLS certificate in use expires"
+    yield _family("trio_sentinel_certificate_expiry_timestamp_seconds", "gauge", about, files, ends)
+    due = [int(one.renew_by.timestamp()) for one in process.certificates]
+    about = "When it should have been renewed: 30 days earlier, or a fifth of a shorter lifetime"
+    yield _family("trio_sentinel_certificate_renew_by_timestamp_seconds", "gauge", about, files, due)
 
 
 def _of_masters(names: Sequence[str], figures: Sequence[MasterFigures]) -> Iterator[bytes]:

@@ -43,7 +43,9 @@ def run(options: argparse.Namespace) -> int:
         return 2
     rounds, partitions = options.rounds, options.partitions
     # Stock mostly waits, so each of its events has a deployment of its own.
-    plans: list[tuple[bool, dict[str, int]]] = [(True, {"switchover": rounds, "crash": rounds, "partition": partitions})]
+    plans: list[tuple[bool, dict[str, int]]] = [
+        (True, {"switchover": rounds, "crash": rounds, "partition": partitions})
+    ]
     if not options.no_stock:
         plans += [(False, {event: count}) for event, count in plans[0][1].items()]
     results: Results = {}

@@ -101,3 +101,16 @@ tests:
             exp_annotations:
               summary: A server of m lost writes in the last hour
               description: "`trio-sentinel history m` shows how much, and when it was written."
+
+  - name: a certificate is due for renewal after five minutes, and expires after ten
+    interval: 1m
+    input_series:
+      - {series: 'trio_sentinel_certificate_expiry_timestamp_seconds{instance="a", file="c.pem"}', values: 600x9}
+      - {series: 'trio_sentinel_certificate_renew_by_timestamp_seconds{instance="a", file="c.pem"}', values: 300x9}
+    alert_rule_test:
+      - {alertname: SentinelCertificateExpiring, eval_time: 4m, exp_alerts: []}
+      - alertname: SentinelCertificateExpiring
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: a, file: c.pem}
+            exp_annotations: {summary: c.pem at a expires in 4m 0s}

@@ -5,7 +5,10 @@ from __future__ import annotations
 from pathlib import Path
 
 import pytest
+import trio
 
+from trio_sentinel.client.access import Access
+from trio_sentinel.client.connection import open_connection
 from tests.unit.web.http import NOBODY, open_port
 from trio_sentinel.reports.status import FailoverReport, InstanceState, MasterReport, ReplicaReport
 from trio_sentinel.web.access import Refused
@@ -96,3 +99,42 @@ async def test_all_checks_fail_at_a_sentinel_that_has_not_heard_the_majority(tmp
                 assert answer.status == status
                 assert (b"in a minority: 2 of 3 sentinels" in answer.body) == (status == 503)
             assert (await port.ask("/masters/other/majority")).status == 503
+
+
+def test_an_ipv6_address_needs_no_brackets() -> None:
+    assert {address_of({"address": text}, {}) for text in ("fd00::1:6379", "[fd00::1]:6379")} == {"[fd00::1]:6379"}
+
+
+async def test_a_long_poll_is_held_only_while_its_client_has_the_answer(tmp_path: Path) -> None:
+    async with open_port(tmp_path) as port:
+        master, other = (f"/masters/mymaster/primary?address=127.0.0.1:{number}" for number in (NOBODY, 8))
+        for path, status in (
+            (f"{master}&wait=60", 200),
+            (f"{master}&wait=60&state=down", 200),
+            (f"{other}&wait=60&state=up", 409),
+            (f"{other}&wait=0&state=down", 409),
+            ("/masters/other/primary?address=a:1&wait=60&state=down", 503),
+            (f"{master}&wait=61", 400),
+            (f"{master}&wait=nan", 400),
+            (f"{master}&wait=1&state=200", 400),
+        ):
+            assert (await port.ask(path)).status == status, path
+        began_s = trio.current_time()
+        assert (await port.ask(f"{master}&wait=0.1&state=up")).status == 200
+        assert trio.current_time() - began_s >= 0.1
+
+
+async def test_a_switch_ends_a_long_poll(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("trio_sentinel.web.routes.RECHECK_S", 600)
+    async with open_port(tmp_path) as port, trio.open_nursery() as nursery:
+
+        async def poll(number: int, state: str, status: int) -> None:
+            path = f"/masters/mymaster/primary?address=127.0.0.1:{number}&wait=60"
+            assert (await port.ask(path, x_haproxy_server_state=state)).status == status
+
+        nursery.start_soon(poll, NOBODY, "UP; name=a", 409)
+        nursery.start_soon(poll, 8, "DOWN; name=b", 200)
+        await trio.sleep(0.3)
+        hello = f"127.0.0.1,7,{'a' * 40},5,mymaster,127.0.0.1,8,5"
+        async with open_connection(str(tmp_path / "s"), Access()) as connection:
+            assert await connection.ask("PUBLISH", "__sentinel__:hello", hello) == 1

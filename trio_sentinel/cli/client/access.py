@@ -3,14 +3,17 @@
 from __future__ import annotations
 
 import argparse
+import codecs
 import os
 import sys
 from collections.abc import Awaitable, Callable, Mapping, Sequence
-from functools import partial
+from functools import cache, partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Final, NoReturn, TypeAlias
 
 from trio_sentinel.adapters.system import NAME
+from trio_sentinel.cli.client.selection import Selection, select
+from trio_sentinel.client import profile
 from trio_sentinel.client.access import PASSWORD_VARIABLES, TIMEOUT_S, Access, Unusable, Where, parse_where
 from trio_sentinel.files import read_small
 from trio_sentinel.terminal import plain_lines, print_error
@@ -18,8 +21,11 @@ from trio_sentinel.terminal import plain_lines, print_error
 if TYPE_CHECKING:
     import ssl  # slow to import
 
+    from trio_sentinel.cli.client.groups import Target
+
 USUAL: Final = parse_where("")
 """The sentinel on this machine."""
+DEFAULT_SENTINELS: Final = f"default: from the profile, or {USUAL}"
 USER_VARIABLE: Final = "TRIO_SENTINEL_USER"
 MAX_PASSWORD: Final = 64 * 1024
 NEVER_EMPTY: Final = ("name", "master")
@@ -35,6 +41,7 @@ def is_where(word: str) -> bool:
 
 
 Command: TypeAlias = Callable[[argparse.Namespace, Sequence[Where], Access], Awaitable[int]]
+GroupsCommand: TypeAlias = Callable[[argparse.Namespace, Sequence["Target"]], Awaitable[int]]
 
 
 class Parser(argparse.ArgumentParser):
@@ -79,6 +86,7 @@ def add_login(parser: argparse.ArgumentParser, *, timeout: bool = True) -> None:
 
 def add_connection(parser: argparse.ArgumentParser, *, timeout: bool = True) -> None:
     """The options that say how to connect."""
+    add_profile(parser)
     add = parser.add_argument_group("connection").add_argument
     add("--tls", action="store_true", help="the port is a tls-port")
     add("--cacert", metavar="FILE", help="accept certificates of this authority, whatever address they name")
@@ -90,6 +98,13 @@ def add_connection(parser: argparse.ArgumentParser, *, timeout: bool = True) -> 
         parser.set_defaults(timeout=TIMEOUT_S)
 
 
+def add_profile(parser: argparse.ArgumentParser) -> None:
+    """The options that choose the profile, and a group in it."""
+    add = parser.add_argument_group("profile").add_argument
+    add("--profile", metavar="FILE", help=f"the client profile, or '{profile.NONE}' (or set {profile.VARIABLE})")
+    add("--group", metavar="NAME", help="only this group of the profile")
+
+
 def seconds(text: str) -> float:
     """An option with a time."""
     length = float(text)
@@ -98,21 +113,38 @@ def seconds(text: str) -> float:
     return length
 
 
-def access_of(given: argparse.Namespace, environ: Mapping[str, str] = os.environ) -> Access:
-    """What the options and the environment say. Raises Unusable."""
-    password = next((environ[name] for name in PASSWORD_VARIABLES if environ.get(name)), None)
-    if given.password_file is not None:
-        password = read_password(given.password_file)
+def access_of(
+    given: argparse.Namespace, environ: Mapping[str, str] = os.environ, group: profile.Group | None = None
+) -> Access:
+    """The login from the options, or else from the environment, or else from the profile. Raises Unusable."""
+    from trio_sentinel.adapters.expiry import read_expiry
+
     user = given.user or environ.get(USER_VARIABLE) or None
+    own_variable, of_redis_cli = (environ.get(name) or None for name in PASSWORD_VARIABLES)
+    password = own_variable if given.password_file is None else read_password(given.password_file)
+    if group is not None and user in (None, group.user or "default"):
+        user = user or group.user
+        password = password or group.password or (group.password_file and read_password(group.password_file))
+    password = password or of_redis_cli  # often meant for a server, so the profile comes first
     if user is not None and password is None:
         raise Unusable(f"The user {user} needs a password: --password-file FILE, or set {PASSWORD_VARIABLES[0]}")
-    return Access(user=user, password=password, tls=tls_of(given), timeout_s=given.timeout)
+    files = tls_options(given, group)
+    tls, certificates = tls_of(files), read_expiry([files.cert], files.cacert)
+    return Access(user=user, password=password, tls=tls, certificates=certificates, timeout_s=given.timeout)
+
+
+def tls_options(given: argparse.Namespace, group: profile.Group | None) -> argparse.Namespace:
+    """The TLS options, completed from the profile."""
+    if group is None:
+        return given
+    cert, key = (given.cert, given.key) if given.cert else (group.cert, given.key or group.key)
+    return argparse.Namespace(tls=given.tls or group.tls, cacert=given.cacert or group.cacert, cert=cert, key=key)
 
 
 def read_password(path: str) -> str:
     """The first line of a file. Raises Unusable."""
     try:
-        line = read_small(path).partition(b"\n")[0][:MAX_PASSWORD].rstrip(b"\r")
+        line = read_small(path).partition(b"\n")[0][:MAX_PASSWORD].rstrip(b"\r").removeprefix(codecs.BOM_UTF8)
     except OSError as error:
         raise Unusable(f"The password file {path} cannot be read: {error.strerror}") from None
     if not line:
@@ -143,19 +175,57 @@ def tls_of(given: argparse.Namespace) -> ssl.SSLContext | None:
     return context
 
 
-def ask(command: Command, given: argparse.Namespace, *, endless: bool = False) -> int:
-    """Run it for the sentinels that were named; the exit status. People end an `endless` one with Ctrl-C."""
+def targets_of(given: argparse.Namespace, wheres: Sequence[Where], selection: Selection) -> list[Target]:
+    """One target for each selected group, or one without a profile. `wheres` are the sentinels that were typed."""
+    from trio_sentinel.cli.client.groups import Target
+
+    return [
+        Target(
+            name=group.name,
+            wheres=wheres or group.addresses,
+            login=cache(partial(access_of, given, group=group)),
+            masters=group.masters,
+        )
+        for group in selection.groups
+    ] or [Target(wheres=wheres or [USUAL], login=cache(partial(access_of, given)))]
+
+
+def ask(command: Command, given: argparse.Namespace) -> int:
+    """Run it for the sentinels that were typed, or for each group of the profile that it concerns; the exit status."""
+
+    async def in_groups(given: argparse.Namespace, targets: Sequence[Target]) -> int:
+        from trio_sentinel.cli.client.groups import in_each
+
+        if len(targets) > 1:
+            return await in_each(command, given, targets)
+        return await command(given, targets[0].wheres, targets[0].login())
+
+    return ask_groups(in_groups, given)
+
+
+def ask_groups(command: GroupsCommand, given: argparse.Namespace, *, endless: bool = False) -> int:
+    """Run it once, with all groups that it concerns; the exit status. People end an `endless` one with Ctrl-C."""
+    from trio_sentinel.cli.client.groups import group_of
     from trio_sentinel.cli.client.run import refuse, run
     from trio_sentinel.cli.screens.page import safe
     from trio_sentinel.client.connection import NoAnswer
 
+    async def narrowed(targets: Sequence[Target]) -> int:
+        if master := getattr(given, "name", None) or getattr(given, "master", None):
+            targets = [await group_of(master, targets, certain=hasattr(given, "command"))]  # an operator command
+        return await command(given, targets)
+
+    selection = Selection()
     try:
-        wheres = [parse_where(place) for place in given.where] or [USUAL]
-        return run(partial(command, given, wheres, access_of(given)), endless=endless)
+        wheres = [parse_where(place) for place in given.where]
+        selection = select(given, wheres)
+        return run(partial(narrowed, targets_of(given, wheres, selection)), endless=endless)
     except Unusable as error:
-        print_error(safe(error))
+        print_error("\n".join(map(safe, str(error).split("\n"))))
     except NoAnswer as error:
         refuse(error, as_json=given.json)
+        if selection.note:
+            print_error(safe(selection.note))
     except BrokenPipeError:  # the reader of the output has seen enough
         os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
     return UNKNOWN

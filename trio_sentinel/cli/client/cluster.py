@@ -21,6 +21,7 @@ from trio_sentinel.client.connection import (
 from trio_sentinel.model.diagnosis.problems import from_info
 from trio_sentinel.model.diagnosis.reasons import Code, Reason, because, listed, noted
 from trio_sentinel.model.diagnosis.wording import Note
+from trio_sentinel.reports.certificates import CertificateReport
 from trio_sentinel.reports.cluster import Answer, AskedSentinel, ClusterReport, compared
 from trio_sentinel.reports.status import MasterReport, StatusReport
 from trio_sentinel.reports.stock import Told, status_of_stock
@@ -55,7 +56,7 @@ async def look(
         more = wheres[place + 1 :]
         found = _others(report, [where, *more]) if others else {}
         asked = await _ask_others(more, found, access, _unproven(report))
-        return replace(compared(report, (*refused, *asked)), where=str(where))
+        return replace(compared(report, (*refused, *asked)), where=str(where), client_certificates=access.certificates)
     raise Unusable("No sentinel is named")
 
 
@@ -203,22 +204,25 @@ async def _ask_briefly(where: Where, access: Access, run_id: str | None) -> Answ
                 reply = await connection.ask("SENTINEL", "GET-MASTER-ADDR-BY-NAME", name)
                 if (address := master_address(reply)) is not None:
                     named[name] = str(address)
-            reports = await _ask_reports(connection, masters)
+            reports, certificates = await _ask_reports(connection, masters)
             problems = tuple(_problems(where, info_fields(await connection.ask("INFO", "sentinel"))))
     except NoAnswer as error:
         return Answer(asked=AskedSentinel(address=str(where), id=run_id, answers=False, reason=error.reason))
     run_id = my_id if isinstance(my_id, str) else run_id
-    asked = AskedSentinel(address=str(where), id=run_id, answers=True, problems=problems)
+    asked = AskedSentinel(address=str(where), id=run_id, answers=True, problems=problems, certificates=certificates)
     return Answer(asked=asked, masters=named, quorums=quorums, reports=reports)
 
 
-async def _ask_reports(connection: Connection, masters: Sequence[Mapping[str, str]]) -> dict[str, MasterReport]:
-    """All that a sentinel knows; nothing where it watches too many masters to look in a short time."""
+async def _ask_reports(
+    connection: Connection, masters: Sequence[Mapping[str, str]]
+) -> tuple[dict[str, MasterReport], tuple[CertificateReport, ...]]:
+    """All that a sentinel knows of its masters, unless they are too many for a quick look, and its certificates."""
+    names = [one.get("name", "") for one in masters]
     if len(masters) > MAX_VIEWS:
-        return {}
-    report = await explained(connection, [one.get("name", "") for one in masters])
-    report = report or await _told_by_stock(connection, masters)
-    return {master.name: master for master in report.masters}
+        report = await explained(connection, names[:1])
+        return {}, () if report is None else report.sentinel.certificates
+    report = await explained(connection, names) or await _told_by_stock(connection, masters)
+    return {master.name: master for master in report.masters}, report.sentinel.certificates
 
 
 def _problems(where: Where, facts: Mapping[str, str]) -> Iterator[Reason]:

@@ -7,13 +7,14 @@ import signal
 import sys
 from collections.abc import Awaitable, Callable, Iterator
 from contextlib import contextmanager
-from typing import TYPE_CHECKING, Any
+from contextvars import ContextVar
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 import trio
 from msgspec.structs import replace
 
 from trio_sentinel.cli.screens.page import open_console, safe, show
-from trio_sentinel.client.access import Where
+from trio_sentinel.client.access import Unusable, Where
 from trio_sentinel.client.connection import NoAnswer
 from trio_sentinel.model.diagnosis.reasons import Code, because
 from trio_sentinel.terminal import plain_json, print_error
@@ -24,6 +25,17 @@ if TYPE_CHECKING:
 
 LOST = Code.LOST.value
 """The code of the reason when a sentinel got an order and did not answer."""
+
+
+class Output(NamedTuple):
+    """The result of a command, for programs and for people."""
+
+    document: Any
+    page: Callable[[], RenderableType]
+
+
+COLLECTED: ContextVar[list[Output] | None] = ContextVar("collected", default=None)
+"""Where `tell` puts the result while a command runs for one of several groups."""
 
 
 def run(command: Callable[[], Awaitable[int]], *, endless: bool) -> int:
@@ -54,14 +66,21 @@ def refuse(error: NoAnswer, *, as_json: bool) -> None:
     """Tell why nobody could be asked."""
     reason = error.reason
     if as_json:
-        print_json({"error": {"address": str(error.where), "code": reason.code, "text": reason.text}})
+        print_json({"error": error_document(error)})
     text = safe(f"{error.where}: {reason.text}")
     print_error(f"{text}\n{safe(reason.hint)}" if reason.hint else text)
 
 
+def error_document(error: NoAnswer) -> dict[str, str]:
+    """The error in ``--json``."""
+    return {"address": str(error.where), "code": error.reason.code, "text": error.reason.text}
+
+
 def tell(given: argparse.Namespace, document: Any, page: Callable[[], RenderableType]) -> None:
     """Show what was found: the document to programs, the page to people."""
-    if given.json:
+    if (collected := COLLECTED.get()) is not None:
+        collected.append(Output(document, page))
+    elif given.json:
         print_json(document)
     else:
         show(open_console(plain=given.plain), page())
@@ -87,7 +106,7 @@ async def _until_signal(command: Callable[[], Awaitable[int]]) -> int:
         nursery.start_soon(listen, nursery.cancel_scope)
         try:
             status = await command()
-        except NoAnswer as error:
+        except (NoAnswer, Unusable) as error:
             refused = error
         nursery.cancel_scope.cancel()
     if refused is not None:

@@ -15,6 +15,7 @@ from trio_sentinel.adapters.system import NAME
 from trio_sentinel.cli.client import access
 from trio_sentinel.cli.client.access import CRITICAL, GOOD, WARNING
 from trio_sentinel.cli.screens import page
+from trio_sentinel.cli.screens.certificates import expiry_lines
 from trio_sentinel.cli.screens.losses import loss_lines
 from trio_sentinel.cli.screens.page import BAD, POOR, QUIET, safe, say
 from trio_sentinel.model.diagnosis.reasons import LOGIN, Code, Reason, can_vote, listed, lowered, noted, told_of
@@ -83,7 +84,7 @@ def worst(report: ClusterReport) -> int:
 
 def status_page(report: ClusterReport, *, everything: bool = False) -> RenderableType:
     """All masters, those with problems first and in full."""
-    return page.pages(_parts(report, everything))
+    return page.pages((*_parts(report, everything), *expiry_lines(report)))
 
 
 def _parts(report: ClusterReport, everything: bool) -> Iterator[RenderableType]:

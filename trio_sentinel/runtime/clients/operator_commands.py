@@ -85,6 +85,7 @@ def explain(session: Session, argv: Argv) -> Reply:
         master_of(model.state, EXPLAIN.parse(argv)),
         model.now_ms(),
         version=context.identity.version,
+        certificates=context.certificates,
         last_failover=context.last_failover,
         data_losses=context.data_losses,
     )
