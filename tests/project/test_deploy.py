@@ -11,17 +11,14 @@ import sys
 from pathlib import Path
 from typing import Any, Final
 
-from typing import Any
-
 import pytest
 from msgspec.structs import replace
 
 from tests.lab.harness.certificates import Certificates
 from tests.project.haproxy_examples import examples
+from tests.real.files.test_places import PLACES
 from trio_sentinel.haproxy import Service, render_haproxy
 from trio_sentinel.model.values import Address
-
-from tests.real.files.test_places import PLACES
 
 ROOT: Final = Path(__file__).parents[2]
 DEPLOY: Final = ROOT / "docs" / "deploy"

@@ -17,6 +17,7 @@ from typing import Any, Final
 from msgspec import Struct
 
 from trio_sentinel.client.access import Unusable, Where, parse_where
+from trio_sentinel.files import read_small
 from trio_sentinel.model.structs import hiding
 from trio_sentinel.model.values import is_ip
 
@@ -25,7 +26,6 @@ SYSTEM_PATH: Final = "/etc/trio-sentinel/profile.toml"
 NONE: Final = "none"
 """In the place of a path: use no profile."""
 DEFAULT_GROUP: Final = "default"
-MAX_SIZE: Final = 1024 * 1024
 
 _LISTS: Final = ("sentinels", "masters")
 _PATHS: Final = ("password_file", "server_password_file", "cacert", "cert", "key")
@@ -104,12 +104,9 @@ def _toml(value: object) -> str:
 def load_profile(path: str) -> Profile:
     """Read and check a profile. Raises Unusable."""
     try:
-        with open(path, "rb") as file:
-            mode, data = os.fstat(file.fileno()).st_mode, file.read(MAX_SIZE + 1)
+        mode, data = Path(path).stat().st_mode, read_small(path)
     except OSError as error:
         raise Unreadable(f"Cannot read the profile {path}: {error.strerror}") from None
-    if len(data) > MAX_SIZE:
-        raise Unusable(f"{path}: the file is too large for a profile")
     if stat.S_ISREG(mode) and mode & stat.S_IWOTH:
         raise Unusable(f"{path}: any user can change this profile, and redirect its passwords. Run: chmod o-rw {path}")
     groups = parse_profile(data, path)

@@ -18,6 +18,8 @@ from contextlib import suppress
 from importlib.util import find_spec
 from typing import Final, TypeAlias
 
+import redis
+
 from tests.lab.balancers.deployment import CLIENTS, HAPROXY, Client, Deployment
 from tests.lab.harness.lab import MASTER
 from tests.lab.harness.machines import SERVER_PORT, Machine, open_machines
@@ -104,8 +106,13 @@ def switchover(deployment: Deployment, clients: Mapping[str, Client]) -> dict[st
     old = ready(deployment, clients)
     old_id, words = old.server.run_id, ("SWITCHOVER" if deployment.ours else "FAILOVER", MASTER)
     sentinel = deployment.hosts[int(old.sentinel.master(MASTER)["config-epoch"]) % 3].sentinel
-    since_s = time.monotonic()
-    sentinel.ask("SENTINEL", *words)
+
+    def command() -> float:
+        since_s = time.monotonic()
+        sentinel.ask("SENTINEL", *words)
+        return since_s
+
+    since_s = wait_until(command, "the last switchover is long enough ago", pause=0.2, errors=(redis.ResponseError,))
     return resumed_ms(clients, since_s, old_id)
 
 

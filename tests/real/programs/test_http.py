@@ -9,14 +9,18 @@ import socket
 import subprocess
 import urllib.request
 from collections.abc import Iterator
-from contextlib import ExitStack
+from contextlib import ExitStack, suppress
 from pathlib import Path
 from typing import Final
 
 import pytest
+import redis
 
+from tests.lab.harness.certificates import Certificates
 from tests.lab.harness.lab import LOOPBACK, MASTER, Kind, Lab, Monitor, Sentinel
 from tests.lab.harness.processes import NO_ANSWER, Child, open_client
+from trio_sentinel.haproxy import Service, render_haproxy, sentinel_user
+from trio_sentinel.model.values import Address
 
 pytestmark = [pytest.mark.real, pytest.mark.ours_only]
 
@@ -90,6 +94,51 @@ def test_haproxy_follows_a_failover_by_role_checks(lab: Lab, proxy: Child) -> No
     lab.wait_until(lambda: writes_to(new.port), "HAProxy finds the new master")
     other = next(server for server in servers[1:] if server is not new)
     lab.wait_until(lambda: reads_from({other.port}), "HAProxy finds the replica of the new master")
+
+
+def test_haproxy_with_tls_follows_a_switchover_and_trusts_no_unchecked_server(lab: Lab, proxy: Child) -> None:
+    """Clients and checks use TLS. The master comes last, so HAProxy would choose a replica by itself."""
+    files = Certificates(lab.directory)
+    (both := lab.directory / "both.pem").write_text(Path(files.certificate).read_text() + Path(files.key).read_text())
+    http_port, writing, reading, checks, own, *ports = (lab.ports.claim() for _ in range(7))
+    common = ["tls-replication yes", "repl-diskless-sync-delay 0"]
+    lab.server(lines=[*files.lines(ports[1]), *common])
+    lab.server(lines=[*files.lines(ports[0]), *common, f"replicaof {LOOPBACK} {ports[1]}"])
+    lines = (*files.lines(own), common[0], USERS[0], sentinel_user("secret"))
+    sentinel = lab.sentinel(Kind.OURS, Monitor(ports[1], quorum=1), lines=lines, start=False)
+    sentinel.conf_path.with_name("sentinel.toml").write_text(f'[http]\nlisten = "{LOOPBACK}:{http_port}"\ntls = true\n')
+    service = Service(
+        name=MASTER,
+        servers=[Address(LOOPBACK, port) for port in ports],
+        sentinels=[Address(LOOPBACK, http_port)],
+        write_port=writing,
+        read_port=reading,
+        bind=LOOPBACK,
+        password="secret",
+        ca_file=files.authority,
+        cert_file=str(both),
+    )
+    (lab.directory / "haproxy.cfg").write_text(render_haproxy([service], check_port=checks))
+
+    def behind(port: int) -> int | None:
+        with suppress(redis.ConnectionError), redis.Redis(LOOPBACK, port, retry=None, **files.shown()) as client:
+            return int(client.config_get("tls-port")["tls-port"])
+        return None
+
+    def is_listening() -> bool:
+        with socket.socket() as sock:
+            return sock.connect_ex((LOOPBACK, reading)) == 0
+
+    with socket.create_server((LOOPBACK, http_port)):  # accepts the checks, and never answers
+        proxy.spawn()
+        lab.wait_until(is_listening, "HAProxy listens")
+        assert (behind(writing), behind(reading)) == (None, None)
+    lab.start(sentinel)
+    lab.wait_until(lambda: [behind(reading), behind(writing)] == ports, "HAProxy finds both servers")
+    lab.wait_until(
+        lambda: sentinel.ask("SENTINEL", "SWITCHOVER", MASTER), "a switchover", errors=(redis.ResponseError,)
+    )
+    lab.wait_until(lambda: [behind(writing), behind(reading)] == ports, "HAProxy follows")
 
 
 def test_the_terminal_and_http_tell_the_same(lab: Lab) -> None:

@@ -7,9 +7,9 @@ from pathlib import Path
 import pytest
 import trio
 
+from tests.unit.web.http import NOBODY, open_port
 from trio_sentinel.client.access import Access
 from trio_sentinel.client.connection import open_connection
-from tests.unit.web.http import NOBODY, open_port
 from trio_sentinel.reports.status import FailoverReport, InstanceState, MasterReport, ReplicaReport
 from trio_sentinel.web.access import Refused
 from trio_sentinel.web.roles import CHECKS, address_of, size_of

@@ -221,7 +221,7 @@ def ask_groups(command: GroupsCommand, given: argparse.Namespace, *, endless: bo
         selection = select(given, wheres)
         return run(partial(narrowed, targets_of(given, wheres, selection)), endless=endless)
     except Unusable as error:
-        print_error("\n".join(map(safe, str(error).split("\n"))))
+        print_error(plain_lines(str(error)))
     except NoAnswer as error:
         refuse(error, as_json=given.json)
         if selection.note:
