@@ -22,7 +22,9 @@ from trio_sentinel.wire import commands
 from trio_sentinel.wire.resp import Argv, encode
 
 LOCAL_NAMES: Final = frozenset({"localhost"})
-NO_PASSWORD: Final = "From other machines only with a password: set requirepass or a user in sentinel.conf (docs/http.md, 'Authentication')"
+NO_PASSWORD: Final = (
+    "From other machines only with a password: set requirepass or a user in sentinel.conf (docs/http.md#authentication)"
+)
 
 
 class Refused(Exception):

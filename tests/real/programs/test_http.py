@@ -11,7 +11,7 @@ import urllib.request
 from collections.abc import Iterator
 from contextlib import ExitStack, suppress
 from pathlib import Path
-from typing import Final
+from typing import Any, Final
 
 import pytest
 import redis
@@ -19,6 +19,7 @@ import redis
 from tests.lab.harness.certificates import Certificates
 from tests.lab.harness.lab import LOOPBACK, MASTER, Kind, Lab, Monitor, Sentinel
 from tests.lab.harness.processes import NO_ANSWER, Child, open_client
+from tests.lab.harness.servers import DataServer, Flavour
 from trio_sentinel.haproxy import Service, render_haproxy, sentinel_user
 from trio_sentinel.model.values import Address
 
@@ -96,14 +97,17 @@ def test_haproxy_follows_a_failover_by_role_checks(lab: Lab, proxy: Child) -> No
     lab.wait_until(lambda: reads_from({other.port}), "HAProxy finds the replica of the new master")
 
 
+@pytest.mark.needs_redis7
 def test_haproxy_with_tls_follows_a_switchover_and_trusts_no_unchecked_server(lab: Lab, proxy: Child) -> None:
     """Clients and checks use TLS. The master comes last, so HAProxy would choose a replica by itself."""
     files = Certificates(lab.directory)
     (both := lab.directory / "both.pem").write_text(Path(files.certificate).read_text() + Path(files.key).read_text())
     http_port, writing, reading, checks, own, *ports = (lab.ports.claim() for _ in range(7))
     common = ["tls-replication yes", "repl-diskless-sync-delay 0"]
-    lab.server(lines=[*files.lines(ports[1]), *common])
-    lab.server(lines=[*files.lines(ports[0]), *common, f"replicaof {LOOPBACK} {ports[1]}"])
+    for port, follow in zip(ports, ([f"replicaof {LOOPBACK} {ports[1]}"], []), strict=True):
+        place: dict[str, Any] = {"port": lab.ports.claim(), "directory": lab.directory / str(port)}
+        lab.servers.append(DataServer(str(port), Flavour.REDIS7, lines=[*files.lines(port), *common, *follow], **place))
+    lab.start(*reversed(lab.servers))
     lines = (*files.lines(own), common[0], USERS[0], sentinel_user("secret"))
     sentinel = lab.sentinel(Kind.OURS, Monitor(ports[1], quorum=1), lines=lines, start=False)
     sentinel.conf_path.with_name("sentinel.toml").write_text(f'[http]\nlisten = "{LOOPBACK}:{http_port}"\ntls = true\n')

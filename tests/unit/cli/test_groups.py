@@ -18,8 +18,11 @@ from attrs import define
 from trio_sentinel import open_sentinel
 from trio_sentinel.adapters.expiry import read_expiry
 from trio_sentinel.cli import main, serve
+from trio_sentinel.cli.doctor import command as doctor
+from trio_sentinel.cli.doctor.logins import reader_of
 from trio_sentinel.client import profile
 from trio_sentinel.client.access import PASSWORD_VARIABLES
+from trio_sentinel.model.values import Address
 
 MASTERS = {"east": {"orders": "127.0.0.2", "both": "127.0.0.3"}, "west": {"cache": "127.0.0.4", "both": "127.0.0.3"}}
 DEAD = '[groups.dead]\nsentinels = ["127.0.0.1:1"]\n'
@@ -131,6 +134,13 @@ async def test_a_password_goes_only_to_the_addresses_of_its_group(two_groups: Op
         status, said = await two_groups.types(f"status {typed}")
         assert (status, "add --group default" in said) == (3, True)
     assert (await two_groups.types(f"status {west} --group default"))[0] == 1
+
+
+async def test_doctor_gives_a_server_only_the_login_of_its_group(two_groups: Operator) -> None:
+    two_groups.add('server_user = "admin"\nserver_password = "x"\n')
+    for words, logins in (([], [None, ("admin", "x")]), (["--group", "west"], [("admin", "x")] * 2)):
+        reader = await reader_of(doctor.make_parser().parse_args(["FILE", *words]), "UNSET")
+        assert [reader(Address(host, 1)) for host in ("127.0.0.2", "127.0.0.4")] == logins
 
 
 async def test_a_broken_profile_stops_only_the_commands_that_need_it(operator: Operator) -> None:

@@ -32,8 +32,8 @@ def select(
     is_service: bool = False,
     environ: Mapping[str, str] = os.environ,
 ) -> Selection:
-    """The selection for the sentinels that were typed, if any. A service (``serve``, ``ping``) often runs as a user
-    who may not read the host's profile, and does without it then. Raises Unusable."""
+    """The selection for the sentinels that were typed, if any. `is_service`: the command often runs as a user who
+    may not read the host's profile, and does without it then. Raises Unusable."""
     found = _load(given, environ, needed=not wheres or given.group is not None, is_service=is_service)
     if found is None:
         if given.group is not None:

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import argparse
-import os
 import secrets
 import time
 from collections.abc import Iterator, Sequence
@@ -13,7 +11,7 @@ from typing import TYPE_CHECKING, Final
 from trio_sentinel.cli.client import access
 from trio_sentinel.cli.client.access import CRITICAL, GOOD, UNKNOWN, WARNING
 from trio_sentinel.client.access import TIMEOUT_S, Unusable
-from trio_sentinel.model.diagnosis.preflight import Finding, Login, finding
+from trio_sentinel.model.diagnosis.preflight import Finding, finding
 from trio_sentinel.model.diagnosis.reasons import Code, because
 
 if TYPE_CHECKING:
@@ -46,6 +44,7 @@ def make_parser() -> access.Parser:
     add("--server-user", metavar="NAME", help="a user with +config|get and +acl|list")
     add("--server-password-file", metavar="FILE", help=f"its password (or set {SERVER_PASSWORD})")
     access.add_output(parser)
+    access.add_profile(parser)
     return parser
 
 
@@ -53,8 +52,12 @@ def doctor(words: Sequence[str]) -> int:
     """Run the words after ``doctor``; the exit status."""
     parser = make_parser()
     given, directives = parser.parse_known_args(words)
+    import trio
+
+    from trio_sentinel.cli.doctor.logins import reader_of
+
     try:
-        reader = _reader(given)
+        reader = trio.run(reader_of, given, SERVER_PASSWORD)
     except Unusable as error:
         parser.error(str(error))
     from trio_sentinel.cli.check import read
@@ -62,8 +65,6 @@ def doctor(words: Sequence[str]) -> int:
     checked = read([given.file, *directives], "doctor")
     if checked is None:
         return UNKNOWN
-
-    import trio
 
     from trio_sentinel.cli.client.run import tell
     from trio_sentinel.cli.doctor.deployment import examine
@@ -76,15 +77,6 @@ def doctor(words: Sequence[str]) -> int:
     tell(given, document, lambda: _page(checked, findings))
     levels = {finding.level for finding in findings}
     return CRITICAL if "problem" in levels else WARNING if "warning" in levels else GOOD
-
-
-def _reader(given: argparse.Namespace) -> Login | None:
-    """The second login at the servers. Raises Unusable."""
-    file, user = given.server_password_file, given.server_user
-    password = (os.environ.get(SERVER_PASSWORD) or None) if file is None else access.read_password(file)
-    if user is not None and password is None:
-        raise Unusable(f"The user {user} needs a password: --server-password-file FILE, or set {SERVER_PASSWORD}")
-    return None if password is None else (user, password)
 
 
 # ---------------------------------------------------------------- the file

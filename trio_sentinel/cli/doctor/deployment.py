@@ -3,9 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Collection, Sequence
-from functools import partial
 from itertools import chain, islice
-from typing import Final
+from typing import Final, TypeAlias
 
 import trio
 from msgspec.structs import replace
@@ -31,11 +30,12 @@ MAX_LOGINS: Final = 5
 """Different logins in their masterauth; each is tried at each server."""
 AT_ONCE: Final = 20
 """Masters that are looked at together."""
+Reader: TypeAlias = Callable[[Address], Login | None]
+"""Returns a second login at a server, for what the sentinel's user may not read."""
 
 
-async def examine(checked: Checked, timeout_s: float, reader: Login | None = None) -> list[Finding]:
-    """What is found at the servers and the other sentinels of every master. `reader` is a second login at the servers,
-    for what the sentinel's user may not read."""
+async def examine(checked: Checked, timeout_s: float, reader: Reader = lambda server: None) -> list[Finding]:
+    """What is found at the servers and the other sentinels of every master."""
     directives, snapshot = checked.configuration.directives, checked.configuration.snapshot
     try:
         contexts = make_contexts(directives)
@@ -56,15 +56,19 @@ async def examine(checked: Checked, timeout_s: float, reader: Login | None = Non
 
 
 async def _about_master(
-    checked: Checked, master: MasterSnapshot, peers: Access, answer: bool | Reason, reader: Login | None
+    checked: Checked, master: MasterSnapshot, peers: Access, answer: bool | Reason, reader: Reader
 ) -> list[Finding]:
     settings, snapshot, trust = master.settings, checked.configuration.snapshot, Trust(checked.proofs)
     login = replace(peers, user=settings.auth_user, password=settings.auth_pass)
     directives = checked.configuration.directives
     foreign = await foreign_servers(directives, master.name, peers) if answer is True else {}
-    reading = None if reader is None else replace(peers, user=reader[0], password=reader[1])
     salvage = checked.extras.salvage is not None
-    ask = partial(ask_server, settings=settings, access=login, reader=reading, salvage=salvage)
+
+    async def ask(address: Address) -> Server:
+        second = reader(address)
+        reading = None if second is None else replace(peers, user=second[0], password=second[1])
+        return await ask_server(address, settings=settings, access=login, reader=reading, salvage=salvage)
+
     known, mirrors = preflight.without_mirrors(await _all_servers(master, ask, foreign))
     logins = list(dict.fromkeys(filter(None, map(preflight.login_of, known))))[:MAX_LOGINS]
     refused = await refused_logins([server.address for server in known], logins, login)

@@ -15,7 +15,8 @@ from trio_sentinel.reports.cluster import ClusterReport
 
 def due(report: ClusterReport) -> list[tuple[str, CertificateReport]]:
     """The certificates to renew now, each with its place."""
-    owners = [(f"at {one.address}", one.certificates) for one in (report.sentinel, *report.asked)]
+    owners = [(f"at {report.sentinel.address}", report.sentinel.certificates)]
+    owners += [(f"at {one.address}", one.certificates) for one in report.asked]
     owners.append(("of this client", report.client_certificates))
     now = datetime.now(UTC)
     return [(place, one) for place, certificates in owners for one in certificates if one.renew_by <= now]
