@@ -106,7 +106,9 @@ def test_haproxy_with_tls_follows_a_switchover_and_trusts_no_unchecked_server(la
     common = ["tls-replication yes", "repl-diskless-sync-delay 0"]
     for port, follow in zip(ports, ([f"replicaof {LOOPBACK} {ports[1]}"], []), strict=True):
         place: dict[str, Any] = {"port": lab.ports.claim(), "directory": lab.directory / str(port)}
-        lab.servers.append(DataServer(str(port), Flavour.REDIS7, lines=[*files.lines(port), *common, *follow], **place))
+        lab.servers.append(
+            DataServer(str(port), Flavour.REDIS70, lines=[*files.lines(port), *common, *follow], **place)
+        )
     lab.start(*reversed(lab.servers))
     lines = (*files.lines(own), common[0], USERS[0], sentinel_user("secret"))
     sentinel = lab.sentinel(Kind.OURS, Monitor(ports[1], quorum=1), lines=lines, start=False)
