@@ -185,7 +185,7 @@ def lost(s: Situation, heard: i.LinkLost) -> tuple[str, ...] | None:
         return None
     was_open = observed.connection(heard.channel).open
     if heard.reason.startswith(OF_TLS):
-        observed.complaint = heard.reason
+        observed.complaint, observed.rejected_at_ms = heard.reason, s.now_ms
     elif not was_open and heard.channel is Channel.COMMAND:
         observed.complaint = ""  # it is unreachable, so its last error is out of date
     observed.lose(heard.channel, s.now_ms)
@@ -322,7 +322,7 @@ def access_denied(s: Situation, heard: i.AccessDenied) -> None:
     """The other side has refused the connection, our login or a command."""
     observed = s.observations.of(heard.link)
     if observed is not None and is_turned_away(heard.text):
-        observed.complaint = heard.text
+        observed.complaint, observed.rejected_at_ms = heard.text, s.now_ms
     elif observed is not None and heard.text not in observed.denied:
         observed.denied = (*observed.denied, heard.text)[:MAX_DENIED]
         if isinstance(observed, ServerObservation) and is_about_promotion(heard.text):

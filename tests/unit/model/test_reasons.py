@@ -704,6 +704,33 @@ def the_password_was_changed_on_a_replica_and_the_sentinels() -> Given:
     return kit
 
 
+def test_a_replica_that_lost_its_link_does_not_replace_a_master_that_has_always_refused_the_login() -> None:
+    kit = given(replicas=1)
+    kit.servers[MASTER].info = None
+    kit.servers[R1].info = replica_info(master_link_up=False, master_link_down_ms=60_000)
+    kit.restart()
+    kit.wait(1000)
+    kit.hear(i.AccessDenied(ServerLink(NAME, MASTER), "WRONGPASS invalid username-password pair"))
+    assert report(kit).masters[0].replicas[0].reasons[0].code == Code.MASTER_ALIVE.value
+
+
+@pytest.mark.parametrize(
+    "rejection",
+    [
+        i.LinkLost(ServerLink(NAME, MASTER), Channel.COMMAND, "TLS: certificate has expired"),
+        i.AccessDenied(ServerLink(NAME, MASTER), "ERR max number of clients reached"),
+    ],
+)
+def test_a_master_that_rejects_connections_is_alive_too(rejection: i.Input) -> None:
+    kit = given(replicas=1)
+    kit.info(R1, replica_info(master_link_up=False, master_link_down_ms=-1000))
+    kit.servers[MASTER].silent()
+    kit.hear(rejection)
+    assert report(kit).masters[0].replicas[0].reasons[0].code == Code.MASTER_ALIVE.value
+    kit.wait(6000)
+    assert report(kit).masters[0].replicas[0].promotable, "the master has given no further sign of life"
+
+
 def test_a_linked_replica_is_not_called_out_of_sync_where_that_is_unknown() -> None:
     """The master has restarted with another password, and its new replication ID is not in the ledger."""
     kit = given(replicas=1)

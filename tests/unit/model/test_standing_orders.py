@@ -607,6 +607,16 @@ def test_a_machine_is_ready_again_when_it_was_started_again() -> None:
     assert heard.one(e.StandingOrderEnded).known.order.origin.reason == "it was started again"
 
 
+def test_a_drain_ends_if_the_server_has_restarted_while_the_sentinel_was_down() -> None:
+    kit = given()
+    drain(kit, R1)
+    kit.wait(10_000)
+    kit.servers[R1].info = replace(kit.servers[R1].info, run_id="f" * 40, uptime_ms=1000)
+    heard = kit.restart()
+    heard.events += kit.wait(2000, look=False).events
+    assert heard.has(e.StandingOrderEnded)
+
+
 def test_a_machine_that_nobody_knows_is_not_safe_to_stop() -> None:
     error = drain(given(), Address("10.0.0.77", 1)).one(fx.Answer).error
     assert error is not None

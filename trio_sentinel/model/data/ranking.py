@@ -45,6 +45,8 @@ SHORT_LIFE_MS = 20_000
 """A server that has run no longer than this, and no longer before its last start, may be in a crash loop."""
 RECONNECTED_MS = 2000
 """A server that works is connected again after this time."""
+REJECTED_MS = 5000
+"""A server that has rejected a connection counts as alive for this long. A new one is tried every second."""
 AWAY = frozenset(
     code.value for code in (Code.REPLICA_DOWN, Code.UNCONNECTED, Code.REPLICA_SILENT, Code.LOADING, Code.INFO_TOO_OLD)
 )
@@ -177,12 +179,25 @@ def _unfit_data(s: Situation, master: Master, replica: Replica) -> Reason | None
     if replica.role is Role.REPLICA:
         if (lacks_ms := positions.unlinked_ms(observed, at_master.wrote_at_ms)) > LONG_CUT_OFF_MS:
             return because(Code.CUT_OFF, since=length(lacks_ms), limit=length(LONG_CUT_OFF_MS))
-    if at_master.refuses_login and at_master.command.open and not positions.is_in_sync(s, master, replica):
+    if _locks_us_out(s, at_master):
         linked = observed.master_link_up and not positions.follows_another(s, master, observed)
-        return because(Code.SYNC_UNKNOWN if linked else Code.MASTER_ALIVE, master=master.name)
+        # Without any INFO from the master, nothing shows that a lost link ended together with its last write.
+        if not (positions.is_in_sync(s, master, replica) and (linked or at_master.wrote_at_ms is not None)):
+            if not at_master.refuses_login:
+                return because(Code.MASTER_REJECTS, error=at_master.complaint)
+            return because(Code.SYNC_UNKNOWN if linked else Code.MASTER_ALIVE, master=master.name)
     if _lacks_data(s, master, replica):
         return because(Code.NO_DATA, master=master.name)
     return None
+
+
+def _locks_us_out(s: Situation, at_master: ServerObservation) -> bool:
+    """Whether the master is alive and rejects this sentinel's password, certificate or connection. It may well be
+    serving other clients."""
+    rejected_at_ms = at_master.rejected_at_ms
+    if at_master.complaint and rejected_at_ms is not None and s.now_ms - rejected_at_ms <= REJECTED_MS:
+        return True
+    return at_master.refuses_login and at_master.command.open
 
 
 def _lacks_data(s: Situation, master: Master, replica: Replica) -> bool:
@@ -288,14 +303,15 @@ def _ran_ms(s: Situation, observed: ServerObservation, most: int) -> Millis:
 def awaited(s: Situation, master: Master) -> tuple[Address, Millis] | None:
     """A server that is away and may have more than the best replica, and until when an automatic failover waits for it.
     The time runs from the failure of the master, or from the start of that replica: in a cold start, the others are
-    usually just behind it. A master that refuses our password has not failed before its last reply."""
+    usually just behind it. A master that locks us out has not failed before its last rejection."""
     at_master = s.server(master)
     if not master.s_down or (at_master.restart is not None and belonging.is_ours(at_master)):
         return None  # while a restarted master serves, its replicas are about to copy it
     ranking = rank(s, master)
     if ranking.best is None:
         return None
-    failed_at_ms = max(master.s_down_since_ms or 0, at_master.last_pong_at_ms if at_master.refuses_login else 0)
+    alive_at_ms = max(at_master.last_pong_at_ms if at_master.refuses_login else 0, at_master.rejected_at_ms or 0)
+    failed_at_ms = max(master.s_down_since_ms or 0, alive_at_ms)
     until_ms = max(failed_at_ms, s.server(master, ranking.best).started_at_ms or 0) + WAIT_MS
     better = next(_may_have_more(s, master, ranking, master.replicas[ranking.best]), None)
     return None if better is None or until_ms <= s.now_ms else (better, until_ms)

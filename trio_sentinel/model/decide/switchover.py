@@ -16,7 +16,8 @@ from trio_sentinel.model.diagnosis.refusals import Refusal, Refused
 from trio_sentinel.model.diagnosis.wording import Note, Phrase
 from trio_sentinel.model.events import Event
 from trio_sentinel.model.inputs import SwitchoverAsked
-from trio_sentinel.model.operator.override_kinds import StandingOrder
+from trio_sentinel.model.observations import ServerObservation
+from trio_sentinel.model.operator.override_kinds import Known, StandingOrder
 from trio_sentinel.model.operator.overrides import drain_of, over, pause_of
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import FailoverMode, Master, Switchover
@@ -29,6 +30,8 @@ LEAVE_MS = 10_000
 LEAVE_AGAIN_MS = 5000
 """... and after one that was given up, the next one does not begin sooner after its start."""
 LEAVE_LOOK_MS = 200
+UPTIME_MARGIN_MS = 2000
+"""INFO has the uptime in whole seconds."""
 TWICE_MS = 2000
 """For this long after a change of master, an order that names no replica is refused: two people who give it at the same
 moment want one move, not one there and one back. A master whose machine is about to stop does not come back."""
@@ -101,9 +104,17 @@ def _is_mine(s: Situation, master: Master, order: StandingOrder) -> bool:
 def return_when_back(s: Situation, master: Master) -> Iterator[Event]:
     """A machine that was about to stop has been started again."""
     for address in (master.address, *master.replicas) if s.state.standing else ():
-        drained, reborn_at_ms = drain_of(s, address), s.server(master, address).reborn_at_ms
-        if drained is not None and reborn_at_ms is not None and reborn_at_ms > drained.since_ms:
+        drained = drain_of(s, address)
+        if drained is not None and _has_restarted(s.server(master, address), drained):
             yield over(s, drained, "it was started again")
+
+
+def _has_restarted(observed: ServerObservation, drain: Known) -> bool:
+    """Whether a server has restarted since it was drained. If this sentinel was down then, only the uptime shows it."""
+    if observed.reborn_at_ms is not None and observed.reborn_at_ms > drain.since_ms:
+        return True
+    given_at_ms = drain.ends_at_ms - drain.order.length_ms
+    return observed.started_at_ms is not None and observed.started_at_ms > given_at_ms + UPTIME_MARGIN_MS
 
 
 def due(s: Situation, master: Master) -> Iterator[Millis]:

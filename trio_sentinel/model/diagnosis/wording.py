@@ -285,6 +285,9 @@ class Code(enum.Enum):
     MASTER_ALIVE = ("master-alive",
         "It is not in sync" + _ALIVE, "Give the sentinels the master's password: " + _AUTH_PASS)
     SYNC_UNKNOWN = ("master-alive/unknown", "It is not known whether it is in sync" + _ALIVE)
+    MASTER_REJECTS = ("master-alive/connection",
+        "It is not known to be in sync, and the master is alive: it only rejects this sentinel's connections ({error})",
+        "Check the master's log, certificates and maxclients")
     LINK_DOWN = ("link-down", "It has had no link to the master for {since}", _REPLICA_LOG)
     NEVER_LINKED = ("link-down/never", "It has never had a link to the master")
     SYNCING = ("link-down/syncing",
