@@ -50,6 +50,7 @@ SCENARIOS = {
         "moves.upgrading", "as root: a rolling upgrade from Redis to Valkey, also in the wrong order", one_flavour=False
     ),
     "cluster": Scenario("cluster.run", "as root: the Helm chart in a real Kubernetes on this machine", False),
+    "restarts": Scenario("restarts", "servers under serve are stopped, emptied and restored without data loss", False),
     "hostile": Scenario("hostile.run", "a deployment with and without 500 hostile connections", False),
     "strangers": Scenario("hostile.strangers", "failover time under each attack of unauthenticated peers", False),
 }

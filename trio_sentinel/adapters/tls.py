@@ -9,7 +9,7 @@ from __future__ import annotations
 import ssl
 import warnings
 from collections.abc import Iterator
-from contextlib import suppress
+from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Final
 
@@ -18,6 +18,7 @@ from msgspec import Struct
 from trio_sentinel.adapters.expiry import read_expiry
 from trio_sentinel.errors import StartupError
 from trio_sentinel.files import check_small
+from trio_sentinel.follow.tls import client_context
 from trio_sentinel.reports.certificates import CertificateReport
 from trio_sentinel.wire.conf.directives import Directives
 
@@ -64,16 +65,27 @@ def make_contexts(directives: Directives) -> TlsContexts | None:
     _load_certificate(server, directives.tls_cert_file, directives.tls_key_file, directives.tls_key_file_pass)
     odd = _configure(server, directives)
     odd += [f"Others will refuse this Sentinel: {problem}" for problem in _out_of_date(directives)]
-    client = None
-    if directives.tls_replication:
-        client = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-        client.check_hostname = False
-        client.verify_mode = ssl.CERT_REQUIRED
-        _load_certificate(client, *_client_pair(directives))
-        _configure(client, directives)
+    client = replication_context(directives) if directives.tls_replication else None
     chains = directives.tls_cert_file, None if client is None else _client_pair(directives)[0]
     certificates = read_expiry(chains, directives.tls_ca_cert_file)
     return TlsContexts(server=server, client=client, warnings=tuple(odd), certificates=certificates)
+
+
+def replication_context(directives: Directives) -> ssl.SSLContext:
+    """The context with which a server or sentinel that has these directives connects to others. Raises StartupError."""
+    with _loading_authorities():
+        context = client_context(cafile=directives.tls_ca_cert_file or None, capath=directives.tls_ca_cert_dir or None)
+    _load_certificate(context, *_client_pair(directives))
+    _configure(context, directives)
+    return context
+
+
+@contextmanager
+def _loading_authorities() -> Iterator[None]:
+    try:
+        yield
+    except OSError as error:
+        raise StartupError(f"Failed to configure CA certificate(s) file/directory: {_words(error)}", FAILED) from error
 
 
 def renew_contexts(directives: Directives) -> TlsContexts:
@@ -210,12 +222,9 @@ def _configure(context: ssl.SSLContext, directives: Directives) -> list[str]:
     odd = []
     _choose_versions(context, directives.tls_protocols)
     authority, directory = directives.tls_ca_cert_file or None, directives.tls_ca_cert_dir or None
-    if authority or directory:
-        try:
+    if (authority or directory) and context.protocol is ssl.PROTOCOL_TLS_SERVER:
+        with _loading_authorities():
             context.load_verify_locations(authority, directory)
-        except OSError as error:
-            reason = _words(error)
-            raise StartupError(f"Failed to configure CA certificate(s) file/directory: {reason}", FAILED) from error
     if directives.tls_ciphers:
         try:
             context.set_ciphers(directives.tls_ciphers)

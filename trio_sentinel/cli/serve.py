@@ -1,4 +1,4 @@
-"""``trio-sentinel serve NAME -- valkey-server FILE``: the words, and what they mean."""
+"""``trio-sentinel serve NAME -- valkey-server FILE``: its command line."""
 
 from __future__ import annotations
 
@@ -11,10 +11,12 @@ from typing import Final
 import trio
 
 from trio_sentinel.adapters.system import NAME
+from trio_sentinel.adapters.tls import replication_context
 from trio_sentinel.cli.client import access
 from trio_sentinel.cli.client.groups import group_of
 from trio_sentinel.cli.client.selection import select
 from trio_sentinel.client.access import Access, Unusable, parse_where
+from trio_sentinel.errors import StartupError
 from trio_sentinel.follow.start import settings_of
 from trio_sentinel.model.settings import Salvage
 from trio_sentinel.model.values import Level
@@ -28,17 +30,18 @@ SENTINELS_VARIABLE: Final = "TRIO_SENTINEL_SENTINELS"
 ANSWER_S: Final = 2.0
 """How long a sentinel or a server may take to answer."""
 ABOUT: Final = """\
-Start a Redis or Valkey server as what it should be now: a replica of the master
-that the sentinels name, or the master. Before it stops as master, another
-server takes over."""
+Start a Redis or Valkey server in the role that the sentinels assign to it. On
+SIGTERM, a master switches over to a replica before it stops."""
 EPILOG: Final = f"""\
 Example:
   {NAME} serve mymaster --sentinels 10.0.0.1,10.0.0.2,10.0.0.3 -- \\
       valkey-server /etc/valkey/valkey.conf
 
-Signals: SIGTERM and SIGINT hand over, then stop the server; a second one stops
-it at once. The exit status is that of the server, or 128 and the number of the
-signal that ended it.
+The login and connection options are for the sentinels. Credentials and TLS
+settings for the servers come from the server's own configuration.
+
+A second SIGTERM or SIGINT skips the switchover. The exit status is the
+server's, or 128 plus the number of the signal that killed it.
 """
 
 
@@ -57,7 +60,7 @@ def make_parser() -> access.Parser:
         metavar="S",
         type=access.seconds,
         default=20.0,
-        help="stop after this time even if nobody has taken over (default: 20)",
+        help="stop after this time even if no replica has taken over (default: 20)",
     )
     parser.add_argument(
         "--failover-timeout",
@@ -73,7 +76,7 @@ def make_parser() -> access.Parser:
         help="answer HTTP probes on this port: 200 if the data is loaded and a replica is in sync, otherwise 503",
     )
     parser.add_argument(
-        "--salvage-dir", metavar="DIR", help="keep the data files there before the server starts as a replica"
+        "--salvage-dir", metavar="DIR", help="save the data files there before the server starts as a replica"
     )
     usual = Salvage(dir=".")
     for option, kind, default, about in (
@@ -175,12 +178,11 @@ def _salvage(given: argparse.Namespace) -> Salvage:
 
 
 def _access_to_servers(conf: ServerConf) -> Access:
-    """How the servers of a master log in with each other. Raises Unusable."""
-    tls = None
-    if conf.uses_tls:
-        authorities, certificate, key = (name or None for name in conf.tls_files)
-        given = argparse.Namespace(tls=True, cacert=authorities, cert=certificate, key=key)
-        tls = access.tls_of(given)
+    """How the servers authenticate to each other. Raises Unusable."""
+    try:
+        tls = replication_context(conf.tls) if conf.uses_tls else None
+    except StartupError as error:
+        raise Unusable(f"Cannot use the server's TLS settings: {str(error).splitlines()[0]}") from None
     return Access(
         user=conf.masteruser or None,
         password=conf.masterauth or conf.requirepass or None,

@@ -11,6 +11,7 @@ import ssl
 from typing import Any, Final, NamedTuple
 from urllib.parse import parse_qsl, unquote, urlencode
 
+from trio_sentinel.follow.tls import client_context
 from trio_sentinel.model.values import Address, is_ip
 
 SCHEMES: Final = {"sentinel": False, "sentinels": True}
@@ -172,9 +173,8 @@ def _number(option: str, value: str) -> float:
 
 def _tls(files: dict[str, str]) -> ssl.SSLContext:
     """Sentinels usually name numeric addresses, which few certificates have: so host names are checked if asked for."""
-    context = ssl.create_default_context(cafile=files.get("ssl_ca_certs"))
-    context.verify_flags &= ~ssl.VERIFY_X509_STRICT  # set since Python 3.13; the servers accept such certificates
-    context.check_hostname = _truth("ssl_check_hostname", files.get("ssl_check_hostname", "no"))
+    check_hostname = _truth("ssl_check_hostname", files.get("ssl_check_hostname", "no"))
+    context = client_context(cafile=files.get("ssl_ca_certs"), check_hostname=check_hostname)
     if "ssl_certfile" in files:
         context.load_cert_chain(files["ssl_certfile"], files.get("ssl_keyfile"))
     return context

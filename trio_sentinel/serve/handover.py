@@ -1,4 +1,4 @@
-"""Gives the role of the master away before the server stops, without losing a write."""
+"""Switches over to a replica before the master stops, without losing a write."""
 
 from __future__ import annotations
 
@@ -15,12 +15,13 @@ from trio_sentinel.serve.machine import is_here
 from trio_sentinel.serve.rules import Standing, can_take_over
 from trio_sentinel.serve.sentinels import Sentinels, wait_named
 from trio_sentinel.serve.server_conf import ServerConf
+from trio_sentinel.serve.start import blocked_by_pause
 from trio_sentinel.wire.fields import number
 
 ANSWER_S: Final = 2.0
 """Sentinels that have said nothing for this long cannot help."""
-LATER: Final = ("INPROG", "NOGOODSLAVE", "GIVENUP")
-"""Errors that may be gone in a moment."""
+UNAVAILABLE: Final = ("err unknown", "err wrong number", "err syntax", "noperm", "noquorum", "nogoodprimary")
+"""These errors mean that the sentinels cannot use this method. Any other one objects to the switchover itself."""
 AGAIN_S: Final = 0.3
 """The time between two attempts."""
 SWITCH_S: Final = 10.0
@@ -36,8 +37,6 @@ LED_S: Final = 3.0
 async def hand_over(sentinels: Sentinels, conf: ServerConf, log: Log) -> None:
     """If this server is the master, make another one the master, and wait until clients are led there. Returns early
     where nobody can take over. The caller has a deadline."""
-    with trio.move_on_after(ANSWER_S):
-        await wait_named(sentinels)
     named = sentinels.told.named
     if named is None or not await is_here(named, conf):
         return
@@ -46,17 +45,20 @@ async def hand_over(sentinels: Sentinels, conf: ServerConf, log: Log) -> None:
         standing = await _wait_standing(sentinels)
         reason = "no sentinel answers" if standing is None else _reason_against(standing)
         if standing is None or reason:
-            log(Level.WARNING, f"This server stops as master: {reason}")
+            log(Level.WARNING, f"Stopping without a switchover: {reason}")
+            if standing is not None and standing.durable and standing.paused and standing.replicas:
+                log(Level.WARNING, f"Unless you are restoring a backup: {blocked_by_pause(sentinels.name)}")
             return
         problem = ""
         async with move_on_when(partial(wait_named, sentinels, other_than=named)):
             problem = await _order(sentinels, conf, standing)
         if problem and problem != said and not problem.startswith("INPROG"):
-            log(Level.WARNING, f"The sentinels do not hand over now: {problem}")
+            log(Level.WARNING, f"The sentinels refused a switchover: {problem}")
             said = problem
         with trio.move_on_after(AGAIN_S if problem else SWITCH_S):
             await wait_named(sentinels, other_than=named)
-    log(Level.NOTICE, f"{sentinels.told.named} is the master now, and this server stops")
+    log(Level.NOTICE, f"Switched over to {sentinels.told.named}. Stopping the server")
+    await sentinels.drain(named)  # the new master may be about to stop, too
     with trio.move_on_after(LED_S):
         while True:
             if named not in await sentinels.named_by_all():
@@ -67,7 +69,7 @@ async def hand_over(sentinels: Sentinels, conf: ServerConf, log: Log) -> None:
 def _reason_against(standing: Standing) -> str:
     """Why it makes no sense to wait for another master; empty if it does."""
     if standing.paused:
-        return "an operator has paused failovers"
+        return "failover is paused"
     return "" if any(map(can_take_over, standing.replicas)) else "no replica can take over"
 
 
@@ -88,23 +90,30 @@ async def _order(sentinels: Sentinels, conf: ServerConf, standing: Standing) -> 
         ("FAILOVER", sentinels.name, "COORDINATED"),
     ):
         problem = await sentinels.order(*words, within_s=2 * SWITCH_S)
-        if not problem or problem.startswith(LATER):
+        if not problem.lower().startswith(UNAVAILABLE):
             return problem
-    await _pause_writers(sentinels, conf, standing)
+    if not await _pause_writers(sentinels, conf, standing):
+        return "no replica has caught up"  # a forced failover would promote one regardless
     return await sentinels.order("FAILOVER", sentinels.name)
 
 
-async def _pause_writers(sentinels: Sentinels, conf: ServerConf, standing: Standing) -> None:
-    """Let writers wait until the end of this server, and the replicas catch up."""
+async def _pause_writers(sentinels: Sentinels, conf: ServerConf, standing: Standing) -> bool:
+    """Pause writes and let the connected replicas catch up. Returns False if none is connected, or all of them are
+    known to lag."""
+    linked = [one.address for one in standing.replicas if can_take_over(one) and one.linked]
+    if not linked:
+        return False
     try:
         await sentinels.tell(conf.here, "CLIENT", "PAUSE", str(int(SWITCH_S * 1000)), "WRITE")
     except NoAnswer:
-        return
+        return True
+    caught_up: list[bool] = []
     with trio.move_on_after(CAUGHT_UP_S):
         while True:
-            master = await sentinels.info(conf.here)
-            replicas = [await sentinels.info(one.address) for one in standing.replicas if can_take_over(one)]
-            offset = number(master or {}, "master_repl_offset")
-            if all(number(info, "slave_repl_offset") >= offset for info in replicas if info is not None):
-                return
+            offset = number(await sentinels.info(conf.here) or {}, "master_repl_offset")
+            replicas = [await sentinels.info(address) for address in linked]
+            caught_up = [number(info, "slave_repl_offset") >= offset for info in replicas if info is not None]
+            if all(caught_up):
+                break
             await trio.sleep(ACKNOWLEDGED_S)
+    return not caught_up or any(caught_up)

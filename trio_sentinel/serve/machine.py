@@ -1,4 +1,4 @@
-"""What `serve` asks of its own machine: files, addresses, and the process of the server."""
+"""The host that `serve` runs on: configuration files, addresses, and the server's process."""
 
 from __future__ import annotations
 
@@ -16,9 +16,7 @@ import trio
 from trio_sentinel.adapters.lookup import ask_system_for_all
 from trio_sentinel.errors import StartupError
 from trio_sentinel.model.values import Address
-from trio_sentinel.serve.saved import HEAD_BYTES, Saved, facts_of
 from trio_sentinel.serve.server_conf import ServerConf
-from trio_sentinel.wire.fields import number
 
 CONNECT_S: Final = 1.0
 CANNOT_START: Final = 127
@@ -34,36 +32,6 @@ def read_files(pattern: str) -> Sequence[bytes]:
         with suppress(OSError):
             found.append(Path(path).read_bytes())
     return found
-
-
-def saved_data(conf: ServerConf) -> Saved:
-    """What an earlier run of the server has left."""
-    if conf.logs:
-        return Saved(any=any(map(_has_content, conf.logs)), is_log=True)
-    try:
-        with open(conf.dump, "rb") as file:
-            head = file.read(HEAD_BYTES)
-    except OSError:
-        return Saved(any=False)
-    facts = facts_of(head)
-    return Saved(any=bool(head), history=facts.get("repl-id", ""), offset=number(facts, "repl-offset"))
-
-
-def signal_file(conf: ServerConf) -> Path:
-    """The file with which an operator lets the master start although a replica has more data."""
-    return Path(conf.dump).absolute().with_name("force-master.signal")
-
-
-def is_forced(conf: ServerConf) -> bool:
-    """Whether an operator has created the signal file."""
-    return os.path.exists(signal_file(conf))  # noqa: PTH110 - false where the directory cannot be read
-
-
-def _has_content(name: str) -> bool:
-    with suppress(OSError):
-        path = Path(name)
-        return any(path.iterdir()) if path.is_dir() else path.stat().st_size > 0
-    return False
 
 
 async def is_here(address: Address, conf: ServerConf) -> bool:
@@ -101,7 +69,7 @@ async def start_server(words: Sequence[str]) -> trio.Process:
     try:
         return await trio.lowlevel.open_process(list(words), process_group=0)
     except OSError as error:
-        raise StartupError(f"{words[0]} cannot be started: {error.strerror}") from error
+        raise StartupError(f"Cannot start {words[0]}: {error.strerror}") from error
 
 
 def status_of(code: int) -> int:

@@ -44,6 +44,11 @@ class Replica:
     has_keys: bool | None = None
     """None: unknown."""
     loading: bool = False
+    full_sync: bool = False
+    """Whether it is receiving or loading a snapshot of its master."""
+    reported_offset: int = 0
+    """Its offset when a sentinel last asked, if it does not answer itself."""
+    drained: bool = False
     away_s: float | None = None
     """If the sentinel does not reach it: for how long."""
 
@@ -64,6 +69,7 @@ def replica_of_info(address: Address, info: Fields) -> Replica:
         point=Point(str(info.get("master_replid", "")), number(info, "slave_repl_offset")),
         replid2=(str(info.get("master_replid2")), until) if until > 0 else None,
         loading=info.get("loading") == "1",
+        full_sync=info.get("master_sync_in_progress") == "1",
         has_keys=any(name.startswith("db") and name[2:].isdecimal() for name in info),
     )
 
@@ -79,6 +85,7 @@ def replica_of_sentinel(fields: Fields) -> Replica:
         linked=linked,
         unlinked_s=unlinked_ms // 1000 if unlinked_ms > 0 and not (linked or away) else None,
         priority=number(fields, "slave-priority", 100),
+        reported_offset=number(fields, "slave-repl-offset"),
         away_s=number(fields, "last-ok-ping-reply") / 1000 if away else None,
     )
 
@@ -125,16 +132,16 @@ class Lead(enum.IntEnum):
     POSSIBLE = 1
     """It may have more. The master waits for a limited time."""
     CERTAIN = 2
-    """It has more, or the master has nothing. Only an operator can let the master start."""
+    """It has more or is loading it, or the master has nothing. Only an operator can let the master start."""
 
 
 def lead_of(standing: Standing, replica: Replica, saved: Saved) -> Lead:
     """Compare a replica with what the master has on its disk."""
     in_sync, mine = is_in_sync(standing, replica), Point(saved.history, saved.offset)
-    if not saved.any and (replica.has_keys is not False or replica.loading):
-        return Lead.CERTAIN
-    if replica.is_master or not saved.any:
-        return Lead.POSSIBLE if replica.is_master or in_sync else Lead.NONE  # it is being promoted, or could be
+    if not saved.any:
+        return _lead_over_nothing(standing, replica, mine)
+    if replica.is_master:
+        return Lead.POSSIBLE  # it is being promoted
     if replica.priority == 0 or (saved.is_log and standing.paused):
         return Lead.NONE  # nobody would replace the master. An append-only file lacks writes only after a power failure
     if replica.point is not None and not replica.loading and not saved.is_log:
@@ -143,8 +150,23 @@ def lead_of(standing: Standing, replica: Replica, saved: Saved) -> Lead:
             note_fork(forks, replica.point.replid, *replica.replid2)
         timeline = Timeline([mine.replid, replica.point.replid] if in_sync else [mine.replid], forks)
         return Lead.CERTAIN if timeline.position(replica.point) > timeline.position(mine) else Lead.NONE
+    if not saved.is_log and replica.loading and replica.full_sync:
+        return Lead.CERTAIN  # until it has loaded the master's snapshot, and can be compared
+    if in_sync and saved.history and replica.reported_offset > saved.offset:
+        return Lead.CERTAIN
     left_with_it = replica.away_s is not None and replica.away_s <= standing.silent_s + SLACK_S
     return Lead.POSSIBLE if in_sync or (not saved.is_log and (replica.loading or left_with_it)) else Lead.NONE
+
+
+def _lead_over_nothing(standing: Standing, replica: Replica, mine: Point) -> Lead:
+    """The same for a master without keys."""
+    its = None if replica.loading or replica.is_master else replica.point
+    if its is not None and mine.replid and its.replid == mine.replid and its.offset <= mine.offset:
+        return Lead.NONE  # the keys were deleted on purpose
+    if replica.has_keys is not False or replica.loading:
+        return Lead.CERTAIN
+    could_take_over = is_in_sync(standing, replica) and not standing.paused
+    return Lead.POSSIBLE if replica.is_master or could_take_over else Lead.NONE
 
 
 def master_has(info: Fields, saved: Saved) -> bool:
@@ -164,7 +186,8 @@ def is_in_sync(standing: Standing, replica: Replica) -> bool:
 def can_take_over(replica: Replica) -> bool:
     """Whether a replica can take the place of a master that runs, now or in a moment: one that was just started has no
     link yet."""
-    return replica.priority > 0 and not replica.is_master and (replica.answers or replica.linked)
+    is_eligible = replica.priority > 0 and not (replica.is_master or replica.drained)
+    return is_eligible and (replica.answers or replica.linked)
 
 
 def may_force(standing: Standing, ahead: Iterable[Replica]) -> bool:

@@ -1,4 +1,4 @@
-"""What the files of a server tell of the data in them, before it has loaded them. Pure."""
+"""What the header of a dump reveals about its data. Pure."""
 
 from __future__ import annotations
 
@@ -7,40 +7,59 @@ from typing import Final
 from attrs import frozen
 
 HEAD_BYTES: Final = 4096
-"""The facts about a file are at its beginning."""
+"""The metadata of a dump is at its beginning."""
+TAIL_BYTES: Final = 9
+"""A dump ends with a marker and a checksum."""
 _MAGIC: Final = (b"REDIS", b"VALKEY")
 _VERSION: Final = 9
-"""How many bytes the name and the version of the format have together."""
+"""The length of the format's name and version."""
 _FACT: Final = 0xFA
+_END: Final = b"\xff"
 _INTEGERS: Final = {0xC0: 1, 0xC1: 2, 0xC2: 4}
 
 
 @frozen(kw_only=True)
 class Saved:
-    """The data on the disk of a server."""
+    """The data on a server's disk."""
 
     any: bool = True
-    """Whether there are any."""
+    """False if there are no files, or if they are known to have no keys."""
     is_log: bool = False
-    """Whether each write was noted as it came (``appendonly yes``)."""
+    """Whether it is an append-only file."""
     history: str = ""
-    """The replication id to which the offset belongs; empty if the file does not tell."""
+    """The replication ID to which the offset belongs; empty if the file has none."""
     offset: int = 0
 
 
 def facts_of(head: bytes) -> dict[str, str]:
-    """The facts with which a dump begins, such as ``repl-id``. `head` is its beginning."""
+    """The metadata of the dump that begins with `head`, such as ``repl-id``."""
+    return _header(head)[0]
+
+
+def has_no_keys(head: bytes) -> bool:
+    """Whether the file that begins with `head` is empty, or a dump with nothing but metadata."""
+    rest = _header(head)[1]
+    return not head or (rest.startswith(_END) and len(rest) <= TAIL_BYTES)
+
+
+def is_whole_dump(head: bytes, tail: bytes) -> bool:
+    """Whether a file begins and ends like a dump. The server verifies the checksum."""
+    return head.startswith(_MAGIC) and tail[-TAIL_BYTES:].startswith(_END)
+
+
+def _header(head: bytes) -> tuple[dict[str, str], bytes]:
+    """The metadata, and what follows it."""
     found: dict[str, str] = {}
     if not head.startswith(_MAGIC):
-        return found
+        return found, b""
     at = _VERSION
     try:
         while head[at] == _FACT:
             name, at = _string(head, at + 1)
             found[name], at = _string(head, at)
-    except IndexError:  # there are more facts than bytes
-        pass
-    return found
+    except IndexError:  # the metadata is longer than `head`
+        return found, b""
+    return found, head[at:]
 
 
 def _string(data: bytes, at: int) -> tuple[str, int]:

@@ -1,21 +1,26 @@
-"""The sentinels of one master: whom they name, what they know of its replicas, and orders for a failover."""
+"""Queries and commands to the sentinels of one master, and to its servers."""
 
 from __future__ import annotations
 
 from collections.abc import AsyncIterator, Sequence
 from contextlib import asynccontextmanager
+from itertools import islice
 from typing import Any, Final
 
 import trio
+from attrs import evolve
 from msgspec import ValidationError
 
-from trio_sentinel.client.access import Access
-from trio_sentinel.client.connection import FOUND_SERVER, NoAnswer, at_once, open_connection
+from trio_sentinel.client.access import PASSWORD_VARIABLES, Access
+from trio_sentinel.client.connection import FOUND_SERVER, WRONG_LOGIN, NoAnswer, at_once, denial, open_connection
 from trio_sentinel.follow import hub
 from trio_sentinel.follow.known import Known, Told
+from trio_sentinel.follow.rules import MAX_SENTINELS
 from trio_sentinel.follow.settings import Settings
+from trio_sentinel.model.diagnosis.reasons import Code, Reason
+from trio_sentinel.model.observations import is_login_error
 from trio_sentinel.model.values import Address
-from trio_sentinel.reports.standing import OrdersReport
+from trio_sentinel.reports.standing import OrderReport, OrdersReport
 from trio_sentinel.reports.status import StatusReport
 from trio_sentinel.serve.rules import Replica, Standing, replica_of_info, replica_of_sentinel, standing_of
 from trio_sentinel.wire import documents
@@ -23,7 +28,9 @@ from trio_sentinel.wire.fields import Fields, address_of, fields_of, flags_of, i
 from trio_sentinel.wire.replies import ErrorText
 
 MAX_REPLICAS: Final = 16
-"""At most this many are asked what they have."""
+"""At most this many are asked for INFO."""
+STOPPING: Final = "serve is stopping this server"
+"""The reason of the drains that `serve` sets, by which it recognises them."""
 
 
 class Sentinels:
@@ -49,27 +56,74 @@ class Sentinels:
             if self.told is told:
                 await news.wait()
 
-    async def standing(self) -> Standing | None:
-        """What a sentinel that names the same master as most knows of it, and its replicas say. None without answer."""
+    async def standing(self, *, thorough: bool = False, ask_replicas: bool = True) -> Standing | None:
+        """What is known about the master and its replicas, from a sentinel that agrees with the majority; None if none
+        answers. `thorough` adds the replicas that only other sentinels know: one may have lost its state."""
         questions = (["MASTER", self.name], ["REPLICAS", self.name], ["ORDERS"], ["EXPLAIN", self.name])
         for sentinel in tuple(self._places):
             answers = await self._ask(sentinel, *(["SENTINEL", *words] for words in questions))
-            if answers is None or isinstance(answers[0], ErrorText):
+            if answers is None or any(isinstance(one, ErrorText) for one in answers[: 2 if thorough else 1]):
                 continue
             master = fields_of(answers[0])
-            if address_of(master) == self.told.named:
-                found = await at_once(self._look_at, instances_of(answers[1])[:MAX_REPLICAS])
-                is_stock = isinstance(answers[2], ErrorText)
-                paused = not is_stock and _is_paused(self.name, answers[2])
-                return standing_of(master, found, paused=paused, is_stock=is_stock, durable=_is_durable(answers[3]))
+            if address_of(master) != self.told.named:
+                continue
+            listed: dict[Address, Fields] = {address_of(one): one for one in instances_of(answers[1])}
+            if thorough:
+                listed = await self._replicas_known_to_others(sentinel) | listed
+                listed.pop(address_of(master), None)
+            asked = list(listed.values())[: MAX_REPLICAS if ask_replicas else 0]
+            found = await at_once(self._look_at, asked)
+            found += map(replica_of_sentinel, list(listed.values())[len(asked) :])
+            overrides = _overrides(answers[2])
+            drains = {one.order.removeprefix("drain ") for one in overrides if one.kind == "drain"}
+            return standing_of(
+                master,
+                (evolve(one, drained=not drains.isdisjoint((one.address.host, str(one.address)))) for one in found),
+                paused=any(one.kind == "pause" and one.master in (None, self.name) for one in overrides),
+                is_stock=isinstance(answers[2], ErrorText),
+                durable=_is_durable(answers[3]),
+            )
         return None
 
+    async def _replicas_known_to_others(self, sentinel: Address) -> dict[Address, Fields]:
+        (peers,) = await self._ask(sentinel, ["SENTINEL", "SENTINELS", self.name]) or [None]
+        reachable = (address_of(one) for one in instances_of(peers) if "s_down" not in flags_of(one))
+        others = {*self._places, *islice(reachable, MAX_SENTINELS)} - {sentinel}
+        answers = await at_once(lambda one: self._ask(one, ["SENTINEL", "REPLICAS", self.name]), others)
+        return {address_of(one): one for answer in answers if answer is not None for one in instances_of(answer[0])}
+
     async def _look_at(self, fields: Fields) -> Replica:
-        """Ask a replica itself: a sentinel knows only what it was some seconds ago. One that the sentinel marks as down
-        may be a foreign server, and is not asked."""
+        """Ask the replica itself, because the sentinel's information is seconds old. One that the sentinel marks as
+        down may be a foreign server, and is not asked."""
         known = replica_of_sentinel(fields)
         info = None if "s_down" in flags_of(fields) else await self.info(known.address)
         return known if info is None else replica_of_info(known.address, info)
+
+    async def problems(self) -> str:
+        """Why the sentinels do not report on the master, and what to do about it."""
+        places = list(self._known.settings.sentinels)
+        alike: dict[Reason, list[str]] = {}
+        for sentinel, reason in zip(places, await at_once(self._problem_of, places), strict=True):
+            if reason is not None:
+                alike.setdefault(reason, []).append(str(sentinel))
+        found = (f"{', '.join(where)}: {_explained(reason)}" for reason, where in alike.items())
+        return "; ".join(found) or self.told.problems
+
+    async def _problem_of(self, sentinel: Address) -> Reason | None:
+        try:
+            async with open_connection(sentinel, self._sentinels) as connection:
+                replies = await connection.ask_all([["SENTINEL", word, self.name] for word in ("MASTER", "REPLICAS")])
+        except NoAnswer as error:
+            return error.reason
+        return next(filter(None, (denial(one) for one in replies if isinstance(one, ErrorText))), None)
+
+    async def rejects_login(self, server: Address) -> bool:
+        """Whether a server rejects the credentials in this server's configuration."""
+        try:
+            reply = await self.tell(server, "PING")
+        except NoAnswer as error:
+            return error.reason.code in WRONG_LOGIN
+        return isinstance(reply, ErrorText) and is_login_error(reply.text)
 
     async def info(self, server: Address) -> dict[str, str] | None:
         """INFO of a server; None if it cannot be had."""
@@ -85,8 +139,8 @@ class Sentinels:
             return await connection.ask(*words)
 
     async def order(self, *words: str, within_s: float = 5.0) -> str:
-        """Send ``SENTINEL words...`` to the sentinels, one after the other, until one obeys. It may answer when all is
-        done. Returns what the last one had against it, and nothing if it obeyed."""
+        """Send ``SENTINEL words...`` to one sentinel after another, until one accepts it or is busy with a failover.
+        Returns the last error, or an empty string on success."""
         problem = "no sentinel answers"
         for sentinel in tuple(self._places):
             try:
@@ -97,7 +151,23 @@ class Sentinels:
             if not isinstance(reply, ErrorText):
                 return ""
             problem = reply.text
+            if problem.startswith("INPROG"):
+                break
         return problem
+
+    async def drain(self, server: Address) -> bool:
+        """Keep a server that is about to stop from being promoted. Returns whether a sentinel accepted that."""
+        with trio.move_on_after(self._sentinels.timeout_s):
+            return not await self.order("DRAIN", str(server), "REASON", STOPPING)
+        return False
+
+    async def drained_by_serve(self) -> list[Address]:
+        """The servers for which `drain` is active."""
+        for sentinel in tuple(self._places):
+            if (answers := await self._ask(sentinel, ["SENTINEL", "ORDERS"])) is not None:
+                ours = (one for one in _overrides(answers[0]) if one.kind == "drain" and one.origin.reason == STOPPING)
+                return [*filter(None, (Address.read(one.order.removeprefix("drain "), 0) for one in ours))]
+        return []
 
     async def named_by_all(self) -> set[Address]:
         """Whom each sentinel names that answers."""
@@ -111,8 +181,7 @@ class Sentinels:
             async with open_connection(sentinel, self._sentinels) as connection:
                 return await connection.ask_all(questions)
         except NoAnswer:
-            self._places.remove(sentinel)
-            self._places.append(sentinel)
+            self._places.sort(key=sentinel.__eq__)
             return None
 
 
@@ -133,13 +202,21 @@ def _is_durable(reply: Any) -> bool:
         return False
 
 
-def _is_paused(name: str, reply: Any) -> bool:
-    """Whether one of the standing orders keeps this master where it is."""
+def _overrides(reply: Any) -> tuple[OrderReport, ...]:
+    """The overrides in a reply to SENTINEL ORDERS."""
     try:
-        orders = documents.read(OrdersReport, reply).orders
+        return () if isinstance(reply, ErrorText) else documents.read(OrdersReport, reply).orders
     except ValidationError:
-        return False
-    return any(order.kind == "pause" and order.master in (None, name) for order in orders)
+        return ()
+
+
+def _explained(reason: Reason) -> str:
+    if reason.code == Code.WRONG_PASSWORD.value:
+        return (
+            "WRONGPASS: the sentinels reject the password that serve was given (--password-file or "
+            f"{PASSWORD_VARIABLES[0]}). If it was changed, restore the old one, or give the sentinels the new one"
+        )
+    return f"{reason.text}. {reason.hint}" if reason.hint else reason.text
 
 
 @asynccontextmanager

@@ -1,37 +1,54 @@
-"""What a server will be told by its command line and its configuration file, as far as `serve` must know it. Pure: the
-function that reads files is an argument."""
+"""Reads a server's command line and configuration files by the server's own rules, as far as `serve` needs them. The
+server cannot be asked, because its role must be known before it starts. Pure: the file reader is an argument."""
 
 from __future__ import annotations
 
+import posixpath
 from collections.abc import Callable, Iterator, Sequence
 from typing import Final
 
 from attrs import field, frozen
 
 from trio_sentinel.model.values import Address
+from trio_sentinel.wire.conf.directives import Directives
 from trio_sentinel.wire.lexer import Unbalanced, split_line
-from trio_sentinel.wire.resp import decode
+from trio_sentinel.wire.resp import decode, encode
 
 PORT: Final = 6379
 EVERYWHERE: Final = ("", "*", "::*", "0.0.0.0", "::")
-MAX_INCLUDED: Final = 100
-"""Files that include each other; a server would read them until it has no memory."""
+MAX_INCLUDED: Final = 200
+"""Ends a cycle of files that include each other."""
 INFORMS: Final = frozenset({"-v", "--version", "-h", "--help", "--test-memory", "--check-system"})
-"""With one of these words a program tells something and ends."""
-OLD_NAMES: Final = {
+"""With one of these arguments the server prints something and exits."""
+ALIASES: Final = {
     "slaveof": "replicaof",
     "slave-announce-ip": "replica-announce-ip",
     "slave-announce-port": "replica-announce-port",
-    "slave-priority": "replica-priority",
+    "primaryuser": "masteruser",
+    "primaryauth": "masterauth",
 }
+CLIENT_TLS: Final = (
+    "tls-cert-file",
+    "tls-key-file",
+    "tls-client-cert-file",
+    "tls-client-key-file",
+    "tls-ca-cert-file",
+    "tls-ca-cert-dir",
+    "tls-key-file-pass",
+    "tls-client-key-file-pass",
+    "tls-protocols",
+    "tls-ciphers",
+    "tls-ciphersuites",
+)
+"""The directives that apply when a server connects to another one."""
 
 Reader = Callable[[str], Sequence[bytes]]
-"""The contents of the files that a name or a pattern in a configuration stands for."""
+"""Returns the contents of the files that match a name or a pattern."""
 
 
 @frozen(kw_only=True)
 class ServerConf:
-    """The settings of the server that matter here, with its defaults."""
+    """The server's settings that matter to `serve`, with their defaults."""
 
     port: int = PORT
     tls_port: int = 0
@@ -42,14 +59,17 @@ class ServerConf:
     requirepass: str = field(default="", repr=False)
     masteruser: str = ""
     masterauth: str = field(default="", repr=False)
-    tls_files: tuple[str, str, str] = ("", "", "")
-    """The authorities, the certificate and its key."""
+    tls: Directives = field(factory=Directives, repr=False)
+    """The values of `CLIENT_TLS`."""
+    has_replicaof: bool = False
     daemonize: bool = False
     logfile: str = ""
     """Empty for standard output."""
     dump: str = "./dump.rdb"
-    logs: tuple[str, ...] = ()
-    """Where the log of writes may be, with ``appendonly yes``. The server then ignores the dump."""
+    appendonly: bool = False
+    aof_dir: str = "./appendonlydir"
+    aof_file: str = "./appendonly.aof"
+    """The single append-only file of Redis 6. Later versions move it into `aof_dir`."""
 
     @property
     def ports(self) -> frozenset[int]:
@@ -58,7 +78,7 @@ class ServerConf:
 
     @property
     def here(self) -> Address:
-        """Where a client on the same machine reaches it."""
+        """Where a client on the same host reaches it."""
         named = [host for word in self.bind if (host := word.removeprefix("-")) not in EVERYWHERE]
         loopback = [host for host in named if host in ("127.0.0.1", "::1", "localhost")]
         port = self.tls_port if self.uses_tls else self.port
@@ -66,86 +86,118 @@ class ServerConf:
 
     @property
     def uses_tls(self) -> bool:
-        """Whether servers speak TLS with each other."""
+        """Whether the servers use TLS for replication."""
         return self.tls_port > 0 and (self.tls_replication or not self.port)
 
 
 def read(words: Sequence[str], files: Reader) -> ServerConf:
     """The settings of a server that is started with `words`, which begin with its program."""
-    said: dict[str, list[str]] = {}
-    for first, *values in _lines(arguments(words), files):
-        name = first.lower()
-        said[OLD_NAMES.get(name, name)] = values
-    one = {name: " ".join(values) for name, values in said.items()}
-    directory = one.get("dir", ".")
-    logs = (one.get("appenddirname", "appendonlydir"), one.get("appendfilename", "appendonly.aof"))
+    loader = _Loader(files)
+    given = arguments(words)
+    if given and not given[0].startswith("-"):
+        loader.include(given[0])
+        given = given[1:]
+    for line in _options(given):
+        loader.apply(line)
+    values, path = loader.values, loader.path
+
+    def is_on(name: str) -> bool:
+        return values.get(name, "").lower() == "yes"
+
+    tls = {name: values[name] for name in CLIENT_TLS if values.get(name)}
+    tls |= {name: path(value) for name, value in tls.items() if name.endswith(("-file", "-dir"))}
     return ServerConf(
-        port=_number(one.get("port"), PORT),
-        tls_port=_number(one.get("tls-port"), 0),
-        tls_replication=one.get("tls-replication") == "yes",
-        bind=tuple(" ".join(said.get("bind", ())).split()),
-        announced_host=one.get("replica-announce-ip", ""),
-        announced_port=_number(one.get("replica-announce-port"), 0),
-        requirepass=one.get("requirepass", ""),
-        masteruser=one.get("masteruser", ""),
-        masterauth=one.get("masterauth", ""),
-        tls_files=(one.get("tls-ca-cert-file", ""), one.get("tls-cert-file", ""), one.get("tls-key-file", "")),
-        logfile=one.get("logfile", ""),
-        daemonize=one.get("daemonize") == "yes",
-        dump=f"{directory}/{one.get('dbfilename', 'dump.rdb')}",
-        logs=tuple(f"{directory}/{name}" for name in logs) if one.get("appendonly") == "yes" else (),
+        port=_number(values.get("port"), PORT),
+        tls_port=_number(values.get("tls-port"), 0),
+        tls_replication=is_on("tls-replication"),
+        bind=tuple(values.get("bind", "").split()),
+        announced_host=values.get("replica-announce-ip", ""),
+        announced_port=_number(values.get("replica-announce-port"), 0),
+        requirepass=values.get("requirepass", ""),
+        masteruser=values.get("masteruser", ""),
+        masterauth=values.get("masterauth", ""),
+        tls=Directives(**{name.replace("-", "_"): value for name, value in tls.items()}),  # type: ignore[arg-type]
+        has_replicaof="replicaof" in values,
+        logfile=path(values["logfile"]) if values.get("logfile") else "",
+        daemonize=is_on("daemonize"),
+        dump=path(values.get("dbfilename", "dump.rdb")),
+        appendonly=is_on("appendonly"),
+        aof_dir=path(values.get("appenddirname", "appendonlydir")),
+        aof_file=path(values.get("appendfilename", "appendonly.aof")),
     )
 
 
 def arguments(words: Sequence[str]) -> Sequence[str]:
-    """What follows the program of the server. That may follow another program, such as ``gosu valkey``."""
+    """What follows the server's program, which may itself follow another one, such as ``gosu valkey``."""
     servers = [at for at, word in enumerate(words) if word.endswith("-server")]
     return words[(servers or [0])[0] + 1 :]
 
 
 def with_master(words: Sequence[str], master: Address | None, conf: ServerConf) -> list[str]:
-    """The command that starts the server as a replica of `master`, or as a master without one. Options after the file
-    win over a line ``replicaof`` in it, which the server itself may have written."""
-    more = ["--replicaof", *(("no", "one") if master is None else (master.host, str(master.port)))]
+    """The command that starts the server as a replica of `master`, or as a master if that is None. The last option
+    overrides a ``replicaof`` line, which the server itself may have written."""
+    reads_stdin = words[-1] == "-"
+    more = []
+    if master is not None:
+        more += ["--replicaof", master.host, str(master.port)]
+    elif conf.has_replicaof or "-" in words:  # only if needed: before Redis 6.0.9, "no" is a host name
+        more += ["--replicaof", "no", "one"]
     if conf.daemonize:
         more += ["--daemonize", "no"]
-    if words[-1] == "-":  # the server reads more lines from its standard input
-        return [*words[:-1], *more, "-"]
-    return [*words, *more]
+    return [*words[:-1], *more, "-"] if reads_stdin else [*words, *more]
 
 
-def _lines(words: Sequence[str], files: Reader) -> Iterator[list[str]]:
-    """Each directive with its values, in the order in which the server reads them."""
-    if words and not words[0].startswith("-"):
-        yield from _file_lines(words[0], files, [MAX_INCLUDED])
+class _Loader:
+    """Applies directives in order. The last value wins, and ``dir`` changes the working directory immediately."""
+
+    def __init__(self, files: Reader) -> None:
+        self.values: dict[str, str] = {}
+        self._files = files
+        self._directory = "."
+        self._included = 0
+
+    def path(self, name: str) -> str:
+        return posixpath.join(self._directory, name)
+
+    def include(self, pattern: str) -> None:
+        for data in self._files(self.path(pattern).removeprefix("./")):
+            self._included += 1
+            if self._included > MAX_INCLUDED:
+                return
+            for line in data.split(b"\n"):
+                if not line.strip().startswith(b"#"):
+                    self.apply(_split(line))
+
+    def apply(self, line: Sequence[str]) -> None:
+        if not line:
+            return
+        name, value = line[0].lower(), " ".join(line[1:])
+        if name == "include":
+            self.include(value)
+        elif name == "dir":
+            self._directory = self.path(value)
+        else:
+            self.values[ALIASES.get(name, name)] = value
+
+
+def _options(words: Sequence[str]) -> Iterator[list[str]]:
+    """The directives of a command line. One word can hold both name and value (``"--port 7001"``). The word after a
+    bare name is its value even if it starts with ``--``, except after ``--save``."""
     line: list[str] = []
-    for word in words:
-        if word.startswith("--"):
-            if line:
-                yield line
-            line = [word[2:]]
+    for word in words[:-1] if words and words[-1] == "-" else words:
+        if word.startswith("--") and (len(line) != 1 or line[0].lower() == "save"):
+            yield line
+            line = _split(encode(word[2:]))
         elif line:
             line.append(word)
-    if line:
-        yield line
+    yield line
 
 
-def _file_lines(pattern: str, files: Reader, left: list[int]) -> Iterator[list[str]]:
-    for data in files(pattern):
-        left[0] -= 1
-        if left[0] < 0:
-            return
-        for raw in data.splitlines():
-            if raw.strip()[:1] in (b"", b"#"):
-                continue
-            try:
-                line = [decode(word) for word in split_line(raw)]
-            except Unbalanced:  # the server will say so
-                continue
-            if len(line) == 2 and line[0].lower() == "include":
-                yield from _file_lines(line[1], files, left)
-            elif line:
-                yield line
+def _split(line: bytes) -> list[str]:
+    try:
+        return [decode(word) for word in split_line(line)]
+    except Unbalanced:  # the server reports it
+        return []
 
 
 def _number(text: str | None, default: int) -> int:

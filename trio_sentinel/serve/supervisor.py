@@ -1,4 +1,4 @@
-"""Runs one server: from the question what it should be, to its last signal."""
+"""Runs one server, from the choice of its role to its exit."""
 
 from __future__ import annotations
 
@@ -19,22 +19,22 @@ from trio_sentinel.interfaces import Log
 from trio_sentinel.model.durable import marks
 from trio_sentinel.model.settings import Salvage
 from trio_sentinel.model.values import Address, Level
-from trio_sentinel.serve.handover import hand_over
+from trio_sentinel.serve.data_files import BACKUP_FILE, exists, note_stop
 from trio_sentinel.serve.machine import (
     CANNOT_START,
     ended_with,
     is_first_process,
-    is_forced,
     is_here,
     is_taken,
-    signal_file,
     start_server,
     status_of,
 )
+from trio_sentinel.serve.prepare import prepare_files, restore_backup
 from trio_sentinel.serve.salvage import keep_files
 from trio_sentinel.serve.sentinels import Sentinels, open_sentinels
 from trio_sentinel.serve.server_conf import ServerConf, with_master
-from trio_sentinel.serve.start import find_master
+from trio_sentinel.serve.start import find_master, wait_standing
+from trio_sentinel.serve.stop import end_drain, pause_if_master, step_down
 from trio_sentinel.wire.replies import ErrorText
 
 STOPS: Final = (signal.SIGTERM, signal.SIGINT)
@@ -74,7 +74,9 @@ class Supervisor:
         self._server: trio.Process | None = None
         self._stop = trio.Event()
         self._hurry = trio.Event()
-        """Set by the second signal that asks to stop."""
+        """Set by the second stop signal."""
+        self._stop_signal = signal.SIGTERM
+        self._preparing = trio.CancelScope()
 
     async def run(self) -> int:
         """Run the server to its end; the exit status."""
@@ -89,60 +91,66 @@ class Supervisor:
     async def _run(self) -> int:
         plan, master = self._plan, None
         if plan.conf.here.port and await is_taken(plan.conf.here):
-            # Without this, a living master would be replaced as one that has crashed.
+            # Without this, a live master would be replaced as if it had crashed.
             self._log(Level.WARNING, f"A server listens on {plan.conf.here} already: stop it first")
             return REFUSED
         async with open_sentinels(plan.settings, plan.sentinels, plan.servers) as sentinels:
-            async with move_on_when(self._stop.wait):
-                master = await find_master(sentinels, plan.conf, plan.failover_timeout_s, self._log, starting=True)
-                if master is not None and plan.salvage is not None:
-                    await keep_files(sentinels, master, plan.conf, plan.salvage, self._log)
+            try:
+                with self._preparing:
+                    master = await self._prepare(sentinels)
+            except StartupError as error:
+                self._log(Level.WARNING, str(error))
+                return REFUSED
             if self._stop.is_set():
                 return 0
-            self._use_up_signal_file(is_master=master is None)
             self._log(Level.NOTICE, f"Starting the server as {_role(master)}")
             try:
                 self._server = server = await start_server(with_master(plan.words, master, plan.conf))
             except StartupError as error:
                 self._log(Level.WARNING, str(error))
                 return CANNOT_START
-            if master is None:
-                async with move_on_when(wait_any, server.wait, self._stop.wait):
-                    await self._correct(sentinels)
+            async with move_on_when(wait_any, server.wait, self._stop.wait):
+                await self._after_start(sentinels, master)
         await wait_any(server.wait, self._stop.wait)
         if server.poll() is None:
-            async with move_on_when(wait_any, server.wait, self._hurry.wait):
-                await self._hand_over()
-            server.terminate()
-            return status_of(await server.wait())
+            return status_of(await self._shut_down(server))
         code = await server.wait()
-        where = f". Its log is {plan.conf.logfile}" if plan.conf.logfile else ""
-        self._log(Level.WARNING, f"The server has ended with {ended_with(code)}{where}")
+        note_stop(plan.conf)
+        where = f". See its log, {plan.conf.logfile}" if plan.conf.logfile else ""
+        self._log(Level.WARNING, f"The server exited with {ended_with(code)}{where}")
         async with move_on_when(self._stop.wait):
             await self._see_to_replacement()
         return status_of(code)
 
-    def _use_up_signal_file(self, *, is_master: bool) -> None:
-        """The signal file counts for one start only."""
-        if not is_forced(self._plan.conf):
-            return
-        path = signal_file(self._plan.conf)
-        meaning = (
-            "the replicas will copy this server's data" if is_master else "ignored, as another server is the master"
-        )
-        self._log(Level.WARNING, f"Found {path}: {meaning}")
-        try:
-            path.unlink()
-        except OSError as error:
-            self._log(Level.WARNING, f"Remove {path}, or it counts for the next start too: {error.strerror}")
+    async def _prepare(self, sentinels: Sentinels) -> Address | None:
+        """Get the server's files ready. Returns its master, like `find_master`. Raises StartupError."""
+        plan, conf = self._plan, self._plan.conf
+        if exists(conf, BACKUP_FILE):
+            restore_backup(sentinels.name, conf, await wait_standing(sentinels, conf, self._log), self._log)
+        master = await find_master(sentinels, conf, plan.failover_timeout_s, self._log, starting=True)
+        if master is not None and plan.salvage is not None:
+            await keep_files(sentinels, master, conf, plan.salvage, self._log)
+        await prepare_files(conf, self._log, is_master=master is None)
+        return master
+
+    async def _after_start(self, sentinels: Sentinels, master: Address | None) -> None:
+        async with trio.open_nursery() as nursery:
+            nursery.start_soon(end_drain, sentinels, self._plan.conf)
+            if master is None:
+                await self._correct(sentinels)
+            elif not marks.is_mark(master) and await sentinels.rejects_login(master):
+                text = f"The master {master} rejects this server's masterauth (WRONGPASS), so it cannot replicate"
+                self._log(Level.WARNING, f"{text}. Restore the old password, or add the new one to the master")
 
     async def _listen(self, *, task_status: trio.TaskStatus[None]) -> None:
-        """Take signals: the server gets them, but it must hand over before it stops."""
+        """Forward signals to the server, except for stop signals that arrive before its shutdown has begun."""
         with trio.open_signal_receiver(*STOPS, *PASSED_ON) as signals:
             task_status.started()
             async for number in signals:
                 if number in STOPS and not self._stop.is_set():
+                    self._stop_signal = signal.Signals(number)
                     self._stop.set()
+                    self._preparing.cancel()
                 elif number in STOPS and not self._hurry.is_set():
                     self._hurry.set()
                 elif self._server is not None:
@@ -162,18 +170,26 @@ class Supervisor:
                 except NoAnswer:
                     reply = ErrorText("")
                 if not isinstance(reply, ErrorText):
-                    self._log(Level.NOTICE, f"The server was replaced while it started: it follows {told.named}")
+                    self._log(Level.NOTICE, f"A failover happened during startup: now replicating from {told.named}")
                     return
                 await trio.sleep(AGAIN_S)
 
-    async def _hand_over(self) -> None:
+    async def _shut_down(self, server: trio.Process) -> int:
+        """Stop the server without losing a write. Returns its exit code."""
         plan = self._plan
-        with trio.move_on_after(plan.handover_timeout_s) as scope:
-            async with open_sentinels(plan.settings, plan.sentinels, plan.servers) as sentinels:
-                await hand_over(sentinels, plan.conf, self._log)
-        if scope.cancelled_caught:
-            text = f"Nobody has taken over for {plan.handover_timeout_s:g} s: the server stops now"
-            self._log(Level.WARNING, text)
+        async with open_sentinels(plan.settings, plan.sentinels, plan.servers) as sentinels:
+            async with move_on_when(wait_any, server.wait, self._hurry.wait):
+                with trio.move_on_after(plan.handover_timeout_s) as scope:
+                    await step_down(sentinels, plan.conf, self._log)
+                if scope.cancelled_caught:
+                    self._log(Level.WARNING, f"No switchover within {plan.handover_timeout_s:g} s. Stopping the server")
+                await pause_if_master(sentinels, plan.conf)
+            self._hurry.set()  # from now on the server gets every signal
+            server.send_signal(self._stop_signal)
+            code = await server.wait()
+            note_stop(plan.conf)
+            await end_drain(sentinels, plan.conf)
+        return code
 
     async def _see_to_replacement(self) -> None:
         """Tell the sentinels that the server is dead, if it was the master."""

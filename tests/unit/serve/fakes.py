@@ -29,6 +29,9 @@ class FakeSentinels:
     orders: list[str] = field(factory=list)
     commands: list[str] = field(factory=list)
     """What the servers were told."""
+    drained: list[Address] = field(factory=list)
+    infos: dict[Address, dict[str, str]] = field(factory=dict)
+    """Fields of INFO besides the offsets, or in their place."""
     log: list[str] = field(factory=list)
     name: str = "mymaster"
     _news: trio.Event = field(factory=trio.Event)
@@ -43,7 +46,7 @@ class FakeSentinels:
         if self.told is told:
             await self._news.wait()
 
-    async def standing(self) -> Standing | None:
+    async def standing(self, **_: bool) -> Standing | None:
         await trio.lowlevel.checkpoint()
         return self.now
 
@@ -51,6 +54,13 @@ class FakeSentinels:
         await trio.lowlevel.checkpoint()
         self.orders.append(" ".join(words))
         return self.obey(self.orders[-1])
+
+    async def problems(self) -> str:
+        return self.told.problems
+
+    async def drain(self, server: Address) -> bool:
+        self.drained.append(server)
+        return True
 
     async def named_by_all(self) -> set[Address | None]:
         await trio.lowlevel.checkpoint()
@@ -63,7 +73,7 @@ class FakeSentinels:
 
     async def info(self, server: Address) -> dict[str, str]:
         await trio.lowlevel.checkpoint()
-        return {"master_repl_offset": "7", "slave_repl_offset": "7"}
+        return {"master_repl_offset": "7", "slave_repl_offset": "7"} | self.infos.get(server, {})
 
     def write(self, level: Level, text: str) -> None:
         """The log."""

@@ -11,6 +11,7 @@ from trio.testing import MockClock
 
 from tests.unit.serve.fakes import CONF, FOLLOWER, ME, OTHER, FakeSentinels
 from trio_sentinel.serve.handover import hand_over
+from trio_sentinel.serve.rules import Replica
 
 SWITCHOVER = "SWITCHOVER mymaster TIMEOUT 10000 REASON its server was told to stop"
 COORDINATED = "FAILOVER mymaster COORDINATED"
@@ -90,3 +91,19 @@ async def test_a_master_that_nobody_will_replace_does_not_wait_for_long(case: st
     assert await seconds(sentinels) < 6
     assert not sentinels.orders
     assert sentinels.told.named == ME
+
+
+async def test_a_refusal_of_the_switchover_itself_is_not_bypassed(autojump_clock: MockClock) -> None:
+    sentinels = FakeSentinels(obey=lambda _: "ERR The replica would lose data")
+    with trio.move_on_after(5):
+        await seconds(sentinels)
+    assert set(sentinels.orders) == {SWITCHOVER}
+
+
+@pytest.mark.parametrize("replica", [FOLLOWER, evolve(FOLLOWER, linked=False)])
+async def test_no_failover_is_forced_until_a_replica_has_caught_up(replica: Replica, autojump_clock: MockClock) -> None:
+    sentinels = FakeSentinels(infos={OTHER: {"slave_repl_offset": "6"}})
+    sentinels.now, sentinels.obey = evolve(sentinels.now, replicas=(replica,)), knowing(sentinels, FORCED)
+    with trio.move_on_after(5):
+        await seconds(sentinels)
+    assert FORCED not in sentinels.orders

@@ -169,3 +169,21 @@ def test_files_need_no_salvage_only_if_the_master_is_known_to_have_their_data(
     info = {"master_replid": "B", "master_repl_offset": "2000", "master_replid2": "A", "second_repl_offset": "1001"}
     assert master_has(info, Saved(history=history, offset=offset)) is has
     assert not master_has({}, Saved(history=history, offset=offset))
+
+
+def test_a_master_whose_keys_were_deleted_on_purpose_does_not_wait() -> None:
+    assert not lead(STARTED, Saved(any=False, history="h", offset=100))
+    assert lead(STARTED, Saved(any=False, history="h", offset=99)) is Lead.CERTAIN
+    assert lead(AWAY, Saved(any=False, history="h", offset=100)) is Lead.CERTAIN
+
+
+def test_a_master_with_a_dump_waits_for_a_replica_that_is_loading_its_snapshot() -> None:
+    loading = evolve(STARTED, loading=True, has_keys=False)
+    assert lead(evolve(loading, full_sync=True)) is Lead.CERTAIN
+    assert lead(loading) is Lead.POSSIBLE, "it is loading its own files"
+
+
+def test_the_offset_that_a_sentinel_saw_shows_that_a_replica_has_more() -> None:
+    unasked = Replica(address=OTHER, answers=False, unlinked_s=2, reported_offset=100)
+    assert lead(unasked, Saved(history="h", offset=99), paused=True) is Lead.CERTAIN
+    assert lead(unasked, Saved(history="h", offset=100), paused=True) is Lead.POSSIBLE

@@ -1,12 +1,8 @@
-"""What a dump tells of itself, and which files count."""
+"""The metadata of a dump."""
 
 from __future__ import annotations
 
-from pathlib import Path
-
-from trio_sentinel.serve.machine import saved_data
-from trio_sentinel.serve.saved import Saved, facts_of
-from trio_sentinel.serve.server_conf import ServerConf
+from trio_sentinel.serve.saved import facts_of
 
 VERSION = b"\xfa\x0avalkey-ver\x059.1.2"
 HISTORY = b"\xfa\x07repl-id\x28" + b"7" * 40
@@ -27,17 +23,3 @@ def test_a_dump_that_ends_early_and_a_file_that_is_none() -> None:
     assert facts_of(head[:-1]) == {"valkey-ver": "9.1.2"}
     assert facts_of(head) == {"valkey-ver": "9.1.2", "repl-id": "7" * 40}
     assert facts_of(b"") == facts_of(b"#!/bin/sh") == {}
-
-
-def test_which_files_count(tmp_path: Path) -> None:
-    """With a log the server does not load the dump."""
-    conf = ServerConf(dump=str(tmp_path / "dump.rdb"))
-    assert saved_data(conf) == Saved(any=False)
-    (tmp_path / "dump.rdb").write_bytes(b"REDIS0011" + HISTORY + OFFSET + b"\xc0\x65" + REST)
-    assert saved_data(conf) == Saved(history="7" * 40, offset=101)
-    conf = ServerConf(dump=conf.dump, logs=(str(tmp_path / "appendonlydir"),))
-    assert saved_data(conf) == Saved(any=False, is_log=True)
-    (tmp_path / "appendonlydir").mkdir()
-    assert saved_data(conf) == Saved(any=False, is_log=True)
-    (tmp_path / "appendonlydir" / "appendonly.aof.1.base.rdb").touch()
-    assert saved_data(conf) == Saved(is_log=True)

@@ -80,5 +80,41 @@ def test_the_server_may_stand_behind_another_program() -> None:
 
 def test_data_files() -> None:
     conf = conf_of("dir /data\ndbfilename one.rdb")
-    assert (conf.dump, conf.logs) == ("/data/one.rdb", ())
-    assert conf_of("dir /data\nappendonly yes").logs == ("/data/appendonlydir", "/data/appendonly.aof")
+    assert (conf.dump, conf.appendonly) == ("/data/one.rdb", False)
+    conf = conf_of("dir /data\nappendonly yes")
+    assert (conf.appendonly, conf.aof_dir, conf.aof_file) == (True, "/data/appendonlydir", "/data/appendonly.aof")
+
+
+@pytest.mark.parametrize(
+    "options",
+    [
+        ["--port 7001"],
+        ["--PORT", "7001"],
+        ["--include", "port.conf"],
+        ["--include port.conf"],
+        ["--save", "--port", "7001"],
+        ["--port", "7001", "--requirepass", "--port"],
+        ["--port", "7001", "-"],
+    ],
+)
+def test_the_command_line_is_read_as_the_server_reads_it(options: list[str]) -> None:
+    assert conf_of("port 1", *options, port="port 7001").port == 7001
+
+
+def test_yes_in_any_case_and_the_names_of_valkey() -> None:
+    conf = conf_of("daemonize Yes\nappendonly YES\ntls-replication yEs\nmasterauth a\nprimaryauth b\nprimaryuser c")
+    assert (conf.daemonize, conf.appendonly, conf.tls_replication) == (True, True, True)
+    assert (conf.masteruser, conf.masterauth) == ("c", "b")
+
+
+def test_relative_paths_begin_at_the_data_directory() -> None:
+    text = "dir /data\ninclude more.conf\ntls-ca-cert-dir cas\ntls-client-cert-file /c.crt\ntls-key-file-pass p"
+    conf = conf_of(text, **{"/data/more": "dir one"})
+    assert conf.dump == "/data/one/dump.rdb"
+    tls = conf.tls
+    assert (tls.tls_ca_cert_dir, tls.tls_client_cert_file, tls.tls_key_file_pass) == ("/data/one/cas", "/c.crt", "p")
+
+
+def test_a_master_gets_replicaof_no_one_only_if_it_needs_it() -> None:
+    """Redis 5 would replicate from the host "no"."""
+    assert with_master(["redis-server"], None, conf_of("")) == ["redis-server"]

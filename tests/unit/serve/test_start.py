@@ -91,3 +91,11 @@ async def test_without_sentinels_a_server_waits_and_says_why(autojump_clock: Moc
     assert waiting.cancelled_caught
     assert 10 < len(sentinels.log) < 30, "not a line each second"
     assert "not asked yet" in sentinels.log[0]
+
+
+async def test_in_durable_mode_a_restart_during_a_pause_says_that_writes_are_blocked(autojump_clock) -> None:
+    sentinels = FakeSentinels(now=Standing(address=ME, durable=True, paused=True, replicas=(FOLLOWER,)))
+    master = await find_master(sentinels, CONF, 60, sentinels.write, starting=True)
+    assert master is not None
+    assert master.port == 0
+    assert sentinels.log[0].endswith("Writes are blocked until you run: trio-sentinel resume mymaster")

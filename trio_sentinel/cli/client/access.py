@@ -159,14 +159,13 @@ def tls_of(given: argparse.Namespace) -> ssl.SSLContext | None:
     for path in (given.cacert, given.cert, given.key):
         if path is not None and not Path(path).is_file():
             raise Unusable(f"There is no file {path}")
-    import ssl
+    from trio_sentinel.follow.tls import client_context
 
     try:
-        context = ssl.create_default_context(cafile=given.cacert)
+        # Sentinels announce IP addresses, which few certificates list. So a private CA is enough.
+        context = client_context(cafile=given.cacert, check_hostname=given.cacert is None)
     except OSError as error:
         raise Unusable(f"The authority {given.cacert} cannot be used: {error}") from None
-    # Sentinels announce numeric addresses, which certificates seldom name; an authority of one's own is enough then.
-    context.check_hostname = given.cacert is None
     try:
         if given.cert is not None:
             context.load_cert_chain(given.cert, given.key, password=lambda: "")

@@ -1,0 +1,117 @@
+"""Which files hold a server's data, the conversion of a dump, and the restore of a backup."""
+
+from __future__ import annotations
+
+import time
+from pathlib import Path
+
+import pytest
+import trio
+from attrs import evolve
+
+from tests.unit.serve.fakes import FOLLOWER, ME, OTHER
+from tests.unit.serve.test_saved import HISTORY, OFFSET, REST
+from trio_sentinel.errors import StartupError
+from trio_sentinel.model.values import Address
+from trio_sentinel.serve import server_conf
+from trio_sentinel.serve.data_files import note_stop, saved_data
+from trio_sentinel.serve.prepare import prepare_files, restore_backup
+from trio_sentinel.serve.rules import Standing
+from trio_sentinel.serve.saved import Saved
+from trio_sentinel.serve.server_conf import ServerConf
+
+CHECKSUM = bytes(8)
+EMPTY = b"REDIS0011\xff" + CHECKSUM
+PAUSED = Standing(address=ME, paused=True, replicas=(FOLLOWER,))
+
+
+def dump(later_s: int = 0) -> bytes:
+    ctime = b"\xfa\x05ctime\x0a%d" % (time.time() + later_s)
+    return b"REDIS0011" + ctime + HISTORY + OFFSET + b"\xc0\x65" + REST + CHECKSUM
+
+
+@pytest.fixture
+def conf(tmp_path: Path) -> ServerConf:
+    return server_conf.read(["redis-server", "--dir", str(tmp_path), "--appendonly", "yes"], lambda _: [])
+
+
+def write_aof(conf: ServerConf, writes: bytes = b"*3 SET a 1") -> None:
+    Path(conf.aof_dir).mkdir(exist_ok=True)
+    for name, data in {"manifest": b"file", "1.base.rdb": EMPTY, "1.incr.aof": writes}.items():
+        Path(conf.aof_dir, f"appendonly.aof.{name}").write_bytes(data)
+
+
+def prepare(conf: ServerConf) -> None:
+    trio.run(lambda: prepare_files(conf, lambda level, text: None, is_master=True))
+
+
+def test_which_files_count(conf: ServerConf) -> None:
+    assert not saved_data(conf).any
+    Path(conf.dump).write_bytes(EMPTY)
+    assert not saved_data(conf).any, "files without keys are no data"
+    Path(conf.dump).write_bytes(dump())
+    assert saved_data(conf) == Saved(history="7" * 40, offset=101)
+    write_aof(conf, b"")
+    assert saved_data(conf) == Saved(any=False, is_log=True)
+    write_aof(conf)
+    assert saved_data(conf) == Saved(is_log=True)
+    assert saved_data(evolve(conf, appendonly=False)) == Saved(history="7" * 40, offset=101)
+
+
+def test_a_dump_becomes_the_append_only_file_if_there_is_none(conf: ServerConf) -> None:
+    Path(conf.dump).write_bytes(data := dump())
+    prepare(evolve(conf, appendonly=False))
+    assert not Path(conf.aof_file).exists()
+    prepare(conf)
+    assert Path(conf.aof_file).read_bytes() == Path(conf.dump).read_bytes() == data
+
+
+def test_the_server_does_not_start_empty_if_the_copy_fails(conf: ServerConf) -> None:
+    Path(conf.dump).write_bytes(dump())
+    Path(f"{conf.aof_file}.tmp").mkdir()
+    with pytest.raises(StartupError, match="appendonly no"):
+        prepare(conf)
+
+
+def test_an_append_only_file_gives_way_only_to_a_dump_from_a_later_run(conf: ServerConf, tmp_path: Path) -> None:
+    write_aof(conf)
+    Path(conf.dump).write_bytes(dump(later_s=60))
+    assert saved_data(conf).is_log, "an idle server saves dumps that are newer than its last write"
+    note_stop(conf)
+    prepare(evolve(conf, appendonly=False))
+    prepare(conf)
+    assert Path(conf.aof_file).read_bytes() == Path(conf.dump).read_bytes()
+    assert not Path(conf.aof_dir).exists()
+    assert len([*tmp_path.glob("replaced-*/appendonlydir/*")]) == 3
+
+
+def test_a_backup_replaces_all_data_files_and_deletes_none(conf: ServerConf, tmp_path: Path) -> None:
+    write_aof(conf)
+    Path(conf.dump).write_bytes(EMPTY)
+    (tmp_path / "restore.rdb").write_bytes(backup := dump(-3600))
+    restore_backup("m", conf, PAUSED, lambda level, text: None)
+    assert (tmp_path / "force-master.signal").exists()
+    prepare(conf)
+    assert Path(conf.aof_file).read_bytes() == backup
+    assert {path.name for path in tmp_path.glob("replaced-*/*")} == {"appendonlydir", "dump.rdb"}
+
+
+@pytest.mark.parametrize(
+    ("standing", "backup", "reason"),
+    [
+        (OTHER, dump(), "the master is two:7000"),
+        (evolve(PAUSED, paused=False), dump(), "trio-sentinel pause m"),
+        (PAUSED, dump()[:-20], "not a complete RDB file"),
+        (PAUSED, b"", "not a complete RDB file"),
+    ],
+    ids=["replica", "not paused", "truncated", "empty"],
+)
+def test_a_backup_that_cannot_be_restored_now_is_never_restored(
+    conf: ServerConf, tmp_path: Path, standing: Standing | Address, backup: bytes, reason: str
+) -> None:
+    write_aof(conf)
+    (tmp_path / "restore.rdb").write_bytes(backup)
+    log: list[str] = []
+    restore_backup("m", conf, standing, lambda level, text: log.append(text))
+    assert reason in log[0]
+    assert {path.name for path in tmp_path.iterdir()} == {"appendonlydir", "restore.rdb.ignored"}

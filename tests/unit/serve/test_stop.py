@@ -1,0 +1,66 @@
+"""What a server does between SIGTERM and its shutdown, when others stop at the same time."""
+
+from __future__ import annotations
+
+import trio
+from attrs import evolve
+from trio.testing import MockClock
+
+from tests.unit.serve.fakes import CONF, FOLLOWER, ME, OTHER, THIRD, FakeSentinels
+from trio_sentinel.serve.rules import Standing
+from trio_sentinel.serve.stop import LINGER_S, TOGETHER_S, pause_if_master, step_down
+
+LINKED = {CONF.here: {"role": "slave", "master_link_status": "up"}}
+
+
+def as_replica() -> FakeSentinels:
+    sentinels = FakeSentinels(now=Standing(address=OTHER, replicas=(evolve(FOLLOWER, address=ME),)), infos=LINKED)
+    sentinels.name_master(OTHER)
+    return sentinels
+
+
+async def seconds(sentinels: FakeSentinels) -> float:
+    began = trio.current_time()
+    await step_down(sentinels, CONF, sentinels.write)
+    return trio.current_time() - began
+
+
+async def test_a_replica_is_drained_and_outlasts_a_master_that_stops_too(autojump_clock: MockClock) -> None:
+    sentinels = as_replica()
+    assert TOGETHER_S <= await seconds(sentinels) < 2
+    assert (sentinels.drained, sentinels.orders) == ([ME], [])
+
+
+async def test_without_sentinels_a_replica_stays_while_it_has_its_link(autojump_clock: MockClock) -> None:
+    sentinels = as_replica()
+    sentinels.now = None
+    assert await seconds(sentinels) == LINGER_S
+    sentinels.infos = {}
+    assert await seconds(sentinels) == 0
+
+
+async def test_a_replica_that_is_promoted_while_it_stops_switches_over(autojump_clock: MockClock) -> None:
+    sentinels = as_replica()
+    sentinels.now = evolve(sentinels.now, failing_over=True)
+    sentinels.obey = lambda _: sentinels.name_master(THIRD) or ""
+    async with trio.open_nursery() as nursery:
+        nursery.start_soon(seconds, sentinels)
+        await trio.sleep(3)
+        sentinels.now = Standing(address=ME, replicas=(FOLLOWER,))
+        sentinels.name_master(ME)
+    assert sentinels.told.named == THIRD
+
+
+async def test_a_master_is_drained_after_its_switchover(autojump_clock: MockClock) -> None:
+    sentinels = FakeSentinels()
+    sentinels.obey = lambda _: sentinels.name_master(OTHER) or ""
+    await seconds(sentinels)
+    assert sentinels.drained == [ME]
+
+
+async def test_a_master_whose_replicas_are_stopping_pauses_writes_immediately(autojump_clock: MockClock) -> None:
+    replicas = (evolve(FOLLOWER, drained=True),)
+    sentinels = FakeSentinels(now=Standing(address=ME, replicas=replicas), infos={CONF.here: {"role": "master"}})
+    assert await seconds(sentinels) == 0
+    await pause_if_master(sentinels, CONF)
+    assert (sentinels.orders, sentinels.commands) == ([], ["CLIENT PAUSE 10000 WRITE"])

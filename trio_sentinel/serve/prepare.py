@@ -1,0 +1,67 @@
+"""Changes to the data directory before the server starts: restoring a backup, and enabling the append-only file."""
+
+from __future__ import annotations
+
+import trio
+
+from trio_sentinel.errors import StartupError
+from trio_sentinel.interfaces import Log
+from trio_sentinel.model.values import Address, Level
+from trio_sentinel.serve import data_files
+from trio_sentinel.serve.data_files import BACKUP_FILE, SIGNAL_FILE, exists, path_of
+from trio_sentinel.serve.rules import Standing
+from trio_sentinel.serve.server_conf import ServerConf
+
+
+def restore_backup(name: str, conf: ServerConf, standing: Standing | Address, log: Log) -> None:
+    """Install the backup in the data directory, or else rename it. `standing` is the master's address if another server
+    is the master. Raises StartupError."""
+    backup = path_of(conf, BACKUP_FILE)
+    try:
+        if reason := _reason_not_to_restore(name, conf, standing):
+            log(Level.WARNING, f"Not restoring {backup}: {reason}. Renamed it to {data_files.reject_backup(conf).name}")
+            return
+        aside = data_files.install_backup(conf)
+    except OSError as error:
+        raise StartupError(f"Cannot restore {backup}: {error.strerror}. Fix that, or remove the file") from error
+    log(Level.WARNING, f"Restored {backup}" + (f". The previous data is in {aside}" if aside else ""))
+
+
+def _reason_not_to_restore(name: str, conf: ServerConf, standing: Standing | Address) -> str:
+    if isinstance(standing, Address):
+        return f"the master is {standing}. Run 'trio-sentinel pause {name} --for 1h', and restore it there"
+    if standing.replicas and not (standing.paused or standing.is_stock):
+        return f"a replica would take over and overwrite it. First run 'trio-sentinel pause {name} --for 1h'"
+    return "" if data_files.has_whole_backup(conf) else "it is not a complete RDB file"
+
+
+async def prepare_files(conf: ServerConf, log: Log, *, is_master: bool) -> None:
+    """Make sure that the server loads its newest data. Raises StartupError."""
+    if data_files.needs_conversion(conf):
+        log(Level.NOTICE, f"appendonly is enabled, but the data is in {conf.dump}. Copying it to an append-only file")
+        try:
+            aside = await trio.to_thread.run_sync(data_files.convert_dump, conf)
+        except OSError as error:
+            raise StartupError(
+                f"Cannot copy {conf.dump} to {conf.aof_file}: {error.strerror}. The server would start without that "
+                "data. Fix the cause, or set 'appendonly no'"
+            ) from error
+        if aside is not None:
+            log(Level.WARNING, f"Moved an append-only file that is older than the dump to {aside}")
+    elif is_master and data_files.ignores_newer_aof(conf):
+        log(Level.WARNING, "The append-only file has newer data than the dump, but 'appendonly no' ignores it")
+    _consume_signal_file(conf, log, is_master=is_master)
+    data_files.note_start(conf)
+
+
+def _consume_signal_file(conf: ServerConf, log: Log, *, is_master: bool) -> None:
+    """The signal file applies to one start only."""
+    if not exists(conf, SIGNAL_FILE):
+        return
+    path = path_of(conf, SIGNAL_FILE)
+    meaning = "the replicas will copy this server's data" if is_master else "ignored, as another server is the master"
+    log(Level.WARNING, f"Found {path}: {meaning}")
+    try:
+        path.unlink()
+    except OSError as error:
+        log(Level.WARNING, f"Cannot remove {path}: {error.strerror}. Remove it, or it applies to the next start too")

@@ -1,0 +1,83 @@
+"""What happens between SIGTERM and the server's shutdown.
+
+Several servers often stop together. So each one has itself drained, which keeps it from being promoted, and a replica
+stays for a moment: a master that finds no successor pauses writes while its replicas still receive them.
+"""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from typing import Final
+
+import trio
+
+from trio_sentinel.client.connection import NoAnswer
+from trio_sentinel.interfaces import Log
+from trio_sentinel.model.values import Address
+from trio_sentinel.serve.handover import AGAIN_S, ANSWER_S, SWITCH_S, hand_over
+from trio_sentinel.serve.machine import is_here
+from trio_sentinel.serve.sentinels import Sentinels, wait_named
+from trio_sentinel.serve.server_conf import ServerConf
+
+TOGETHER_S: Final = 1.0
+"""A replica stays this long, in case its master is stopping too ..."""
+LINGER_S: Final = 8.0
+"""... and up to this long while no sentinel answers, because the master then needs longer to give up."""
+
+
+async def step_down(sentinels: Sentinels, conf: ServerConf, log: Log) -> None:
+    """Return when the server can stop. The caller has a deadline."""
+    with trio.move_on_after(ANSWER_S):
+        await wait_named(sentinels)
+    if not await _is_named(sentinels, conf):
+        with trio.move_on_after(LINGER_S):
+            await _linger(sentinels, conf)
+    if await _is_named(sentinels, conf):  # also a replica that was promoted just now
+        await hand_over(sentinels, conf, log)
+
+
+async def _is_named(sentinels: Sentinels, conf: ServerConf) -> bool:
+    named = sentinels.told.named
+    return named is not None and await is_here(named, conf)
+
+
+async def _linger(sentinels: Sentinels, conf: ServerConf) -> None:
+    """Keep a replica running until neither its master nor a failover in flight can depend on it."""
+    began, is_drained = trio.current_time(), False
+    if (me := await _own_address(sentinels, conf)) is not None:
+        is_drained = await sentinels.drain(me)
+    while not await _is_named(sentinels, conf):
+        info, standing = await sentinels.info(conf.here) or {}, await sentinels.standing(ask_replicas=False)
+        linked = info.get("master_link_status") == "up"
+        if standing is None:
+            is_needed = linked or (is_drained and info.get("role") == "master")
+        else:
+            is_needed = standing.failing_over or (linked and trio.current_time() - began < TOGETHER_S)
+        if not is_needed:
+            return
+        await trio.sleep(AGAIN_S)
+
+
+async def _own_address(sentinels: Sentinels, conf: ServerConf) -> Address | None:
+    """The address under which the sentinels know this replica, unless it is drained already."""
+    standing = await sentinels.standing(ask_replicas=False)
+    for replica in () if standing is None else standing.replicas:
+        if not replica.drained and await is_here(replica.address, conf):
+            return replica.address
+    return None
+
+
+async def pause_if_master(sentinels: Sentinels, conf: ServerConf) -> None:
+    """A master that stops without a successor must not accept writes that its replicas will never get."""
+    with trio.move_on_after(ANSWER_S), suppress(NoAnswer):
+        if (await sentinels.info(conf.here) or {}).get("role") == "master":
+            await sentinels.tell(conf.here, "CLIENT", "PAUSE", str(int(SWITCH_S * 1000)), "WRITE")
+
+
+async def end_drain(sentinels: Sentinels, conf: ServerConf) -> None:
+    """End the drain that `serve` has set for this server. The sentinels end it when they see a restart, but the server
+    may be gone for good, or they may have been down too."""
+    with trio.move_on_after(ANSWER_S):
+        for address in await sentinels.drained_by_serve():
+            if await is_here(address, conf):
+                await sentinels.order("RETURN", str(address), "REASON", "the server has stopped")
