@@ -11,7 +11,7 @@ from msgspec.structs import replace
 
 from trio_sentinel.model.diagnosis import partitions, quorum
 from trio_sentinel.model.diagnosis.reasons import Code, Reason, can_vote, noted
-from trio_sentinel.model.diagnosis.wording import Note
+from trio_sentinel.model.diagnosis.wording import Note, Step
 from trio_sentinel.reports.certificates import CertificateReport
 from trio_sentinel.reports.history import FailoverRecord
 from trio_sentinel.reports.losses import best_losses, located
@@ -187,6 +187,8 @@ def _with_votes(master: MasterReport, unable: Collection[str | None]) -> MasterR
     others = (one for one in master.failover.reasons if one.code != reason.code)
     failover = replace(master.failover, possible=False, led_elsewhere=False, reasons=(reason, *others))
     problems = tuple(one for one in master.problems if one.code != Code.NO_SPARE_SENTINEL.value)
+    if master.state != "ok":
+        master = replace(master, next_step=Step.FIX_SENTINELS.text, next_command=Step.FIX_SENTINELS.command)
     return replace(master, failover=failover, problems=problems)
 
 

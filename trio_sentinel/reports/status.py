@@ -136,6 +136,10 @@ class MasterReport(Struct, frozen=True, kw_only=True):
     """Of the master server, such as ``Valkey 9.1.2``; None: not known."""
     not_compared: tuple[Reason, ...] = ()
     """What is left out of the comparison of its replicas, and why."""
+    next_step: str = ""
+    """While clients cannot write: what ends the outage. Empty otherwise."""
+    next_command: str = ""
+    """The shell command for `next_step`; empty if no command is needed, or none would help."""
 
 
 class OwnReport(Struct, frozen=True, kw_only=True):
@@ -306,6 +310,8 @@ def report_of_master(
         zone_risks=tuple(zone_loss.risks(placed)),
         version=_version(observations.servers.get((master.name, master.current_address))),
         not_compared=outlook.not_compared,
+        next_step=outlook.next_step.text,
+        next_command=outlook.next_step.command,
     )
 
 

@@ -9,6 +9,7 @@ from collections.abc import Sequence
 from typing import Final
 
 from attrs import frozen
+from msgspec.structs import replace
 
 from trio_sentinel.model.data.ledger import NO_REPLID, Point
 from trio_sentinel.model.observations import (
@@ -67,7 +68,9 @@ def status_of_stock(my_id: str, told: Sequence[Told], *, tilt: bool = False) -> 
             state.names.setdefault(host, host)  # stock shows each host as it is announced
         for peer in master.peers.values():
             state.names.setdefault(peer.address.host, peer.address.host)
-    return status(state, observations, NOW_MS)
+    report = status(state, observations, NOW_MS)
+    masters = (replace(one, next_step="", next_command="") for one in report.masters)  # it lacks our commands
+    return replace(report, masters=tuple(masters))
 
 
 def _ago_ms(fields: Fields, name: str) -> int:

@@ -13,6 +13,7 @@ from rich.text import Text
 from trio_sentinel.cli.client import access
 from trio_sentinel.cli.screens import page
 from trio_sentinel.cli.screens.history import failover_lines
+from trio_sentinel.cli.screens.operations import overrides
 from trio_sentinel.cli.screens.page import BAD, POOR, safe
 from trio_sentinel.cli.screens.status import comparison, heading, is_alone, outlook, unproven
 from trio_sentinel.model.diagnosis.reasons import Code, Reason, because, noted
@@ -38,7 +39,8 @@ UNREACHED: Final = frozenset(
 def explain_page(report: ClusterReport) -> RenderableType:
     """The page for each master of the report, which is usually one."""
     masters = [_seen_alone(master) if is_alone(report) else master for master in report.masters]
-    parts = [*(part for master in masters for part in _master(report, master)), *unproven(report)]
+    parts = [*(part for master in masters for part in _master(report, master))]
+    parts += [*overrides(report.standing_orders), *unproven(report)]
     return page.pages((*parts, *_how_to_send(report, parts)))
 
 

@@ -17,6 +17,7 @@ from trio_sentinel.cli.client.access import CRITICAL, GOOD, WARNING
 from trio_sentinel.cli.screens import page
 from trio_sentinel.cli.screens.certificates import expiry_lines
 from trio_sentinel.cli.screens.losses import loss_lines
+from trio_sentinel.cli.screens.operations import next_step, overrides
 from trio_sentinel.cli.screens.page import BAD, POOR, QUIET, safe, say
 from trio_sentinel.model.diagnosis.reasons import LOGIN, Code, Reason, can_vote, listed, lowered, noted, told_of
 from trio_sentinel.model.diagnosis.wording import Note
@@ -110,6 +111,7 @@ def _parts(report: ClusterReport, everything: bool) -> Iterator[RenderableType]:
     if strangers:
         yield Text()
         yield from map(_silent, strangers)
+    yield from overrides(report.standing_orders)
     yield from unproven(report)
 
 
@@ -134,6 +136,7 @@ def _summary(
         if len(poor) > LISTED:
             yield Text(f"  and {len(poor) - LISTED:,} more", style=QUIET)
         yield Text()
+        yield from next_step(report, poor[0], named=True)
         yield Text(f"Why, and what to do: {_explain(report, poor[0])}", style=QUIET)
     yield Text("One master with all its servers: --master NAME. All of them: --all", style=QUIET)
 
@@ -264,6 +267,7 @@ def outlook(report: ClusterReport, master: MasterReport, *, hints: bool = False)
     if problems:
         yield Text("  Problems:", style=POOR)
         yield page.reasons(problems, hints=hints)
+    yield from next_step(report, master)
 
 
 def _is_successor_unsafe(master: MasterReport) -> bool:

@@ -10,7 +10,7 @@ from trio_sentinel.model import views
 from trio_sentinel.model.comparison import replicas as comparison
 from trio_sentinel.model.data.ranking import rank
 from trio_sentinel.model.decide import departures, liveness
-from trio_sentinel.model.diagnosis import blockers, durability, master_health, progress, votes
+from trio_sentinel.model.diagnosis import blockers, durability, master_health, outage, progress, votes
 from trio_sentinel.model.diagnosis.members import ReplicaOutlook, of_peer, of_replica
 from trio_sentinel.model.diagnosis.reasons import NO_VOTES, Code, Reason, can_vote
 from trio_sentinel.model.durable import choice
@@ -36,6 +36,8 @@ class Outlook(Struct, frozen=True, kw_only=True):
     """What stands in the way; empty if it would work."""
     problems: tuple[Reason, ...]
     """What is wrong although it would work."""
+    next_step: outage.NextStep
+    """What ends the outage, if clients cannot write."""
     awaits: Reason | None
     """What a running failover waits for."""
     successor: Address | None
@@ -75,13 +77,12 @@ def outlook(state: SentinelState, observations: Observations, master: Master, no
     harmless = IN_PASSING | NO_VOTES if led_elsewhere else IN_PASSING
     in_the_way = [problem for problem in own if problem.code not in harmless]
     reasons = () if master.failover is not None else (*in_the_way, *blockers.in_the_way(s, master, ranking, quorum))
+    problems = (*(problem for problem in own if problem.code in harmless), *master_health.problems(s, master, quorum))
     return Outlook(
         own=own,
         reasons=reasons,
-        problems=(
-            *(problem for problem in own if problem.code in harmless),
-            *master_health.problems(s, master, quorum),
-        ),
+        problems=problems,
+        next_step=outage.next_step(s, master, reasons, problems),
         awaits=None if master.failover is None else progress.awaited(s, master, master.failover),
         successor=(master.failover and master.failover.promoted) or _successor(s, master, ranking.best),
         led_elsewhere=led_elsewhere,

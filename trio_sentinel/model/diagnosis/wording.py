@@ -16,8 +16,8 @@ _SENTINEL_PASS: Final = "SENTINEL CONFIG SET sentinel-pass PASSWORD (and sentine
 _CANNOT_LOG_IN: Final = "The sentinel {sentinel} cannot log in at {places}. Others can"
 _ACL: Final = "On that server: ACL SETUSER {user} {rights}, then ACL SAVE or CONFIG REWRITE"
 _RIGHTS: Final = ". docs/security.md lists all rights that are needed"
-_EXPLAIN: Final = ". What each of them needs: SENTINEL EXPLAIN {explain}"
-_REPAIR: Final = "Put one of the replicas in order"
+_EXPLAIN: Final = ". For details: SENTINEL EXPLAIN {explain}"
+_REPAIR: Final = "Repair one of the replicas"
 _NETWORK: Final = "Look at the server and at the network between"
 _REPLICA_LOG: Final = "Look at its log: it needs the right masterauth, and a way to the master"
 _SECRET: Final = "Give all of them the same secret. trio-sentinel check FILE shows its fingerprint, on each machine"
@@ -188,7 +188,7 @@ class Code(enum.Enum):
     RECENT_ATTEMPT = ("recent-attempt",
         "The last attempt was {ago} ago, and another one would lead to nothing now. It is tried again in {left}, and "
         "at once when that has changed",
-        "Put in order what is named beside this")
+        "Fix the other problems in this list")
     VOTED_FOR_ANOTHER = ("voted-for-another",
         "Sentinel {sentinel} got the vote {ago} ago. If nothing comes of it, this one may begin in {left}",
         "Nothing to do: if that sentinel fails, another one takes over")
@@ -691,7 +691,7 @@ class Note(enum.Enum):
         "SENTINEL MONITOR {master} with its address")
     ALL_REPLICAS = ("All servers are replicas, and nobody is the master. {text}",)
     RESCUE = ("{text}",
-        "Put a replica in order, or take the best data that there are: trio-sentinel rescue --plan {master}")
+        "Repair a replica, or promote the one with the best data: trio-sentinel rescue --plan {master}")
     SEE_EXPLAIN = ("{text}", "{hint}" + _EXPLAIN)
     CANNOT_TAKE_OVER = ("{address} cannot take over: {text}",)
     VERSION_IS_CAUSE = ("{text}", "The likely cause is its version: upgrade it (docs/upgrades.md)")
@@ -731,6 +731,50 @@ class Note(enum.Enum):
         "With 'tls-replication yes' sentinels speak TLS with each other: all need that line, and a tls-port")
     PEER_PASSWORD = ("{text}",
         "All sentinels need the same requirepass, or sentinel sentinel-pass with the password of the others")
+
+
+class Step(enum.Enum):
+    """What ends an outage (``outage.py``): a row is a sentence, and the shell command that follows it."""
+
+    def __init__(self, text: str, command: str = "") -> None:
+        self.text, self.command = text, command
+
+    WAIT = ("No action is needed: the sentinels are replacing the master",)
+    WAIT_FOR_LOAD = ("Wait until the master has loaded its data",)
+    CHECK_NETWORK = (
+        "Other sentinels have not marked the master as down. If clients cannot write, check the network to {address}",)
+    RESUME = ("End the pause", "trio-sentinel resume {master}")
+    RESUME_ALL = ("End the pause of all masters", "trio-sentinel resume --all")
+    RETURN = ("End the drain of {machine}, so that its replica can be promoted", "trio-sentinel return {machine}")
+    RESCUE = (
+        "Promote the replica with the best data. This can lose writes: add --plan to see how many",
+        "trio-sentinel rescue {master}")
+    START_SENTINELS = (
+        "Start the sentinels at {sentinels}. If they are running, this host is partitioned and they may have a "
+        "master. On their hosts, with systemd",
+        "systemctl start trio-sentinel")
+    FIX_SENTINELS = ("Repair the sentinels that cannot vote: their problems are listed with them",)
+    LOWER_QUORUM = (
+        "Lower the quorum to a majority", "redis-cli -h {host} -p {port} SENTINEL SET {master} quorum {quorum}")
+    SET_PASSWORD = (
+        "The master rejects the sentinel's credentials. Set its password, on each sentinel",
+        "redis-cli -h {host} -p {port} SENTINEL SET {master} auth-pass PASSWORD")
+    START_MASTER = (
+        "Start the master {address}, or repair the network to it. On its host, with systemd",
+        "systemctl start {service}")
+    REPAIR_MASTER = (
+        "Check the log of the master {address}. To restart it on its host, with systemd",
+        "systemctl restart {service}")
+    START_REPLICA = ("Start the replica {address}. On its host, with systemd", "systemctl start {service}")
+    START_WITNESS = (
+        "Start {address}, which may have confirmed writes (if it is lost: trio-sentinel rescue {master}). On its host, "
+        "with systemd",
+        "systemctl start {service}")
+    REPAIR_REPLICA = ("Reconnect a replica to the master. To see what is wrong", "trio-sentinel explain {master}")
+    DETACH = (
+        "If {leader} is gone for good, make its replica the master", "redis-cli -h {host} -p {port} REPLICAOF NO ONE")
+    UNPAUSE = ("Unless a client has paused writes on purpose, resume them",
+        "redis-cli -h {host} -p {port} CLIENT UNPAUSE")
 
 
 class _Words(enum.Enum):

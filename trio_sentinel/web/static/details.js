@@ -29,11 +29,13 @@ export function Details({ row, known }) {
       </button>
     </div>
     <${Verdict} master=${master} condition=${condition} codes=${explained} />
+    <${NextStep} master=${master} />
     <div id="explanation" class="explanation" hidden=${!explained}>
       ${explained && html`<${Explanation} master=${master} />`}
     </div>
     ${strangers?.length > 0 &&
     html`<${Warning} text="Ignored, because they do not prove that they are sentinels: ${strangers.join(", ")}" />`}
+    <${Overrides} all=${status.standing_orders} name=${master.name} />
     <${Picture} master=${master} own=${status.sentinel} />
     <${Losses} losses=${master.data_losses} />
     ${history && html`<${History} it=${history} own=${status.sentinel} sentinels=${master.sentinels} />`}
@@ -53,6 +55,22 @@ function History({ it, own, sentinels }) {
       ${entries.map((each) => html`<${Entry} key=${each.id} it=${each} />`)}
     </ol>
   `;
+}
+
+function NextStep({ master: { next_step: step, next_command: command } }) {
+  if (!step) return null;
+  return html`<p class="next-step">${step}${command ? html`: <code>${command}</code>` : "."}</p>`;
+}
+
+// Active pauses and drains: who set each one, why, and until when.
+function Overrides({ all = [], name }) {
+  return all
+    .filter(({ kind, master }) => kind !== "forget" && [null, name].includes(master))
+    .map(({ order, until, origin }) => {
+      const who = origin.name || origin.user || "a program";
+      const why = origin.reason ? `: ${origin.reason}` : "";
+      return html`<${Warning} key=${order} text="Active until ${clock(until)}: ${order}, by ${who}${why}" />`;
+    });
 }
 
 const Warning = ({ text }) => html`<p class="warning"><${Icon} name="warning" />${text}</p>`;
