@@ -1,4 +1,4 @@
-"""``trio-sentinel drain`` and ``return``: masters leave a machine before it stops."""
+"""``trio-sentinel drain`` and ``return``: move masters off a host before it stops."""
 
 from __future__ import annotations
 
@@ -12,13 +12,14 @@ from trio_sentinel.cli.client.cluster import look
 from trio_sentinel.cli.client.run import LOST, under_way
 from trio_sentinel.client.access import Access, Where
 from trio_sentinel.client.connection import Connection, NoAnswer, open_connection
+from trio_sentinel.model.diagnosis.reasons import Reason
 from trio_sentinel.model.diagnosis.refusals import Refusal
 from trio_sentinel.reports.standing import DrainPlan, OrderReport
 from trio_sentinel.wire import documents
 from trio_sentinel.wire.operator.value_types import drain_of
 
 NOT_ORDERED: Final = Refusal.NOT_ORDERED.text
-OF_STOCK: Final = "They may promote a server there all the same, with the votes of the others"
+OF_STOCK: Final = "They can still promote a server on this host"
 
 
 async def drain(given: argparse.Namespace, wheres: Sequence[Where], login: Access) -> int:
@@ -28,10 +29,10 @@ async def drain(given: argparse.Namespace, wheres: Sequence[Where], login: Acces
         given.machine = await names.machine(connection, given.machine)
     if given.plan:
         return await _foresee(given, where, login)
-    back = f"To take the order back: {NAME} return {given.machine}"
+    back = f"To cancel the drain: {NAME} return {given.machine}"
     try:
         async with open_connection(where, login, endless=True) as connection:
-            with under_way(where, f"{given.machine} stays drained: masters leave it, and none moves there. {back}"):
+            with under_way(where, f"{given.machine} stays drained, so its masters will still move. {back}"):
                 known = await _order(connection, given)
     except NoAnswer as error:
         others = wheres[wheres.index(where) + 1 :]
@@ -39,14 +40,14 @@ async def drain(given: argparse.Namespace, wheres: Sequence[Where], login: Acces
             raise
         return await drain(given, others, login)
     if known is None:
-        text = f"{given.machine} is drained no longer: somebody took the order back, or it was started again"
+        text = f"{given.machine} is no longer drained: somebody ended the drain, or a server there restarted"
         return max(overrides.show(given, overrides.Ordered(text=text)), access.WARNING)
     if known.awaits:
         text = f"{given.machine} must not stop yet. {back}"
         done = overrides.Ordered(text=text, orders=(known,), problems=known.awaits)
         return max(overrides.show(given, done), access.WARNING)
-    problems = await overrides.problems_of(known, login, OF_STOCK)
-    text = f"{given.machine} may stop: no master is there, and none will be until it has been started again"
+    problems = (*await _warnings(given, where, login), *await overrides.problems_of(known, login, OF_STOCK))
+    text = f"{given.machine} may stop: it has no master, and gets none until it has restarted"
     return overrides.show(given, overrides.Ordered(text=text, orders=(known,), problems=problems))
 
 
@@ -62,13 +63,25 @@ async def _order(connection: Connection, given: argparse.Namespace) -> OrderRepo
     return next((one for one in await overrides.ask_orders(connection) if one.order == text), None)
 
 
+async def _plan(given: argparse.Namespace, where: Where, login: Access) -> DrainPlan:
+    async with open_connection(where, login) as connection:
+        return documents.read(DrainPlan, await overrides.send(connection, given, plan=True))
+
+
+async def _warnings(given: argparse.Namespace, where: Where, login: Access) -> tuple[Reason, ...]:
+    """What does not work while the host is stopped. The drain has succeeded, even if the sentinel is gone by now."""
+    try:
+        return (await _plan(given, where, login)).warnings
+    except NoAnswer:
+        return ()
+
+
 async def _foresee(given: argparse.Namespace, where: Where, login: Access) -> int:
     """Tell what a sentinel would do; the exit status is that of the order itself."""
-    async with open_connection(where, login) as connection:
-        plan = documents.read(DrainPlan, await overrides.send(connection, given))
+    plan = await _plan(given, where, login)
     others = await overrides.foresee(await look([where], login, others=False), login, OF_STOCK)
     text = f"{given.machine}: masters that would move: {', '.join(plan.moving) or 'none'}"
-    done = overrides.Ordered(plan=True, text=text, problems=(*plan.staying, *others))
+    done = overrides.Ordered(plan=True, text=text, problems=(*plan.staying, *plan.warnings, *others))
     return max(overrides.show(given, done), access.WARNING if plan.staying else access.GOOD)
 
 
@@ -83,7 +96,7 @@ async def return_(given: argparse.Namespace, wheres: Sequence[Where], login: Acc
                 raise
             orders = await overrides.ask_orders(connection)
             drained = ", ".join(one.order.partition(" ")[2] for one in orders if one.kind == "drain")
-            text = f"{machine} was not drained, or was started again" + (f". Drained are: {drained}" if drained else "")
+            text = f"{machine} is not drained" + (f". Drained are: {drained}" if drained else "")
             return overrides.show(given, overrides.Ordered(plan=given.plan, text=text))
-    text = f"{order.partition(' ')[2]} {'would be' if given.plan else 'is'} back: servers there may be promoted"
+    text = f"{order.partition(' ')[2]} {'would be' if given.plan else 'is'} back: its servers can be promoted again"
     return overrides.show(given, overrides.Ordered(plan=given.plan, text=text))

@@ -33,6 +33,16 @@ COMMANDS: Final = {
 }
 """The commands with a parser of their own, each with its module and function."""
 OPTIONS: Final = ("--version", "--help")
+SYNONYMS: Final = {
+    **dict.fromkeys(("failover", "promote", "handover", "move"), "switchover"),
+    **dict.fromkeys(("undrain", "uncordon"), "return"),
+    **dict.fromkeys(("list", "info", "show", "orders", "overrides"), "status"),
+    "cordon": "drain",
+    "maintenance": "pause",
+    "unpause": "resume",
+    "remove": "forget",
+}
+"""What Redis Sentinel, Patroni and kubectl call our commands."""
 ALIKE: Final = 0.7
 """How much two words must have in common, from 0 to 1. ``--port`` and ``--hz`` are not like ``--help``."""
 
@@ -64,7 +74,7 @@ def hint_for(first: str, *, alone: bool = True) -> str | None:
         return f"{NAME} has no option '{first}'. Did you mean {meant[0]}?" if meant else None
     if not first or "/" in first or "." in first or os.path.lexists(first):
         return None
-    meant = _alike(first.lower(), (*all_commands(), *OPTIONS))
+    meant = _alike(SYNONYMS.get(first.lower(), first.lower()), (*all_commands(), *OPTIONS))
     if not meant and not alone:
         return None
     question = f"Did you mean '{NAME} {meant[0]}'?" if meant else f"The commands are: {', '.join(all_commands())}."

@@ -1,22 +1,22 @@
-"""``trio-sentinel forget``: a replica or sentinel that is gone for good leaves all lists."""
+"""``trio-sentinel forget``: remove a replica or sentinel that is gone for good from all sentinels."""
 
 from __future__ import annotations
 
 import argparse
 from collections.abc import Sequence
 
-from trio_sentinel.cli.client import overrides
+from trio_sentinel.cli.client import names, overrides
 from trio_sentinel.client.access import Access, Where
-from trio_sentinel.client.connection import NoAnswer
+from trio_sentinel.client.connection import NoAnswer, open_connection
 from trio_sentinel.model.diagnosis.reasons import Code, because
 from trio_sentinel.reports.standing import OrderReport
 from trio_sentinel.reports.status import StatusReport
 
 
 class _Forget(overrides.Wording):
-    def __init__(self, given: argparse.Namespace, where: Where) -> None:
-        super().__init__(given, where)
-        self.of_stock = f"They keep it in their lists. There: SENTINEL RESET {given.name}"
+    def __init__(self, given: argparse.Namespace, where: Where, before: Sequence[OrderReport]) -> None:
+        super().__init__(given, where, before)
+        self.of_stock = f"They keep it in their lists. Send them SENTINEL RESET {given.name}"
 
     def check_plan(self, report: StatusReport) -> None:
         (master,) = report.masters
@@ -27,15 +27,25 @@ class _Forget(overrides.Wording):
             raise NoAnswer(self.where, reason)
 
     def planned(self, override: str) -> str:
-        return f"{self.given.name}: {self.given.member} would be forgotten until it is back"
+        return f"{self.given.name}: {self._member(override)} would be forgotten until it is back"
 
     def done(self, known: OrderReport) -> str:
-        return f"{self.given.name}: {self.given.member} is forgotten until it is back"
+        return f"{self.given.name}: {self._member(known.order)} is forgotten until it is back"
 
     def ended(self) -> str:
         raise NoAnswer(self.where, because(Code.STILL_ANSWERS, member=self.given.member))
 
+    def _member(self, override: str) -> str:
+        """What was typed. If that has no port, the operator must see which process on the host was meant."""
+        typed = str(self.given.member)
+        if ":" in typed or not override or (meant := override.split()[1]) == typed:
+            return typed
+        return meant if ":" in meant else f"the sentinel {meant[:8]}"
+
 
 async def forget(given: argparse.Namespace, wheres: Sequence[Where], login: Access) -> int:
-    """Make all sentinels forget it; the exit status."""
-    return await overrides.set_override(given, wheres, login, _Forget)
+    """Make all sentinels forget the member; the exit status."""
+    where = await overrides.reach(wheres, login)
+    async with open_connection(where, login) as connection:
+        given.member = await names.member(connection, given.name, given.member)
+    return await overrides.set_override(given, [where], login, _Forget)

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Final
 
 from trio_sentinel.cli.client import access
 from trio_sentinel.cli.client.access import GOOD, UNKNOWN
+from trio_sentinel.model.values import is_ip
 from trio_sentinel.wire.operator.value_types import length_ms
 
 if TYPE_CHECKING:
@@ -26,7 +27,7 @@ LONGEST: Final = timedelta(days=36_500)
 
 def make_parser() -> access.Parser:
     """The options of ``history``."""
-    about = "Show failovers, with their reasons and times, and what else happened, as all\nsentinels remember it."
+    about = "Show failovers with their causes and timings, and other events, merged from\nall sentinels."
     parser = access.make_parser("history", about, epilog=EPILOG)
     add = parser.add_argument
     add(
@@ -46,7 +47,7 @@ def make_parser() -> access.Parser:
 def _length(text: str) -> timedelta:
     ms = length_ms(text)
     if ms is None:
-        raise argparse.ArgumentTypeError("write it as 30m, 12h or 7d")
+        raise argparse.ArgumentTypeError("write a time such as 30m, 1h30m or 7d")
     return min(timedelta(milliseconds=ms), LONGEST)
 
 
@@ -54,11 +55,11 @@ def history(words: Sequence[str]) -> int:
     """Run the words after ``history``; the exit status."""
     parser = make_parser()
     given = parser.read(words)
-    names = [word for word in given.words if not access.is_where(word)]
+    given.where = [word for word in given.words if access.is_where(word) or is_ip(word)]
+    names = [word for word in given.words if word not in given.where]
     if len(names) > 1:
         parser.error(f"Name one master, not {' and '.join(names)}. An address is written as HOST:PORT")
     given.master = names[0] if names else None
-    given.where = [word for word in given.words if access.is_where(word)]
     return access.ask(_history, given)
 
 

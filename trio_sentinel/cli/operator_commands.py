@@ -30,8 +30,8 @@ RUNNERS: Final[dict[object, str]] = {
 """The function that sends a command and shows the result: its own, or else that of its action. ``--help`` imports none
 of them."""
 EPILOG: Final = """\
-Exit status: 0 done; 1 some sentinels do not know it, and could act against it;
-3 it was not done.
+Exit status: 0 done; 1 the sentinel is in a minority, or sentinels that ignore
+the command could elect a leader; 3 refused, or no sentinel answered.
 """
 EPILOGS: Final = {
     "switchover": f"""\
@@ -48,14 +48,21 @@ Exit status: 0 there is a master (with --plan: there would be); 1 refused or
 aborted; 3 no sentinel could be asked, or the reply was lost.
 """,
     "drain": f"""\
-Exit status: 0 no master is there any more (with --plan: none would be); 1 one
-still is, and the text says why; 3 it was not done.
+Exit status: 0 the host may stop (with --plan: it would be able to); 1 a master
+is still there, or the sentinel is in a minority; 3 refused, or no sentinel
+answered. A warning that no failover is possible meanwhile does not change it.
 
 In a preStop hook, or as ExecStop of a service:
   {NAME} drain 10.0.0.1 10.0.0.2:26379 10.0.0.3:26379 --timeout 20
 """,
-    "resume": "Exit status: 0 not paused; 1 a pause of all masters remains; 3 it was not done.\n",
-    "return": "Exit status: 0 not drained; 3 it was not done.\n",
+    "resume": """\
+Exit status: 0 not paused; 1 a pause of all masters remains, or the sentinel is
+in a minority; 3 refused, or no sentinel answered.
+""",
+    "return": """\
+Exit status: 0 not drained; 1 the sentinel is in a minority; 3 refused, or no
+sentinel answered.
+""",
 }
 
 
@@ -127,4 +134,6 @@ def run(name: str, words: Sequence[str]) -> int:
     """Run the words after the command; the exit status."""
     given = read(name, words)
     runner = RUNNERS.get(name) or RUNNERS[type(WITH_ACTION[name].action)]
-    return access.ask(pkgutil.resolve_name(f"trio_sentinel.cli.{runner}"), given)
+    from trio_sentinel.cli.client.overrides import from_majority
+
+    return access.ask(partial(from_majority, pkgutil.resolve_name(f"trio_sentinel.cli.{runner}")), given)

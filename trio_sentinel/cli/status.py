@@ -10,6 +10,7 @@ from trio_sentinel.cli.client import access
 
 if TYPE_CHECKING:
     from trio_sentinel.client.access import Access, Where
+    from trio_sentinel.reports.cluster import ClusterReport
 
 EPILOG: Final = """\
 Exit status: 0 all is well; 1 the masters work, and the next failure would hurt
@@ -33,7 +34,7 @@ def make_parser(command: str = "status") -> access.Parser:
         metavar="HOST:PORT",
         help=f"a sentinel, or the path of its socket ({access.DEFAULT_SENTINELS})",
     )
-    add("--master", metavar="NAME", help="only this master")
+    add("--master", metavar="NAME", help="only this master (or give its name as the first word)")
     add("--all", action="store_true", help="show every master in full, however many there are")
     add("--only", action="store_true", help="ask no sentinels but those that are named here")
     if live:
@@ -47,15 +48,41 @@ def make_parser(command: str = "status") -> access.Parser:
 
 def status(words: Sequence[str]) -> int:
     """Run the words after ``status``; the exit status."""
-    return access.ask(_status, make_parser().read(words))
+    return access.ask(_status, read("status", words))
+
+
+def read(command: str, words: Sequence[str]) -> argparse.Namespace:
+    """The meaning of the words after ``status`` or ``watch``. A first word that is no host name is a master."""
+    from trio_sentinel.adapters.lookup import asking_until
+
+    given = make_parser(command).read(words)
+    first = given.where[0] if given.where and given.master is None else ""
+    is_name = first and not (access.is_where(first) or first.isdecimal())
+    given.is_guessed = is_name and asking_until(given.timeout)(first) is None
+    if given.is_guessed:
+        given.master, *given.where = given.where
+    return given
+
+
+async def _look(given: argparse.Namespace, wheres: Sequence[Where], login: Access) -> ClusterReport:
+    """If the first word is no master either, it was a sentinel whose name does not resolve. Raises NoAnswer."""
+    from trio_sentinel.cli.client.cluster import look
+    from trio_sentinel.client.access import parse_where
+    from trio_sentinel.client.connection import NoAnswer
+
+    try:
+        return await look(wheres, login, master=given.master, others=not given.only)
+    except NoAnswer as error:
+        if not given.is_guessed or (error.reason.code == "unknown-master" and not given.where):
+            raise
+    return await look([parse_where(one) for one in (given.master, *given.where)], login, others=not given.only)
 
 
 async def _status(given: argparse.Namespace, wheres: Sequence[Where], login: Access) -> int:
-    from trio_sentinel.cli.client.cluster import look
     from trio_sentinel.cli.client.run import tell
     from trio_sentinel.cli.screens.certificates import due
     from trio_sentinel.cli.screens.status import status_page, worst
 
-    report = await look(wheres, login, master=given.master, others=not given.only)
+    report = await _look(given, wheres, login)
     tell(given, report, lambda: status_page(report, everything=given.all))
     return max(worst(report), access.WARNING if due(report) else access.GOOD)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import argparse
+import itertools
 import re
 from collections.abc import Sequence
 from typing import Any, Final
@@ -13,15 +14,20 @@ from msgspec.structs import replace
 from trio_sentinel.adapters.system import NAME
 from trio_sentinel.cli.client.cluster import require_master
 from trio_sentinel.cli.client.names import other_names
-from trio_sentinel.cli.client.overrides import error_reply, who
+from trio_sentinel.cli.client.overrides import NO_MAJORITY, error_reply, who
 from trio_sentinel.cli.client.run import tell, under_way
+from trio_sentinel.cli.screens.page import safe
 from trio_sentinel.cli.screens.switchover import rescue_page, switchover_page
 from trio_sentinel.client.access import Access, Where
 from trio_sentinel.client.connection import SERVER, Connection, NoAnswer, denial, open_connection
 from trio_sentinel.model.diagnosis.reasons import Code, because, noted
 from trio_sentinel.model.diagnosis.wording import Note
+from trio_sentinel.model.values import Address
 from trio_sentinel.reports.switchover import SwitchoverReport
+from trio_sentinel.terminal import print_error
 from trio_sentinel.wire import documents
+from trio_sentinel.wire.fields import instances_of, master_address
+from trio_sentinel.wire.operator.value_types import address_of
 from trio_sentinel.wire.replies import ErrorText
 
 DONE, REFUSED = 0, 1
@@ -30,7 +36,8 @@ WITHIN_MS: Final = 30_000
 MORE_S: Final = 10.0
 """The answer may come this much later than the new master: it waits for the other replicas."""
 LOOK_AGAIN_S: Final = 2.0
-WHAT_HOLDS: Final = f"The order may still be carried out. See who is the master: {NAME} status"
+WHAT_HOLDS: Final = f"The command may still be carried out. To see where the master is: {NAME} status"
+WAITING: Final = "{to} is not a known replica of {master}. Waiting up to {seconds:g} s in case it is new..."
 
 
 async def promote(given: argparse.Namespace, wheres: Sequence[Where], login: Access) -> int:
@@ -42,32 +49,80 @@ async def promote(given: argparse.Namespace, wheres: Sequence[Where], login: Acc
 
 
 async def _send(given: argparse.Namespace, wheres: Sequence[Where], login: Access) -> SwitchoverReport:
-    """Send it to the first sentinel that answers. Raises NoAnswer."""
-    values = vars(given).copy()
-    within_s = values.get("timeout_ms", WITHIN_MS) / 1000
+    """Send it to the first sentinel that answers and is not in a minority. Raises NoAnswer."""
+    in_minority = None
     for where in wheres:
         sent = False
         try:
             async with open_connection(where, login, endless=True) as connection:
+                await _refuse_target_as_sentinel(given, connection)
                 await connection.ask("CLIENT", "SETNAME", who())
                 sent = True
-                end = trio.current_time() + within_s
-                while True:
-                    words = ("SENTINEL", *given.command.words(values))
-                    with under_way(where, "" if given.plan else WHAT_HOLDS):
-                        reply = await connection.ask_and_wait(words, within_s + MORE_S)
-                    report = _read(given.name, reply, connection)
-                    unknown = values.get("to") is not None and _is_not_found_yet(report)
-                    if unknown and (addresses := await other_names(values["to"])):
-                        values["to"] = addresses[0]
-                        continue
-                    if not unknown or trio.current_time() >= end:
-                        return await _with_names(report, connection)
-                    await trio.sleep(LOOK_AGAIN_S)
-        except NoAnswer:
-            if sent or where == wheres[-1]:
-                raise
-    raise AssertionError("there is always a sentinel to ask")
+                report = await _with_names(await _ask(given, connection), connection)
+        except NoAnswer as error:
+            if sent or (where == wheres[-1] and in_minority is None):
+                raise (error if sent else _with_hint(given, error)) from None
+            continue
+        if report.result != "refused" or all(one.code not in (NO_MAJORITY, "noquorum") for one in report.reasons):
+            return report
+        in_minority = report
+    assert in_minority is not None, "there is always a sentinel to ask"
+    return in_minority
+
+
+async def _ask(given: argparse.Namespace, connection: Connection) -> SwitchoverReport:
+    """Send the command. If the sentinel does not know the replica, try its IP addresses, then wait until it does."""
+    within_s = getattr(given, "timeout_ms", WITHIN_MS) / 1000
+    end = trio.current_time() + within_s
+
+    async def ask(to: Address | None) -> SwitchoverReport:
+        words = ("SENTINEL", *given.command.words(vars(given) | {"to": to}))
+        with under_way(connection.where, "" if given.plan else WHAT_HOLDS):
+            return _read(given.name, await connection.ask_and_wait(words, within_s + MORE_S), connection)
+
+    to = getattr(given, "to", None)
+    report = await ask(to)
+    if to is None or not _is_not_found_yet(report):
+        return report
+    addresses = await other_names(to, connection.where)
+    for attempt in itertools.count():
+        for address in (to, *addresses) if attempt else addresses:
+            if not _is_not_found_yet(other := await ask(address)):
+                return other
+        if trio.current_time() >= end:
+            break
+        if not attempt:
+            print_error(safe(WAITING.format(to=to if to.port else to.host, master=given.name, seconds=within_s)))
+        await trio.sleep(LOOK_AGAIN_S)
+    return report
+
+
+def _bare_host(given: argparse.Namespace) -> str | None:
+    """The only sentinel of a switchover without ``--to``, if it was typed without a port. It may be meant as the
+    target."""
+    if getattr(given, "to", "") is not None or given.zone is not None or len(given.where) != 1:
+        return None
+    address = None if "/" in given.where[0] or given.where[0].isdecimal() else address_of(given.where[0])
+    return None if address is None or address.port else address.host
+
+
+async def _refuse_target_as_sentinel(given: argparse.Namespace, connection: Connection) -> None:
+    """``switchover mymaster db3`` must not promote another replica than the one on db3. Raises NoAnswer."""
+    if (host := _bare_host(given)) is None:
+        return
+    hosts = {host, *(one.host for one in await other_names(Address(host, 0), connection.where))}
+    master = master_address(await connection.ask("SENTINEL", "GET-MASTER-ADDR-BY-NAME", given.name))
+    replicas = instances_of(await connection.ask("SENTINEL", "REPLICAS", given.name))
+    if master is not None and master.host not in hosts and any(one.get("ip") in hosts for one in replicas):
+        reason = noted(because(Code.MAYBE_TARGET, master=given.name), Note.USE_TO, master=given.name, address=host)
+        raise NoAnswer(connection.where, noted(reason, Note.OR_SENTINEL, sentinel=connection.where))
+
+
+def _with_hint(given: argparse.Namespace, error: NoAnswer) -> NoAnswer:
+    """A host without a sentinel was probably meant as the target."""
+    if (host := _bare_host(given)) is None or error.reason.code != Code.REFUSED.value:
+        return error
+    return NoAnswer(error.where, noted(error.reason, Note.USE_TO, master=given.name, address=host))
 
 
 def _is_not_found_yet(report: SwitchoverReport) -> bool:

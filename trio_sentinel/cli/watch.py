@@ -9,7 +9,8 @@ from contextlib import contextmanager, nullcontext
 from typing import TYPE_CHECKING
 
 from trio_sentinel.cli.client import access
-from trio_sentinel.cli.status import make_parser
+from trio_sentinel.cli.status import make_parser as make_parser
+from trio_sentinel.cli.status import read
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -27,7 +28,7 @@ KEPT = 16
 
 def watch(words: Sequence[str]) -> int:
     """Run the words after ``watch``; the exit status."""
-    return access.ask_groups(_watch, make_parser("watch").read(words), endless=True)
+    return access.ask_groups(_watch, read("watch", words), endless=True)
 
 
 class _View:

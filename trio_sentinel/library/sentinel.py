@@ -40,6 +40,7 @@ from trio_sentinel.wire.global_options import GlobalValue
 from trio_sentinel.wire.master_options import OPTIONS
 from trio_sentinel.wire.operator import commands
 from trio_sentinel.wire.operator.declaration import OperatorCommand
+from trio_sentinel.wire.operator.members import server_of
 from trio_sentinel.wire.operator.value_types import drain_of
 from trio_sentinel.wire.resp import encode
 
@@ -297,7 +298,8 @@ class Sentinel:
         """A dry run of `switchover`."""
         bridge, checked = self._running.bridge, commands.SWITCHOVER.check(to=to, zone=zone)
         master = bridge.state.masters[name]
-        return plan_of(bridge.state, bridge.observations, master, bridge.now_ms(), checked["to"], checked["zone"])
+        to = server_of(bridge.state, master, checked["to"])
+        return plan_of(bridge.state, bridge.observations, master, bridge.now_ms(), to, checked["zone"])
 
     async def rescue(self, name: str, *, reason: str = "") -> SwitchoverReport:
         """Promote the best replica although none is eligible (``SENTINEL RESCUE``). This can lose data. Raises like
@@ -312,7 +314,8 @@ class Sentinel:
     async def pause(self, name: str | None, seconds: float, *, reason: str = "") -> OrderReport | None:
         """Pause automatic failover of one master, or of all with None. Monitoring and `failover` still work. Returns
         when all live sentinels know, or after three seconds; see `OrderReport.others`. Returns None if the pause was
-        ended meanwhile."""
+        ended meanwhile. A longer active pause stays, and is returned. In a minority, this and the other operator
+        commands raise CommandRefused with the code ``NOQUORUM``."""
         return await self._set_override(commands.PAUSE, name=name, length_ms=to_ms(seconds), reason=reason)
 
     async def resume(self, name: str | None, *, reason: str = "") -> None:

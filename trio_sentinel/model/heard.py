@@ -242,4 +242,5 @@ PERCEIVE: dict[type[i.Input], Callable[[Situation, Any], tuple[str, ...] | None]
     i.CatchUpAsked: _no_masters,
     i.StandingOrderAsked: _no_masters,
     i.StandingOrderEndAsked: _no_masters,
+    i.RollCallAsked: _no_masters,
 }

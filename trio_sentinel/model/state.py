@@ -56,6 +56,8 @@ class Switchover(Struct, frozen=True, kw_only=True):
     """The master is dead, and the replica may not be promoted without this order. The others must agree."""
     force: bool = False
     """The operator accepts data loss through a difference between the servers, and a long pause for replication lag."""
+    drained: str = ""
+    """The drained host that the master leaves, if that is the cause."""
     attempt: int = 1
     """A master without FAILOVER may need several (``failover._exchange_roles``)."""
 

@@ -51,10 +51,13 @@ def message_of(notices: Sequence[Notice], *, my_id: str, at: datetime) -> Messag
     """One message for all `notices`: masters that fail together make one, not hundreds."""
     told = notices[0]
     if len(notices) > 1:
+        notices = sorted(notices, key=_is_aborted)  # what has changed matters more than what has not
         lines = [notice.title for notice in notices[:MAX_LINES]]
         if len(notices) > MAX_LINES:
             lines.append(f"and {len(notices) - MAX_LINES} more: trio-sentinel history")
-        worst = min(notices, key=lambda notice: URGENCY.index(notice.level))  # a locked telephone shows only its title
+        switched = {one.master for one in notices if one.failover is not None and not _is_aborted(one)}
+        current = [one for one in notices if not (_is_aborted(one) and one.master in switched)]
+        worst = min(current, key=lambda notice: URGENCY.index(notice.level))  # a locked phone shows only the title
         title = f"{worst.title}, and {len(notices) - 1} more"
         told = Notice(level=worst.level, title=title, text="\n".join(lines))
     known = f"{my_id[:12]}-{int(at.timestamp() * 1000)}"  # another one after a restart, too
@@ -62,13 +65,23 @@ def message_of(notices: Sequence[Notice], *, my_id: str, at: datetime) -> Messag
     return Message(id=known, at=at, sentinel=my_id, **asdict(told, recurse=False))
 
 
-def told_failover(record: FailoverRecord, leader: str) -> Notice:
-    """A failover that is over; `leader` is the address of the sentinel that led it."""
+def _is_aborted(notice: Notice) -> bool:
+    return notice.failover is not None and notice.failover.result != "switched"
+
+
+def told_failover(record: FailoverRecord, leader: str, now: MasterReport | None = None) -> Notice:
+    """A failover that is over; `leader` is the address of the sentinel that led it, and `now` the master's status."""
+    is_harmless = now is not None and now.down_ms is None and now.address == record.old_address
+    cause = record.given_up_because or "its sentinel stopped"
     if record.result == "switched":
         title = f"{record.master}: the master is {record.new_address} now, instead of {record.old_address}"
     else:
-        title = f"{record.master}: a failover was given up: {record.given_up_because or 'its sentinel ended'}"
+        what = "switchover" if record.mode == "coordinated" else "failover"
+        outcome = f"; {record.old_address} is still the master" if is_harmless else f": {cause}"
+        title = f"{record.master}: a {what} was given up{outcome}"
     lines = [f"Why: {record.cause}. Started at {_clock(record.started_at)}, epoch {record.epoch}"]
+    if record.result != "switched":
+        lines.append(f"Given up because {cause}")
     if parts := record.gap():
         what = "There was no master for" if parts[0].name == "detection" else "It took"
         told = ", ".join(f"{one.name} {length(one.ms)}" for one in parts)
@@ -79,7 +92,7 @@ def told_failover(record: FailoverRecord, leader: str) -> Notice:
         lines.append(f"Data loss: unknown until {record.old_address} is resynchronised")
     lines += [f"Not chosen: {address}. {reason}" for address, reason in list(record.not_chosen.items())[:MAX_LINES]]
     lines.append(f"Led by the sentinel {leader}")
-    level: MessageLevel = "warning" if record.result == "switched" else "failure"
+    level: MessageLevel = "warning" if record.result == "switched" or is_harmless else "failure"
     return Notice(level=level, title=title, text="\n".join(lines), master=record.master, failover=record)
 
 
@@ -101,10 +114,13 @@ def told_loss(loss: DataLoss, sentinel: str) -> Notice:
 def told_down(name: str, since: datetime, report: MasterReport) -> Notice:
     """A master that is down, and was not replaced."""
     reasons = [f"{reason.text}. {reason.hint}".rstrip(". ") for reason in report.failover.reasons]
+    lines = [f"Down since {_clock(since)}", *(reasons or ["A failover is possible and may be under way"])]
+    if report.next_command:
+        lines.append(f"{report.next_step}: {report.next_command}")
     return Notice(
         level="failure",
         title=f"{name}: the master {report.address} is down, and was not replaced",
-        text="\n".join([f"Down since {_clock(since)}", *(reasons or ["A failover is possible and may be under way"])]),
+        text="\n".join(lines),
         master=name,
     )
 

@@ -121,7 +121,8 @@ class Notices:
         if record.leader != self.my_id:
             self._led_elsewhere[record.master] = now_s + LEADER_S, record
         elif record.result == "switched" or record.mode != "automatic":
-            self._ready.append(told_failover(record, self.where() or self.my_id))
+            now = None if record.result == "switched" else self.look(record.master)
+            self._ready.append(told_failover(record, self.where() or self.my_id, now))
         # An automatic failover that was given up begins again, here or elsewhere: told as a master that stays down.
 
     def _master(self, entry: JournalEntry, name: str, now_s: float) -> None:

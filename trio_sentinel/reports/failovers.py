@@ -138,7 +138,8 @@ def _started(progress: _Progress, entry: JournalEntry, my_id: RunId) -> Failover
     origin = None
     if (known := entry.fields.get("origin")) is not None:
         origin = Origin(**known)
-        cause = f"ordered {origin}"
+        drained = entry.fields.get("drained")
+        cause = f"because {drained} is drained, {origin}" if drained else f"ordered {origin}"
     progress.running = FailoverRecord(
         id=entry.id,
         master=entry.master or "",

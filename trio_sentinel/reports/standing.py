@@ -8,17 +8,19 @@ from datetime import UTC, datetime
 from msgspec import Struct
 from msgspec.structs import replace
 
+from trio_sentinel.model.data.ranking import is_ready_soon, rank
 from trio_sentinel.model.decide.overrides import give
 from trio_sentinel.model.decide.switchover import in_the_way
 from trio_sentinel.model.diagnosis.explain import situation_at
 from trio_sentinel.model.diagnosis.members import shown
-from trio_sentinel.model.diagnosis.reasons import Code, Reason, because
+from trio_sentinel.model.diagnosis.reasons import Code, Reason, because, listed
 from trio_sentinel.model.diagnosis.refusals import Refusal, Refused
 from trio_sentinel.model.events import StandingOrderTaken
 from trio_sentinel.model.inputs import StandingOrderAsked
 from trio_sentinel.model.observations import Observations
+from trio_sentinel.model.operator import reach
 from trio_sentinel.model.operator.override_kinds import MAX_LENGTH_MS, Drain, Known, Pause
-from trio_sentinel.model.operator.overrides import is_on
+from trio_sentinel.model.operator.overrides import drain_of, is_on
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master, Peer, SentinelState
 from trio_sentinel.model.values import Millis, Origin
@@ -131,6 +133,8 @@ class DrainPlan(Struct, frozen=True, kw_only=True):
     """The masters that would leave it."""
     staying: tuple[Reason, ...] = ()
     """The others there, and why."""
+    warnings: tuple[Reason, ...] = ()
+    """What would no longer work while the host is stopped, such as a failover."""
 
 
 def plan_of_drain(
@@ -143,13 +147,41 @@ def plan_of_drain(
         return given
     (known,) = [event.known for event in given if isinstance(event, StandingOrderTaken)]
     drained = replace(state, standing={**state.standing, what: known})
-    moving, staying = [], []
-    for name, reason in _masters_there(situation_at(drained, observations, now_ms), what):
+    s, moving, staying = situation_at(drained, observations, now_ms), [], []
+    for name, reason in _masters_there(s, what):
         if reason is None or reason.code == Code.FAILOVER_RUNNING.value:
             moving.append(name)
         else:
             staying.append(replace(because(Code.MASTER_WOULD_STAY, master=name, why=reason.text), hint=reason.hint))
-    return DrainPlan(moving=tuple(moving), staying=tuple(staying))
+    return DrainPlan(moving=tuple(moving), staying=tuple(staying), warnings=tuple(_warnings(s, what)))
+
+
+def _warnings(s: Situation, what: Drain) -> Iterator[Reason]:
+    """One reason for all masters that would lose the same thing."""
+    found: dict[Code, list[str]] = {}
+    for master in s.state.masters.values():
+        for loss in _lost_with(s, master, what):
+            found.setdefault(loss, []).append(master.name)
+    return (because(loss, masters=listed(names), machine=what.machine) for loss, names in found.items())
+
+
+def _lost_with(s: Situation, master: Master, what: Drain) -> Iterator[Code]:
+    """What `master` loses with the drained host."""
+    if any(is_on(s, address, what) for address in (master.address, *master.replicas)):
+        successor = int(is_on(s, master.address, what))  # one replica becomes the master
+        refused = rank(s, master).refused
+        left = [one for one in master.replicas.values() if not (one.s_down or drain_of(s, one.address))]
+        usable = [one.address for one in left]
+        usable = [one for one in usable if one not in refused or is_ready_soon(s, master, one, refused[one])]
+        if len(usable) == successor:
+            yield Code.LAST_REPLICA
+        if 0 <= len(left) - successor < s.confirmations(master):
+            yield Code.LAST_CONFIRMER
+    own = s.state.settings.announced_ip or s.server(master).local_host or ""
+    hosts = [own, *(master.peers[run_id].address.host for run_id in reach.reachable(s, master))]
+    stopping = 0 if what.port else sum(s.state.same_host(host, what.host) for host in hosts)
+    if stopping and len(hosts) - stopping < master.votes_needed:
+        yield Code.LAST_VOTER
 
 
 def _knows(observations: Observations, peer: Peer, known: Known) -> bool:

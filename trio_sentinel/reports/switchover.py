@@ -17,6 +17,7 @@ from trio_sentinel.model.diagnosis.reasons import Code, Reason, because, length,
 from trio_sentinel.model.diagnosis.wording import Note
 from trio_sentinel.model.effects import Moved
 from trio_sentinel.model.observations import Observations
+from trio_sentinel.model.operator import reach
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master, SentinelState
 from trio_sentinel.model.values import Address, Millis
@@ -82,6 +83,8 @@ def plan_of(
             return SwitchoverReport(master=master.name, result="refused", old_address=old, reasons=(found,))
         to = found
     if to is not None and switchover.is_there(s, master, to):
+        if (reason := reach.in_minority(s, (master,))) is not None:
+            return SwitchoverReport(master=master.name, result="refused", old_address=old, reasons=(reason,))
         return SwitchoverReport(master=master.name, result="unchanged", old_address=old, new_address=old)
     reasons = tuple(switchover.in_the_way(s, master, to, force=force))
     target = switchover.target(s, master, to)

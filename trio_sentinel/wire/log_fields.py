@@ -85,7 +85,8 @@ def _master_switched(event: e.MasterSwitched) -> dict[str, Any]:
 
 def _failover_started(event: e.FailoverStarted) -> dict[str, Any]:
     by = _by(event) if event.order is None else origin(event.order.origin)
-    return _about(event, epoch=event.epoch, mode=event.mode.value, origin=by)
+    drained = None if event.order is None else event.order.drained or None
+    return _about(event, epoch=event.epoch, mode=event.mode.value, origin=by, drained=drained)
 
 
 def _failover_aborted(event: e.FailoverAborted) -> dict[str, Any]:

@@ -276,7 +276,8 @@ def _failover_started(event: e.FailoverStarted) -> Notifications:
         return (told,)
     if event.order is not None:
         to = "the best replica" if event.order.to is None else event.order.to
-        text = f"Switchover of '{event.subject.name}' to {to}, ordered {event.order.origin}"
+        cause = f"because {event.order.drained} is drained," if event.order.drained else "ordered"
+        text = f"Switchover of '{event.subject.name}' to {to}, {cause} {event.order.origin}"
         return (log_line(NOTICE, text), told)
     return (log_line(NOTICE, f"Executing user requested FAILOVER of '{event.subject.name}'"), *_who(event), told)
 

@@ -309,7 +309,7 @@ def test_a_sentinel_that_is_lost_after_an_order_leaves_no_doubt_what_to_do(
     monkeypatch.setattr(switchover, "MORE_S", -1.8)  # so that it waits for 0.2 s
     assert main(["switchover", "mymaster", "--timeout", "2", fake(WELL | {"SENTINEL": b""})]) == 3
     said = capsys.readouterr().err
-    assert "lost before the sentinel said what came of the order" in said
+    assert "lost before the sentinel reported the result" in said
     assert "See who is the master: trio-sentinel status" in said
 
 
@@ -322,4 +322,4 @@ def test_who_interrupts_a_command_learns_what_goes_on(
     where = fake(WELL)
     monkeypatch.setattr(Connection, "ask_and_wait", interrupted)
     assert main(["switchover", "mymaster", where]) == 130
-    assert "The order may still be carried out" in capsys.readouterr().err
+    assert "The command may still be carried out" in capsys.readouterr().err

@@ -5,15 +5,17 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Iterator, Sequence
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
 import trio
 
+from trio_sentinel.adapters import lookup
 from trio_sentinel.cli import main, switchover
 from trio_sentinel.cli.client import names, overrides
 from trio_sentinel.client.connection import Connection, NoAnswer
-from trio_sentinel.model.diagnosis.reasons import Reason
+from trio_sentinel.model.diagnosis.reasons import Code, because
 from trio_sentinel.model.values import Address
 from trio_sentinel.testing import LocalDeployment
 from trio_sentinel.wire.operator.value_types import MAX_REASON
@@ -110,6 +112,25 @@ def test_a_resume_ends_the_pause_or_says_what_does(
     assert "not paused" in run(capsys, "resume", "mymaster", where)[1]["text"]
 
 
+def test_a_short_pause_names_the_longer_one_that_stays(
+    deployment: LocalDeployment, capsys: pytest.CaptureFixture[str]
+) -> None:
+    where = at(deployment, 0)
+    run(capsys, "pause", "mymaster", where, "--for", "2h", "--reason", "new switch")
+    for more in (("--plan",), ()):
+        status, done = run(capsys, "pause", "mymaster", where, "--for", "3s", *more)
+        assert (status, "already paused" in done["text"], "new switch" in done["text"]) == (0, True, True)
+    assert "new switch" in run(capsys, "resume", "mymaster", where)[1]["text"]
+
+
+def test_status_takes_the_name_of_a_master(
+    deployment: LocalDeployment, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(lookup, "ask_system", lambda host: None)
+    _, report = run(capsys, "status", "mymaster", at(deployment, 0), "--only")
+    assert ([one["name"] for one in report["masters"]], report["asked"]) == (["mymaster"], [])
+
+
 @pytest.mark.parametrize("command", ["pause", "resume", "forget", "switchover", "rescue"])
 def test_a_wrong_name_is_answered_with_the_right_ones(
     command: str, deployment: LocalDeployment, capsys: pytest.CaptureFixture[str]
@@ -147,10 +168,10 @@ def test_a_machine_can_be_given_by_name(monkeypatch: pytest.MonkeyPatch) -> None
 
     async def ask(_: Any, *words: str) -> None:
         if words[1] not in ("10.0.0.2", "10.0.0.2:6379", "[fd00::2]:6379"):
-            raise NoAnswer(Address("10.0.0.1", 26379), Reason(code="refused", text="No server is known there"))
+            raise NoAnswer(Address("10.0.0.1", 26379), because(Code.ERROR_REPLY, error="No server is known there"))
 
     async def known_as(word: str) -> str:
-        return await names.machine(None, word)  # type: ignore[arg-type]
+        return await names.machine(SimpleNamespace(where=Address("10.0.0.1", 26379)), word)  # type: ignore[arg-type]
 
     found = {"shop2": ("10.0.0.2",), "shop6": ("fd00::9", "fd00::2"), "localhost": ("127.0.0.1",)}
     monkeypatch.setattr(names, "ask_system_for_all", lambda host: found.get(host, ()))

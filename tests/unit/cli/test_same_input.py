@@ -17,7 +17,7 @@ from tests.unit.library.test_embedding import config
 from trio_sentinel import Address, CommandRefused, Sentinel, open_sentinel
 from trio_sentinel.cli import main, operator_commands
 from trio_sentinel.model.effects import Answer
-from trio_sentinel.model.inputs import StandingOrderAsked, StandingOrderEndAsked, SwitchoverAsked
+from trio_sentinel.model.inputs import RollCallAsked, StandingOrderAsked, StandingOrderEndAsked, SwitchoverAsked
 from trio_sentinel.model.values import Origin
 from trio_sentinel.wire import resp
 from trio_sentinel.wire.operator import value_types as types
@@ -31,6 +31,8 @@ REPLICA = Address("10.0.0.2", 6379)
 CASES: list[tuple[str, str, Callable[[Sentinel], Awaitable[object]], str]] = [
     ("pause orders --for 30m", "PAUSE orders 1800", lambda s: s.pause("orders", 1800), ACCEPTED),
     ("pause --all --for 1d", "PAUSE * 24h", lambda s: s.pause(None, 86_400), ACCEPTED),
+    ("pause orders --for 1h30m", "PAUSE orders '1.5 hours'", lambda s: s.pause("orders", 5400), ACCEPTED),
+    ("pause orders --for 10min", "PAUSE orders 600000ms", lambda s: s.pause("orders", 600), ACCEPTED),
     ("pause * --for 90s", "PAUSE * 90s", lambda s: s.pause("*", 90), ACCEPTED),
     ("pause '' --for 1h", "PAUSE '' 1h", lambda s: s.pause("", 3600), "The name of the master is empty"),
     ("pause a\x07 --for 1h", "PAUSE a\x07 1h", lambda s: s.pause("a\x07", 3600), "control characters"),
@@ -107,6 +109,9 @@ async def test_all_three_make_the_same_request_or_get_the_same_error(
 
     def record(_: object, make: Callable[[int], Any], reply: Callable[[Answer], None]) -> None:
         asked = make(0)
+        if isinstance(asked, RollCallAsked):  # the command line tries host names with a dry run
+            reply(Answer(0, None))
+            return
         assert isinstance(asked, SwitchoverAsked | StandingOrderAsked | StandingOrderEndAsked)
         asked = replace(asked, origin=Origin(reason=asked.origin.reason))
         requests.append(asked if isinstance(asked, SwitchoverAsked) else replace(asked, wall_ms=0))

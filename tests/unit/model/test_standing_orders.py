@@ -522,7 +522,7 @@ def test_a_machine_whose_order_was_taken_back_has_no_permission_to_stop() -> Non
     drain_and_wait(kit)
     asked = i.StandingOrderEndAsked(request=0, what=Drain(host=MASTER.host), origin=OPS, wall_ms=kit.wall_ms)
     assert kit.ask(lambda n: replace(asked, request=n)).one(fx.Answer).error is None
-    assert "taken the order back" in (kit.wait(100).one(fx.Answer).error or "")
+    assert "The drain has ended" in (kit.wait(100).one(fx.Answer).error or "")
 
 
 def test_who_waits_is_told_why_the_machine_must_not_stop() -> None:
@@ -629,3 +629,13 @@ def test_the_port_of_a_sentinel_does_not_seem_to_be_a_server_that_may_stop() -> 
     ask = i.StandingOrderAsked(request=9, what=what, length_ms=MINUTE_MS, origin=OPS, wall_ms=kit.wall_ms)
     error = kit.ask(lambda n: replace(ask, request=n)).one(fx.Answer).error
     assert error == "ERR No server is known there. Known are 10.0.0.1:6379, 10.0.0.2:6379, 10.0.0.3:6379"
+
+
+def test_a_short_pause_does_not_end_a_longer_one() -> None:
+    kit = given()
+    pause(kit, MINUTE_MS)
+    assert pause(kit, 3000).one(fx.Answer).error is None
+    kit.wait(5000)
+    assert holds(kit)
+    pause(kit, 2 * MINUTE_MS)
+    assert kit.engine.state.standing[PAUSE].ends_at_ms == kit.now_ms + 2 * MINUTE_MS

@@ -149,7 +149,11 @@ def test_a_master_that_is_there_already_is_no_failure() -> None:
         (lambda kit: kit.servers[R2].silent(), R2, "cannot take over: It is down"),
         (lambda kit: kit.lose(MASTER), R2, "The master does not answer"),
         (lambda kit: None, Address("10.0.0.9", 6379), "10.0.0.9:6379 is no replica of mymaster"),
-        (lambda kit: [kit.peers[one].silent() for one in (P1, P2)], R2, "1 of 3 sentinels are up, and 2 must vote"),
+        (
+            lambda kit: [kit.peers[one].silent() for one in (P1, P2)],
+            R2,
+            "1 of 3 sentinels are reachable",
+        ),
         (order, R1, "A failover of this master is running"),
     ],
 )
@@ -452,3 +456,21 @@ def test_an_info_that_never_comes_ends_a_move_and_is_told(to: Address | None) ->
     text = error(kit.wait(5000))
     assert "the replica cannot take over any more" in text
     assert "INFO" in text
+
+
+def test_a_connection_that_the_master_has_just_closed_is_no_silence() -> None:
+    kit = ready()
+    kit.muted.add(fx.OpenLink)
+    kit.hear(i.LinkLost(ServerLink(NAME, MASTER), Channel.COMMAND, "closed"))
+    assert order(kit).has(e.FailoverStarted)
+
+
+def test_a_replica_that_replicates_from_another_replica_is_named_as_the_cause() -> None:
+    kit = ready()
+    kit.servers[R2].info = replica_info(R1)
+    heard = order(kit)
+    heard.effects += kit.wait(400).effects
+    assert f"It follows {R1}, not the master" in error(heard)
+    assert not heard.has(fx.PauseWriters)
+    plan = plan_of(kit.engine.state, kit.engine.observations, kit.master, kit.now_ms, R2)
+    assert [one.code for one in plan.reasons] == ["follows-another"]

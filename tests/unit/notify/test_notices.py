@@ -6,17 +6,19 @@ from datetime import UTC, datetime, timedelta
 
 from msgspec.structs import replace
 
+from tests.unit.cli.test_status import WELL
 from tests.unit.reports.journals import journal
 from tests.unit.reports.test_failovers import MASTER, after_a_crash
 from trio_sentinel.model.inputs import StandingOrderAsked
-from trio_sentinel.model.operator.override_kinds import Pause
+from trio_sentinel.model.operator.override_kinds import Drain, Pause
 from trio_sentinel.model.values import Origin, RunId
-from trio_sentinel.notify.messages import Notice, message_of
+from trio_sentinel.notify.messages import Notice, message_of, told_failover
 from trio_sentinel.notify.notices import DOWN_S, LEADER_S, Notices
 from trio_sentinel.reports.history import JournalEntry
 from trio_sentinel.reports.status import MasterReport, report_of_master
 from trio_sentinel.sim.fast.cluster import Cluster, simple_cluster
 from trio_sentinel.sim.fast.sentinel import SimSentinel
+from trio_sentinel.sim.search.faults import orders
 
 
 def pause(sentinel: SimSentinel) -> None:
@@ -166,3 +168,26 @@ def test_a_change_of_settings_or_users_is_told_with_who_made_it() -> None:
                 f"The sentinel 10.0.0.5:26379: SHUTDOWN, ordered by {by}",
             ][:count]
         )
+
+
+def test_a_switchover_that_a_drain_caused_names_the_drain() -> None:
+    cluster = simple_cluster(1)
+    cluster.world.run_for(12_000)
+    sentinel = next(iter(cluster.each_up()))
+    orders.order(sentinel, Drain(host="10.0.0.1"), 60_000)
+    cluster.world.run_for(5000)
+    (notice,) = told(cluster, sentinel)
+    assert "Why: because 10.0.0.1 is drained, by operator" in notice.text
+
+
+def test_an_aborted_switchover_does_not_read_like_an_outage_and_comes_last() -> None:
+    cluster = after_a_crash(simple_cluster(1, down_after_ms=2000))
+    (switched,) = [notice for one in cluster.each_up() for notice in told(cluster, one)]
+    assert switched.failover is not None
+    record = replace(switched.failover, result="given-up", mode="coordinated", old_address=WELL.address)
+    aborted = told_failover(record, "leader", WELL)
+    assert aborted.title == "mymaster: a switchover was given up; 10.0.0.1:6379 is still the master"
+    failed = told_failover(record, "leader", replace(WELL, down_ms=5000))
+    assert (aborted.level, failed.level, "still the master" in failed.title) == ("warning", "failure", False)
+    message = message_of([failed, switched], my_id="a" * 40, at=datetime.now(UTC))
+    assert (message.title, message.text.split("\n")[0]) == (f"{switched.title}, and 1 more", switched.title)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from tests.unit.model.given import MASTER, NAME, R1, R2, Given, given
+from tests.unit.model.given import MASTER, NAME, P1, P2, R1, R2, Given, given, peer_address
 from tests.unit.model.test_standing_orders import drain
 from trio_sentinel.model.diagnosis.refusals import Refusal, Refused
 from trio_sentinel.model.operator.override_kinds import Drain
@@ -35,3 +35,24 @@ def test_a_master_without_a_replica_elsewhere_does_not_seem_to_move() -> None:
     drain(kit, MASTER)
     (there,) = orders_of(kit.engine.state, kit.engine.observations, kit.now_ms)[-1].awaits
     assert there.hint == reason.hint, "the order itself says the same"
+
+
+def warnings(kit: Given, host: str) -> list[str]:
+    planned = plan(kit, host)
+    assert isinstance(planned, DrainPlan)
+    return [one.code for one in planned.warnings]
+
+
+def test_a_drain_warns_if_no_failover_is_possible_afterwards() -> None:
+    kit = given(replicas=2)
+    assert warnings(kit, R1.host) == warnings(kit, MASTER.host) == []
+    drain(kit, R2)
+    assert warnings(kit, R1.host) == warnings(kit, MASTER.host) == ["no-good-replica"]
+
+
+def test_a_drain_warns_if_the_vote_of_its_sentinel_is_needed() -> None:
+    kit = given()
+    assert warnings(kit, peer_address(P1).host) == []
+    kit.peers[P2].silent()
+    kit.wait(6000)
+    assert warnings(kit, peer_address(P1).host) == ["no-majority"]

@@ -16,7 +16,7 @@ from msgspec.structs import replace
 from rich.console import RenderableType
 
 from trio_sentinel.adapters.system import NAME
-from trio_sentinel.cli.client.access import GOOD, WARNING
+from trio_sentinel.cli.client.access import GOOD, WARNING, Command
 from trio_sentinel.cli.client.cluster import look, require_master
 from trio_sentinel.cli.client.run import tell, under_way
 from trio_sentinel.cli.screens import page
@@ -24,14 +24,17 @@ from trio_sentinel.client.access import Access, Where, parse_where
 from trio_sentinel.client.connection import Connection, NoAnswer, at_once, denial, open_connection
 from trio_sentinel.model.diagnosis.reasons import Code, Reason, because, noted
 from trio_sentinel.model.diagnosis.wording import Note
+from trio_sentinel.model.operator import roll_calls
 from trio_sentinel.model.state import votes_needed
 from trio_sentinel.reports.standing import OrderReport, OrdersReport
 from trio_sentinel.reports.status import StatusReport
 from trio_sentinel.wire import documents
+from trio_sentinel.wire.operator.commands import WITH_ACTION
 from trio_sentinel.wire.replies import ErrorText
 
 STOCK: Final = Code.STOCK_SENTINEL.value
 NOT_BINDING: Final = Code.NOT_BINDING.value
+NO_MAJORITY: Final = Code.NO_MAJORITY.value
 """The codes of problems."""
 SPREAD_S = 3.0
 """The other sentinels usually know an order after some milliseconds. One that does not after this time may be a stock
@@ -60,11 +63,12 @@ class Wording:
     binds = False
     """Whether to warn when these could elect a leader."""
 
-    def __init__(self, given: argparse.Namespace, where: Where) -> None:
-        self.given, self.where = given, where
+    def __init__(self, given: argparse.Namespace, where: Where, before: Sequence[OrderReport]) -> None:
+        """`before`: the overrides that were active before the command."""
+        self.given, self.where, self.before = given, where, before
 
     def check_plan(self, report: StatusReport) -> None:
-        """Raises NoAnswer if the status shows that the command would be refused."""
+        """For an older sentinel, which cannot plan. Raises NoAnswer if the status shows that it would refuse."""
 
     def planned(self, override: str) -> str:
         """The result of ``--plan``."""
@@ -84,11 +88,13 @@ async def set_override(
 ) -> int:
     """Run a command that sets an override, and show which sentinels do not know it; the exit status."""
     where = await reach(wheres, login)
-    says = wording(given, where)
+    async with open_connection(where, login) as connection:
+        says = wording(given, where, await ask_orders(connection))
     if given.plan:
         report = await look([where], login, master=getattr(given, "name", None), others=False)
-        says.check_plan(report)
-        text = says.planned(await _plan(where, login, given))
+        if not (override := await _plan(where, login, given)):
+            says.check_plan(report)
+        text = says.planned(override)
         problems = await foresee(report, login, says.of_stock, binds=says.binds)
         return show(given, Ordered(plan=True, text=text, problems=problems))
     async with open_connection(where, login) as connection:
@@ -105,6 +111,33 @@ async def end_override(given: argparse.Namespace, wheres: Sequence[Where], login
     async with open_connection(await reach(wheres, login), login) as connection:
         override = await send(connection, given)
     return show(given, Ordered(plan=given.plan, text=f"{'This would end' if given.plan else 'Ended'}: {override}"))
+
+
+async def from_majority(run: Command, given: argparse.Namespace, wheres: Sequence[Where], login: Access) -> int:
+    """Run a command at the first of `wheres` that is not in a minority; the exit status, which is WARNING if there is
+    none."""
+    try:
+        return await run(given, wheres, login)
+    except NoAnswer as error:
+        if error.reason.code != NO_MAJORITY:
+            raise
+        refusal = error
+    others = wheres[wheres.index(refusal.where) + 1 :]
+    if others and None in await at_once(lambda where: _no_orders_of(str(where), login), others):
+        return await from_majority(run, given, others, login)
+    text = f"The sentinel {refusal.where} cannot confirm the {given.command.name} command"
+    text += f". Do not stop {given.machine} yet" if given.command.name == "drain" else ""
+    show(given, Ordered(plan=given.plan, text=text, problems=(refusal.reason,)))
+    return WARNING
+
+
+async def require_majority(connection: Connection, given: argparse.Namespace) -> None:
+    """Raises NoAnswer if a dry run of the command shows that the sentinel is in a minority."""
+    try:
+        await send(connection, given, plan=True)
+    except NoAnswer as error:
+        if error.reason.code == NO_MAJORITY or not error_reply(error.reason):
+            raise
 
 
 async def reach(wheres: Sequence[Where], login: Access) -> Where:
@@ -150,7 +183,9 @@ def who() -> str:
 
 async def ask(connection: Connection, *words: str, wait_s: float = 0) -> Any:
     """What a sentinel answers. Raises NoAnswer with its error."""
-    reply = await connection.ask_and_wait(("SENTINEL", *words), wait_s + connection.timeout_s)
+    roll_call_s = roll_calls.LONGEST_MS / 1000 if words[0].lower() in WITH_ACTION else 0
+    connection.wait_longer()
+    reply = await connection.ask_and_wait(("SENTINEL", *words), wait_s + connection.timeout_s + roll_call_s)
     if isinstance(reply, ErrorText):
         if "No such master" in reply.text:
             await require_master(connection, words[1])
@@ -163,6 +198,8 @@ def refusal_of(error: ErrorText) -> Reason:
     known = denial(error)
     if known is not None:
         return known
+    if error.text.startswith("NOQUORUM "):
+        return replace(because(Code.ERROR_REPLY, error=error.text.removeprefix("NOQUORUM ")), code=NO_MAJORITY)
     text = error.text.removeprefix("ERR ")
     if "unknown subcommand" in text.lower():
         return because(Code.STOCK_SENTINEL)

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import shlex
 from collections.abc import Iterator, Sequence
-from datetime import datetime
 
 from rich.console import RenderableType
 from rich.text import Text
@@ -13,7 +12,7 @@ from trio_sentinel.adapters.system import NAME
 from trio_sentinel.cli.client import access
 from trio_sentinel.cli.screens import page
 from trio_sentinel.model.diagnosis.outage import AND
-from trio_sentinel.model.diagnosis.reasons import Reason
+from trio_sentinel.model.diagnosis.reasons import Code, Reason, because
 from trio_sentinel.reports.cluster import ClusterReport
 from trio_sentinel.reports.standing import OrderReport
 from trio_sentinel.reports.status import MasterReport
@@ -27,7 +26,7 @@ def next_step(report: ClusterReport, master: MasterReport, *, named: bool = Fals
     yield page.indented(page.say(text + (":" if master.next_command else "."), "bold"))
     if master.next_command:
         commands = [_addressed(one, report.where) for one in master.next_command.split(AND)]
-        yield page.indented(page.indented(page.say(AND.join(commands), "bold")))
+        yield page.say(f"    {AND.join(commands)}", "bold")
 
 
 def _addressed(command: str, where: str) -> str:
@@ -38,20 +37,13 @@ def _addressed(command: str, where: str) -> str:
 
 def overrides(active: Sequence[OrderReport]) -> Iterator[RenderableType]:
     """Pauses and drains: who set each one, why, and until when."""
-    if found := [_described(one) for one in active if one.kind != "forget"]:
+    if found := [_described(one) for one in active if one.kind in ("pause", "drain")]:
         yield Text()
         yield Text("  Active overrides:", style=page.POOR)
         yield page.reasons(found)
 
 
 def _described(one: OrderReport) -> Reason:
-    if one.kind == "drain":
-        ends = f"It ends when a server there restarts, or with: {NAME} return {one.order.partition(' ')[2]}"
-    else:
-        ends = f"To end it: {NAME} resume {one.master or '--all'}" if one.kind == "pause" else ""
-    return Reason(code=one.kind, text=f"{one.order}, until {utc(one.until)}, set {one.origin}", hint=ends)
-
-
-def utc(at: datetime) -> str:
-    """A time with its date."""
-    return f"{at:%Y-%m-%d %H:%M:%S} UTC"
+    name = one.order.partition(" ")[2] if one.kind == "drain" else one.master or "--all"
+    row = Code.ACTIVE_DRAIN if one.kind == "drain" else Code.ACTIVE_PAUSE
+    return because(row, override=one.order, until=f"{one.until:%Y-%m-%d %H:%M:%S} UTC", origin=one.origin, name=name)

@@ -47,6 +47,8 @@ RECONNECTED_MS = 2000
 """A server that works is connected again after this time."""
 REJECTED_MS = 5000
 """A server that has rejected a connection counts as alive for this long. A new one is tried every second."""
+REPOINTED_MS = 5000
+"""The leader of a failover has usually repointed all replicas after this time."""
 AWAY = frozenset(
     code.value for code in (Code.REPLICA_DOWN, Code.UNCONNECTED, Code.REPLICA_SILENT, Code.LOADING, Code.INFO_TOO_OLD)
 )
@@ -105,9 +107,23 @@ class Ranking(Struct, frozen=True):
 def is_ready_soon(s: Situation, master: Master, address: Address, reason: Reason) -> bool:
     """Whether a replica is refused only because its next INFO or connection has not come yet. After a change of master
     the last INFO does not count, and servers that got another master have closed all connections."""
-    lost_at_ms = s.server(master, address).command.lost_at_ms
-    lost_now = lost_at_ms is not None and s.now_ms - lost_at_ms < RECONNECTED_MS
-    return reason.code == Code.INFO_TOO_OLD.value or (reason.code == Code.UNCONNECTED.value and lost_now)
+    reconnects = reason.code == Code.UNCONNECTED.value and is_connected_soon(s, s.server(master, address))
+    return reconnects or reason.code == Code.INFO_TOO_OLD.value
+
+
+def is_connected_soon(s: Situation, observed: ServerObservation) -> bool:
+    """Whether a server is connected, or has only just closed the connection, as it does when its role changes."""
+    lost_now = s.now_ms - (observed.silent_since_ms or 0) < RECONNECTED_MS
+    return observed.command.open or (lost_now and not observed.durability.refuses_connections)
+
+
+def replicates_elsewhere(s: Situation, master: Master, address: Address) -> Reason | None:
+    """A master hands over only to a direct replica. Just after a failover, replicas may still follow the old master."""
+    observed, switched_at_ms = s.server(master, address), s.observations.masters[master.name].followed_at_ms
+    if (observed.info_at_ms or 0) - switched_at_ms < REPOINTED_MS or master.replicas[address].role is not Role.REPLICA:
+        return None
+    is_elsewhere = positions.follows_another(s, master, observed)
+    return because(Code.FOLLOWS_ANOTHER, leader=observed.leader) if is_elsewhere else None
 
 
 def disqualified(

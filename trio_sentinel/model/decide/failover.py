@@ -12,8 +12,15 @@ from msgspec.structs import replace
 
 from trio_sentinel.model.comparison import replicas as comparison
 from trio_sentinel.model.data import restarts
-from trio_sentinel.model.data.ranking import Ranking, awaited, has_the_only_data, is_ready_soon, rank
-from trio_sentinel.model.diagnosis.reasons import size, told_of
+from trio_sentinel.model.data.ranking import (
+    Ranking,
+    awaited,
+    has_the_only_data,
+    is_ready_soon,
+    rank,
+    replicates_elsewhere,
+)
+from trio_sentinel.model.diagnosis.reasons import Reason, size, told_of
 from trio_sentinel.model.durable import fence, membership
 from trio_sentinel.model.events import (
     Abort,
@@ -310,12 +317,19 @@ def _send_promotion(s: Situation, master: Master, failover: Failover, phase: Sen
     subject = s.state.subject_of_replica(master, phase.candidate)
     if belonging.was_exchanged(s, master, phase.candidate, failover.phase_since_ms):
         yield _abort(s, master, Abort.REPLICA_TIMEOUT, f"{phase.candidate} {EXCHANGED}")
+    elif failover.order is not None and (reason := _not_a_direct_replica(s, master, failover, phase)) is not None:
+        yield _abort(s, master, Abort.NO_GOOD_REPLICA, f"{phase.candidate}: {reason.text}")
     elif failover.mode is FailoverMode.COORDINATED:
         yield from _hand_over(s, master, failover, phase)
     elif belonging.is_ours(s.server(master, phase.candidate)):
         yield PromotionSent(subject=subject, address=phase.candidate, handover_ms=None, at_ms=s.now_ms)
     elif _out_of_time(s, master, failover):
         yield _abort(s, master, Abort.REPLICA_TIMEOUT)
+
+
+def _not_a_direct_replica(s: Situation, master: Master, failover: Failover, phase: SendingPromotion) -> Reason | None:
+    may_hand_over = failover.is_switchover and phase.demoted_at_ms is None
+    return replicates_elsewhere(s, master, phase.candidate) if may_hand_over else None
 
 
 def _hand_over(s: Situation, master: Master, failover: Failover, phase: SendingPromotion) -> Iterator[Event]:

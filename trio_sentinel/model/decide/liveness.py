@@ -23,6 +23,9 @@ UNTOLD_PERIODS = 4
 """A master that says it is a replica is down after this many periods of hellos, in addition to
 `down-after-milliseconds`: a leader that has made it one would have told of the new master. Stock waits for two INFO
 periods, which is twenty seconds without a master where somebody sent it `REPLICAOF`."""
+HANDED_OVER_PERIODS = 2
+"""After a switchover, the leader has this many periods to announce the new master. If it has died, the old master
+counts as down without ``down-after-milliseconds``, and a failover confirms the new one."""
 
 
 ANSWER_MS = 500
@@ -77,6 +80,8 @@ def doubts(s: Situation, master: Master) -> Iterator[tuple[Code, Millis, Millis]
         wrong_role_ms = master.settings.down_after_ms + UNTOLD_PERIODS * s.state.timing.publish_period_ms
         if observed.restarted_at_ms is not None and master.role_since_ms <= observed.restarted_at_ms:
             wrong_role_ms = RESTARTED_MS  # its first configuration makes it a replica, and nobody is the master
+        elif _has_handed_over(s, master):
+            wrong_role_ms = HANDED_OVER_PERIODS * s.state.timing.publish_period_ms
         yield Code.MASTER_IS_REPLICA, master.role_since_ms, wrong_role_ms
     if observed.restart is not None and restarts.successor(s, master) is not None:
         yield Code.MASTER_LOST_DATA, observed.restart.seen_at_ms, 0
@@ -86,6 +91,14 @@ def doubts(s: Situation, master: Master) -> Iterator[tuple[Code, Millis, Millis]
         yield Code.LOADING, since_ms, master.settings.down_after_ms
     if master.rebooting_since_ms is not None:
         yield Code.MASTER_REBOOTED, master.rebooting_since_ms, master.settings.reboot_down_after_ms
+
+
+def _has_handed_over(s: Situation, master: Master) -> bool:
+    """Whether the servers have completed a switchover that this sentinel voted for, and that it does not lead now."""
+    if master.leader_epoch <= master.config_epoch or (master.failover is not None and master.failover.is_switchover):
+        return False
+    observed = s.server(master)
+    return any(one.role is Role.MASTER and s.follows(observed, one.address) for one in master.replicas.values())
 
 
 def failing_ms(s: Situation, master: Master) -> Millis:

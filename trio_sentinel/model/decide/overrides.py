@@ -9,6 +9,7 @@ from trio_sentinel.model.diagnosis.refusals import Refusal, Refused
 from trio_sentinel.model.diagnosis.wording import Note
 from trio_sentinel.model.events import Event, StandingOrderEnded, StandingOrderExpired, StandingOrderTaken
 from trio_sentinel.model.inputs import StandingOrderAsked, StandingOrderEndAsked, StandingOrdersHeard
+from trio_sentinel.model.operator import reach
 from trio_sentinel.model.operator.override_kinds import (
     MAX_LENGTH_MS,
     MAX_ORDERS,
@@ -18,6 +19,7 @@ from trio_sentinel.model.operator.override_kinds import (
     Drain,
     Forget,
     Known,
+    Pause,
     StandingOrder,
     What,
 )
@@ -28,11 +30,18 @@ from trio_sentinel.model.values import Millis, Origin
 
 
 def give(s: Situation, asked: StandingOrderAsked) -> tuple[Event, ...] | Refusal | Refused:
-    """An operator gives an order. One about the same thing is replaced."""
+    """An operator sets an override. It replaces one about the same thing, but never cuts a pause short: somebody else
+    may rely on that."""
     if (refusal := _refusal(s, asked.what)) is not None:
         return refusal
     if not MIN_LENGTH_MS <= asked.length_ms <= MAX_LENGTH_MS:
         return Refusal.BAD_LENGTH
+    if isinstance(asked.what, Pause):
+        known = in_force(s, asked.what)
+        if known is not None and known.ends_at_ms > s.now_ms + asked.length_ms:
+            return ()
+    elif (reason := reach.in_minority(s, reach.concerned(s, asked.what))) is not None:
+        return Refused(reason)  # it would take effect after the partition, when it is out of date
     order = _new(s, asked.what, asked.origin, asked.wall_ms, asked.length_ms)
     events = tuple(_taken(s, order, s.now_ms + asked.length_ms))
     return events or Refusal.TOO_MANY_ORDERS
@@ -55,7 +64,7 @@ def _refusal(s: Situation, what: What) -> Refusal | Refused | None:
             return Refusal.NOT_KNOWN
         if not member.s_down:
             return Refusal.NOT_DOWN
-        up = 1 + sum(1 for peer in master.peers.values() if not peer.s_down)
+        up = 1 + len(reach.reachable(s, master))
         if what.sentinel is not None and up <= master.voters // 2:
             return _may_be_cut_off(master, up)
     return None

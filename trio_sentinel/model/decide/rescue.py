@@ -16,6 +16,7 @@ from trio_sentinel.model.diagnosis.wording import Note
 from trio_sentinel.model.durable import choice
 from trio_sentinel.model.events import Event
 from trio_sentinel.model.inputs import SwitchoverAsked
+from trio_sentinel.model.operator import reach
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import FailoverMode, Master, Switchover
 from trio_sentinel.model.values import MAX_EPOCH, Address, Role
@@ -77,6 +78,8 @@ def no_replica(master: Master) -> Reason:
 
 def in_the_way(s: Situation, master: Master) -> Iterator[Reason]:
     """Why the order would be refused now; what matters most comes first."""
+    if (reason := reach.in_minority(s, (master,))) is not None:
+        yield reason
     if master.failover is not None:
         yield because(Code.FAILOVER_RUNNING)
     if not master.s_down:
@@ -85,7 +88,8 @@ def in_the_way(s: Situation, master: Master) -> Iterator[Reason]:
         yield because(Code.CAN_CHOOSE, master=master.name)
     elif _is_restored(s, master):
         yield because(Code.ONLY_DATA, address=master.address, master=master.name)
-    agree = 1 + sum(1 for run_id in master.peers if (said := s.opinion(master, run_id)).master_down and s.fresh(said))
+    opinions = [s.opinion(master, run_id) for run_id in reach.reachable(s, master)]
+    agree = 1 + sum(said.master_down and s.fresh(said) for said in opinions)
     if master.s_down and agree < master.votes_needed:
         yield because(Code.TOO_FEW_TO_RESCUE, agreed=agree, voters=master.voters, needed=master.votes_needed)
     if not master.replicas:

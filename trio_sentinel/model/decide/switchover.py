@@ -10,14 +10,15 @@ from collections.abc import Callable, Iterator
 
 from trio_sentinel.model import zones
 from trio_sentinel.model.comparison import replicas as comparison
-from trio_sentinel.model.data.ranking import Ranking, is_ready_soon, rank
+from trio_sentinel.model.data.ranking import Ranking, is_connected_soon, is_ready_soon, rank, replicates_elsewhere
 from trio_sentinel.model.diagnosis.reasons import Code, Reason, because, length, noted
 from trio_sentinel.model.diagnosis.refusals import Refusal, Refused
 from trio_sentinel.model.diagnosis.wording import Note, Phrase
 from trio_sentinel.model.events import Event
 from trio_sentinel.model.inputs import SwitchoverAsked
 from trio_sentinel.model.observations import ServerObservation
-from trio_sentinel.model.operator.override_kinds import Known, StandingOrder
+from trio_sentinel.model.operator import reach
+from trio_sentinel.model.operator.override_kinds import Drain, Known, StandingOrder
 from trio_sentinel.model.operator.overrides import drain_of, over, pause_of
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import FailoverMode, Master, Switchover
@@ -63,7 +64,10 @@ def leave(s: Situation, master: Master, start: Start) -> Iterator[Event]:
     given_up = master.changing_since_ms is None
     waits = given_up and begun_at_ms is not None and s.now_ms - begun_at_ms < LEAVE_AGAIN_MS
     if not waits and next(in_the_way(s, master, None), None) is None:
-        order = Switchover(until_ms=s.now_ms + LEAVE_MS, origin=drained.order.origin)
+        assert isinstance(drained.order.what, Drain)
+        order = Switchover(
+            until_ms=s.now_ms + LEAVE_MS, origin=drained.order.origin, drained=drained.order.what.machine
+        )
         yield from start(s, master, FailoverMode.COORDINATED, order)
 
 
@@ -162,15 +166,17 @@ def in_the_way(s: Situation, master: Master, to: Address | None, *, force: bool 
     elif to is None and master.changing_since_ms is not None and drain_of(s, master.address) is None:
         if (ago_ms := s.now_ms - master.changing_since_ms) < TWICE_MS:
             yield because(Code.JUST_MOVED, ago=length(ago_ms))
-    if master.s_down or not s.server(master).command.open:
+    if master.s_down or not is_connected_soon(s, s.server(master)):
         yield because(Code.CANNOT_HAND_OVER)
     yield from _about_replicas(s, master, to, rank(s, master, moved=True, to=to and replica_at(s, master, to)))
     if not force and master.failover is None and (new := target(s, master, to)) is not None:
         for risk in comparison.risks(s, master, new):
             yield because(Code.UNSAFE_REPLICA, address=new, why=risk.text, remedy=risk.hint, master=master.name)
-    up = 1 + sum(1 for peer in master.peers.values() if not peer.s_down)
+    up = 1 + len(reach.reachable(s, master))
     if up < master.votes_needed:
         yield because(Code.TOO_FEW_TO_MOVE, usable=up, voters=master.voters, needed=master.votes_needed)
+    if (new := target(s, master, to)) is not None and (reason := replicates_elsewhere(s, master, new)) is not None:
+        yield noted(reason, Note.CANNOT_TAKE_OVER, address=new)
     if s.state.disk_failing:
         yield because(Code.CANNOT_SAVE)
     if s.state.current_epoch >= MAX_EPOCH:
@@ -187,6 +193,6 @@ def _about_replicas(s: Situation, master: Master, to: Address | None, ranking: R
     replica = replica_at(s, master, to)
     if replica is None:
         known = ", ".join(map(str, master.replicas)) or Phrase.NONE()
-        yield because(Code.UNKNOWN_REPLICA, address=to, master=master.name, known=known)
+        yield because(Code.UNKNOWN_REPLICA, address=to if to.port else to.host, master=master.name, known=known)
     elif (reason := ranking.refused.get(replica)) is not None and not is_ready_soon(s, master, replica, reason):
         yield noted(reason, Note.CANNOT_TAKE_OVER, address=replica)

@@ -21,10 +21,10 @@ class Refusal(enum.Enum):
     NO_HANDOVER = "NOGOODPRIMARY Primary does not support FAILOVER command"
     NO_MORE_EPOCHS = "ERR No epoch is left for another failover"
     NOT_KNOWN = "ERR No replica and no other sentinel of that master is called so"
-    NOT_DOWN = "ERR It does not count as down, so it would be found again. Stop it first, or wait until it is down"
+    NOT_DOWN = "ERR It is not down, so it would be rediscovered. Stop it, and wait until it is marked as down"
     NOT_ORDERED = "ERR There is no such order"
-    TOO_MANY_ORDERS = "ERR Too many standing orders are known. SENTINEL ORDERS lists them"
-    BAD_LENGTH = "ERR A standing order holds for 1 second to 30 days"
+    TOO_MANY_ORDERS = "ERR Too many overrides are active. SENTINEL ORDERS lists them"
+    BAD_LENGTH = "ERR The duration must be between 1 second and 30 days"
     NOT_SAVED = "ERR Failed to save config file. Check server logs."
 
     @property

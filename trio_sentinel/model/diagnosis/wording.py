@@ -118,10 +118,14 @@ class Code(enum.Enum):
         "{usable} of {voters} sentinels can vote, and {needed} must. These have problems: {unable}",
         "Look below at what they say of themselves")
     TOO_FEW_TO_MOVE = ("no-majority/switchover",
-        "{usable} of {voters} sentinels are up, and {needed} must vote for the move")
+        "{usable} of {voters} sentinels are reachable, and a switchover needs {needed} votes")
     TOO_FEW_TO_FORGET = ("no-majority/forget",
         "Only {usable} of {voters} sentinels are up here, and this side may be the one that is cut off",
         "If the others are gone for good, start new ones first")
+    IN_MINORITY = ("no-majority/command",
+        "This sentinel is in a minority: it reaches {usable} of {voters} sentinels, including itself. No answer from "
+        "{sentinels}",
+        "Send the command to another sentinel, or bring the missing ones back")
     NO_QUORUM = ("no-quorum",
         "{usable} of {voters} sentinels could agree, and the quorum is {quorum}", "Start the missing sentinels")
     QUORUM_TOO_HIGH = ("quorum-too-high",
@@ -213,11 +217,11 @@ class Code(enum.Enum):
     # ---- Whether an operator can move the master
     FAILOVER_RUNNING = ("failover-running",
         "A failover of this master is running",
-        "Look where the master is, and repeat the command if it must still be moved")
+        "Check where the master is, and repeat the command if it still has to move")
     JUST_MOVED = ("failover-running/over", "The master was changed {ago} ago")
     UNKNOWN_REPLICA = ("unknown-replica",
         "{address} is no replica of {master}",
-        "Name one of its replicas: {known}. A new one is found within ten seconds")
+        "Name one of its replicas: {known}. A new replica is discovered within ten seconds")
     EMPTY_ZONE = ("unknown-replica/zone",
         "No replica of {master} is in the zone {zone}", "Known zones: {known}. docs/zones.md shows how to set them")
 
@@ -466,7 +470,23 @@ class Code(enum.Enum):
     UNKNOWN_SERVER = ("unknown-machine/server", "No server is known there")
     MASTER_THERE = ("master-there", "{master} is still there, and moves as soon as it can", "")
     MASTER_STAYS = ("master-there/blocked", "{master} is still there. {why}")
+    LAST_REPLICA = ("no-good-replica/drain",
+        "No failover is possible for {masters} while {machine} is drained: no other replica can be promoted",
+        "Keep the maintenance short, or add a replica first")
+    LAST_VOTER = ("no-majority/drain",
+        "No failover is possible for {masters} while the sentinel on {machine} is stopped: too few others can vote",
+        "Start the missing sentinels first")
+    LAST_CONFIRMER = ("not-writable/drain",
+        "{masters} will reject writes while {machine} is stopped: too few replicas are left for durable mode",
+        "Add or repair a replica first")
     MASTER_WOULD_STAY = ("master-there/plan", "{master} could not leave it. {why}")
+
+    # ---- Active overrides, in `status` and `explain`
+    ACTIVE_PAUSE = ("paused/listed",
+        "{override}, until {until}, set {origin}", "To end it: trio-sentinel resume {name}")
+    ACTIVE_DRAIN = ("drained/listed",
+        "{override}, until {until}, set {origin}",
+        "It ends when a server there restarts, or with: trio-sentinel return {name}")
 
     # ---- What `status` and `explain` find by comparing the sentinels
     QUORUMS_DIFFER = ("quorums-differ",
@@ -576,7 +596,7 @@ class Code(enum.Enum):
     ERROR_REPLY = ("refused/error", "{error}", "")
     NOT_SAVED = ("refused/disk", "{error}", "Free space on its disk, or name another sentinel: HOST:PORT")
     NO_NAME = ("no-name",
-        "This host name has no address", "Is it misspelt? Try the address. The name of a master goes behind --master")
+        "This host name has no address", "Check the spelling, or use the IP address. To name a master: --master NAME")
     NETWORK = ("network", "{error}", "")
     CONNECTION_LOST = ("network/lost", "The connection was lost")
     CLOSED = ("closed",
@@ -595,6 +615,7 @@ class Code(enum.Enum):
         "It answers only its own machine (protected-mode)", "Set a password there, or the line protected-mode no")
     NO_SENTINEL = ("no-sentinel",
         "This is a server and no sentinel", "Sentinels have a port of their own, mostly 26379")
+    MAYBE_TARGET = ("no-sentinel/switchover", "This host has a replica of {master}. Nothing was changed")
     NOT_RESP = ("no-sentinel/protocol",
         "This is no answer of a sentinel", "Is this the port of another program? If it is a tls-port, add --tls")
     CLIENT_NEEDS_PASSWORD = ("password-missing/client", "A password is needed", _GIVE_PASSWORD)
@@ -606,7 +627,7 @@ class Code(enum.Enum):
     REFUSED_COMMAND = ("refused-command", "{error}", "")
 
     # ---- Why a command is not carried out, or not by all sentinels
-    LOST = ("lost", "The connection was lost before the sentinel said what came of the order", "")
+    LOST = ("lost", "The connection was lost before the sentinel reported the result", "")
     NO_HISTORY = ("no-history",
         "It keeps no history",
         "redis-sentinel and valkey-sentinel write only logs. trio-sentinel events --follow shows what they publish")
@@ -615,18 +636,18 @@ class Code(enum.Enum):
         "Name one that runs trio-sentinel: HOST:PORT. The votes of the others count as well")
     STOCK_SENTINEL = ("stock-sentinel",
         "This sentinel is not trio-sentinel, or is older",
-        "redis-sentinel and valkey-sentinel know no standing orders. Name another sentinel: HOST:PORT")
-    STOCK_PEERS = ("stock-sentinel/peers", "These sentinels know no standing orders: {sentinels}", "")
+        "redis-sentinel and valkey-sentinel do not support overrides. Name another sentinel: HOST:PORT")
+    STOCK_PEERS = ("stock-sentinel/peers", "These sentinels do not support overrides: {sentinels}", "")
     OTHER_VERSION = ("other-version", "Its answer cannot be read: it may be of another version", "")
     NOT_CONFIRMED = ("not-confirmed",
-        "These sentinels have not confirmed it yet: {sentinels}", "They are told again until they do")
-    PEERS_DOWN = ("sentinel-down/override", "Down: {sentinels}", "They are told as soon as they are back")
+        "These sentinels have not confirmed it yet: {sentinels}", "It is resent until they do")
+    PEERS_DOWN = ("sentinel-down/override", "Down: {sentinels}", "They will get it when they are back")
     NOT_BINDING = ("not-binding",
-        "Those that do not know it are so many that they could replace a master all the same",
-        "Ask for the status when they are back")
+        "The sentinels that are unaware of it could still elect a leader and fail over",
+        "Check the status when they are back")
     NOT_DOWN = ("not-down",
         "{member} is no replica or sentinel of {master} that is down", "See: trio-sentinel status {sentinel}")
-    STILL_ANSWERS = ("answers", "{member} answers one of the other sentinels, so nobody forgets it", "Stop it first")
+    STILL_ANSWERS = ("answers", "{member} still answers another sentinel, so it is not forgotten", "Stop it first")
 
 
 class Note(enum.Enum):
@@ -712,7 +733,9 @@ class Note(enum.Enum):
 
     # ---- Commands
     USE_TO = ("{text}", "To make it the master: trio-sentinel switchover {master} --to {address}")
-    STOP_STOCK = ("{text}", "Stop them meanwhile, or use trio-sentinel there")
+    OR_SENTINEL = ("{text}", "{hint}. To send the command to the sentinel on that host, add its port: {sentinel}")
+    RECORDED = ("{text}. The command is recorded here, and reaches the others when they are back",)
+    STOP_STOCK = ("{text}", "Stop them during the maintenance, or replace them with trio-sentinel")
 
     # ---- A connection of `doctor` has failed
     SECOND_LOGIN = ("The second login failed: {text}", "Check --server-user and its password")

@@ -26,7 +26,7 @@ one of them. So the machine may stop when all other sentinels know the order. On
 says so: then no master must have been there for this long."""
 
 
-OVER: Final = "GIVENUP Somebody has taken the order back, or the machine was started again"
+OVER: Final = "GIVENUP The drain has ended: somebody ran RETURN, or a server there was restarted"
 
 
 class _Waiting(Struct):
@@ -42,9 +42,9 @@ class Drains:
         self._s = s
         self._waiting: list[_Waiting] = []
 
-    def begin(self, asked: StandingOrderAsked) -> None:
-        """The order was accepted."""
-        self._waiting.append(_Waiting(asked, self._s.now_ms + asked.wait_ms, self._s.now_ms))
+    def begin(self, asked: StandingOrderAsked, asked_at_ms: Millis) -> None:
+        """The drain was accepted, and this sentinel is not in a minority."""
+        self._waiting.append(_Waiting(asked, asked_at_ms + asked.wait_ms, self._s.now_ms))
 
     def check(self) -> Iterator[Answer]:
         """Answer those whose machine may stop, or whose time is over."""

@@ -131,6 +131,7 @@ def _info_period_ms(s: Situation, master: Master, observed: ServerObservation) -
         if failover.awaits_catching_up(master):
             return CATCHING_UP_INFO_MS
         well = master.role is Role.MASTER and observed.identified and not s.confirmations(master)
+        well = well and not (observed.handing_over or _may_be_switched(s, master))
         return info_period_ms if well else min(FAST_INFO_MS, info_period_ms)
     eager_since_ms = _eager_since_ms(s, master, observed)
     if eager_since_ms is not None:
@@ -139,6 +140,8 @@ def _info_period_ms(s: Situation, master: Master, observed: ServerObservation) -
         return min(max((observed.info_at_ms - eager_since_ms) // 10, least_ms), FAST_INFO_MS)
     if master.o_down or master.s_down or master.failover is not None or observed.master_link_down_ms != 0:
         return min(FAST_INFO_MS, info_period_ms)
+    if master.role is Role.REPLICA and s.follows(s.server(master), observed.address):
+        return min(FAST_INFO_MS, info_period_ms)  # it may be the master now
     if (restart := s.server(master).restart) is not None and s.now_ms - restart.seen_at_ms <= WAIT_MS:
         return min(FAST_INFO_MS, info_period_ms)
     if s.confirmations(master) and membership.needs_fresh_info(observed):
@@ -147,6 +150,13 @@ def _info_period_ms(s: Situation, master: Master, observed: ServerObservation) -
     if replica is not None and replica.role is Role.MASTER and not s.same_server(replica, master):
         return min(FAST_INFO_MS, info_period_ms)  # it may take writes that will be lost
     return info_period_ms
+
+
+def _may_be_switched(s: Situation, master: Master) -> bool:
+    """Whether a sentinel that got our vote may be switching a working master over. It may die before it says so."""
+    if master.attempt_at_ms is None or master.leader_epoch <= master.config_epoch or master.s_down:
+        return False
+    return master.voted_for != s.state.my_id and s.now_ms - master.attempt_at_ms < master.settings.failover_timeout_ms
 
 
 def _hands_over(master: Master) -> bool:
@@ -226,6 +236,8 @@ def answered(s: Situation, heard: i.InfoHeard) -> tuple[str, ...] | None:
         return (master.name,)  # this server may have to replace it
     if at_master.refused_since_ms is not None:
         return (master.name,)  # this server may have lost its link to it, too
+    if master.role is Role.REPLICA:
+        return (master.name,)  # this server may have taken over
     if observed.is_master and observed.foreign:
         return (master.name,)  # from now on its time runs, or goes on over a new connection
     if not observed.is_master and master.replicas[observed.address].s_down != bool(observed.foreign):

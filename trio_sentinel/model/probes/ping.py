@@ -15,7 +15,7 @@ from trio_sentinel.model.observations import (
     ServerObservation,
     is_login_error,
 )
-from trio_sentinel.model.situation import Situation
+from trio_sentinel.model.situation import NO_MASTERS, Situation
 from trio_sentinel.model.timing import pace
 from trio_sentinel.model.values import (
     Millis,
@@ -133,8 +133,9 @@ def note_answer(s: Situation, observed: ServerObservation | PeerObservation, *, 
             s.due_sooner.append(observed)
     in_time = since_ms is not None and s.now_ms - since_ms <= observed.down_after_ms  # so no master counts it as down
     if isinstance(observed, PeerObservation):
+        was_called, observed.in_roll_call = observed.in_roll_call, False
         if in_time:
-            return None
+            return NO_MASTERS if was_called else None
         return tuple(name for name in observed.known_to if s.state.masters[name].peers[observed.run_id].s_down) or None
     if in_time and not observed.is_master and not observed.script_kill_sent:
         return None

@@ -11,13 +11,14 @@ from trio_sentinel.model.decide.overrides import give, take_back
 from trio_sentinel.model.diagnosis.explain import situation_at
 from trio_sentinel.model.diagnosis.refusals import Refusal, Refused
 from trio_sentinel.model.effects import Answer, AnswerOpinion
-from trio_sentinel.model.inputs import StandingOrderAsked, StandingOrderEndAsked, SwitchoverAsked
+from trio_sentinel.model.inputs import RollCallAsked, StandingOrderAsked, StandingOrderEndAsked, SwitchoverAsked
+from trio_sentinel.model.operator import reach
 from trio_sentinel.model.operator.override_kinds import Drain
 from trio_sentinel.reports.history import HistoryReport
 from trio_sentinel.reports.rescue import plan_of_rescue
 from trio_sentinel.reports.standing import OrdersReport, orders_of, plan_of_drain
 from trio_sentinel.reports.status import report_on
-from trio_sentinel.reports.switchover import plan_of, report_of_move
+from trio_sentinel.reports.switchover import SwitchoverReport, plan_of, report_of_move
 from trio_sentinel.runtime.clients.listing import origin_of
 from trio_sentinel.runtime.clients.outbox import Reply
 from trio_sentinel.runtime.clients.registry import CommandHandler
@@ -37,7 +38,7 @@ def run(command: OperatorCommand, session: Session, argv: Argv) -> Reply:
     values, model, proto = command.parse(argv), session.context.model, session.proto
     asked = command.action.request(model.state, values, origin_of(session, values.get("reason", "")), model.wall_ms())
     if values.get("plan"):
-        return _plan(session, asked)
+        return _plan_after_roll_call(session, asked)
 
     def encode(answer: Answer | AnswerOpinion) -> bytes:
         if isinstance(answer, Answer) and answer.error is None and not isinstance(asked, SwitchoverAsked):
@@ -49,23 +50,46 @@ def run(command: OperatorCommand, session: Session, argv: Argv) -> Reply:
     return session.ask(lambda request: replace(asked, request=request), encode)
 
 
-def _plan(session: Session, asked: _Asked) -> Reply:
+def _plan_after_roll_call(session: Session, asked: _Asked) -> Reply:
+    """A sentinel in a minority refuses a plan as it refuses the command."""
+    model = session.context.model
+    if isinstance(asked, SwitchoverAsked):
+        names: tuple[str, ...] = (asked.name,)
+    else:
+        s = situation_at(model.state, model.observations, model.now_ms())
+        names = tuple(master.name for master in reach.concerned(s, asked.what))
+
+    def encode(answer: Answer | AnswerOpinion) -> bytes:
+        plan = _plan(session, asked)
+        if isinstance(plan, Refusal | Refused) and plan is not Refusal.NOT_ORDERED:  # the majority may know an override
+            return resp.error(plan.value)
+        is_refused = isinstance(plan, SwitchoverReport) and plan.result == "refused"
+        if isinstance(answer, Answer) and answer.error is not None and not is_refused:
+            return resp.error(answer.error)
+        if isinstance(plan, Refusal):
+            return resp.error(plan.value)
+        return resp.bulk(plan) if isinstance(plan, str) else documents.write(plan, session.proto)
+
+    return session.ask(lambda request: RollCallAsked(request, names), encode)
+
+
+def _plan(session: Session, asked: _Asked) -> object:
     """What a request would do: a report for a promotion or a drain, else the reply that the command would get."""
     model = session.context.model
     state, observations, now_ms = model.state, model.observations, model.now_ms()
     if isinstance(asked, SwitchoverAsked):
-        master = state.masters[asked.name]
+        if (master := state.masters.get(asked.name)) is None:
+            return Refusal.NO_SUCH_MASTER  # it was removed during the roll call
         if asked.rescue:
-            return documents.write(plan_of_rescue(state, observations, master, now_ms), session.proto)
-        plan = plan_of(state, observations, master, now_ms, asked.to, asked.zone, force=asked.force)
-        return documents.write(plan, session.proto)
+            return plan_of_rescue(state, observations, master, now_ms)
+        return plan_of(state, observations, master, now_ms, asked.to, asked.zone, force=asked.force)
     s = situation_at(state, observations, now_ms)
     found = give(s, asked) if isinstance(asked, StandingOrderAsked) else take_back(s, asked)
     if isinstance(found, Refusal | Refused):
-        raise refuse(found.text)
+        return found
     if isinstance(asked, StandingOrderAsked) and isinstance(asked.what, Drain):
-        return documents.write(plan_of_drain(state, observations, now_ms, asked.what), session.proto)
-    return resp.bulk(str(asked.what))
+        return plan_of_drain(state, observations, now_ms, asked.what)
+    return str(asked.what)
 
 
 def orders(session: Session, argv: Argv) -> Reply:

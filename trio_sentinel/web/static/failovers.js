@@ -7,7 +7,12 @@ const SHOWN = 5;
 const RESULTS = { switched: "", "given-up": "given up", running: "running", unknown: "end not seen" };
 
 export function Failovers({ records, own, sentinels }) {
-  const shown = records.slice(-SHOWN).reverse();
+  // The attempts of one outage have the same start: the last one stands for all.
+  const outages = new Map();
+  for (const record of records) {
+    outages.set(record.started_at, { ...record, attempts: (outages.get(record.started_at)?.attempts ?? 0) + 1 });
+  }
+  const shown = [...outages.values()].slice(-SHOWN).reverse();
   if (shown.length === 0) return html`<p class="quiet">None since this sentinel remembers.</p>`;
   const longest = Math.max(1, ...shown.map(total)); // all bars have one scale
   const items = shown.map((record) => {
@@ -31,6 +36,7 @@ function Failover({ it, longest, led, leader }) {
     led ? "led by this sentinel" : leader && `led by ${leader}, which saw its phases`,
     it.mode !== "automatic" && it.mode !== "unknown" && it.mode,
     `epoch ${it.epoch}`,
+    it.attempts > 1 && `${it.attempts} attempts`,
     it.cause,
     it.given_up_because,
   ];

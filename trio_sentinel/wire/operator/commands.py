@@ -6,13 +6,11 @@ library's checks and docs/reference.md are all derived from them.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from msgspec.structs import replace
 
-from trio_sentinel.model.diagnosis.refusals import Refusal
-from trio_sentinel.model.operator.override_kinds import Forget, Pause
-from trio_sentinel.model.values import RunId
+from trio_sentinel.model.operator.override_kinds import Pause
 from trio_sentinel.wire.operator import value_types as types
 from trio_sentinel.wire.operator.declaration import (
     SWITCHOVER_MS,
@@ -21,19 +19,12 @@ from trio_sentinel.wire.operator.declaration import (
     OperatorCommand,
     Promote,
     SetOverride,
-    Values,
     master_of,
 )
-from trio_sentinel.wire.requests import refuse
-
-if TYPE_CHECKING:
-    from trio_sentinel.model.state import SentinelState
+from trio_sentinel.wire.operator.members import member_of
 
 WEEK_MS: Final = 7 * 86_400_000
 """After this time no old state can bring back a forgotten member, and a drained machine is not expected back."""
-
-MAX_NAMED: Final = 10
-"""The error about an unknown member lists at most this many known ones."""
 
 _MASTER: Final = "The name of the master"
 NAME: Final = Argument(
@@ -45,20 +36,20 @@ ANY_NAME: Final = replace(NAME, type=types.ValueType("primary-name"))
 MACHINE: Final = Argument(
     "machine",
     types.Machine("The host", "machine", metavar="HOST"),
-    "the address of the machine, or HOST:PORT for one server there",
+    "a host, or HOST:PORT for one server on it",
 )
 MEMBER: Final = Argument(
     "member",
     types.Name("The replica or sentinel", "member", metavar="MEMBER"),
-    "the address of a replica or sentinel, HOST:PORT, or the id of a sentinel",
+    "a replica or sentinel as HOST[:PORT], or the id of a sentinel",
 )
 LENGTH: Final = Argument(
-    "length_ms", types.Duration("length", metavar="TIME"), "how long: 90s, 30m, 2h or 1d", flag="--for"
+    "length_ms", types.Duration("length", metavar="TIME"), "how long, such as 90s, 1h30m or 2d", flag="--for"
 )
 TO: Final = Argument(
     "to",
-    types.Server("The replica", "ip", "port:integer", metavar="HOST:PORT"),
-    "the replica that takes over (default: the best one)",
+    types.Server("The replica", "ip", "port:integer", metavar="HOST[:PORT]"),
+    "the replica to promote (default: the best one)",
     "TO",
     "--to",
 )
@@ -79,7 +70,7 @@ TIMEOUT: Final = Argument(
 )
 WAIT: Final = replace(
     TIMEOUT,
-    help="how long to wait until the machine may stop (default: 20 seconds; over RESP, no wait)",
+    help="how long to wait until the host may stop (default: 20 seconds; over RESP, no wait)",
     default=0,
     cli_default=20_000,
 )
@@ -104,27 +95,6 @@ FORCE: Final = Argument(
 )
 
 
-def _member(state: SentinelState, values: Values) -> Forget:
-    """The replica or sentinel that is named, even if it is forgotten already. Raises CommandRefused."""
-    master, word = master_of(state, values), values["member"]
-    if word in master.peers:
-        return Forget(master=master.name, sentinel=RunId(word))
-    for address in master.replicas:
-        if str(address) == word:
-            return Forget(master=master.name, replica=address)
-    for run_id, peer in master.peers.items():
-        if str(peer.address) == word:
-            return Forget(master=master.name, sentinel=run_id)
-    for what in state.standing:
-        if isinstance(what, Forget) and what.master == master.name and word in (str(what.replica), what.sentinel):
-            return what
-    if str(master.address) == word:
-        raise refuse(f"This is the master of {master.name}. It can be forgotten when another server is the master")
-    members = [*map(str, master.replicas), *(str(peer.address) for peer in master.peers.values())]
-    others = f". Known are {', '.join(members[:MAX_NAMED])}" if members else ""
-    raise refuse(Refusal.NOT_KNOWN.text + others)
-
-
 SWITCHOVER: Final = OperatorCommand(
     "switchover",
     "Promotes a replica without losing a write.",
@@ -141,17 +111,17 @@ RESCUE: Final = OperatorCommand(
 )
 DRAIN: Final = OperatorCommand(
     "drain",
-    "Moves masters off a machine before it stops.",
+    "Moves masters off a host before it stops.",
     (MACHINE, REASON, WAIT, PLAN),
     SetOverride(lambda _, values: types.drain_of(values["machine"]), WEEK_MS),
-    "No write is lost. No server there is promoted until it has been restarted.",
+    "Each master there gets a switchover. No server on the host is promoted until one has restarted, or until RETURN.",
 )
 RETURN: Final = OperatorCommand(
     "return",
     "Ends a drain.",
     (MACHINE, REASON, PLAN),
     EndOverride(lambda _, values: types.drain_of(values["machine"])),
-    "The machine does not stop after all, or is ready again: servers there may be promoted.",
+    "Servers on the host can be promoted again.",
 )
 PAUSE: Final = OperatorCommand(
     "pause",
@@ -159,7 +129,7 @@ PAUSE: Final = OperatorCommand(
     (NAME_OR_ALL, LENGTH, REASON, PLAN),
     SetOverride(lambda _, values: Pause(master=values["name"])),
     "The name * means all masters. One command is enough for all sentinels. They still monitor, answer clients and "
-    "vote, and an operator can still request a failover.",
+    "vote, and an operator can still request a failover. A longer pause that is already active stays.",
 )
 RESUME: Final = OperatorCommand(
     "resume", "Ends a pause.", (NAME_OR_ALL, REASON, PLAN), EndOverride(lambda _, values: Pause(master=values["name"]))
@@ -168,7 +138,7 @@ FORGET: Final = OperatorCommand(
     "forget",
     "Removes a dead replica or sentinel from the lists.",
     (NAME, MEMBER, REASON, PLAN),
-    SetOverride(_member, WEEK_MS),
+    SetOverride(lambda state, values: member_of(state, master_of(state, values), values["member"]), WEEK_MS),
     "It must be down, and is discovered again if it comes back. One command is enough for all sentinels; "
     "redis-sentinel and valkey-sentinel need SENTINEL RESET. Over RESP without EVERYWHERE, it takes ids of sentinels, "
     "and only this sentinel forgets them.",

@@ -11,6 +11,7 @@ from trio_sentinel.model.inputs import StandingOrderAsked, StandingOrderEndAsked
 from trio_sentinel.model.operator.override_kinds import MAX_LENGTH_MS, StandingOrder, What
 from trio_sentinel.model.values import Millis, Origin, RunId
 from trio_sentinel.wire import overrides
+from trio_sentinel.wire.operator.members import server_of
 from trio_sentinel.wire.operator.value_types import ValueType
 from trio_sentinel.wire.requests import NO_SUCH_MASTER, refuse
 from trio_sentinel.wire.resp import Argv, decode
@@ -77,11 +78,11 @@ class Promote(Struct, frozen=True):
 
     def request(self, state: SentinelState, values: Values, origin: Origin, wall_ms: Millis) -> SwitchoverAsked:
         """The request, still without its number. Raises CommandRefused."""
-        name, timeout_ms = master_of(state, values).name, values.get("timeout_ms", SWITCHOVER_MS)
-        to, zone = values.get("to"), values.get("zone")
+        master, timeout_ms = master_of(state, values), values.get("timeout_ms", SWITCHOVER_MS)
+        to, zone = server_of(state, master, values.get("to")), values.get("zone")
         if to is not None and zone is not None:
             raise refuse("Give a replica or a zone, not both")
-        return SwitchoverAsked(0, name, to, timeout_ms, origin, self.rescue, zone, values.get("force", False))
+        return SwitchoverAsked(0, master.name, to, timeout_ms, origin, self.rescue, zone, values.get("force", False))
 
 
 class OperatorCommand(Struct, frozen=True):
@@ -182,5 +183,5 @@ def _storable(what: What, origin: Origin) -> What:
         over=True,
     )
     if not overrides.fits(longest):
-        raise refuse("The order is too long for a line of the configuration file: shorten the reason")
+        raise refuse("The command is too long for a line of the configuration file: shorten the reason")
     return what

@@ -10,8 +10,9 @@ import re
 from typing import Any, Final
 
 from trio_sentinel.model.diagnosis.hosts import fault_of
+from trio_sentinel.model.diagnosis.reasons import length
 from trio_sentinel.model.operator.override_kinds import Drain
-from trio_sentinel.model.values import Address, Millis, canonical_ip
+from trio_sentinel.model.values import Address, Millis, canonical_ip, is_ip
 from trio_sentinel.wire.requests import CONTROL, NOT_INTEGER, check_number, check_text, checked_port, refuse
 from trio_sentinel.wire.resp import encode, strict_int
 
@@ -21,7 +22,12 @@ MAX_REASON: Final = 300
 MIN_TIMEOUT_MS: Final = 2000
 """With less time, the master could not be asked to hand over."""
 MAX_TIMEOUT_MS: Final = 600_000
-_UNITS: Final = {"d": 86_400_000, "h": 3_600_000, "m": 60_000, "s": 1000, "min": 60_000, "": 1000}
+ROUND_MS: Final = 10_000
+"""A bare number of seconds that is a multiple of this, such as 600000, was probably meant as milliseconds."""
+_UNITS: Final = {"d": 86_400_000, "h": 3_600_000, "m": 60_000, "s": 1000, "ms": 1}
+_LONG_UNITS: Final = {"day": "d", "hour": "h", "hr": "h", "minute": "m", "min": "m", "second": "s", "sec": "s"}
+_SPELLINGS: Final = _UNITS | {word + s: _UNITS[unit] for word, unit in _LONG_UNITS.items() for s in ("", "s")}
+_PART: Final = r"([0-9]{1,12}(?:\.[0-9]{1,6})?) ?([a-z]+) ?"
 
 
 class ValueType:
@@ -101,6 +107,8 @@ class Machine(Name):
 class Server(Name):
     """An address: two words in RESP, ``host:port`` on the command line."""
 
+    limits = "without a port (port 0 over RESP), the only server on that host"
+
     def from_resp(self, words: list[str]) -> Address:
         return Address(words[0], _integer(words[1]))
 
@@ -108,7 +116,7 @@ class Server(Name):
         return value.host, str(value.port)
 
     def from_cli(self, text: str) -> Address:
-        address = Address.read(re.sub(r"^:(?=[0-9]+$)", "127.0.0.1:", super().check(text)))
+        address = address_of(re.sub(r"^:?(?=[0-9]+$)", "127.0.0.1:", super().check(text)))
         if address is None:
             raise refuse(f"{text}: write it as HOST:PORT")
         return address
@@ -155,9 +163,9 @@ class Timeout(Count):
 
     def from_cli(self, text: str) -> Millis:
         try:
-            return round(float(text) * 1000)
+            return length_ms(text) or round(float(text) * 1000)
         except (ValueError, OverflowError):
-            raise refuse("write a number of seconds") from None
+            raise refuse("write a number of seconds, or a time such as 2m") from None
 
     def check(self, value: Millis) -> Millis:
         if not MIN_TIMEOUT_MS <= value <= MAX_TIMEOUT_MS:
@@ -168,11 +176,13 @@ class Timeout(Count):
 class Duration(ValueType):
     """How long an override lasts, in milliseconds. The model checks the limits."""
 
-    limits = "1 second to 30 days"
+    limits = "1 second to 30 days; over RESP a bare number is seconds, and a multiple of 10000 needs a unit"
 
     def from_resp(self, words: list[str]) -> Millis:
         if (ms := length_ms(words[0])) is None:
-            raise refuse("Write for how long: 1800, 30m or 2h")
+            raise refuse("Write for how long: 90s, 30m or 1h30m")
+        if words[0].isdecimal() and ms and int(words[0]) % ROUND_MS == 0:
+            raise refuse(f"Add a unit: {words[0]}ms is {length(ms // 1000)}, and {words[0]}s is {length(ms)}")
         return ms
 
     def to_resp(self, value: Millis) -> tuple[str, ...]:
@@ -180,14 +190,23 @@ class Duration(ValueType):
 
     def from_cli(self, text: str) -> Millis:
         if not (ms := length_ms(text)) or text.isdecimal():  # people who write 30 may mean minutes
-            raise refuse("write a time such as 90s, 30m or 2h")
+            raise refuse("write a time such as 90s, 30m or 1h30m")
         return ms
 
 
 def length_ms(word: str) -> Millis | None:
-    """A length of time such as ``90``, ``90s``, ``30m``, ``2h`` or ``1d``; None for anything else."""
-    found = re.fullmatch(r"([0-9]{1,9})(s|m|min|h|d|)", word.lower())
-    return None if found is None else int(found[1]) * _UNITS[found[2]]
+    """A duration such as ``90`` (seconds), ``30m``, ``1h30m``, ``1.5h`` or ``2 days``; None for anything else."""
+    text = word.strip().lower()
+    text += "s" if text.isdecimal() else ""
+    parts = re.findall(_PART, text) if re.fullmatch(f"(?:{_PART}){{1,5}}", text) else []
+    if not parts or any(unit not in _SPELLINGS for _, unit in parts):
+        return None
+    return sum(round(float(number) * _SPELLINGS[unit]) for number, unit in parts)
+
+
+def address_of(word: str) -> Address | None:
+    """``host:port``, or a host alone with port 0; None for anything else."""
+    return Address(word, 0) if is_ip(word) else Address.read(word, 0)
 
 
 def drain_of(word: str) -> Drain:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from tests.unit.runtime.clients.port import MY_ID, ClientPort
 from tests.unit.wire.test_notifications import ORDER
-from trio_sentinel.model.inputs import StandingOrderAsked, StandingOrderEndAsked, StandingOrdersHeard
+from trio_sentinel.model.inputs import RollCallAsked, StandingOrderAsked, StandingOrderEndAsked, StandingOrdersHeard
 from trio_sentinel.model.operator.override_kinds import Drain, Known, Pause
 from trio_sentinel.reports.standing import OrdersReport
 from trio_sentinel.wire import documents, overrides
@@ -99,10 +99,10 @@ def test_a_plan_gets_the_answer_of_the_command_and_changes_nothing() -> None:
     client = port.client()
     for options in (("PLAN",), ("plan", "REASON", "plan"), ("REASON", "plan", "PLAN")):
         assert client.read("SENTINEL", "PAUSE", "*", "30d", *options) == "pause all masters"
-    assert client.say(b"SENTINEL PAUSE * 31d PLAN\r\n").startswith(b"-ERR A standing order holds for")
-    assert not port.model.asked
+    assert client.say(b"SENTINEL PAUSE * 31d PLAN\r\n").startswith(b"-ERR The duration must be between")
+    assert {type(one) for one in port.model.asked} == {RollCallAsked}
     client.read("SENTINEL", "PAUSE", "*", "1h", "REASON", "plan")
-    assert len(port.model.asked) == 1
+    assert isinstance(port.model.asked[-1], StandingOrderAsked)
 
 
 def test_the_end_of_an_override_can_be_planned() -> None:
@@ -111,4 +111,4 @@ def test_the_end_of_an_override_can_be_planned() -> None:
     assert client.say(b"SENTINEL RESUME mymaster PLAN\r\n") == b"-ERR There is no such order\r\n"
     port.model.state.standing[ORDER.what] = Known(ORDER, 0, port.model.clock_ms + 1)
     assert client.read("SENTINEL", "RESUME", "mymaster", "PLAN") == "pause mymaster"
-    assert not port.model.asked
+    assert {type(one) for one in port.model.asked} == {RollCallAsked}
