@@ -79,8 +79,8 @@ $(VENV)/.dev-ready: pyproject.toml requirements-dev.lock | $(BIN)/python
 	@$(call INSTALL,requirements-dev.lock)
 	@touch $(VENV)/.demo-ready $@
 
-# requirements.lock is for servers: what a plain installation needs; requirements-web.lock has the HTTP port as well. All
-# agree on each version.
+# requirements.lock is for servers: what a plain installation needs; requirements-web.lock has the HTTP port as well; `init`
+# gives the one in trio_sentinel/provision to its hosts. All agree on each version.
 UV_COMPILE = $(VENV)/uv/bin/uv pip compile --quiet --universal --python-version 3.11 --generate-hashes --no-emit-index-url \
   --custom-compile-command 'make lock' pyproject.toml
 lock: | $(BIN)/python
@@ -88,6 +88,8 @@ lock: | $(BIN)/python
 	@$(UV_COMPILE) --group build --extra dev $(ARGS) --output-file requirements-dev.lock >/dev/null
 	@$(UV_COMPILE) --group build --extra demo --constraint requirements-dev.lock --output-file requirements-demo.lock >/dev/null
 	@$(UV_COMPILE) --extra web --constraint requirements-dev.lock --output-file requirements-web.lock >/dev/null
+	@$(UV_COMPILE) --extra web --extra notify --constraint requirements-dev.lock \
+	  --output-file trio_sentinel/provision/requirements.lock >/dev/null
 	@$(UV_COMPILE) --constraint requirements-dev.lock --output-file requirements.lock >/dev/null
 
 lowest:

@@ -3,7 +3,8 @@ cannot run here.
 
 A scenario is a module with ``add_options(parser)`` and ``run(options)``, which returns the status or raises `Wrong`.
 One that needs hosts runs as root in namespaces of its own, so no host, process or mount outlives it. It also gets the
-options `directory` (empty, in memory) and, unless it chooses its own, `servers` (a `Flavour`).
+options `directory` (empty, in memory) and, unless it chooses its own, `servers` (a `Flavour`). Downloads belong in
+``prepare(options)``, which runs before that, and returns what is missing on this machine, if anything.
 """
 
 from __future__ import annotations
@@ -49,6 +50,7 @@ SCENARIOS = {
     "upgrade": Scenario(
         "moves.upgrading", "as root: a rolling upgrade from Redis to Valkey, also in the wrong order", one_flavour=False
     ),
+    "systemd": Scenario("systemd.run", "as root: the getting-started guide on empty hosts under systemd, then faults"),
     "cluster": Scenario("cluster.run", "as root: the Helm chart in a real Kubernetes on this machine", False),
     "restarts": Scenario("restarts", "servers under serve are stopped, emptied and restored without data loss", False),
     "hostile": Scenario("hostile.run", "a deployment with and without 500 hostile connections", False),
@@ -73,6 +75,9 @@ def main(words: list[str]) -> int:
         flavours = ", ".join(one.value for one in Flavour)
         parser.add_argument("--servers", type=Flavour, default=Flavour.VALKEY9, help=f"{flavours} (default: the first)")
     options = parser.parse_args(words[1:])
+    if INSIDE not in os.environ and hasattr(module, "prepare") and (missing := module.prepare(options)):
+        print(missing, file=sys.stderr)
+        return 2
     _enter_own_namespaces(words)
     options.directory = Path("/run") / name
     options.directory.mkdir()

@@ -18,6 +18,7 @@ LOCKS = {
     "requirements-demo.lock": ("demo",),
     "requirements-dev.lock": ("dev",),
     "requirements-web.lock": ("web",),
+    "trio_sentinel/provision/requirements.lock": ("web", "notify"),
 }
 
 
@@ -43,7 +44,7 @@ def test_a_lock_file_has_a_fitting_version_of_everything_that_is_asked_for(name:
     assert not missing, f"{name} is out of date (make lock): {missing}"
 
 
-@pytest.mark.parametrize("name", ["requirements.lock", "requirements-demo.lock", "requirements-web.lock"])
+@pytest.mark.parametrize("name", sorted(LOCKS.keys() - {"requirements-dev.lock"}))
 def test_the_lock_files_agree(name: str) -> None:
     everything, part = versions((ROOT / "requirements-dev.lock").read_text()), versions((ROOT / name).read_text())
     assert part

@@ -27,6 +27,8 @@ Usage: {NAME} FILE [--DIRECTIVE VALUE ...] [-]
        {NAME} COMMAND ...
 
 Configurations:
+  {NAME} init NAME ADDRESS ...
+                                generate a production deployment for these hosts
   {NAME} check FILE      what a configuration means, and its mistakes
   {NAME} doctor FILE     the same, and tries it on the servers
   {NAME} export FILE     one file with all that was learnt, for

@@ -23,6 +23,7 @@ COMMANDS: Final = {
     "explain": ("trio_sentinel.cli.explain", "explain"),
     "export": ("trio_sentinel.cli.export", "export"),
     "history": ("trio_sentinel.cli.history", "history"),
+    "init": ("trio_sentinel.cli.init", "init"),
     "notify-test": ("trio_sentinel.cli.notify_test", "notify_test"),
     "ping": ("trio_sentinel.cli.ping", "ping"),
     "salvage": ("trio_sentinel.cli.salvage", "salvage"),

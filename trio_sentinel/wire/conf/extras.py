@@ -163,9 +163,9 @@ def load_extras(text: bytes, *, path: str) -> Extras:
 
     try:
         table = tomllib.loads(text.decode("utf-8"))
-        _refuse_unknown(table, Extras, "")
+        refuse_unknown(table, Extras, "")
         return msgspec.convert(table, Extras)
-    except (UnicodeDecodeError, tomllib.TOMLDecodeError, _UnknownKey) as error:
+    except (UnicodeDecodeError, tomllib.TOMLDecodeError, UnknownKey) as error:
         raise ConfigError(f"{path}: {error}") from None
     except msgspec.ValidationError as error:
         problem, _, key = str(error).partition(" - at `$.")
@@ -188,17 +188,26 @@ def _allowed(key: str) -> tuple[str, ...]:
     return next((get_args(one) for one in choices if get_origin(one) is Literal), ())
 
 
-class _UnknownKey(Exception):
+class UnknownKey(Exception):
     """The text names it, and the keys that there are."""
 
 
-def _refuse_unknown(table: dict[str, Any], shape: type[Struct], prefix: str) -> None:
-    """Raises _UnknownKey for a key that `shape` has no field for: usually it is misspelt, and would have no effect."""
+def refuse_unknown(table: dict[str, Any], shape: type[Struct], prefix: str) -> None:
+    """Raises UnknownKey for a key that `shape` has no field for: usually it is misspelt, and would have no effect."""
     types = get_type_hints(shape)
     for key, value in table.items():
         if key not in shape.__struct_fields__:
-            raise _UnknownKey(f"unknown key '{prefix}{key}'; known: {', '.join(shape.__struct_fields__)}")
-        classes = [one for one in (types[key], *get_args(types[key])) if isinstance(one, type)]
-        inner = next((one for one in classes if issubclass(one, Struct)), None)
-        if inner is not None and isinstance(value, dict):
-            _refuse_unknown(value, inner, f"{prefix}{key}.")
+            raise UnknownKey(f"unknown key '{prefix}{key}'; known: {', '.join(shape.__struct_fields__)}")
+        _refuse_unknown_in(value, types[key], f"{prefix}{key}.")
+
+
+def _refuse_unknown_in(value: Any, kind: Any, prefix: str) -> None:
+    if get_origin(kind) is dict:
+        for name, item in value.items() if isinstance(value, dict) else ():
+            _refuse_unknown_in(item, get_args(kind)[1], f"{prefix}{name}.")
+    elif get_origin(kind) is None and isinstance(kind, type) and issubclass(kind, Struct) and isinstance(value, dict):
+        refuse_unknown(value, kind, prefix)
+    else:  # a union, or a tuple
+        for inner in get_args(kind):
+            for item in value if isinstance(value, list) else (value,):
+                _refuse_unknown_in(item, inner, prefix)

@@ -1,0 +1,85 @@
+"""A user who types the commands of the manual into one shell on the workstation."""
+
+from __future__ import annotations
+
+import re
+import shutil
+import subprocess
+import textwrap
+from pathlib import Path
+
+from attrs import define
+
+from tests.lab.harness.servers import Flavour
+from tests.lab.harness.waiting import Wrong
+from tests.lab.systemd.containers import Container
+from tests.lab.systemd.image import ROOT, VALKEY
+
+PAGES = ("getting-started", "rotation")
+SESSION = "/root/.session"
+
+
+def blocks(heading: str) -> list[str]:
+    """The commands under a heading of the manual."""
+    text = "".join((ROOT / f"docs/{page}.md").read_text() for page in PAGES)
+    section = text.partition(f"\n## {heading}\n")[2].partition("\n#")[0]
+    found = [textwrap.dedent(block) for block in re.findall(r"(?m)(?:^ {4}.*\n)+", section)]
+    assert found, f"the manual has no commands under '{heading}'"
+    return found
+
+
+def commands_in(block: str) -> int:
+    """Those in a loop count once."""
+    return sum(not re.match(r"for |done", line) for line in block.splitlines())
+
+
+@define
+class User:
+    workstation: Container
+    flavour: Flavour
+    transcript: Path
+
+    def prepare(self, hosts: list[Container]) -> None:
+        """What the guide takes for granted: a checkout, Python and redis-cli on the workstation."""
+        listed = subprocess.check_output(
+            ["git", "ls-files", "-z", "--cached", "--others", "--exclude-standard"], cwd=ROOT
+        )
+        for name in listed.decode().split("\0"):
+            if (ROOT / name).is_file() and not name.startswith(("tests/", "docs/")):
+                target = self.workstation.root / "root/trio-sentinel" / name
+                target.parent.mkdir(parents=True, exist_ok=True)
+                shutil.copy(ROOT / name, target)
+        self.workstation.check(f"apt-get install -y python3-venv redis-tools; echo cd /root/trio-sentinel > {SESSION}")
+        for host in hosts if self.flavour is Flavour.VALKEY9 else ():  # in place of a package
+            shutil.copytree(VALKEY, host.root / "opt/valkey", symlinks=True)
+            (host.root / "usr/local/bin/valkey-server").symlink_to("/opt/valkey/bin/valkey-server")
+
+    def follow(self, heading: str, block: int = 0) -> str:
+        """Type one block of a section; its output."""
+        return self.type(blocks(heading)[block])
+
+    def type(self, commands: str) -> str:
+        """Run commands that must succeed, and keep the directory and the variables for the next ones."""
+        if self.flavour is Flavour.VALKEY9:
+            commands = commands.replace(" redis-server", "")
+        commands = commands.replace("|| break", "|| exit 1")
+        with open(self.transcript, "a") as file:
+            print(textwrap.indent(commands, "$ "), file=file, flush=True)
+            output = self.workstation.check(f'. {SESSION}\n{commands}\n(export -p; echo "cd $PWD") > {SESSION}')
+            print(output, file=file)
+        return output
+
+    def attempt(self, command: str) -> subprocess.CompletedProcess[str]:
+        """Run a command that may fail."""
+        return self.workstation.run(f". {SESSION}\n{command}")
+
+    def expect_refusal(self, command: str, message: str) -> None:
+        done = self.attempt(command)
+        with open(self.transcript, "a") as file:
+            print(f"$ {command}\n{done.stdout}", file=file)
+        if done.returncode != 1 or message not in done.stdout:
+            raise Wrong(f"{command} should have failed with '{message}':\n{done.stdout}")
+
+    def read(self, path: str) -> str:
+        """A file in the home directory."""
+        return (self.workstation.root / "root" / path).read_text()

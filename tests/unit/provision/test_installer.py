@@ -1,0 +1,95 @@
+"""The installer's decisions, on folders that ``init`` has written."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+from trio_sentinel.model.values import Address
+from trio_sentinel.provision.deployment import Refused
+from trio_sentinel.provision.install import installer, servers
+from trio_sentinel.provision.install.installer import Installed, action_for, read_folder, refuse_mismatch
+from trio_sentinel.provision.install.live import monitored
+from trio_sentinel.provision.manifest import Manifest
+
+HOSTS = ("10.0.0.1", "10.0.0.2", "10.0.0.3", "10.0.0.4")
+FOLDER = Path("shop/hosts/10.0.0.1")
+
+
+def installed(plan: Manifest) -> Installed:
+    return Installed(deployment=plan.deployment, host=plan.host, serial=plan.serial)
+
+
+@pytest.mark.parametrize(
+    ("words", "sentinel", "server", "haproxy"),
+    [
+        ((), None, None, None),
+        (("--renew",), "reload", "reload", None),
+        (("--rotate", "app"), "restart", "reload", None),
+        (("--rotate", "replication"), "restart", "restart", None),
+        (("--rotate", "ca"), "reload", "restart", "reload"),
+        ((*HOSTS, "10.0.0.5"), "reload", "reload", "reload"),
+        (HOSTS[:3], "restart", "restart", "reload"),
+    ],
+)
+def test_a_service_is_restarted_only_for_what_it_cannot_reload(init, words, sentinel, server, haproxy) -> None:
+    init("shop", *HOSTS)
+    before = read_folder(FOLDER).services
+    init("shop", *words)
+    pairs = zip(read_folder(FOLDER).services, before, strict=True)
+    assert [action_for(new, old, active=True) for new, old in pairs] == [sentinel, server, haproxy]
+
+
+def test_an_older_or_foreign_folder_is_refused(init) -> None:
+    init("shop", *HOSTS)
+    init("other", *HOSTS)
+    old = read_folder(FOLDER)
+    init("shop", "--renew")
+    new = read_folder(FOLDER)
+    refuse_mismatch(new, installed(old))
+    with pytest.raises(Refused, match="older"):
+        refuse_mismatch(old, installed(new))
+    with pytest.raises(Refused, match="another deployment"):
+        refuse_mismatch(read_folder(Path("other/hosts/10.0.0.1")), installed(old))
+
+
+def test_an_edited_or_incomplete_folder_is_refused(init) -> None:
+    init("shop", *HOSTS)
+    (FOLDER / "haproxy.cfg").write_text("")
+    with pytest.raises(Refused, match=r"haproxy\.cfg is not the file"):
+        read_folder(FOLDER)
+    (FOLDER / "haproxy.cfg").unlink()
+    with pytest.raises(Refused, match="incomplete"):
+        read_folder(FOLDER)
+
+
+class Running:
+    async def current_masters(self) -> dict[str, Address]:
+        return {"shop": Address("10.0.0.3", 6379)}
+
+
+async def test_a_new_sentinel_monitors_the_current_master_and_an_old_one_keeps_its_line(
+    init, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    init("shop", *HOSTS)
+    monkeypatch.setattr(installer, "SENTINEL_STATE", str(tmp_path))
+    conf = (FOLDER / "sentinel.conf").read_text()
+    assert monitored(await installer.with_known_masters(conf, Running())) == {"shop": ("10.0.0.3", 6379)}
+    (tmp_path / "operator.conf").write_text('dir "/"\nsentinel monitor shop 10.0.0.2 6379 2\n')
+    assert "sentinel monitor shop 10.0.0.2 6379 3\n" in await installer.with_known_masters(conf, Running())
+
+
+def test_a_server_keeps_its_role_and_its_fence_but_no_old_password() -> None:
+    running = b'masterauth "old"\nreplicaof 127.0.0.2 0\nmin-replicas-to-write 1\nmaxmemory 5\n'
+    merged = servers.merged_conf(b"masterauth new\n", running)
+    assert merged == b"masterauth new\nreplicaof 127.0.0.2 0\nmin-replicas-to-write 1\n"
+
+
+@pytest.mark.parametrize(
+    "sign",
+    [{"db3": "keys=1"}, {"connected_clients": "2"}, {"connected_slaves": "1"}, {"role": "slave"}, {"loading": "1"}],
+)
+def test_a_packaged_server_that_is_in_use_is_not_stopped(sign: dict[str, str]) -> None:
+    idle = {"role": "master", "loading": "0", "connected_clients": "1", "connected_slaves": "0"}
+    assert servers.is_unused(idle) and not servers.is_unused(idle | sign)

@@ -1,0 +1,77 @@
+"""A validated inventory: groups of sentinels, their hosts, and the masters that they monitor."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+from attrs import frozen
+
+from trio_sentinel.errors import SentinelError
+from trio_sentinel.model.diagnosis.quorum import majority
+from trio_sentinel.model.values import Address
+from trio_sentinel.wire.conf.extras import Notify
+
+
+class Refused(SentinelError):
+    """``init`` or the installer cannot continue. The message says why, and what to do."""
+
+
+@frozen(kw_only=True)
+class Master:
+    """A master and its replicas."""
+
+    name: str
+    servers: tuple[Address, ...]
+    """The first one is the master at the first start."""
+    port: int
+    write_port: int
+    read_port: int
+    """HAProxy's ports for the master and for the replicas."""
+    durable: int
+    down_after_ms: int
+    server_config: tuple[str, ...]
+    users: Mapping[str, str]
+    """The users for applications, with their ACL rules on the servers."""
+
+    def runs_on(self, host: str) -> bool:
+        """Whether `host` has one of its servers."""
+        return Address(host, self.port) in self.servers
+
+
+@frozen(kw_only=True)
+class Group:
+    """Hosts whose sentinels form one quorum. Groups share only the certificate authority."""
+
+    name: str
+    hosts: tuple[str, ...]
+    masters: tuple[Master, ...]
+    sentinel_port: int
+    http_port: int
+    zones: Mapping[str, str]
+    """Host -> zone, for the hosts that have one."""
+    exclude_zones: tuple[str, ...]
+
+    @property
+    def sentinels(self) -> tuple[Address, ...]:
+        """One on each host."""
+        return tuple(Address(host, self.sentinel_port) for host in self.hosts)
+
+    @property
+    def quorum(self) -> int:
+        """A majority of the sentinels."""
+        return majority(len(self.hosts))
+
+
+@frozen(kw_only=True)
+class Deployment:
+    """Everything that one inventory describes."""
+
+    groups: tuple[Group, ...]
+    certificate_days: int
+    certificate_names: tuple[str, ...]
+    notify: Notify | None
+
+    @property
+    def hosts(self) -> list[str]:
+        """Those of all groups."""
+        return [host for group in self.groups for host in group.hosts]

@@ -1,0 +1,33 @@
+#!/bin/sh
+# Installs this folder on its host, or applies what has changed. Run it as root; it is safe to run again.
+# Written by `trio-sentinel init`. For its options: sh install.sh --help
+set -eu
+umask 022
+folder=$(CDPATH= cd -- "$(dirname -- "$0")" && pwd)
+release=@RELEASE@
+python=${PYTHON:-python3}
+
+fail() {
+    printf '%s\n' "$@" >&2
+    exit 1
+}
+
+[ "$(id -u)" = 0 ] || fail "Run this as root: sudo sh $0"
+[ -d /run/systemd/system ] || fail "This host does not run systemd. Run install.sh on the host that the folder is named after."
+
+# Each release has a virtual environment of its own, so running processes keep their code until they are restarted.
+if [ ! -e "$release/complete" ]; then
+    "$python" -c 'import sys, ensurepip; sys.exit(sys.version_info < (3, 11))' 2>/dev/null ||
+        fail "This needs Python 3.11 or later with venv. On Debian and Ubuntu: apt-get install python3-venv" \
+            "To use another Python: PYTHON=/usr/bin/python3.12 sh $0"
+    echo "Installing trio-sentinel in $release"
+    "$python" -m venv --clear "$release"
+    pip="$release/bin/python -m pip --quiet --disable-pip-version-check install"
+    $pip --require-hashes --requirement "$folder/requirements.lock" ||
+        fail "pip could not install the dependencies. Without a package index, download them elsewhere" \
+            "(pip download --requirement requirements.lock --dest DIR), and run:" \
+            "PIP_NO_INDEX=1 PIP_FIND_LINKS=DIR sh $0"
+    $pip --no-index --no-deps "$folder/@WHEEL@"
+    touch "$release/complete"
+fi
+exec "$release/bin/python" -I -m trio_sentinel.provision.install "$folder" "$@"

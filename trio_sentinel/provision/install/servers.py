@@ -1,0 +1,120 @@
+"""The installer's work on data servers: choosing the program, and testing and writing its configuration."""
+
+from __future__ import annotations
+
+import os
+import pwd
+import re
+import shutil
+import subprocess
+import tempfile
+from contextlib import suppress
+from pathlib import Path
+from typing import Final
+
+import trio
+
+from trio_sentinel.client.access import Access
+from trio_sentinel.client.connection import NoAnswer, open_connection
+from trio_sentinel.model.values import Address
+from trio_sentinel.provision import manifest
+from trio_sentinel.provision.atomic import write_file
+from trio_sentinel.provision.deployment import Refused
+from trio_sentinel.provision.install import system
+from trio_sentinel.wire.fields import info_fields
+
+PROGRAMS: Final = ("valkey-server", "redis-server")
+PACKAGED_UNITS: Final = ("valkey-server.service", "redis-server.service", "valkey.service", "redis.service")
+PACKAGED_PORT: Final = 6379
+HIDDEN: Final = ("/home/", "/root/", "/tmp/", "/var/tmp/")
+"""The services cannot see these directories."""
+TRIAL_S: Final = 30.0
+SET_BY_SENTINELS: Final = re.compile(
+    rb"(?m)^(?:replicaof \S+|min-replicas-to-write|min-replicas-max-lag|repl-ping-replica-period) \d+$"
+)
+
+
+def find_program(chosen: str | None) -> str:
+    """The server that was `chosen`, or the one in use, or one on the PATH. Raises Refused."""
+    current = Path(manifest.SERVER_PROGRAM)
+    usual = (str(current.readlink()), *PROGRAMS) if current.is_symlink() else PROGRAMS
+    for name in usual if chosen is None else (chosen,):
+        if (found := shutil.which(name)) is not None:
+            if str(Path(found).resolve()).startswith(HIDDEN):
+                raise Refused(f"A service cannot run {found}. Install the server in /usr/local/bin or /opt")
+            return str(Path(found).absolute())
+    raise Refused(
+        f"{chosen or 'Neither valkey-server nor redis-server'} was {'not ' if chosen else ''}found. Install one "
+        "(apt-get install redis-server), or give its path: sh install.sh --server PATH"
+    )
+
+
+async def try_configuration(program: str, folder: Path, master: str) -> None:
+    """Start a server with the new files, but without data or ports. A mistake in them must not stop the server that is
+    running. Raises Refused."""
+    with tempfile.TemporaryDirectory() as name:
+        directory, socket = Path(name), f"{name}/socket"
+        text = (folder / manifest.server_conf(master)).read_text()
+        text = text.replace(f" {manifest.SERVER_STATE}/{master}\n", f" {name}\n")
+        for path in (manifest.CA_FILE, manifest.CERT_FILE, manifest.KEY_FILE, manifest.server_acl(master)):
+            shutil.copy(folder / path, directory)
+            text = text.replace(f"{manifest.ETC}/{path}", Path(path).name)
+        text += f'tls-port 0\nunixsocket {socket}\nlogfile ""\npidfile ""\nappendonly no\nloglevel warning\n'
+        (directory / "server.conf").write_text(text)
+        with open(directory / "log", "wb") as log:
+            server = await trio.lowlevel.open_process(
+                [program, f"{name}/server.conf"], stdout=log, stderr=subprocess.STDOUT, cwd=name
+            )
+        try:
+            with trio.move_on_after(TRIAL_S):
+                while server.poll() is None:
+                    with suppress(NoAnswer):
+                        async with open_connection(socket, Access(), resp3=False) as connection:
+                            await connection.ask("PING")
+                            return
+                    await trio.sleep(0.05)
+        finally:
+            server.kill()
+            await server.wait()
+        output = "\n".join((directory / "log").read_text(errors="replace").strip().splitlines()[-5:])
+    raise Refused(
+        f"{program} does not start with the configuration of {master}, so nothing was changed:\n{output}\n"
+        "Check server_config and users in the inventory. The server must be Valkey or Redis 7.0 or later, with TLS"
+    )
+
+
+def write_working_conf(master: str) -> None:
+    """Copy the installed configuration for a server that is stopped. What the sentinels have set is kept."""
+    account = pwd.getpwnam(manifest.SERVER_ACCOUNT)
+    path = Path(manifest.working_conf(master))
+    if not path.parent.exists():
+        path.parent.parent.mkdir(exist_ok=True)
+        path.parent.mkdir(mode=0o700)
+        os.chown(path.parent, account.pw_uid, account.pw_gid)
+    generated = Path(manifest.ETC, manifest.server_conf(master)).read_bytes()
+    content = merged_conf(generated, path.read_bytes() if path.exists() else b"")
+    write_file(path, content, mode=0o600, owner=(account.pw_uid, account.pw_gid))
+
+
+def merged_conf(generated: bytes, running: bytes) -> bytes:
+    """The `generated` configuration, with the role and the fence from the one that the server last ran with."""
+    return generated + b"".join(line + b"\n" for line in SET_BY_SENTINELS.findall(running))
+
+
+async def unused_packaged_unit() -> str | None:
+    """The service that a distribution's package has started, if it has no password, data, clients or replicas."""
+    unit = next(filter(system.is_active, PACKAGED_UNITS), None)
+    if unit is None:
+        return None
+    try:
+        async with open_connection(Address("127.0.0.1", PACKAGED_PORT), Access(), resp3=False) as connection:
+            reply = await connection.ask("INFO")
+    except NoAnswer:
+        return None
+    return unit if isinstance(reply, str) and is_unused(info_fields(reply)) else None
+
+
+def is_unused(info: dict[str, str]) -> bool:
+    """Whether a server with this INFO can be stopped without anybody noticing. The one client is the installer."""
+    idle = {"role": "master", "loading": "0", "connected_clients": "1", "connected_slaves": "0"}
+    return idle.items() <= info.items() and not any(re.fullmatch(r"db\d+", name) for name in info)

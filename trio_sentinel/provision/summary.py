@@ -1,0 +1,180 @@
+"""What ``init`` prints: the changes, the commands that install them, and the settings for applications."""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Iterator, Sequence
+from datetime import datetime
+from pathlib import Path
+from typing import Final
+
+from trio_sentinel.model.values import Address
+from trio_sentinel.provision import config_files, manifest, release, vault
+from trio_sentinel.provision.contents import CA_CERTIFICATE, PASSWORDS, host_folder
+from trio_sentinel.provision.deployment import Group, Master
+from trio_sentinel.provision.permissions import APP
+from trio_sentinel.provision.workspace import VAULT, Plan
+from trio_sentinel.terminal import Screen, counted
+
+SHORT_NAMES: Final = {
+    release.WHEEL: "trio-sentinel itself",
+    manifest.CERT_FILE: "a new certificate",
+    **dict.fromkeys((manifest.KEY_FILE, manifest.MANIFEST, "install.sh", release.REQUIREMENTS), ""),
+}
+DURABLE_MODE: Final = (
+    "A write that WAIT has confirmed survives a failover. The cost: a master without enough replicas refuses writes, "
+    "and replacing an unreachable master takes a few seconds longer."
+)
+SALVAGE: Final = (
+    "Writes that a failover would discard are saved first. The cost: up to "
+    f"{config_files.SALVAGE_MB // 1024} GB of disk for each sentinel and each server, with user data in it."
+)
+CRASH_DETECTION: Final = (
+    f"A master whose process is gone is replaced after {config_files.CRASH_AFTER_S} s. The cost: every crash causes a "
+    "failover, even if a restart would have been enough."
+)
+
+
+def show(screen: Screen, plan: Plan, now: datetime, *, dry_run: bool) -> None:
+    """Print everything about a run."""
+    changed = [host for host in plan.deployment.hosts if _changed_files(plan, host)]
+    if not (plan.writes or plan.removals or plan.new_inventory):
+        screen.note(f"Nothing has changed: {plan.folder}/ is up to date.")
+    else:
+        verb = "Would write" if dry_run else "Wrote"
+        inventory = f"{plan.inventory} and " if plan.new_inventory else ""
+        screen.say(f"{verb} {inventory}{plan.folder}/", "bold")
+        screen.facts(list(_changes(plan, changed)))
+    if dry_run:
+        screen.say("\nNo file was changed. To apply this plan, run the command without --plan.")
+        return
+    if plan.before is None:
+        _heading(screen, "What is enabled, and what it costs")
+        screen.facts(list(_costs(plan)))
+    for group in plan.deployment.groups:
+        for master in group.masters:
+            if plan.before is None or not changed or _clients_affected(plan, group, master):
+                _heading(screen, f"Settings for the applications of {master.name}")
+                screen.facts(list(_application(plan.folder, group, master)))
+    _install(screen, plan, changed or plan.deployment.hosts)
+    _removed_hosts(screen, plan)
+    if plan.vault.rotating:
+        _heading(screen, "Finish the rotation")
+        screen.note(
+            f"The old and the new secret are both valid for {', '.join(plan.vault.rotating)}. When every host and "
+            "application has the new one, run this and install the folders again:"
+        )
+        screen.say(f"  trio-sentinel init {_quoted(plan.inventory)} --retire")
+    if vault.authority_expires_first(plan.vault, plan.deployment, now):
+        _heading(screen, f"The certificate authority expires on {plan.vault.authority.current.expires:%Y-%m-%d}")
+        screen.say(f"  trio-sentinel init {_quoted(plan.inventory)} --rotate ca")
+
+
+def _heading(screen: Screen, text: str) -> None:
+    screen.say(f"\n{text}", "bold")
+
+
+def _quoted(path: Path) -> str:
+    return shlex.quote(str(path))
+
+
+def _changed_files(plan: Plan, host: str) -> list[str]:
+    prefix = f"{host_folder(host)}/"
+    return [path.removeprefix(prefix) for path in (*plan.writes, *plan.removals) if path.startswith(prefix)]
+
+
+def _changes(plan: Plan, changed: Sequence[str]) -> Iterator[tuple[str, str]]:
+    known = {} if plan.before is None else plan.before.hosts
+    for group in plan.deployment.groups:
+        for host in group.hosts:
+            if host not in known:
+                servers = sum(master.runs_on(host) for master in group.masters)
+                yield f"{host_folder(host)}/", f"new: a sentinel, {counted(servers, 'server')} and HAProxy"
+            elif host in changed:
+                names = (SHORT_NAMES.get(path, path) for path in _changed_files(plan, host))
+                yield f"{host_folder(host)}/", ", ".join(filter(None, names)) or "the installer's files"
+    for host in known:
+        if host not in plan.vault.hosts:
+            yield f"{host_folder(host)}/", "removed"
+    if plan.before is None:
+        yield manifest.PROFILE, "the client profile for status, switchover and so on"
+        yield VAULT, "all secrets and the CA's key: back it up"
+        return
+    for name in sorted(plan.before.masters.keys() - plan.vault.masters.keys()):
+        yield (
+            f"master {name}",
+            f"removed. The installer stops its servers, and keeps the data in {manifest.SERVER_STATE}",
+        )
+    for path in plan.writes:
+        if path.startswith(PASSWORDS) or path in (CA_CERTIFICATE, manifest.PROFILE):
+            yield path, "changed" if path in plan.before.files else "new"
+    retired = [name for name in plan.before.rotating if name not in plan.vault.rotating]
+    yield VAULT, f"retired the old secret of {', '.join(retired)}" if retired else "all other secrets are kept"
+
+
+def _costs(plan: Plan) -> Iterator[tuple[str, str]]:
+    if any(master.durable for group in plan.deployment.groups for master in group.masters):
+        yield "durable mode", DURABLE_MODE
+    yield "salvage", SALVAGE
+    yield "crash detection", CRASH_DETECTION
+    expiry = min(record.pair.expires for record in plan.vault.hosts.values())
+    yield "TLS", f"On every port. To renew the certificates, run init again before {expiry:%Y-%m-%d}."
+
+
+def _clients_affected(plan: Plan, group: Group, master: Master) -> bool:
+    assert plan.before is not None
+    was = {host for host, record in plan.before.hosts.items() if record.group == group.name}
+    files = (CA_CERTIFICATE, *(f"{PASSWORDS}/{master.name}/{user}" for user in master.users))
+    return was != set(group.hosts) or any(path in plan.writes for path in files)
+
+
+def _application(folder: Path, group: Group, master: Master) -> Iterator[tuple[str, str]]:
+    yield "sentinels", " ".join(map(str, group.sentinels))
+    yield "master name", master.name
+    others = "".join(f"; also {user}" for user in master.users if user != APP)
+    yield "user", f"{APP}, on the servers and on the sentinels{others}"
+    yield "password", f"in {folder}/{PASSWORDS}/{master.name}/{APP}"
+    yield "TLS", f"required, with the CA certificate {folder}/{CA_CERTIFICATE}"
+    if master.durable:
+        yield "durable writes", f"follow each with WAIT {master.durable} 1000"
+    proxy = Address(group.hosts[0], master.write_port)
+    yield "without Sentinel", f"HAProxy on any host, such as {proxy}; port {master.read_port} for reads from replicas"
+
+
+def _install(screen: Screen, plan: Plan, hosts: Sequence[str]) -> None:
+    known = {} if plan.before is None else plan.before.hosts
+    new = [host for host in hosts if host not in known]
+    hosts = [*new, *(host for host in hosts if host in known)]
+    first, folder = hosts[0], Path(host_folder(hosts[0]))
+    _heading(screen, f"Install on {first}")
+    screen.say(f"  scp -r {_quoted(plan.folder / folder)} root@{f'[{first}]' if ':' in first else first}:")
+    if new or not plan.writes:  # the output of the first run may be gone
+        screen.say(f"  ssh root@{first} apt-get install -y python3-venv haproxy redis-server")
+    screen.say(f"  ssh root@{first} sh {folder.name}/install.sh")
+    notes = ["For Valkey, install valkey-server instead."] if new else []
+    if hosts[1:]:
+        notes.append(f"Then do the same on {', '.join(hosts[1:])}{', one at a time' if known else ''}.")
+    if notes:
+        screen.note(" ".join(notes))
+    _heading(screen, "Check the result")
+    screen.say(f"  trio-sentinel status --profile {_quoted(plan.folder / manifest.PROFILE)}")
+    screen.say(f"  ssh root@{first} trio-sentinel doctor {manifest.ETC}/{manifest.SENTINEL_CONF}")
+
+
+def _removed_hosts(screen: Screen, plan: Plan) -> None:
+    if plan.before is None:
+        return
+    ports = {master.name: group.sentinel_port for group in plan.deployment.groups for master in group.masters}
+    for host, record in plan.before.hosts.items():
+        gone = []
+        for name, was in plan.before.masters.items():
+            if name in ports and host in was.hosts and host not in plan.vault.masters[name].hosts:
+                gone.append((name, Address(host, was.port)))
+            if name in ports and was.group == record.group and host not in plan.vault.hosts:
+                gone.append((name, Address(host, ports[name])))
+        if gone or host not in plan.vault.hosts:
+            _heading(screen, f"Then finish the removal on {host}")
+        if host not in plan.vault.hosts:
+            screen.say(f"  ssh root@{host} sh {Path(host_folder(host)).name}/install.sh --stop")
+        for name, address in gone:
+            screen.say(f"  trio-sentinel forget {name} {address} --profile {_quoted(plan.folder / manifest.PROFILE)}")

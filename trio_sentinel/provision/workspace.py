@@ -1,0 +1,175 @@
+"""An inventory ``NAME.toml`` and its folder ``NAME``. Everything is checked before the first write."""
+
+from __future__ import annotations
+
+import fcntl
+import os
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import contextmanager, suppress
+from datetime import datetime
+from pathlib import Path
+from typing import Final
+
+import msgspec
+from attrs import frozen
+
+from trio_sentinel.model.values import is_ip
+from trio_sentinel.provision import contents, vault
+from trio_sentinel.provision.atomic import write_file
+from trio_sentinel.provision.deployment import Deployment, Refused
+from trio_sentinel.provision.inventory import (
+    Inventory,
+    MasterEntry,
+    check_name,
+    deployment_of,
+    read_inventory,
+    simple_inventory,
+)
+from trio_sentinel.provision.vault import Vault
+
+VAULT: Final = "secrets.json"
+SUFFIX: Final = ".toml"
+
+
+@frozen(kw_only=True)
+class Plan:
+    """What one run of ``init`` would do."""
+
+    inventory: Path
+    folder: Path
+    deployment: Deployment
+    before: Vault | None
+    """None in the first run."""
+    vault: Vault
+    new_inventory: bytes | None
+    writes: Mapping[str, bytes]
+    """The files that are new or differ, by their paths in the folder."""
+    removals: Sequence[str]
+
+
+def locate(argument: str) -> tuple[Path, Path]:
+    """The inventory and the folder, of which `argument` names one. Raises Refused."""
+    path = Path(argument).expanduser()
+    if path.name in ("", "..") and argument:
+        path = path.resolve()
+    name = path.name.removesuffix(SUFFIX)
+    if is_ip(name):
+        raise Refused(f"Put the name first: trio-sentinel init NAME {name} ...")
+    check_name("deployment", name)
+    if not path.parent.is_dir():
+        raise Refused(f"There is no folder {path.parent}. A name cannot contain '/'")
+    return path.with_name(name + SUFFIX), path.with_name(name)
+
+
+@contextmanager
+def locked(folder: Path) -> Iterator[None]:
+    """Two runs at once would each generate their own secrets, so one waits for the other."""
+    descriptor = os.open(folder.parent, os.O_RDONLY)
+    try:
+        with suppress(OSError):  # some network file systems have no locks
+            fcntl.flock(descriptor, fcntl.LOCK_EX)
+        yield
+    finally:
+        os.close(descriptor)
+
+
+def make_plan(
+    argument: str,
+    addresses: Sequence[str],
+    now: datetime,
+    *,
+    rotate: Sequence[str] = (),
+    retire: bool = False,
+    renew: bool = False,
+) -> Plan:
+    """Work out all files, and write none. Raises Refused and OSError."""
+    inventory, folder = locate(argument)
+    deployment, new_inventory = _deployment(inventory, folder.name, addresses)
+    before = _read_vault(folder)
+    if before is None and (rotate or retire or renew):
+        raise Refused(f"There are no secrets in {folder} yet. Run this in the directory where you first ran init")
+    after = _read_vault(folder) or vault.new_vault(now)
+    vault.update(after, deployment, now, rotate=rotate, retire=retire, renew=renew)
+    files = contents.render(deployment, after)
+    removals = [path for path in after.files if path not in files]
+    after.files = sorted(files)
+    # The vault comes first: all other files follow from it, so the next run completes an interrupted one.
+    files = {VAULT: contents.as_json(after), **files}
+    return Plan(
+        inventory=inventory,
+        folder=folder,
+        deployment=deployment,
+        before=before,
+        vault=after,
+        new_inventory=new_inventory,
+        writes={path: content for path, content in files.items() if _content(folder / path) != content},
+        removals=removals,
+    )
+
+
+def apply(plan: Plan) -> None:
+    """Write the files, readable only by their owner. Raises OSError."""
+    if plan.new_inventory is not None:
+        write_file(plan.inventory, plan.new_inventory, mode=0o644)
+    plan.folder.mkdir(exist_ok=True, mode=0o700)
+    if plan.before is None:
+        plan.folder.chmod(0o700)
+    for path, content in plan.writes.items():
+        for parent in reversed(Path(path).parents):
+            (plan.folder / parent).mkdir(exist_ok=True, mode=0o700)
+        write_file(plan.folder / path, content, mode=0o700 if path.endswith(".sh") else 0o600)
+    for path in plan.removals:
+        (plan.folder / path).unlink(missing_ok=True)
+        with suppress(OSError):  # stops at the first folder that is not empty
+            for parent in Path(path).parents[:-1]:
+                (plan.folder / parent).rmdir()
+
+
+def _content(path: Path) -> bytes | None:
+    try:
+        return path.read_bytes()
+    except FileNotFoundError:
+        return None
+
+
+def _deployment(inventory: Path, name: str, addresses: Sequence[str]) -> tuple[Deployment, bytes | None]:
+    """With it, the new content of the inventory if `addresses` change it."""
+    content = _content(inventory)
+    if not addresses:
+        if content is None:
+            example = f"trio-sentinel init {name} 10.0.0.1 10.0.0.2 10.0.0.3"
+            raise Refused(f"There is no inventory {inventory}. To create one, list the hosts:\n{example}")
+        return read_inventory(content, str(inventory)), None
+    given = deployment_of(Inventory(hosts=tuple(addresses), masters={name: MasterEntry()}))
+    if content is not None:
+        known = read_inventory(content, str(inventory))
+        if set(known.hosts) == set(given.hosts):
+            return known, None
+        if content != simple_inventory(name, known.hosts):
+            raise Refused(
+                f"{inventory} was edited and has other hosts. Change them there, and run:\n"
+                f"trio-sentinel init {inventory}"
+            )
+    return given, simple_inventory(name, given.hosts)
+
+
+def _read_vault(folder: Path) -> Vault | None:
+    if os.path.lexists(folder) and not folder.is_dir():
+        raise Refused(f"{folder} exists and is not a folder. Choose another name, or run init in another directory")
+    content = _content(folder / VAULT)
+    if content is None:
+        if (folder / contents.HOSTS).is_dir() and (folder / contents.CA_CERTIFICATE).exists():
+            raise Refused(f"{folder / VAULT} is missing. Restore it from a backup: new secrets would not fit the hosts")
+        if folder.exists() and any(folder.iterdir()):
+            raise Refused(
+                f"The folder {folder} is in use: it has files that init did not write. "
+                "Choose another name, or run init in another directory"
+            )
+        return None
+    try:
+        found = msgspec.json.decode(content, type=Vault)
+    except msgspec.DecodeError as error:
+        raise Refused(f"{folder / VAULT} is damaged, or init did not write it: {error}") from None
+    if found.format != vault.FORMAT:
+        raise Refused(f"{folder / VAULT} was written by a newer version of trio-sentinel. Use that version")
+    return found
