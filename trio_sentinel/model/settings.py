@@ -151,7 +151,8 @@ class Zones(Struct, frozen=True, kw_only=True):
 
 class Expected(Struct, frozen=True, kw_only=True):
     """The table ``[expected]``: the size of each master's deployment, where an orchestrator such as Kubernetes sets
-    it. While that many members are up, any others that are down count as scaled away and are forgotten."""
+    it. While that many members are up, any others that are down count as scaled away and are forgotten. Never state
+    fewer than there are: both sides of a partition could then take themselves for the majority."""
 
     sentinels: int | None = None
     """The number of sentinels, including this one."""

@@ -227,6 +227,11 @@ def scale_to_one(shop: Release) -> None:
         shop.move_to(2)
         shop.expect_refusal("replicas=1,configuration=maxmemory 1gb", saying="would restart")
         shop.change("replicas=1")
+    with shop.writing("and back"):
+        shop.expect_refusal("replicas=3,durability.enabled=true", saying="Add the servers first")
+        shop.change("replicas=3")
+        shop.change("durability.enabled=true")
+    shop.expect_healthy()
 
 
 def starve_sentinels(shop: Release) -> None:

@@ -29,6 +29,7 @@ be able to connect and log in to each other. "helm template" and "helm rollback"
   {{- include "trio-sentinel.checkImage" $live -}}
   {{- include "trio-sentinel.checkScale" $live -}}
   {{- if $running -}}
+    {{- include "trio-sentinel.checkFence" $live -}}
     {{- include "trio-sentinel.checkConnections" $live -}}
     {{- include "trio-sentinel.checkPassword" (list $live "server" "PASSWORD") -}}
     {{- include "trio-sentinel.checkPassword" (list $live "sentinel" "TRIO_SENTINEL_PASSWORD") -}}
@@ -104,7 +105,7 @@ be able to connect and log in to each other. "helm template" and "helm rollback"
   {{- if lt (int $ready) (min $after 2 | int) -}}
     {{- include "trio-sentinel.refuse" (list $root (printf "Only %d of the %d servers that would remain are in sync. Wait until their pods are ready, then repeat this upgrade." $ready $after)) -}}
   {{- end -}}
-  {{- $fence := regexFind `\[durable\]\s+\S+ = \d+` (get .files "sentinel.toml") | regexFind `\d+$` | int -}}
+  {{- $fence := include "trio-sentinel.confirmations" (get .files "sentinel.toml") | int -}}
   {{- if le $after $fence -}}
     {{- include "trio-sentinel.refuse" (list $root (printf "In durable mode the master refuses writes with fewer than %d servers. Turn it off first:" (add1 $fence))
       "--set durability.enabled=false" (printf "--set replicas=%d" $after)) -}}
@@ -113,6 +114,21 @@ be able to connect and log in to each other. "helm template" and "helm rollback"
     {{- include "trio-sentinel.refuse" (list $root "The remaining server would restart while the others stop, so it could not take over from the master."
       "Upgrade with all other changes, if there are any." "--set replicas=1") -}}
   {{- end -}}
+{{- end -}}
+{{- end -}}
+
+{{/* The number of replicas without which the master refuses writes, according to this sentinel.toml. */}}
+{{- define "trio-sentinel.confirmations" -}}
+{{- regexFind `\[durable\]\s+\S+\s*=\s*\d+` . | regexFind `\d+$` | int -}}
+{{- end -}}
+
+{{- define "trio-sentinel.checkFence" -}}
+{{- $before := include "trio-sentinel.confirmations" (get .files "sentinel.toml") | int -}}
+{{- $after := include "trio-sentinel.sentinel.toml" .root | include "trio-sentinel.confirmations" | int -}}
+{{- if and (gt $after $before) (le (int .server.status.readyReplicas) $after) -}}
+  {{- include "trio-sentinel.refuse" (list .root (printf "Durable mode would refuse writes until %d servers are in sync, and only %d are now. Add the servers first:" (add1 $after) (int .server.status.readyReplicas))
+    (printf "Repeat this upgrade with %s." (ternary "durability.enabled=false" (print "durability.confirmations=" $before) (eq $before 0)))
+    (printf "--set durability.enabled=true,durability.confirmations=%d" $after)) -}}
 {{- end -}}
 {{- end -}}
 
