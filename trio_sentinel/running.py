@@ -193,7 +193,7 @@ class Running:
             running_scripts=port.scripts.running,
             queued_scripts=port.scripts.queued,
             crash_flags=state.crash_after_election + 2 * state.crash_after_promotion,
-            problems=tuple(dict.fromkeys(problem.code for problem in problems_of(state))),
+            problems=tuple(dict.fromkeys(one.code for one in problems_of(state, None, self.bridge.observations))),
             saves=saving.saves,
             failed_saves=saving.failed_saves,
             save_s=saving.took_s,

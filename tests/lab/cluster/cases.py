@@ -196,8 +196,10 @@ def lose_sentinel_volumes(shop: Release) -> None:
         shop.delete(*SENTINELS)
         shop.settle()
         shop.expect_healthy()
-        shop.delete(shop.master())
+        expect(shop.master() == SERVERS[2], "the sentinels have found the master")
+        shop.delete(SERVERS[2])
         shop.settle()
+        expect(shop.master() != SERVERS[2], "the master has switched over")
 
 
 def render_twice(shop: Release) -> None:

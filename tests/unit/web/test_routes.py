@@ -6,6 +6,8 @@ import inspect
 import re
 import subprocess
 import sys
+from contextlib import suppress
+from functools import partial
 from pathlib import Path
 
 import msgspec
@@ -168,3 +170,19 @@ async def test_the_short_way_of_a_probe_gives_the_same_answer(tmp_path: Path) ->
             short, long = await port.ask(path), await port.ask(path, Origin=f"http://localhost:{port.number}")
             assert (short.status, short.document) == (long.status, long.document) == (200, {"ok": True})
             assert short.headers == {"connection": "close"} | {k: v for k, v in long.headers.items() if k != "date"}
+
+
+async def test_a_sentinel_whose_password_the_master_refuses_is_not_healthy(
+    tmp_path: Path, nursery: trio.Nursery
+) -> None:
+    async def refuse(stream: trio.SocketStream) -> None:
+        with suppress(trio.BrokenResourceError):
+            async for data in stream:
+                await stream.send_all(b"-NOAUTH Authentication required.\r\n" * len(re.findall(rb"\*\d+\r\n", data)))
+
+    (listener,) = await nursery.start(partial(trio.serve_tcp, refuse, 0, host="127.0.0.1"))
+    async with open_port(tmp_path, f"sentinel monitor locked 127.0.0.1 {listener.socket.getsockname()[1]} 2") as port:
+        with trio.fail_after(LIMIT_S):
+            while (await port.ask("/health")).status != 503:
+                await trio.sleep(0.05)
+        assert (await port.ask("/readiness")).status == 200
