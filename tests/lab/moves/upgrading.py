@@ -121,6 +121,7 @@ def in_the_wrong_order(it: Upgrade) -> Machine:
     for words in (f"switchover {MASTER}", f"switchover {MASTER} --to {address(a)}", f"drain {c.address} --timeout 3"):
         it.expect(words, 1, "Redis 7.0", "--force")
     it.expect(f"return {c.address}", 0)
+    it.wait_for("both replicas have dropped writes", lambda report: report.count("dropped-writes") >= 4)
     it.upgrade(b)  # a partial resynchronisation keeps the gaps in its data
     it.expect(f"switchover {MASTER} --to {address(b)}", 1, "lacks writes")
     it.upgrade(b, keep_data=False)

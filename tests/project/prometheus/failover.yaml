@@ -114,3 +114,19 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, instance: a, file: c.pem}
             exp_annotations: {summary: c.pem at a expires in 4m 0s}
+
+  - name: a replica with a small maxmemory is reported, and one without appendonly is not
+    interval: 1m
+    input_series:
+      - series: 'trio_sentinel_replica_difference{master_name="m", replica_address="r:1", code="low-maxmemory", severity="unsafe"}'
+        values: 1x15
+      - series: 'trio_sentinel_replica_difference{master_name="m", replica_address="r:2", code="other-setting", severity="minor"}'
+        values: 1x15
+    alert_rule_test:
+      - alertname: ReplicaUnfitForPromotion
+        eval_time: 12m
+        exp_alerts:
+          - exp_labels: {severity: warning, master_name: m, replica_address: "r:1", code: low-maxmemory}
+            exp_annotations:
+              summary: "r:1 is not fit to replace m: low-maxmemory"
+              description: "`trio-sentinel explain m` shows how it differs from the master."

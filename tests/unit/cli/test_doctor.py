@@ -109,6 +109,20 @@ def test_a_resynchronisation_without_delay_is_a_warning_on_any_server(setting: d
     )
 
 
+def test_the_master_under_another_address_is_no_second_master() -> None:
+    master = evolve(MASTER, reading=InfoReading(role=Role.MASTER, run_id="1" * 40))
+    assert preflight.without_mirrors([master, REPLICA, evolve(master, address=C)]) == ([master, REPLICA], [C])
+
+
+def test_a_missing_permission_of_switchovers_is_a_warning_and_a_missing_command_is_none() -> None:
+    servers = [
+        evolve(MASTER, denied={"FAILOVER": "NOPERM no"}),
+        evolve(REPLICA, denied={"FAILOVER": "ERR unknown command"}),
+    ]
+    (found,) = preflight.about_features(MM, servers, salvage=False)
+    assert (found.level, found.about, "+failover" in found.hint) == ("warning", str(A), True)
+
+
 def test_a_masterauth_that_another_server_refuses() -> None:
     found = list(preflight.about_masterauth(MM, GOOD, {(C, (None, "pw")): "wrong"}))
     assert [finding.about for finding in found] == [str(A), str(B)]

@@ -71,14 +71,13 @@ def older() -> Given:
 
 SITUATIONS: dict[Code, tuple[str, Callable[[], Given]]] = {
     Code.OLDER_VERSION: (
-        f"{R1}: Its version (Valkey 8.0.3) cannot replicate the master's (Valkey 8.1.0): it drops commands that it "
-        "does not know",
+        f"{R1}: Its version is incompatible: Valkey 8.0.3 drops the commands of Valkey 8.1.0 that it does not know",
         older,
     ),
     Code.UNSAFE_REPLICA: (f"{R1}: It could lose data as the master, and the chosen one would not", older),
     Code.NEWER_VERSION: (
-        f"{R1}: It runs Valkey 9.1.2, and the master Redis 7.0.15: once it is promoted, older servers cannot "
-        "replicate it",
+        f"{R1}: It runs a newer version (Valkey 9.1.2): if it is promoted, servers with Redis 7.0.15 cannot replicate "
+        "it",
         lambda: differing({R1: info_text("valkey 9.1.2")}),
     ),
     Code.MISSING_MODULE: (

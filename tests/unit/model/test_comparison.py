@@ -5,9 +5,10 @@ from __future__ import annotations
 import pytest
 
 from tests.unit.model.comparison_situations import REPLID, differing, info_text, lagging, older, with_users
-from tests.unit.model.given import MASTER, NAME, R1, R2, Given, Heard, master_info, replica_info
+from tests.unit.model.given import MASTER, NAME, P1, R1, R2, Given, Heard, master_info, replica_info
 from tests.unit.model.test_switchover import ORIGIN, error, hand_over, order
 from trio_sentinel.cli.screens import page
+from trio_sentinel.cli.screens.status import status_page
 from trio_sentinel.cli.screens.switchover import switchover_page
 from trio_sentinel.model import effects as fx
 from trio_sentinel.model import events as e
@@ -16,8 +17,10 @@ from trio_sentinel.model.comparison.profile import read_profile
 from trio_sentinel.model.comparison.rules import compare
 from trio_sentinel.model.operator.override_kinds import Drain
 from trio_sentinel.model.values import Address
+from trio_sentinel.reports.cluster import compared
 from trio_sentinel.reports.status import MasterReport, status
 from trio_sentinel.reports.switchover import SwitchoverReport, plan_of, report_of_move
+from trio_sentinel.web import metrics
 from trio_sentinel.wire.server_users import read_users
 
 NO_LOSS = "no acknowledged write was lost"
@@ -127,6 +130,20 @@ def test_minor_differences_do_not_degrade_the_status() -> None:
     assert report(older()).degraded
 
 
+def test_the_metric_has_a_series_for_each_difference() -> None:
+    *_, line = metrics._of_differences([report(older())]).decode().splitlines()
+    assert line.endswith(f'replica_address="{R1}",code="older-version",severity="unsafe"}} 1')
+
+
+def test_the_status_page_names_versions_and_the_risk_beside_other_problems() -> None:
+    kit = older()
+    kit.peers[P1].silent()
+    kit.wait(7000)
+    cluster = compared(status(kit.engine.state, kit.engine.observations, kit.now_ms), [])
+    above, _, below = page.text_of([status_page(cluster)]).partition("SERVER")
+    assert "incompatible" in above and "VERSION" in below
+
+
 def test_a_busy_master_does_not_make_a_replica_lag() -> None:
     """The replica reported its offset nine seconds before the master did."""
     kit = differing({})
@@ -213,6 +230,12 @@ def test_a_difference_that_only_the_newest_info_shows_aborts_a_switchover() -> N
     assert "maxmemory" in error(heard) and not heard.has(e.WritersPaused)
 
 
+def test_a_server_that_cannot_hand_over_is_named_before_anything_is_tried() -> None:
+    kit = differing(dict.fromkeys((MASTER, R1, R2), info_text("kvrocks 2.14.0")))
+    kit.engine.observations.servers[NAME, MASTER].failover_state = None
+    assert "Kvrocks 2.14.0 does not support switchovers" in error(order(kit))
+
+
 def test_a_drain_does_not_move_the_master_to_an_unsafe_replica() -> None:
     kit = differing({MASTER: info_text("valkey 9.1.2")})
     what = Drain(host=MASTER.host)
@@ -246,7 +269,7 @@ def test_writers_are_paused_only_when_the_replica_has_nearly_caught_up() -> None
 def test_a_switchover_that_the_lag_outlasts_says_so() -> None:
     kit = lagging()
     order(kit, R1)
-    assert "was still 12 MB behind" in error(kit.wait(10_000))
+    assert "was still 12 MB behind). Writers did not wait" in error(kit.wait(10_000))
     assert forced(kit, R1).has(e.WritersPaused)
 
 

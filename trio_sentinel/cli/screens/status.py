@@ -19,6 +19,7 @@ from trio_sentinel.cli.screens.certificates import expiry_lines
 from trio_sentinel.cli.screens.losses import loss_lines
 from trio_sentinel.cli.screens.operations import next_step, overrides
 from trio_sentinel.cli.screens.page import BAD, POOR, QUIET, safe, say
+from trio_sentinel.model.comparison.rules import Severity
 from trio_sentinel.model.diagnosis.reasons import LOGIN, Code, Reason, can_vote, listed, lowered, noted, told_of
 from trio_sentinel.model.diagnosis.wording import Note
 from trio_sentinel.reports.cluster import AskedSentinel, ClusterReport
@@ -213,16 +214,20 @@ def comparison(master: MasterReport, *, hints: bool = False) -> Iterator[Rendera
     if len(versions) > 1:
         yield Text()
         yield page.table(("VERSION", "SERVERS"), [(version, listed(servers)) for version, servers in versions.items()])
-    minor = [
-        noted(one.reason, Note.AT, address=replica.address)
-        for replica in master.replicas
-        for one in replica.differences
-        if one.severity == "minor"
-    ]
+    minor = _differences(master, "minor")
     if minor or master.not_compared:
         yield Text()
         yield Text("  Compared with the master:", style=QUIET)
         yield page.reasons((*minor, *master.not_compared), QUIET, hints=hints)
+
+
+def _differences(master: MasterReport, *severities: Severity) -> list[Reason]:
+    return [
+        noted(one.reason, Note.AT, address=replica.address)
+        for replica in master.replicas
+        for one in replica.differences
+        if one.severity in severities
+    ]
 
 
 def _losses(losses: Sequence[DataLoss]) -> Iterator[RenderableType]:
@@ -264,6 +269,8 @@ def outlook(report: ClusterReport, master: MasterReport, *, hints: bool = False)
     problems = list(master.problems)
     if failover.possible and not (problems or hints) and _severity(report, master) != GOOD:  # else shown there
         problems = [Reason(code="", text=text) for text in _about_members(report, master)[:NAMED]]
+    elif failover.possible and not hints:
+        problems = [*_differences(master, "unsafe", "disruptive")[:NAMED], *problems]
     if problems:
         yield Text("  Problems:", style=POOR)
         yield page.reasons(problems, hints=hints)

@@ -175,7 +175,7 @@ def disqualified(
     if not (ordered and down) and (unfit := _unfit_data(s, master, replica)) is not None:
         return unfit
     if replica.role is not Role.REPLICA and not down:
-        return because(Code.SAYS_MASTER)
+        return because(Code.MASTER_AGAIN if s.same_server(replica, master) else Code.SAYS_MASTER, master=master.name)
     if not rescue and (zone := zones.excluded(s, master, replica.address, into)) is not None:
         return because(Code.ZONE_EXCLUDED, zone=zone, master=master.name)
     return None

@@ -168,6 +168,9 @@ def in_the_way(s: Situation, master: Master, to: Address | None, *, force: bool 
             yield because(Code.JUST_MOVED, ago=length(ago_ms))
     if master.s_down or not is_connected_soon(s, s.server(master)):
         yield because(Code.CANNOT_HAND_OVER)
+    version = comparison.profile_of(s.server(master)).version
+    if version is not None and not version.is_redis_family and s.server(master).failover_state is None:
+        yield because(Code.NO_HANDOVER, version=version, master=master.name)  # the legacy handover needs Redis itself
     yield from _about_replicas(s, master, to, rank(s, master, moved=True, to=to and replica_at(s, master, to)))
     if not force and master.failover is None and (new := target(s, master, to)) is not None:
         for risk in comparison.risks(s, master, new):

@@ -98,7 +98,7 @@ def _until_forgotten(reason: Reason, s: Situation, successor: Address, at_ms: Mi
 def of_replica(s: Situation, master: Master, replica: Replica, ranking: Ranking, leaving: Leaving) -> ReplicaOutlook:
     """The place of a replica in `ranking`, with the causes."""
     address = replica.address
-    if replica.run_id is not None and replica.run_id == master.run_id and master.failover is None:
+    if replica.role is Role.MASTER and s.same_server(replica, master) and address in ranking.refused:
         return ReplicaOutlook(refused=(because(Code.MASTER_AGAIN, master=master.name),), behind=None, problems=())
     differences = () if replica.s_down or master.failover else tuple(comparison.differences(s, master, address))
     causes = (

@@ -93,6 +93,9 @@ class Code(enum.Enum):
     FAILOVER_MISSING = ("command-missing/failover",
         "{who} does not know FAILOVER, which only a coordinated failover needs",
         "A plain failover works without it: SENTINEL FAILOVER {master}")
+    NO_HANDOVER = ("command-missing/switchover",
+        "{version} does not support switchovers: it has no FAILOVER command",
+        "Stop the writers, wait until the replica has caught up, then run SENTINEL FAILOVER {master}")
     UNCONNECTED = ("unconnected",
         "There is no connection to it", "Look whether the process runs, and whether a firewall lies between")
     NAME_SHARED = ("unconnected/name", "There is no connection to it: its name has led to {twin}")
@@ -278,8 +281,8 @@ class Code(enum.Enum):
         "It will be ordered to follow the master soon. If not: REPLICAOF with the address of the master")
     SECOND_MASTER = ("says-master/second", "{address} is a master, too, by its own word: what is written there is lost")
     MASTER_AGAIN = ("says-master/same",
-        "This address leads to the master itself, which has the same run ID. Usually a proxy or NAT hides the "
-        "real address of a replica",
+        "This address leads to the master itself, which has the same run ID",
+        "Usually a proxy or NAT hides the address of a replica. "
         "Set replica-announce-ip on every server (and replica-announce-port, if ports are mapped). Then, on each "
         "sentinel: SENTINEL RESET {master}")
     FOREIGN_SERVER = ("foreign-server",
@@ -301,13 +304,13 @@ class Code(enum.Enum):
 
     # ---- How a replica differs from its master
     OLDER_VERSION = ("older-version",
-        "Its version ({its}) cannot replicate the master's ({wanted}): it drops commands that it does not know",
+        "Its version is incompatible: {its} drops the commands of {wanted} that it does not know",
         "Upgrade it, and start it without its data files so that it resynchronises (docs/upgrades.md)")
     OLDER_FORMAT = ("older-version/rdb",
-        "Its version ({its}) cannot replicate the master's ({wanted}): it drops commands that it does not know, and a "
-        "full resynchronisation fails on the newer RDB format")
+        "Its version is incompatible: {its} drops the commands of {wanted} that it does not know, and cannot load its "
+        "RDB format")
     NEWER_VERSION = ("newer-version",
-        "It runs {its}, and the master {wanted}: once it is promoted, older servers cannot replicate it",
+        "It runs a newer version ({its}): if it is promoted, servers with {wanted} cannot replicate it",
         "Upgrade the other replicas first, then switch over and upgrade the master (docs/upgrades.md)")
     STRANDS_OTHERS = ("newer-version/rank", "Its version is too new for other servers to replicate it")
     CANNOT_FOLLOW = ("newer-version/plan",
@@ -355,7 +358,7 @@ class Code(enum.Enum):
     NOT_IN_INFO = ("not-compared/info",
         "Not compared, because INFO does not report them: {names}", "Compare them by hand")
     UNSAFE_REPLICA = ("unsafe-replica",
-        "A switchover to {address} could lose data. {why}",
+        "A switchover to {address} is unsafe. {why}",
         "{remedy}. To accept the risk: trio-sentinel switchover {master} --to {address} --force")
     UNSAFE_CHOICE = ("unsafe-replica/rank",
         "It could lose data as the master, and the chosen one would not", "Fix the problem that is listed for it")

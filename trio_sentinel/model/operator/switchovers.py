@@ -133,7 +133,7 @@ class Switchovers:
                 move.again_at_ms = event.retry_at_ms
             case e.FailoverAborted():
                 why = GIVEN_UP[event.reason] + (f" ({event.why})" if event.why else "")
-                yield self._fail(name, move, f"{why}. {self._writers(move)}{self._what_holds(name)}")
+                yield self._fail(name, move, f"{why}. {self._writers(move, event)}{self._what_holds(name)}")
             case e.MasterReset() | e.MasterRemoved():
                 yield self._fail(name, move, GIVEN_UP[e.Abort.BY_OPERATOR])
             case _:
@@ -151,8 +151,10 @@ class Switchovers:
         missing = comparison.missing_keys(s, master, sent.address) if sent.caught_up and sent.handover_ms else None
         return (*comparison.risks(s, master, sent.address), *filter(None, [missing]))
 
-    def _writers(self, move: _Move) -> str:
-        return f"Writers waited for {length(move.held_ms)}. " if move.held_ms else ""
+    def _writers(self, move: _Move, aborted: e.FailoverAborted) -> str:
+        if move.held_ms:
+            return f"Writers waited for {length(move.held_ms)}. "
+        return "Writers did not wait. " if aborted.reason is e.Abort.MASTER_TIMEOUT else ""
 
     def _has_time(self, move: _Move) -> bool:
         return move.order is not None and self._s.now_ms + LEAST_MS < move.order.until_ms

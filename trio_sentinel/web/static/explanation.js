@@ -15,6 +15,7 @@ export function Explanation({ master }) {
     <dd>
       ${replicas.length === 0 && "No replica is known."}
       <ul class="ranking">${ranking(replicas, failover.successor)}</ul>
+      <${Reasons} reasons=${master.not_compared ?? []} codes />
     </dd>
 
     <dt>Which sentinels can vote?</dt>
@@ -32,16 +33,19 @@ export function Explanation({ master }) {
 const item = ({ address }, words, reasons) =>
   html`<li><span class="address">${address}</span> ${words}<${Reasons} reasons=${reasons} codes /></li>`;
 
+// The other differences from the master are among a replica's problems.
+const minor = ({ differences = [] }) => differences.filter((it) => it.severity === "minor").map((it) => it.reason);
+
 // The one that would be chosen, those that could be, those that could not.
 function ranking(replicas, successor) {
   const others = replicas.filter((it) => it.address !== successor);
   return [
     ...replicas
       .filter((it) => it.address === successor)
-      .map((it) => item(it, "would be chosen", [...it.reasons, ...it.problems])),
+      .map((it) => item(it, "would be chosen", [...it.reasons, ...it.problems, ...minor(it)])),
     ...others
       .filter((it) => it.promotable)
-      .map((it) => item(it, "could be promoted", [...(it.behind ? [it.behind] : []), ...it.problems])),
+      .map((it) => item(it, "could be promoted", [...(it.behind ? [it.behind] : []), ...it.problems, ...minor(it)])),
     ...others.filter((it) => !it.promotable).map((it) => item(it, "cannot be promoted", it.reasons)),
   ];
 }
