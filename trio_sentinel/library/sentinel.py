@@ -322,10 +322,11 @@ class Sentinel:
         """End a pause."""
         await self._run(commands.RESUME, name=name, reason=reason)
 
-    async def forget(self, name: str, member: str, *, reason: str = "") -> OrderReport | None:
+    async def forget(self, name: str, member: str, *, reason: str = "", fenced: bool = False) -> OrderReport | None:
         """Make all sentinels forget a replica or sentinel that is down, by ``host:port`` or sentinel ID. It is
-        rediscovered if it returns. Returns like `pause`; None if another sentinel still reaches it."""
-        return await self._set_override(commands.FORGET, name=name, member=member, reason=reason)
+        rediscovered if it returns. Returns like `pause`; None if another sentinel still reaches it. With `fenced`,
+        you guarantee that the member cannot act, and no majority is needed."""
+        return await self._set_override(commands.FORGET, name=name, member=member, reason=reason, fenced=fenced)
 
     async def drain(self, machine: str, *, reason: str = "") -> None:
         """Move all masters off a host, or off one ``host:port``, and return when it is safe to stop. Nothing there is

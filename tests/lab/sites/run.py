@@ -64,8 +64,9 @@ def _change_site(lab: Lab, site_a: list[Machine], site_b: list[Machine], old: Ma
     time.sleep(3 * DOWN_AFTER_S)
     operate(site_b[0], "status", expect=2)
     operate(site_b[0], "rescue", MASTER, expect=1)
+    operate(site_b[0], "forget", MASTER, f"{site_a[0].address}:{SENTINEL_PORT}", expect=1)
     for host in site_a:
-        operate(site_b[0], "forget", MASTER, f"{host.address}:{SENTINEL_PORT}", expect=None)
+        operate(site_b[0], "forget", MASTER, f"{host.address}:{SENTINEL_PORT}", "--fenced")
     operate(site_b[0], "rescue", MASTER, "--plan")
     operate(site_b[0], "rescue", MASTER)
     master = _wait_master(lab, site_b, site_b)
@@ -112,11 +113,11 @@ def _command(host: Machine, *words: str) -> subprocess.CompletedProcess[str]:
     return subprocess.run(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=False)
 
 
-def operate(host: Machine, *words: str, expect: int | None = 0) -> None:
+def operate(host: Machine, *words: str, expect: int = 0) -> None:
     """Run a command as the operator would, and show it."""
     done = _command(host, *words)
     print(f"{host.address}$ trio-sentinel {' '.join(words)}\n{done.stdout}", flush=True)
-    if expect not in (None, done.returncode):
+    if done.returncode != expect:
         raise Wrong(f"{words[0]} ended with {done.returncode}, not {expect}")
 
 

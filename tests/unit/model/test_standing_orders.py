@@ -11,6 +11,8 @@ from tests.unit.model.given import (
     NAME,
     P1,
     P2,
+    P3,
+    P4,
     R1,
     R2,
     Given,
@@ -322,10 +324,12 @@ def test_watching_and_telling_go_on_during_a_pause() -> None:
 # ---------------------------------------------------------------- forget
 
 
-def forget(kit: Given, *, replica: Address | None = None, sentinel: RunId | None = None) -> Heard:
+def forget(kit: Given, *, replica: Address | None = None, sentinel: RunId | None = None, **more) -> Heard:
     what = Forget(master=NAME, replica=replica, sentinel=sentinel)
     return kit.ask(
-        lambda n: i.StandingOrderAsked(request=n, what=what, length_ms=MINUTE_MS, origin=OPS, wall_ms=kit.wall_ms)
+        lambda n: i.StandingOrderAsked(
+            request=n, what=what, length_ms=MINUTE_MS, origin=OPS, wall_ms=kit.wall_ms, **more
+        )
     )
 
 
@@ -421,6 +425,15 @@ def test_a_side_that_is_cut_off_forgets_no_sentinel() -> None:
     told = forget(kit, sentinel=P1).one(fx.Answer).error or ""
     assert "Only 1 of 3 sentinels are up here" in told
     assert set(kit.master.peers) == {P1, P2}
+
+
+def test_a_minority_forgets_sentinels_that_the_operator_has_fenced() -> None:
+    kit = given(peers=4)
+    for run_id in (P1, P2, P3):
+        silence_peer(kit, run_id)
+    assert forget(kit, sentinel=P1, fenced=True).one(fx.Answer).error is None
+    assert P1 not in kit.master.peers
+    assert forget(kit, sentinel=P4, fenced=True).one(fx.Answer).error == Refusal.NOT_DOWN.value
 
 
 def test_nobody_forgets_who_answers() -> None:

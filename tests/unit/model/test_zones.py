@@ -50,7 +50,7 @@ SITUATIONS = {
         lambda: placed("aba"),
     ),
     Code.ZONE_EXCLUDED: (
-        f"{R1}: Its zone, b, is excluded from automatic failover",
+        f"{R1}: It is in the excluded zone b",
         lambda: placed("abc", exclude="b"),
     ),
     Code.ZONE_HAS_MAJORITY: (

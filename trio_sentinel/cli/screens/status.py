@@ -186,7 +186,7 @@ def _master(report: ClusterReport, master: MasterReport) -> Iterator[RenderableT
         yield Text(f"  Durable mode is on, for writes confirmed by WAIT {master.durable}.", style=QUIET)
     if _severity(report, master) != GOOD:
         yield Text(f"  What to do: {_explain(report, master)}", style=QUIET)
-    if master.zone_risks:
+    if master.zone_risks and master.state == "ok":
         yield Text("  Zones:", style=POOR)
         yield page.reasons(master.zone_risks)
     yield Text()

@@ -32,7 +32,7 @@ from trio_sentinel.model.values import Millis, Origin
 def give(s: Situation, asked: StandingOrderAsked) -> tuple[Event, ...] | Refusal | Refused:
     """An operator sets an override. It replaces one about the same thing, but never cuts a pause short: somebody else
     may rely on that."""
-    if (refusal := _refusal(s, asked.what)) is not None:
+    if (refusal := _refusal(s, asked.what, fenced=asked.fenced)) is not None:
         return refusal
     if not MIN_LENGTH_MS <= asked.length_ms <= MAX_LENGTH_MS:
         return Refusal.BAD_LENGTH
@@ -40,14 +40,14 @@ def give(s: Situation, asked: StandingOrderAsked) -> tuple[Event, ...] | Refusal
         known = in_force(s, asked.what)
         if known is not None and known.ends_at_ms > s.now_ms + asked.length_ms:
             return ()
-    elif (reason := reach.in_minority(s, reach.concerned(s, asked.what))) is not None:
+    elif not asked.fenced and (reason := reach.in_minority(s, reach.concerned(s, asked.what))) is not None:
         return Refused(reason)  # it would take effect after the partition, when it is out of date
     order = _new(s, asked.what, asked.origin, asked.wall_ms, asked.length_ms)
     events = tuple(_taken(s, order, s.now_ms + asked.length_ms))
     return events or Refusal.TOO_MANY_ORDERS
 
 
-def _refusal(s: Situation, what: What) -> Refusal | Refused | None:
+def _refusal(s: Situation, what: What, *, fenced: bool) -> Refusal | Refused | None:
     """Why an order would have no sense."""
     if isinstance(what, Drain) and in_force(s, what) is None:
         return _nobody_there(s, what)
@@ -65,7 +65,7 @@ def _refusal(s: Situation, what: What) -> Refusal | Refused | None:
         if not member.s_down:
             return Refusal.NOT_DOWN
         up = 1 + len(reach.reachable(s, master))
-        if what.sentinel is not None and up <= master.voters // 2:
+        if what.sentinel is not None and up <= master.voters // 2 and not fenced:
             return _may_be_cut_off(master, up)
     return None
 

@@ -124,7 +124,7 @@ class Code(enum.Enum):
         "{usable} of {voters} sentinels are reachable, and a switchover needs {needed} votes")
     TOO_FEW_TO_FORGET = ("no-majority/forget",
         "Only {usable} of {voters} sentinels are up here, and this side may be the one that is cut off",
-        "If the others are gone for good, start new ones first")
+        "If the others are powered off and stay so, add --fenced (docs/zones.md)")
     IN_MINORITY = ("no-majority/command",
         "This sentinel is in a minority: it reaches {usable} of {voters} sentinels, including itself. No answer from "
         "{sentinels}",
@@ -384,7 +384,7 @@ class Code(enum.Enum):
         "The chosen replica is in the master's zone, {zone}, and this one is not",
         "To promote it anyway: trio-sentinel switchover {master} --to {address}")
     ZONE_EXCLUDED = ("zone-excluded",
-        "Its zone, {zone}, is excluded from automatic failover",
+        "It is in the excluded zone {zone}",
         "To move the master there: trio-sentinel switchover {master} --zone {zone}")
     LOWER_PRIORITY = ("lower-priority",
         "Its replica-priority is {priority}, and that of the chosen one {best}: the lowest comes first",

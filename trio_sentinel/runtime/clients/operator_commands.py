@@ -55,6 +55,8 @@ def _plan_after_roll_call(session: Session, asked: _Asked) -> Reply:
     model = session.context.model
     if isinstance(asked, SwitchoverAsked):
         names: tuple[str, ...] = (asked.name,)
+    elif isinstance(asked, StandingOrderAsked) and asked.fenced:
+        names = ()
     else:
         s = situation_at(model.state, model.observations, model.now_ms())
         names = tuple(master.name for master in reach.concerned(s, asked.what))

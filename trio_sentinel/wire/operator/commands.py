@@ -85,6 +85,14 @@ REASON: Final = Argument(
 PLAN: Final = Argument(
     "plan", types.Flag(), "change nothing: show what would be done, or why not", "PLAN", "--plan", default=False
 )
+FENCED: Final = Argument(
+    "fenced",
+    types.Flag(),
+    "allow it without a majority: you guarantee that the member is powered off or isolated from all clients",
+    "FENCED",
+    "--fenced",
+    default=False,
+)
 FORCE: Final = Argument(
     "force",
     types.Flag(),
@@ -137,7 +145,7 @@ RESUME: Final = OperatorCommand(
 FORGET: Final = OperatorCommand(
     "forget",
     "Removes a dead replica or sentinel from the lists.",
-    (NAME, MEMBER, REASON, PLAN),
+    (NAME, MEMBER, REASON, PLAN, FENCED),
     SetOverride(lambda state, values: member_of(state, master_of(state, values), values["member"]), WEEK_MS),
     "It must be down, and is discovered again if it comes back. One command is enough for all sentinels; "
     "redis-sentinel and valkey-sentinel need SENTINEL RESET. Over RESP without EVERYWHERE, it takes ids of sentinels, "

@@ -56,7 +56,13 @@ class SetOverride(Struct, frozen=True):
         what = _storable(self.what(state, values), origin)
         length_ms, wait_ms = values.get("length_ms", self.length_ms), values.get("timeout_ms", 0)
         return StandingOrderAsked(
-            request=0, what=what, length_ms=length_ms, origin=origin, wall_ms=wall_ms, wait_ms=wait_ms
+            request=0,
+            what=what,
+            length_ms=length_ms,
+            origin=origin,
+            wall_ms=wall_ms,
+            wait_ms=wait_ms,
+            fenced=values.get("fenced", False),
         )
 
 
