@@ -75,8 +75,11 @@ def _change_site(lab: Lab, site_a: list[Machine], site_b: list[Machine], old: Ma
     print("Site a comes back")
     for one, other in pairs:
         one.unblock(other)
-    for process in (child for host in site_a for child in host.children):
-        process.spawn()
+    for host in site_a:
+        fresh = host.sentinel.first_conf.replace(f"{MASTER} {site_a[0].address} ", f"{MASTER} {master.address} ")
+        host.sentinel.conf_path.write_text(fresh)
+        for process in host.children:
+            process.spawn()
     _wait_master(lab, site_a + site_b, [master])
     _wait_ok(lab, site_b[0])
     operate(site_b[0], "status")
