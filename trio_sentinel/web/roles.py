@@ -10,10 +10,13 @@ import re
 from collections.abc import Callable, Mapping
 from typing import Final
 
+from msgspec.structs import replace
+
 from trio_sentinel.model.majority import Support
 from trio_sentinel.model.values import Address
 from trio_sentinel.reports.status import MasterReport
 from trio_sentinel.web.access import Refused
+from trio_sentinel.web.switches import Switch
 
 MAX_WAIT_S: Final = 60
 _SIZE: Final = re.compile(r"(\d{1,18})\s*(B|kB|MB|GB|TB)?", re.IGNORECASE)
@@ -71,6 +74,13 @@ def why_no_majority(name: str, support: Support | None) -> str | None:
         f"This sentinel is in a minority: {support.missing} of {support.voters} sentinels of {name} are unreachable, "
         "have not been heard yet, or name another master"
     )
+
+
+def after_switch(master: MasterReport, switch: Switch) -> MasterReport | str:
+    """The report with its new address, or why this sentinel cannot vouch for that."""
+    if switch.support.config_epoch <= master.config_epoch:
+        return master  # it is at least as new
+    return why_no_majority(master.name, switch.support) or replace(master, address=switch.address)
 
 
 def _why_no_primary(master: MasterReport, address: str, lag: int | None = None) -> str | None:

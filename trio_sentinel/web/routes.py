@@ -127,20 +127,30 @@ class Routes:
         limit = None if lag is None else roles.size_of(lag)
         wait_s, was_up = roles.wait_of(request.query_params), roles.was_up(request.query_params, request.headers)
         until_s = trio.current_time() + (wait_s or 0)
+
+        def is_news(master: MasterReport | str) -> bool:
+            return isinstance(master, str) or was_up != (why_not(master, address, limit) is None)
+
         while True:
-            switched = self.switches.next(name) if wait_s and name in (await self.reports.overview()).names else None
-            no_majority = roles.why_no_majority(name, await self.reports.support(name))
-            master = None if no_majority else await self.reports.master(name)
-            if master is None:
-                return _verdict(request, no_majority or f"No such master: {name}")
-            reason = why_not(master, address, limit)
-            if switched is None or was_up != (reason is None) or trio.current_time() >= until_s:
+            coming = self.switches.next(name) if wait_s and name in (await self.reports.overview()).names else None
+            master = await self._vouched_master(name)
+            if coming is None or isinstance(master, str) or is_news(master) or trio.current_time() >= until_s:
                 break
             with trio.move_on_at(min(until_s, trio.current_time() + RECHECK_S)):
-                await switched.wait()
+                await coming.happened.wait()
+            if coming.switch is not None and is_news(master := roles.after_switch(master, coming.switch)):
+                break
+        if isinstance(master, str):
+            return _verdict(request, master)
+        reason = why_not(master, address, limit)
         if wait_s and was_up and reason:
             await trio.sleep(SUCCESSOR_FIRST_S)
         return _verdict(request, reason, 503 if wait_s is None else 409)
+
+    async def _vouched_master(self, name: str) -> MasterReport | str:
+        """The report on a master, or why this sentinel cannot answer for it."""
+        no_majority = roles.why_no_majority(name, await self.reports.support(name))
+        return no_majority or await self.reports.master(name) or f"No such master: {name}"
 
     async def majority(self, request: Request) -> Response:
         """Whether this sentinel can answer role checks."""

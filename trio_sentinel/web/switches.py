@@ -1,44 +1,72 @@
-"""Wakes held role checks as soon as a master has a new address. Journal entries are batched, and come too late."""
+"""Passes a master's new address straight to the held role checks. Journal entries are batched, and come too late."""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Mapping
+from typing import TypeAlias
 
 import trio
-from attrs import define, field
+from attrs import define, field, frozen
 
+from trio_sentinel.model.diagnosis.members import shown
+from trio_sentinel.model.majority import Support
 from trio_sentinel.model.values import Address
 from trio_sentinel.running import Running
+
+
+@frozen
+class Switch:
+    """All that a role check needs to know of a new master, so that it need not ask the monitoring loop again."""
+
+    address: str
+    support: Support
+
+
+Announce: TypeAlias = Callable[[Mapping[str, Switch]], None]
+
+
+@define(eq=False)
+class NextSwitch:
+    """The next switch of one master."""
+
+    happened: trio.Event = field(factory=trio.Event)
+    switch: Switch | None = None
 
 
 @define(eq=False)
 class Switches:
     """`watch` runs on the monitoring loop, the other methods on the loop of the HTTP server."""
 
-    _events: dict[str, trio.Event] = field(factory=dict, init=False)
+    _next: dict[str, NextSwitch] = field(factory=dict, init=False)
     _watched: frozenset[str] = field(default=frozenset(), init=False)
     """The only value that both threads use. It is replaced, never changed."""
 
-    def next(self, name: str) -> trio.Event:
-        """An event that is set at the next switch of this master. Get it before reading the master's address."""
-        if name not in self._events:
-            self._events[name] = trio.Event()
-            self._watched = frozenset(self._events)
-        return self._events[name]
+    def next(self, name: str) -> NextSwitch:
+        """Call this before reading the master's address, so that no switch is missed."""
+        if name not in self._next:
+            self._next[name] = NextSwitch()
+            self._watched = frozenset(self._next)
+        return self._next[name]
 
-    def wake(self, names: Iterable[str]) -> None:
-        """These masters may have a new address."""
-        for name in names:
-            self._events[name].set()
-            self._events[name] = trio.Event()
+    def wake(self, switches: Mapping[str, Switch]) -> None:
+        """End the wait for these masters."""
+        for name, switch in switches.items():
+            waiting, self._next[name] = self._next[name], NextSwitch()
+            waiting.switch = switch
+            waiting.happened.set()
 
-    async def watch(self, sentinel: Running, announce: Callable[[tuple[str, ...]], None]) -> None:
-        """Announce the watched masters whose address has changed, until cancelled."""
+    async def watch(self, sentinel: Running, announce: Announce) -> None:
+        """Announce the watched masters whose address may have changed, until cancelled."""
         known: dict[str, Address] = {}
         while True:
             await sentinel.wait_change()
-            masters = sentinel.bridge.state.masters
-            now = {name: masters[name].current_address for name in self._watched if name in masters}
-            if changed := tuple(name for name, address in now.items() if known.get(name) != address):
-                announce(changed)
+            state = sentinel.bridge.state
+            now = {name: state.masters[name].current_address for name in self._watched if name in state.masters}
+            switches = {
+                name: Switch(shown(state, address), support)
+                for name, address in now.items()
+                if known.get(name) != address and (support := sentinel.support(name)) is not None
+            }
+            if switches:
+                announce(switches)
             known = now

@@ -5,7 +5,7 @@ from __future__ import annotations
 import socket
 import ssl
 import threading
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from contextlib import suppress
 from functools import partial
 from importlib.metadata import version
@@ -22,7 +22,7 @@ from trio_sentinel.running import Running
 from trio_sentinel.web.access import Access
 from trio_sentinel.web.entries import PAGE, Entries, follow
 from trio_sentinel.web.reports import Reports
-from trio_sentinel.web.switches import Switches
+from trio_sentinel.web.switches import Announce, Switch, Switches
 
 if TYPE_CHECKING:
     from trio_sentinel.web.server import Server
@@ -74,7 +74,7 @@ class ServerThread:
     _stopping: bool = field(default=False, init=False)
     _stop: Callable[[], None] = field(default=lambda: None, init=False)
     _deliver: Callable[[tuple[JournalEntry, ...]], None] = field(default=lambda entries: None, init=False)
-    _announce: Callable[[tuple[str, ...]], None] = field(default=lambda names: None, init=False)
+    _announce: Announce = field(default=lambda switches: None, init=False)
     """The thread replaces these three when it is ready."""
     _switches: Switches = field(factory=Switches, init=False)
 
@@ -84,7 +84,7 @@ class ServerThread:
         try:
             async with trio.open_nursery() as nursery:
                 nursery.start_soon(follow, self._sentinel, lambda entries: self._deliver(entries))  # noqa: PLW0108
-                nursery.start_soon(self._switches.watch, self._sentinel, lambda names: self._announce(names))  # noqa: PLW0108
+                nursery.start_soon(self._switches.watch, self._sentinel, lambda news: self._announce(news))  # noqa: PLW0108
                 await self._ended.wait()
                 raise self._error or RuntimeError("the thread of the HTTP server has ended")
         finally:
@@ -141,9 +141,9 @@ class ServerThread:
             counters.receive(news)
             entries.receive(news)
 
-        def announce(names: tuple[str, ...]) -> None:
-            reports.invalidate(names)
-            self._switches.wake(names)
+        def announce(switches: Mapping[str, Switch]) -> None:
+            reports.invalidate(switches)
+            self._switches.wake(switches)
 
         def stop() -> None:
             server.stopping.set()

@@ -1,4 +1,4 @@
-"""A client without Sentinel support that writes forever: ``python client.py redis-cli|glide HOST PORT``.
+"""A client without Sentinel support that writes forever: ``python client.py redis-cli|glide HOST PORT PAUSE``.
 
 It prints the time and the server's run ID for each acknowledged write. Both clients have their default settings.
 """
@@ -13,7 +13,6 @@ import sys
 import time
 from typing import Final
 
-PAUSE_S: Final = 0.003
 WRITE: Final = "redis.call('incr', 'counter') return string.match(redis.call('info', 'server'), 'run_id:(%x+)')"
 
 
@@ -22,7 +21,7 @@ def note(reply: str) -> None:
         print(time.monotonic(), reply, flush=True)
 
 
-def with_redis_cli(host: str, port: str) -> None:
+def with_redis_cli(host: str, port: str, pause_s: str) -> None:
     """One process reads commands from a pipe. After an error it reconnects for the next command."""
     pipe, words = subprocess.PIPE, ["redis-cli", "-h", host, "-p", port]
     with subprocess.Popen(words, stdin=pipe, stdout=pipe, stderr=subprocess.STDOUT, text=True) as cli:
@@ -31,10 +30,10 @@ def with_redis_cli(host: str, port: str) -> None:
         while True:
             print(f'EVAL "{WRITE}" 0', file=cli.stdin, flush=True)
             note(next(filter(None, map(str.strip, cli.stdout))))
-            time.sleep(PAUSE_S)
+            time.sleep(float(pause_s))
 
 
-async def with_glide(host: str, port: str) -> None:
+async def with_glide(host: str, port: str, pause_s: str) -> None:
     glide = importlib.import_module("glide")
     glide.Logger.set_logger_config(glide.LogLevel.OFF)
     client = None
@@ -46,7 +45,7 @@ async def with_glide(host: str, port: str) -> None:
             note((await client.custom_command(["EVAL", WRITE, "0"])).decode())
         except glide.GlideError:
             pass
-        await asyncio.sleep(PAUSE_S)
+        await asyncio.sleep(float(pause_s))
 
 
 if __name__ == "__main__":

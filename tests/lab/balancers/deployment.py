@@ -1,4 +1,4 @@
-"""Three hosts with a server and a sentinel each, and two HAProxy hosts with clients."""
+"""Three hosts with a server and a sentinel each, and HAProxy hosts with clients."""
 
 from __future__ import annotations
 
@@ -89,12 +89,12 @@ class Deployment:
         sentinels = [Address(host.address, HTTP_PORT) for host in self.hosts]
         return render_haproxy([Service(name=MASTER, servers=servers, sentinels=sentinels, password="secret")])
 
-    def clients_on(self, proxy: Machine, address: str = LOOPBACK) -> dict[str, Client]:
+    def clients_on(self, proxy: Machine) -> dict[str, Client]:
         """Start both clients, and wait for their first writes."""
         program, began_s = str(Path(__file__).with_name("client.py")), time.monotonic()
+        words = LOOPBACK, str(SERVER_PORT), "0.003" if self.ours else "0.03"  # stock takes seconds; save the CPU
         clients = {
-            kind: Client(proxy.run(f"{kind}-{began_s:.0f}", sys.executable, program, kind, address, str(SERVER_PORT)))
-            for kind in CLIENTS
+            kind: Client(proxy.run(f"{kind}-{began_s:.0f}", sys.executable, program, kind, *words)) for kind in CLIENTS
         }
         wait_until(lambda: all(one.writes_since(began_s) for one in clients.values()), "the clients write")
         return clients
@@ -103,7 +103,7 @@ class Deployment:
         """Wait until all sentinels know one master with two connected replicas; its host."""
 
         def master() -> Machine | None:
-            (found,) = [host for host in self.hosts if host.server.role == "master"][:1] or [None]
+            found = next((host for host in self.hosts if host.server.role == "master"), None)
             if found is None or not all(host.server.follows(found.server) for host in self.hosts if host is not found):
                 return None
             for host in self.hosts:

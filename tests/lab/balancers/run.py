@@ -12,6 +12,7 @@ import shutil
 import statistics
 import sys
 import time
+from collections import defaultdict
 from collections.abc import Callable, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
@@ -24,9 +25,10 @@ from tests.lab.balancers.deployment import CLIENTS, HAPROXY, Client, Deployment
 from tests.lab.harness.lab import MASTER
 from tests.lab.harness.machines import SERVER_PORT, Machine, open_machines
 from tests.lab.harness.processes import REPOSITORY
-from tests.lab.harness.waiting import check, wait_until
+from tests.lab.harness.waiting import Wrong, wait_until
 
 TARGETS_MS: Final = {"switchover": 100, "crash": 500}
+STOCK_ROUNDS: Final = 10
 FLOATING: Final = "10.0.0.100"
 KEEPALIVED: Final = shutil.which("keepalived", path="/usr/sbin:/usr/local/sbin:/usr/bin")
 Results: TypeAlias = dict[tuple[bool, str, str], list[float]]
@@ -43,30 +45,31 @@ def run(options: argparse.Namespace) -> int:
     if HAPROXY is None or shutil.which("redis-cli") is None or find_spec("glide") is None:
         print("This needs: apt-get install haproxy redis-tools; pip install valkey-glide", file=sys.stderr)
         return 2
-    rounds, partitions = options.rounds, options.partitions
-    # Stock mostly waits, so each of its events has a deployment of its own.
-    plans: list[tuple[bool, dict[str, int]]] = [
-        (True, {"switchover": rounds, "crash": rounds, "partition": partitions})
-    ]
-    if not options.no_stock:
-        plans += [(False, {event: count}) for event, count in plans[0][1].items()]
-    results: Results = {}
+    events = {"switchover": options.rounds, "crash": options.rounds, "partition": options.partitions}
+    plans = [(True, events)]
+    for event, count in {} if options.no_stock else events.items():  # stock mostly waits, so its rounds run in parallel
+        plans += [(False, {event: min(STOCK_ROUNDS, count - done)}) for done in range(0, count, STOCK_ROUNDS)]
+    results: Results = defaultdict(list)
     with open_machines(options.directory, [f"{n}{one}" for n in range(len(plans)) for one in "abcpq"]) as machines:
+        deployments = [
+            Deployment(machines[5 * n : 5 * n + 3], machines[5 * n + 3 : 5 * n + 4 + ours], ours)
+            for n, (ours, _) in enumerate(plans)
+        ]
 
-        def follow(number: int) -> None:
-            ours, events = plans[number]
-            mine = machines[5 * number : 5 * number + 5]
-            deployment = Deployment(mine[:3], mine[3:], ours)
+        def follow(deployment: Deployment, counts: Mapping[str, int]) -> None:
             deployment.start(options.servers)
-            for event, count in events.items():
+            for event, count in counts.items():
+                began_s = time.monotonic()
                 for kind, values in repeat(deployment, event, count).items():
-                    results[ours, event, kind] = values
-            if ours:
-                print(floating_address(deployment), flush=True)
+                    results[deployment.ours, event, kind] += values
+                side = "trio-sentinel" if deployment.ours else "stock"
+                print(f"{side}: {count} x {event} took {time.monotonic() - began_s:.0f} s", flush=True)
 
         with ThreadPoolExecutor(len(plans)) as pool:
-            list(pool.map(follow, range(len(plans))))
-    return report(results)
+            list(pool.map(follow, deployments, [counts for _, counts in plans]))
+        status = report(results)
+        print(floating_address(deployments[0]))
+    return status
 
 
 def repeat(deployment: Deployment, event: str, count: int) -> dict[str, list[float]]:
@@ -142,7 +145,8 @@ def partition(deployment: Deployment, clients: Mapping[str, Client]) -> dict[str
 
     wait_until(is_replaced, "the majority promotes a replica", pause=0.02)
     time.sleep(3)
-    check(old.server.role == "master", "the old master has heard of the failover")
+    if old.server.role != "master":
+        raise Wrong("the partition leaks: the old master has heard of the failover")
     deployment.set_partition(minority, healed=True)
     ready(deployment, clients)
     return {kind: sum(by == old_id for _, by in one.writes_since(deposed_s)) for kind, one in clients.items()}
@@ -176,7 +180,8 @@ def floating_address(deployment: Deployment) -> str:
     for host in deployment.hosts:
         first.unblock(host)
     time.sleep(6)
-    check(holders() == [second], "the address has moved back")
+    if holders() != [second]:
+        raise Wrong("the address has moved back, which disconnects the clients again")
     since_s = time.monotonic()
     deployment.haproxies[second].kill()
     wait_until(lambda: writes_through(first), "the address leaves the dead proxy", pause=0.1)
@@ -199,5 +204,5 @@ def report(results: Results) -> int:
             is_met = statistics.median(values) <= TARGETS_MS[event]
         print(f"{f'{len(values)} x {event}, {kind}: {about}':58}{cells[0]:>10}{cells[1]:>18}")
         missed += [] if is_met else [f"{event} with {kind}"]
-    print(f"verdict: missed the target for {', '.join(missed)}" if missed else "verdict: good")
+    print(f"verdict: missed the target for {', '.join(missed)}" if missed else "verdict: all targets are met")
     return int(bool(missed))
