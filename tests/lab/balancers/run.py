@@ -112,7 +112,8 @@ def switchover(deployment: Deployment, clients: Mapping[str, Client]) -> dict[st
 
     def command() -> float:
         since_s = time.monotonic()
-        sentinel.ask("SENTINEL", *words)
+        with suppress(redis.TimeoutError):  # the reply comes at the end, and a slow round counts like any other
+            sentinel.ask("SENTINEL", *words)
         return since_s
 
     since_s = wait_until(command, "the last switchover is long enough ago", pause=0.2, errors=(redis.ResponseError,))
