@@ -91,6 +91,8 @@ class Write:
 def unknown(why: str | Exception) -> OutcomeUnknown:
     """The error for a write that was sent and not confirmed."""
     text = why if isinstance(why, str) else f"{type(why).__name__}: {why}"
+    if "permission" in text.lower():  # each library has its own class for NOPERM
+        text += ". To confirm writes, the ACL user needs +wait +publish &__confirm__"
     return OutcomeUnknown(f"The outcome of the write is unknown: {text}")
 
 
