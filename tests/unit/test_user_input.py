@@ -124,3 +124,11 @@ def test_json_for_a_terminal_has_the_same_meaning() -> None:
     assert shown.isprintable()
     assert "ü" in shown
     assert json.loads(shown) == text
+
+
+def test_a_file_that_is_no_acl_file_gets_a_short_error(capsys: pytest.CaptureFixture[str]) -> None:
+    Path("sentinel.conf").write_text(f"port 0\nunixsocket s\n{MONITOR}aclfile commands\n")
+    Path("commands").write_text("SET a 1\n" * 1000)
+    said = refusal(capsys, "check", "sentinel.conf")
+    assert "commands:21: too many errors" in said
+    assert "commands:22" not in said

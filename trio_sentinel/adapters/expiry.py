@@ -6,9 +6,9 @@ import base64
 import re
 from collections.abc import Iterable, Iterator
 from datetime import UTC, datetime
-from pathlib import Path
 from typing import Final, NamedTuple
 
+from trio_sentinel.files import read_small
 from trio_sentinel.reports.certificates import CertificateReport, certificate_report
 
 _PEM: Final = re.compile(rb"-----BEGIN (?:TRUSTED )?CERTIFICATE-----([^-]*)-----END")
@@ -25,7 +25,7 @@ class Validity(NamedTuple):
 def validity(path: str) -> list[Validity]:
     """The dates of each certificate in a PEM file; none for what cannot be read."""
     try:
-        return [_dates(base64.b64decode(found)) for found in _PEM.findall(Path(path).read_bytes())]
+        return [_dates(base64.b64decode(found)) for found in _PEM.findall(read_small(path))]
     except (OSError, ValueError, IndexError):
         return []
 

@@ -8,13 +8,13 @@ import signal
 import socket
 from collections.abc import Sequence
 from contextlib import suppress
-from pathlib import Path
 from typing import Final
 
 import trio
 
 from trio_sentinel.adapters.lookup import ask_system_for_all
 from trio_sentinel.errors import StartupError
+from trio_sentinel.files import read_small
 from trio_sentinel.model.values import Address
 from trio_sentinel.serve.server_conf import ServerConf
 
@@ -30,7 +30,7 @@ def read_files(pattern: str) -> Sequence[bytes]:
     paths = sorted(glob.glob(pattern)) if glob.has_magic(pattern) else [pattern]  # noqa: PTH207 - may be absolute
     for path in paths:
         with suppress(OSError):
-            found.append(Path(path).read_bytes())
+            found.append(read_small(path))
     return found
 
 

@@ -102,6 +102,10 @@ def line_words(user: User) -> tuple[str, ...]:
 # ---------------------------------------------------------------- the ACL file
 
 
+MAX_PROBLEMS: Final = 20
+"""A file with more bad lines was probably named by mistake, and may have millions."""
+
+
 def read_file(content: bytes, path: str, fresh: Selector) -> dict[str, User]:
     """The users of an ACL file; the default user exists also without a line.
 
@@ -116,6 +120,9 @@ def read_file(content: bytes, path: str, fresh: Selector) -> dict[str, User]:
         if not line or line.startswith(b"role "):
             continue
         place = f"{path}:{number}"
+        if len(problems) >= MAX_PROBLEMS:
+            problems.append(f"{place}: too many errors; is this an ACL file? ")
+            break
         words = line.split(b" ")
         name = decode(words[1]) if len(words) > 1 else ""
         if words[0] != b"user" or len(words) < 2:
