@@ -73,7 +73,7 @@ def make_parser(name: str) -> access.Parser:
     parser = access.make_parser(name, about, epilog=EPILOGS.get(name, EPILOG))
     for argument in command.arguments:
         _add(parser, argument)
-    where = f"sentinels; the first that answers is asked ({access.DEFAULT_SENTINELS})"
+    where = f"sentinels to try, in this order ({access.DEFAULT_SENTINELS})"
     parser.add_argument("where", nargs="*", default=(), metavar="HOST:PORT", help=where)
     access.add_output(parser)
     access.add_login(parser, timeout=all(one.flag != "--timeout" for one in command.arguments))

@@ -78,10 +78,10 @@ def told_failover(record: FailoverRecord, leader: str, now: MasterReport | None 
     else:
         what = "switchover" if record.mode == "coordinated" else "failover"
         outcome = f"; {record.old_address} is still the master" if is_harmless else f": {cause}"
-        title = f"{record.master}: a {what} was given up{outcome}"
+        title = f"{record.master}: a {what} was aborted{outcome}"
     lines = [f"Why: {record.cause}. Started at {_clock(record.started_at)}, epoch {record.epoch}"]
     if record.result != "switched":
-        lines.append(f"Given up because {cause}")
+        lines.append(f"Aborted because {cause}")
     if parts := record.gap():
         what = "There was no master for" if parts[0].name == "detection" else "It took"
         told = ", ".join(f"{one.name} {length(one.ms)}" for one in parts)

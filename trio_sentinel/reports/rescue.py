@@ -47,11 +47,11 @@ def _steps(s: Situation, master: Master, best: Address) -> Iterator[str]:
         yield f"It refuses writes until it has {counted(replicas, 'replica')}"
     lag, same = lag_bytes(s.server(master), observed), observed.replid in (s.server(master).replid, None)
     if lag is None or not same or best == master.address:
-        yield "Nobody knows what is lost: the data of the last master cannot be compared"
+        yield "The data loss is unknown: it cannot be compared with the last master"
     elif lag:
         yield f"Lost: at least the last {lag:,} bytes that the master had written"
     elif not replicas:
-        yield "Nothing that is known is lost"
+        yield "No data loss is known"
     for address in (master.address, *master.replicas):
         other = s.server(master, address)
         more = other.repl_offset - observed.repl_offset

@@ -95,11 +95,11 @@ def plan_of(
         late = [] if to is not None else list(not_ready_yet(s, master, rank(s, master, moved=True)))
         names = ", ".join(shown(state, address) for address in late if address != target)
         steps = (
-            f"{master.votes_needed} of {master.voters} sentinels vote for the move",
+            f"{master.votes_needed} of {master.voters} sentinels vote for the switchover",
             *((f"{names} may take over instead, if ready within {length(SETTLING_MS)}",) if names else ()),
-            f"{old} holds its writers back until {new} has everything, and hands over to it",
-            f"The connections of clients to both are closed, and sentinels send them to {new}",
-            f"Then these follow {new}: {', '.join([old, *rest])}",
+            f"{old} pauses writes until {new} has caught up, and hands over to it",
+            f"Clients of both servers are disconnected, and the sentinels advertise {new}",
+            f"These then replicate from {new}: {', '.join([old, *rest])}",
         )
     return SwitchoverReport(
         master=master.name,

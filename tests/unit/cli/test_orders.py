@@ -12,13 +12,14 @@ import pytest
 import trio
 
 from trio_sentinel.adapters import lookup
-from trio_sentinel.cli import main, switchover
+from trio_sentinel.cli import main, operator_commands, switchover
 from trio_sentinel.cli.client import names, overrides
 from trio_sentinel.client.connection import Connection, NoAnswer
 from trio_sentinel.model.diagnosis.reasons import Code, because
 from trio_sentinel.model.values import Address
 from trio_sentinel.testing import LocalDeployment
 from trio_sentinel.wire.operator.value_types import MAX_REASON
+from trio_sentinel.wire.replies import ErrorText
 
 pytestmark = pytest.mark.real
 
@@ -191,6 +192,45 @@ def test_a_machine_is_ready_again_however_its_address_is_written(
     assert run(capsys, "drain", str(server), where)[0] == 0
     assert f"Drained are: {server}" in run(capsys, "return", str(deployment.master), where)[1]["text"]
     assert "is back" in run(capsys, "return", f"[{server.host}]:{server.port}", where)[1]["text"]
+
+
+@pytest.mark.parametrize(("minority", "status", "asked"), [({0}, 0, 2), ({0, 1}, 1, 2), (set(), 0, 1)])
+def test_the_next_sentinel_is_asked_after_one_in_a_minority(
+    minority: set[int],
+    status: int,
+    asked: int,
+    deployment: LocalDeployment,
+    capsys: pytest.CaptureFixture[str],
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    ask, places = Connection.ask_and_wait, set()
+
+    async def partitioned(self: Connection, words: Sequence[str], seconds: float) -> Any:
+        if "PLAN" in words:
+            places.add(self.where)
+            if str(self.where) in {at(deployment, number) for number in minority}:
+                return ErrorText("NOQUORUM This sentinel is in a minority")
+        return await ask(self, words, seconds)
+
+    monkeypatch.setattr(Connection, "ask_and_wait", partitioned)
+    for words in (("drain", str(deployment.master)), ("resume", "mymaster"), ("switchover", "mymaster")):
+        places.clear()
+        assert (run(capsys, *words, at(deployment, 0), at(deployment, 1), "--plan")[0], len(places)) == (status, asked)
+
+
+def test_the_host_of_a_replica_is_not_taken_for_a_sentinel() -> None:
+    async def ask(*words: str) -> Any:
+        return [["ip", "10.0.0.3"]] if "REPLICAS" in words else ["10.0.0.1", "6379"]
+
+    def check(*words: str) -> None:
+        connection = SimpleNamespace(ask=ask, where=Address("10.0.0.3", 26379))
+        given = operator_commands.read("switchover", ["mymaster", *words])
+        trio.run(switchover._refuse_target_as_sentinel, given, connection)  # type: ignore[arg-type]
+
+    with pytest.raises(NoAnswer, match=r"--to 10\.0\.0\.3"):
+        check("10.0.0.3")
+    for clear in (["10.0.0.3:26379"], ["10.0.0.1"], ["10.0.0.3", "10.0.0.2"], ["10.0.0.3", "--to", "10.0.0.2"]):
+        check(*clear)
 
 
 @pytest.mark.parametrize(

@@ -877,7 +877,7 @@ def nothing_is_wrong() -> Given:
     return given()
 
 
-@situation(Code.UNKNOWN_REPLICA, "move: 10.0.0.9:6379 is no replica of mymaster")
+@situation(Code.UNKNOWN_REPLICA, "move: 10.0.0.9:6379 is not a replica of mymaster")
 def the_address_was_misspelt() -> Given:
     return given()
 

@@ -148,7 +148,7 @@ def test_a_master_that_is_there_already_is_no_failure() -> None:
     [
         (lambda kit: kit.servers[R2].silent(), R2, "cannot take over: It is down"),
         (lambda kit: kit.lose(MASTER), R2, "The master does not answer"),
-        (lambda kit: None, Address("10.0.0.9", 6379), "10.0.0.9:6379 is no replica of mymaster"),
+        (lambda kit: None, Address("10.0.0.9", 6379), "10.0.0.9:6379 is not a replica of mymaster"),
         (
             lambda kit: [kit.peers[one].silent() for one in (P1, P2)],
             R2,
@@ -172,7 +172,7 @@ def test_a_move_without_votes_is_given_up_and_says_so() -> None:
     assert not order(kit, timeout_ms=3000).has(fx.Answer)
     heard = kit.wait(3100)
     assert error(heard) == (
-        "GIVENUP The switchover was given up: too few sentinels voted for it (none came from 10.0.1.2:26379, "
+        "GIVENUP The switchover was aborted: too few sentinels voted for it (none came from 10.0.1.2:26379, "
         "10.0.1.3:26379). 10.0.0.1:6379 is still the master"
     )
 
@@ -257,7 +257,7 @@ def test_a_reset_ends_it_for_whoever_waits() -> None:
     order(kit)
     heard = kit.ask(lambda n: i.ResetAsked(n, (NAME,)))
     assert [answer.error for answer in heard.all(fx.Answer) if answer.error] == [
-        "GIVENUP The switchover was given up: SENTINEL RESET or REMOVE ended it"
+        "GIVENUP The switchover was aborted: SENTINEL RESET or REMOVE ended it"
     ]
 
 

@@ -186,7 +186,7 @@ def test_an_aborted_switchover_does_not_read_like_an_outage_and_comes_last() -> 
     assert switched.failover is not None
     record = replace(switched.failover, result="given-up", mode="coordinated", old_address=WELL.address)
     aborted = told_failover(record, "leader", WELL)
-    assert aborted.title == "mymaster: a switchover was given up; 10.0.0.1:6379 is still the master"
+    assert aborted.title == "mymaster: a switchover was aborted; 10.0.0.1:6379 is still the master"
     failed = told_failover(record, "leader", replace(WELL, down_ms=5000))
     assert (aborted.level, failed.level, "still the master" in failed.title) == ("warning", "failure", False)
     message = message_of([failed, switched], my_id="a" * 40, at=datetime.now(UTC))

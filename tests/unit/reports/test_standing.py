@@ -32,6 +32,7 @@ def test_a_master_without_a_replica_elsewhere_does_not_seem_to_move() -> None:
     assert isinstance(planned, DrainPlan)
     (reason,) = planned.staying
     assert reason.text.startswith(f"{NAME} could not leave it. No replica could take over")
+    assert reason.hint.endswith(f"trio-sentinel return {R1.host}")
     drain(kit, MASTER)
     (there,) = orders_of(kit.engine.state, kit.engine.observations, kit.now_ms)[-1].awaits
     assert there.hint == reason.hint, "the order itself says the same"

@@ -141,7 +141,7 @@ def _began(record: FailoverRecord, elections: Sequence[FailoverRecord]) -> datet
 def _result(record: FailoverRecord) -> Text:
     if record.result == "switched":
         return say(f"{record.old_address or '?'} -> {record.new_address or '?'}", page.GOOD)
-    words = {"given-up": "GIVEN UP", "running": "RUNNING", "unknown": "ended unseen"}
+    words = {"given-up": "ABORTED", "running": "RUNNING", "unknown": "ended unseen"}
     return say(words[record.result], BAD if record.result == "given-up" else POOR)
 
 
@@ -149,7 +149,7 @@ def _facts(
     record: FailoverRecord, addresses: Mapping[str, str], elections: Sequence[FailoverRecord]
 ) -> Iterator[tuple[str, str]]:
     yield "why", (*elections, record)[0].cause
-    yield "given up", record.given_up_because or ""
+    yield "aborted", record.given_up_because or ""
     leader = addresses.get(record.leader or "") or "an unknown sentinel"
     if leader == "an unknown sentinel" and record.leader:
         leader = f"a sentinel that is gone or was not asked (id {safe(record.leader)[:8]})"

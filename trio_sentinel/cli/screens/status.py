@@ -185,7 +185,7 @@ def _master(report: ClusterReport, master: MasterReport) -> Iterator[RenderableT
     if master.durable:
         yield Text(f"  Durable mode is on, for writes confirmed by WAIT {master.durable}.", style=QUIET)
     if _severity(report, master) != GOOD:
-        yield Text(f"  What to do: {_explain(report, master)}", style=QUIET)
+        yield Text(f"  {'Details' if master.next_step else 'What to do'}: {_explain(report, master)}", style=QUIET)
     if master.zone_risks and master.state == "ok":
         yield Text("  Zones:", style=POOR)
         yield page.reasons(master.zone_risks)

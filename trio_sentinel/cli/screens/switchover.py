@@ -28,16 +28,16 @@ def _lines(report: SwitchoverReport) -> Iterator[RenderableType]:
             else:
                 yield say(f"Writers waited for {report.paused_ms} ms, and no acknowledged write was lost.")
             if not report.replicas_follow:
-                yield say(f"Some replicas do not follow it yet: trio-sentinel status --master {name}")
+                yield say(f"Some replicas do not replicate from it yet: trio-sentinel status {name}")
         case "unchanged":
-            yield say(f"{name}: {new} is the master already.", GOOD)
+            yield say(f"{name}: {new} is already the master.", GOOD)
         case "possible":
             yield from _plan(report)
         case "refused":
-            yield say(f"{name}: the master cannot be moved now. Nothing was changed.", BAD)
+            yield say(f"{name}: a switchover is not possible now. Nothing was changed.", BAD)
             yield page.reasons(report.reasons)
         case "given-up":
-            yield say(f"{name}: the master was not moved.", BAD)
+            yield say(f"{name}: the switchover failed.", BAD)
             yield page.reasons(report.reasons)
 
 

@@ -10,7 +10,7 @@ from collections.abc import Callable, Iterator
 from typing import Final
 
 from trio_sentinel.model.data.ranking import has_the_only_data, rank
-from trio_sentinel.model.diagnosis.reasons import Code, Reason, because, noted
+from trio_sentinel.model.diagnosis.reasons import Code, Reason, because, noted, with_drain
 from trio_sentinel.model.diagnosis.refusals import Refusal, Refused
 from trio_sentinel.model.diagnosis.wording import Note
 from trio_sentinel.model.durable import choice
@@ -95,7 +95,7 @@ def in_the_way(s: Situation, master: Master) -> Iterator[Reason]:
     if not master.replicas:
         yield no_replica(master)
     elif best(s, master) is None:
-        yield because(Code.NONE_TO_RESCUE, explain=master.name)
+        yield with_drain(because(Code.NONE_TO_RESCUE, explain=master.name), rank(s, master).refused.values())
     if s.state.disk_failing:
         yield because(Code.CANNOT_SAVE)
     if s.state.current_epoch >= MAX_EPOCH:

@@ -11,7 +11,7 @@ from collections.abc import Callable, Iterator
 from trio_sentinel.model import zones
 from trio_sentinel.model.comparison import replicas as comparison
 from trio_sentinel.model.data.ranking import Ranking, is_connected_soon, is_ready_soon, rank, replicates_elsewhere
-from trio_sentinel.model.diagnosis.reasons import Code, Reason, because, length, noted
+from trio_sentinel.model.diagnosis.reasons import Code, Reason, because, length, noted, with_drain
 from trio_sentinel.model.diagnosis.refusals import Refusal, Refused
 from trio_sentinel.model.diagnosis.wording import Note, Phrase
 from trio_sentinel.model.events import Event
@@ -191,7 +191,7 @@ def _about_replicas(s: Situation, master: Master, to: Address | None, ranking: R
     if to is None:
         if ranking.best is None and not any(is_ready_soon(s, master, *one) for one in ranking.refused.items()):
             row = Code.NONE_TAKES_OVER if ranking.refused else Code.NONE_TO_TAKE_OVER
-            yield because(row, refused=ranking.told, explain=master.name)
+            yield with_drain(because(row, refused=ranking.told, explain=master.name), ranking.refused.values())
         return
     replica = replica_at(s, master, to)
     if replica is None:

@@ -19,6 +19,7 @@ from trio_sentinel.model.diagnosis.reasons import (
     listed,
     noted,
     told_of,
+    with_drain,
 )
 from trio_sentinel.model.diagnosis.wording import Note
 from trio_sentinel.model.operator.overrides import pause_of
@@ -65,6 +66,8 @@ def _no_good_replica(s: Situation, master: Master, ranking: Ranking) -> Reason:
         return noted(reason, Note.RESCUE, master=master.name)
     if has_the_only_data(s, master):
         return advice.replace_replica(reason, s, master)
+    if any(one.code == Code.DRAINED.value for one in ranking.refused.values()):
+        return with_drain(reason, ranking.refused.values())
     return noted(reason, Note.SEE_EXPLAIN, explain=master.name)
 
 

@@ -74,6 +74,12 @@ def with_error(reason: Reason, error: str) -> Reason:
     return replace(noted(reason, Note.WITH_ERROR, error=error), hint=hint_about(error)) if error else reason
 
 
+def with_drain(reason: Reason, refused: Iterable[Reason]) -> Reason:
+    """`reason` that no replica is eligible, with the command to end a drain if that is why one was `refused`."""
+    drained = next((one for one in refused if one.code == Code.DRAINED.value), None)
+    return reason if drained is None else noted(reason, Note.END_DRAIN, machine=drained.fields["machine"])
+
+
 def hint_about(error: str) -> str:
     """What to do about a server that answers PING or a connection with this error."""
     return next(hint for beginning, hint in ERROR_HINTS.items() if error.startswith(beginning))

@@ -20,7 +20,7 @@ class Refusal(enum.Enum):
     NO_GOOD_REPLICA = "NOGOODSLAVE No suitable replica to promote"
     NO_HANDOVER = "NOGOODPRIMARY Primary does not support FAILOVER command"
     NO_MORE_EPOCHS = "ERR No epoch is left for another failover"
-    NOT_KNOWN = "ERR No replica and no other sentinel of that master is called so"
+    NOT_KNOWN = "ERR No replica and no other sentinel of that master has this address or id"
     NOT_DOWN = "ERR It is not down, so it would be rediscovered. Stop it, and wait until it is marked as down"
     NOT_ORDERED = "ERR There is no such order"
     TOO_MANY_ORDERS = "ERR Too many overrides are active. SENTINEL ORDERS lists them"

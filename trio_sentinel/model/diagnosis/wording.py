@@ -223,7 +223,7 @@ class Code(enum.Enum):
         "Check where the master is, and repeat the command if it still has to move")
     JUST_MOVED = ("failover-running/over", "The master was changed {ago} ago")
     UNKNOWN_REPLICA = ("unknown-replica",
-        "{address} is no replica of {master}",
+        "{address} is not a replica of {master}",
         "Name one of its replicas: {known}. A new replica is discovered within ten seconds")
     EMPTY_ZONE = ("unknown-replica/zone",
         "No replica of {master} is in the zone {zone}", "Known zones: {known}. docs/zones.md shows how to set them")
@@ -250,14 +250,14 @@ class Code(enum.Enum):
     NO_GOOD_REPLICA = ("no-good-replica", "0 of {count} replicas could be promoted. {refused}", _REPAIR)
     NONE_TAKES_OVER = ("no-good-replica/switchover", "No replica could take over. {refused}", _REPAIR + _EXPLAIN)
     NONE_TO_TAKE_OVER = ("no-good-replica/none", "No replica of the master is known", _REPAIR + _EXPLAIN)
-    NONE_TO_RESCUE = ("no-good-replica/rescue", "No replica answers that has loaded its data", _REPAIR + _EXPLAIN)
+    NONE_TO_RESCUE = ("no-good-replica/rescue", "No replica is reachable, loaded and not drained", _REPAIR + _EXPLAIN)
     REPLICA_DOWN = ("replica-down", "It is down: no good answer for {silent}", _NETWORK)
     REPLICA_SILENT = ("replica-silent",
         "Its last good answer to PING came {ago} ago, the limit is {limit}",
         "Look at the load of the server and at the network between")
     DRAINED = ("drained",
         "It is about to stop: drained {origin}",
-        "Nothing to do if it is started again soon. If it does not stop: trio-sentinel return {machine}")
+        "No action is needed if it restarts soon. To cancel the drain: trio-sentinel return {machine}")
     PRIORITY_ZERO = ("priority-zero",
         "Its replica-priority is 0, so it is never promoted",
         "If it may become a master: CONFIG SET replica-priority 100, there")
@@ -649,7 +649,7 @@ class Code(enum.Enum):
         "The sentinels that are unaware of it could still elect a leader and fail over",
         "Check the status when they are back")
     NOT_DOWN = ("not-down",
-        "{member} is no replica or sentinel of {master} that is down", "See: trio-sentinel status {sentinel}")
+        "{member} is not a dead replica or sentinel of {master}", "See: trio-sentinel status {sentinel}")
     STILL_ANSWERS = ("answers", "{member} still answers another sentinel, so it is not forgotten", "Stop it first")
 
 
@@ -716,6 +716,7 @@ class Note(enum.Enum):
     ALL_REPLICAS = ("All servers are replicas, and nobody is the master. {text}",)
     RESCUE = ("{text}",
         "Repair a replica, or promote the one with the best data: trio-sentinel rescue --plan {master}")
+    END_DRAIN = ("{text}", "To make a drained replica eligible again: trio-sentinel return {machine}")
     SEE_EXPLAIN = ("{text}", "{hint}" + _EXPLAIN)
     CANNOT_TAKE_OVER = ("{address} cannot take over: {text}",)
     VERSION_IS_CAUSE = ("{text}", "The likely cause is its version: upgrade it (docs/upgrades.md)")

@@ -185,4 +185,4 @@ class Switchovers:
     def _fail(self, name: str, move: _Move, why: str) -> Answer:
         del self._moves[name]
         what = "rescue" if move.asked.rescue else "switchover"
-        return Answer(move.asked.request, f"GIVENUP The {what} was given up: {why}")
+        return Answer(move.asked.request, f"GIVENUP The {what} was aborted: {why}")

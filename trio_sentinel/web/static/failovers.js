@@ -4,7 +4,7 @@ import { html } from "./text.js";
 import { clock, duration } from "./words.js";
 
 const SHOWN = 5;
-const RESULTS = { switched: "", "given-up": "given up", running: "running", unknown: "end not seen" };
+const RESULTS = { switched: "", "given-up": "aborted", running: "running", unknown: "end not seen" };
 
 export function Failovers({ records, own, sentinels }) {
   // The attempts of one outage have the same start: the last one stands for all.

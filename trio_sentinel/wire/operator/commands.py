@@ -77,13 +77,13 @@ WAIT: Final = replace(
 REASON: Final = Argument(
     "reason",
     types.Reason("text", metavar="TEXT"),
-    "why; shown in the history, the status and notifications",
+    "a note that is shown in status, history and notifications",
     "REASON",
     "--reason",
     default="",
 )
 PLAN: Final = Argument(
-    "plan", types.Flag(), "change nothing: show what would be done, or why not", "PLAN", "--plan", default=False
+    "plan", types.Flag(), "dry run: show what would happen, or why it would be refused", "PLAN", "--plan", default=False
 )
 FENCED: Final = Argument(
     "fenced",
@@ -122,7 +122,7 @@ DRAIN: Final = OperatorCommand(
     "Moves masters off a host before it stops.",
     (MACHINE, REASON, WAIT, PLAN),
     SetOverride(lambda _, values: types.drain_of(values["machine"]), WEEK_MS),
-    "Each master there gets a switchover. No server on the host is promoted until one has restarted, or until RETURN.",
+    "Each master there gets a switchover. No server on the host is promoted until one of them has restarted.",
 )
 RETURN: Final = OperatorCommand(
     "return",
