@@ -310,7 +310,7 @@ def test_a_sentinel_that_is_lost_after_an_order_leaves_no_doubt_what_to_do(
     assert main(["switchover", "mymaster", "--timeout", "2", fake(WELL | {"SENTINEL": b""})]) == 3
     said = capsys.readouterr().err
     assert "lost before the sentinel reported the result" in said
-    assert "See who is the master: trio-sentinel status" in said
+    assert "To see where the master is: trio-sentinel status" in said
 
 
 def test_who_interrupts_a_command_learns_what_goes_on(
