@@ -18,7 +18,6 @@ from msgspec import Struct
 from trio_sentinel.adapters.expiry import read_expiry
 from trio_sentinel.errors import StartupError
 from trio_sentinel.files import check_small
-from trio_sentinel.follow.tls import client_context
 from trio_sentinel.reports.certificates import CertificateReport
 from trio_sentinel.wire.conf.directives import Directives
 
@@ -73,6 +72,8 @@ def make_contexts(directives: Directives) -> TlsContexts | None:
 
 def replication_context(directives: Directives) -> ssl.SSLContext:
     """The context with which a server or sentinel that has these directives connects to others. Raises StartupError."""
+    from trio_sentinel.follow.tls import client_context  # a start without TLS does not need that package
+
     with _loading_authorities():
         context = client_context(cafile=directives.tls_ca_cert_file or None, capath=directives.tls_ca_cert_dir or None)
     _load_certificate(context, *_client_pair(directives))

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 
-from attrs import frozen
+from msgspec import Struct
 
 from trio_sentinel.model import zones
 from trio_sentinel.model.diagnosis.reasons import Code, Reason, because, listed
@@ -14,8 +14,7 @@ from trio_sentinel.model.state import Master, votes_needed
 from trio_sentinel.model.values import Address
 
 
-@frozen(kw_only=True)
-class Placement:
+class Placement(Struct, frozen=True, kw_only=True):
     """The zones of one master's members. None is an unknown zone, which counts as another one."""
 
     master: str | None
