@@ -19,7 +19,7 @@ from trio_sentinel.serve.start import blocked_by_pause
 from trio_sentinel.wire.fields import number
 
 ANSWER_S: Final = 2.0
-"""Sentinels that have said nothing for this long cannot help."""
+"""Sentinels that do not answer within this time count as down."""
 UNAVAILABLE: Final = ("err unknown", "err wrong number", "err syntax", "noperm", "noquorum", "nogoodprimary")
 """These errors mean that the sentinels cannot use this method. Any other one objects to the switchover itself."""
 AGAIN_S: Final = 0.3
@@ -35,8 +35,8 @@ LED_S: Final = 3.0
 
 
 async def hand_over(sentinels: Sentinels, conf: ServerConf, log: Log) -> None:
-    """If this server is the master, make another one the master, and wait until clients are led there. Returns early
-    where nobody can take over. The caller has a deadline."""
+    """If this server is the master, switch over, and wait until all sentinels advertise the new one. Returns early if
+    no replica can take over. The caller has a deadline."""
     named = sentinels.told.named
     if named is None or not await is_here(named, conf):
         return
@@ -84,7 +84,7 @@ async def _wait_standing(sentinels: Sentinels) -> Standing | None:
 
 
 async def _order(sentinels: Sentinels, conf: ServerConf, standing: Standing) -> str:
-    """Order another master, in the best way that these sentinels know. Returns what was wrong, if anything was."""
+    """Request a switchover by the best method that these sentinels support. Returns their error, if any."""
     for words in (
         ("SWITCHOVER", sentinels.name, "TIMEOUT", str(int(SWITCH_S * 1000)), "REASON", "its server was told to stop"),
         ("FAILOVER", sentinels.name, "COORDINATED"),

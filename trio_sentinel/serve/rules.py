@@ -1,9 +1,9 @@
-"""What a server should be when it starts, and who could take its place. Pure: no I/O, and times are arguments.
+"""Which role a server starts in, and which replica could replace it. Pure: no I/O, and times are arguments.
 
-1. The sentinels say who the master is. Every other server starts as its replica, whatever its own files say.
-2. The server that they name may have less on its disk than a replica has. As a master it would overwrite that replica,
-   so it compares positions as the sentinels do (``model/data/ledger.py``), and waits until a better replica has taken
-   over. In durable mode it starts detached instead, and an election compares it with the others.
+1. The sentinels decide which server is the master. Every other one starts as its replica, whatever its files say.
+2. The master may have less data on its disk than a replica has, and would overwrite that replica. So it compares
+   positions as the sentinels do (``model/data/ledger.py``), and waits until a better replica has taken over. In durable
+   mode it starts detached instead, and an election compares it with the others.
 """
 
 from __future__ import annotations
@@ -31,7 +31,7 @@ class Replica:
 
     address: Address
     answers: bool = True
-    """Whether it told this itself. If not, it is what the sentinel says."""
+    """Whether this comes from its own INFO, and not from a sentinel."""
     is_master: bool = False
     linked: bool = False
     """Whether it has a connection to the master."""
@@ -54,7 +54,7 @@ class Replica:
 
 
 def replica_of_info(address: Address, info: Fields) -> Replica:
-    """What a server says of itself in INFO."""
+    """What a server's INFO reports."""
     unlinked_s = number(info, "master_link_down_since_seconds", -1)
     linked = info.get("master_link_status") == "up"
     # Before Redis 6 the time of a server that was never linked is that since 1970.
@@ -92,7 +92,7 @@ def replica_of_sentinel(fields: Fields) -> Replica:
 
 @frozen(kw_only=True)
 class Standing:
-    """What a sentinel says of the master, and the replicas of themselves."""
+    """A sentinel's view of the master, with what the replicas report themselves."""
 
     address: Address
     silent_s: float = 0.0
@@ -100,9 +100,9 @@ class Standing:
     down_after_ms: int = 30_000
     failing_over: bool = False
     paused: bool = False
-    """Whether an operator wants no failover now."""
+    """Whether an operator has paused failover."""
     is_stock: bool = False
-    """Whether the sentinel carries out a forced failover without hearing the others."""
+    """Whether the sentinel carries out a forced failover without consulting the others."""
     replicas: tuple[Replica, ...] = ()
     durable: bool = False
     config_epoch: int = 0

@@ -46,11 +46,11 @@ class Sentinels:
 
     @property
     def told(self) -> Told:
-        """What they say together."""
+        """Their combined view."""
         return self._known.told
 
     async def changed(self, told: Told) -> None:
-        """Wait until they say something else than `told`."""
+        """Wait until that view differs from `told`."""
         news, token = trio.Event(), trio.lowlevel.current_trio_token()
         with self._known.ringing(lambda: token.run_sync_soon(news.set)):
             if self.told is told:
@@ -126,7 +126,7 @@ class Sentinels:
         return isinstance(reply, ErrorText) and is_login_error(reply.text)
 
     async def info(self, server: Address) -> dict[str, str] | None:
-        """INFO of a server; None if it cannot be had."""
+        """INFO of a server; None if it does not answer."""
         try:
             reply = await self.tell(server, "INFO")
         except NoAnswer:
@@ -170,7 +170,7 @@ class Sentinels:
         return []
 
     async def named_by_all(self) -> set[Address]:
-        """Whom each sentinel names that answers."""
+        """The master addresses that the reachable sentinels advertise."""
         question = ["SENTINEL", "GET-MASTER-ADDR-BY-NAME", self.name]
         answers = await at_once(lambda sentinel: self._ask(sentinel, question), self._places)
         named = [master_address(answer[0]) for answer in answers if answer is not None]
@@ -186,7 +186,7 @@ class Sentinels:
 
 
 async def wait_named(sentinels: Sentinels, *, other_than: Address | None = None) -> Address:
-    """Wait until the sentinels name a master, or another one than `other_than`."""
+    """Wait until the sentinels advertise a master other than `other_than`."""
     while (told := sentinels.told).named is None or told.named == other_than:
         await sentinels.changed(told)
     return told.named
@@ -221,7 +221,7 @@ def _explained(reason: Reason) -> str:
 
 @asynccontextmanager
 async def open_sentinels(settings: Settings, sentinels: Access, servers: Access) -> AsyncIterator[Sentinels]:
-    """Follow what the sentinels say while the block runs."""
+    """Stay connected to the sentinels while the block runs."""
     known = Known(settings)
     hub.join(known)
     try:
