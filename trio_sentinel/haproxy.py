@@ -253,7 +253,7 @@ backend {service.name}.sentinels
     http-response set-var(proc.master{number}) var(txn.server) if {{ status 200 }} {{ var(txn.server) -m found }}
 {login}    option httpchk
     http-check send meth HEAD uri /masters/{service.name}/majority{header}
-    default-server check inter 500ms fall 2 rise 1{tls}
+    default-server check inter 1s fastinter 250ms fall 2 rise 1{tls}
 {_lines(f"server sentinel{n} {one}" for n, one in enumerate(ordered, 1))}
 """
 

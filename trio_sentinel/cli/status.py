@@ -65,7 +65,8 @@ def read(command: str, words: Sequence[str]) -> argparse.Namespace:
 
 
 async def _look(given: argparse.Namespace, wheres: Sequence[Where], login: Access) -> ClusterReport:
-    """If the first word is no master either, it was a sentinel whose name does not resolve. Raises NoAnswer."""
+    """If the first word is no master either, it was a sentinel whose name does not resolve; a profile's login
+    must not be tried there. Raises NoAnswer."""
     from trio_sentinel.cli.client.cluster import look
     from trio_sentinel.client.access import parse_where
     from trio_sentinel.client.connection import NoAnswer
@@ -73,7 +74,7 @@ async def _look(given: argparse.Namespace, wheres: Sequence[Where], login: Acces
     try:
         return await look(wheres, login, master=given.master, others=not given.only)
     except NoAnswer as error:
-        if not given.is_guessed or (error.reason.code == "unknown-master" and not given.where):
+        if not given.is_guessed or given.uses_profile or (error.reason.code == "unknown-master" and not given.where):
             raise
     return await look([parse_where(one) for one in (given.master, *given.where)], login, others=not given.only)
 

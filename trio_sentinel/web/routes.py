@@ -136,7 +136,8 @@ class Routes:
             master = await self._vouched_master(name)
             if coming is None or isinstance(master, str) or is_news(master) or trio.current_time() >= until_s:
                 break
-            with trio.move_on_at(min(until_s, trio.current_time() + RECHECK_S)):
+            tick_s = (trio.current_time() // RECHECK_S + 1) * RECHECK_S  # the same for all, so they share the reports
+            with trio.move_on_at(min(until_s, tick_s)):
                 await coming.happened.wait()
             if coming.switch is not None and is_news(master := roles.after_switch(master, coming.switch)):
                 break

@@ -8,6 +8,7 @@ writes that reach it after its successor was promoted. With keepalived installed
 from __future__ import annotations
 
 import argparse
+import os
 import shutil
 import statistics
 import sys
@@ -17,6 +18,7 @@ from collections.abc import Callable, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from importlib.util import find_spec
+from pathlib import Path
 from typing import Final, TypeAlias
 
 import redis
@@ -68,6 +70,7 @@ def run(options: argparse.Namespace) -> int:
         with ThreadPoolExecutor(len(plans)) as pool:
             list(pool.map(follow, deployments, [counts for _, counts in plans]))
         status = report(results)
+        print(idle_cost(deployments[0]))
         print(floating_address(deployments[0]))
     return status
 
@@ -151,6 +154,19 @@ def partition(deployment: Deployment, clients: Mapping[str, Client]) -> dict[str
     deployment.set_partition(minority, healed=True)
     ready(deployment, clients)
     return {kind: sum(by == old_id for _, by in one.writes_since(deposed_s)) for kind, one in clients.items()}
+
+
+def idle_cost(deployment: Deployment) -> str:
+    """The first sentinel answers all role checks, the last one only those of its own health."""
+
+    def used_s() -> list[float]:
+        stats = [Path(f"/proc/{host.sentinel.pid}/stat").read_text().rpartition(")")[2] for host in deployment.hosts]
+        return [sum(map(int, one.split()[11:13])) / os.sysconf("SC_CLK_TCK") for one in stats]
+
+    before = used_s()
+    time.sleep(10)
+    shares = ", ".join(f"{10 * (end - start):.1f} %" for start, end in zip(before, used_s(), strict=True))
+    return f"CPU of the idle sentinels with {len(deployment.proxies)} proxies: {shares} of a core"
 
 
 def floating_address(deployment: Deployment) -> str:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 import socket
 from collections.abc import AsyncIterator
 from contextlib import AsyncExitStack
@@ -17,9 +18,13 @@ from attrs import define
 
 from trio_sentinel import open_sentinel
 from trio_sentinel.adapters.expiry import read_expiry
-from trio_sentinel.cli import main, serve
+from trio_sentinel.cli import main, serve, watch
+from trio_sentinel.cli import status as status_command
+from trio_sentinel.cli.client import access
+from trio_sentinel.cli.client.selection import select
 from trio_sentinel.cli.doctor import command as doctor
 from trio_sentinel.cli.doctor.logins import reader_of
+from trio_sentinel.cli.screens.page import text_of
 from trio_sentinel.client import profile
 from trio_sentinel.client.access import PASSWORD_VARIABLES
 from trio_sentinel.model.values import Address
@@ -91,6 +96,18 @@ async def test_status_covers_all_groups(two_groups: Operator, monkeypatch: pytes
     _, said = await two_groups.types("status")
     assert said.index("Group east") < said.index("orders") < said.index("Group west") < said.index("cache")
     assert len((await two_groups.reads("status --group west"))[1]["masters"]) == 2
+
+
+async def test_watch_and_events_cover_all_groups(two_groups: Operator) -> None:
+    two_groups.add(DEAD)
+    given = status_command.make_parser("watch").parse_args([])
+    views = [watch._View(given, one) for one in access.targets_of(given, [], select(given, []))]
+    for view in views:
+        await view.refresh()
+    assert re.search("east.*orders.*west.*cache.*dead.*NO ANSWER", text_of(watch._frame(views)), re.DOTALL)
+    await two_groups.types("pause --all --for 1m")
+    status, said = await two_groups.types("events")
+    assert (status, [address in said for address in two_groups.addresses.values()]) == (3, [True, True])
 
 
 async def test_a_command_finds_the_group_of_its_master(two_groups: Operator) -> None:
@@ -173,11 +190,14 @@ async def test_status_warns_until_a_certificate_is_renewed(operator: Operator, t
     lines = ["port 0", "bind 127.0.0.1", f"tls-port {(port := free_port())}", f"tls-ca-cert-file {tmp_path}/ca.pem"]
     (conf := tmp_path / "sentinel.conf").write_text("\n".join([*lines, f"tls-cert-file {own}", f"tls-key-file {own}"]))
     operator.add(f'sentinels = ["127.0.0.1:{port}"]\ncacert = "../ca.pem"\ncert = "{client}"\n')
-    async with open_sentinel(conf) as sentinel:
+    async with AsyncExitStack() as stack:
+        server = stack.enter_context(socket.create_server(("127.0.0.1", 0)))
+        sentinel = await stack.enter_async_context(open_sentinel(conf))
         assert await operator.types("ping") == (0, "PONG")
-        await sentinel.monitor("m", "127.0.0.1", 1, quorum=1)
+        await sentinel.monitor("m", *server.getsockname(), quorum=1)
         issue(authority, own, 0, 365)
         assert f"expires on {end:%Y-%m-%d}" in (await operator.types("status"))[1]
+        assert (await operator.types("pause m --for 1m --plan"))[0] == 0  # the sentinel announces port 0
         assert await sentinel.reload_certificates()
         assert "expires" not in (await operator.types("status"))[1]
         issue(authority, client, 300, 10)

@@ -125,7 +125,7 @@ async def test_a_long_poll_is_held_only_while_its_client_has_the_answer(tmp_path
 
 
 async def test_a_switch_ends_a_long_poll(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("trio_sentinel.web.routes.RECHECK_S", 600)
+    monkeypatch.setattr("trio_sentinel.web.routes.RECHECK_S", 1e9)
     async with open_port(tmp_path) as port, trio.open_nursery() as nursery:
 
         async def poll(number: int, state: str, status: int) -> None:

@@ -218,6 +218,7 @@ def ask_groups(command: GroupsCommand, given: argparse.Namespace, *, endless: bo
     try:
         wheres = [parse_where(place) for place in given.where]
         selection = select(given, wheres)
+        given.uses_profile = bool(selection.groups)
         return run(partial(narrowed, targets_of(given, wheres, selection)), endless=endless)
     except Unusable as error:
         print_error(plain_lines(str(error)))

@@ -95,13 +95,18 @@ def unknown_master(name: str, known: Iterable[str] | None) -> Reason:
 
 
 def _located(report: StatusReport, where: Where) -> StatusReport:
-    """A sentinel that has not said hello yet does not know its own address; we do."""
-    if report.sentinel.address:
+    """A sentinel that has not said hello yet does not know its own address; we do. One that has only a tls-port, and
+    no tls-replication, announces port 0."""
+    own = report.sentinel.address
+    if own and not own.endswith(":0"):
         return report
     masters = tuple(
         replace(
             master,
-            sentinels=tuple(one if one.address else replace(one, address=str(where)) for one in master.sentinels),
+            sentinels=tuple(
+                one if one.address and one.id != report.sentinel.id else replace(one, address=str(where))
+                for one in master.sentinels
+            ),
         )
         for master in report.masters
     )

@@ -114,7 +114,8 @@ async def in_each(command: Command, given: argparse.Namespace, targets: Sequence
 
     results = await at_once(in_one, targets)
     results = [one for one in results if not one.is_unconcerned] or results
-    run.tell(given, {"groups": [_document(one) for one in results]}, lambda: page.pages(_parts(results)))
+    verdict = "Not completed" if hasattr(given, "command") else "Attention needed"
+    run.tell(given, {"groups": [_document(one) for one in results]}, lambda: page.pages(_parts(results, verdict)))
     return max((one.status for one in results), key=BY_SEVERITY.index)
 
 
@@ -127,7 +128,7 @@ def _document(result: _Result) -> dict[str, Any]:
     }
 
 
-def _parts(results: Sequence[_Result]) -> Iterator[RenderableType]:
+def _parts(results: Sequence[_Result], verdict: str) -> Iterator[RenderableType]:
     for number, result in enumerate(results):
         if number:
             yield Text()
@@ -137,7 +138,7 @@ def _parts(results: Sequence[_Result]) -> Iterator[RenderableType]:
             yield from (page.say(line, page.BAD) for line in str(result.error).splitlines())
     if poor := [one.name for one in results if one.status]:
         yield Text()
-        yield page.say(f"Attention needed in {len(poor)} of {len(results)} groups: {', '.join(poor)}.", page.POOR)
+        yield page.say(f"{verdict} in {len(poor)} of {len(results)} groups: {', '.join(poor)}.", page.POOR)
 
 
 def heading(name: str) -> Text:

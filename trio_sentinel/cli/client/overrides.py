@@ -20,7 +20,7 @@ from trio_sentinel.cli.client.access import GOOD, WARNING, Command
 from trio_sentinel.cli.client.cluster import look, require_master
 from trio_sentinel.cli.client.run import tell, under_way
 from trio_sentinel.cli.screens import page
-from trio_sentinel.client.access import Access, Where, parse_where
+from trio_sentinel.client.access import Access, Unusable, Where, parse_where
 from trio_sentinel.client.connection import Connection, NoAnswer, at_once, denial, open_connection
 from trio_sentinel.model.diagnosis.reasons import Code, Reason, because, noted
 from trio_sentinel.model.diagnosis.wording import Note
@@ -249,6 +249,8 @@ async def _no_orders_of(place: str, login: Access) -> Reason | None:
             await ask_orders(connection)
     except NoAnswer as error:
         return error.reason
+    except Unusable as error:  # it announces port 0
+        return because(Code.NETWORK, error=str(error))
     return None
 
 
