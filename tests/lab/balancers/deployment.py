@@ -108,7 +108,8 @@ class Deployment:
                 return None
             for host in self.hosts:
                 known, replicas = host.sentinel.master(MASTER), host.sentinel.replicas(MASTER).values()
-                states = [(one["flags"], one["master-link-status"]) for one in replicas]
+                # Stock learns of a new link only with the next INFO, and can fail over without that.
+                states = [(one["flags"], one["master-link-status"] if self.ours else "ok") for one in replicas]
                 if (known["ip"], known["flags"], known["num-other-sentinels"]) != (found.address, "master", "2"):
                     return None
                 if states != [("slave", "ok")] * 2:

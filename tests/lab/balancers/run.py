@@ -8,6 +8,7 @@ writes that reach it after its successor was promoted. With keepalived installed
 from __future__ import annotations
 
 import argparse
+import math
 import os
 import shutil
 import statistics
@@ -31,6 +32,8 @@ from tests.lab.harness.waiting import Wrong, wait_until
 
 TARGETS_MS: Final = {"switchover": 100, "crash": 500}
 STOCK_ROUNDS: Final = 10
+STOCK_S: Final = 250
+"""Each stock deployment plays this many rounds, and starts none after this time."""
 FLOATING: Final = "10.0.0.100"
 KEEPALIVED: Final = shutil.which("keepalived", path="/usr/sbin:/usr/local/sbin:/usr/bin")
 Results: TypeAlias = dict[tuple[bool, str, str], list[float]]
@@ -62,10 +65,13 @@ def run(options: argparse.Namespace) -> int:
             deployment.start(options.servers)
             for event, count in counts.items():
                 began_s = time.monotonic()
-                for kind, values in repeat(deployment, event, count).items():
+                played = repeat(deployment, event, count)
+                for kind, values in played.items():
                     results[deployment.ours, event, kind] += values
                 side = "trio-sentinel" if deployment.ours else "stock"
-                print(f"{side}: {count} x {event} took {time.monotonic() - began_s:.0f} s", flush=True)
+                print(
+                    f"{side}: {len(played[CLIENTS[0]])} x {event} took {time.monotonic() - began_s:.0f} s", flush=True
+                )
 
         with ThreadPoolExecutor(len(plans)) as pool:
             list(pool.map(follow, deployments, [counts for _, counts in plans]))
@@ -79,10 +85,11 @@ def repeat(deployment: Deployment, event: str, count: int) -> dict[str, list[flo
     play: Callable[[Deployment, Mapping[str, Client]], dict[str, float]]
     play = {"switchover": switchover, "crash": crash, "partition": partition}[event]
     clients = deployment.clients_on(deployment.proxies[0])
-    rounds = [play(deployment, clients) for _ in range(count)]
+    until_s = time.monotonic() + (math.inf if deployment.ours else STOCK_S)
+    rounds = [play(deployment, clients) for _ in range(count) if time.monotonic() < until_s]
     for client in clients.values():
         client.child.kill()
-    return {kind: [one[kind] for one in rounds] for kind in CLIENTS if rounds}
+    return {kind: [one[kind] for one in rounds] for kind in CLIENTS}
 
 
 def ready(deployment: Deployment, clients: Mapping[str, Client]) -> Machine:
@@ -210,7 +217,7 @@ def report(results: Results) -> int:
     """Print the table; 1 if a target is missed."""
     print(f"{'':52}{'trio-sentinel':>16}{'stock':>18}")
     missed = []
-    for (_, event, kind), values in [one for one in results.items() if one[0][0]]:
+    for (_, event, kind), values in [one for one in results.items() if one[0][0] and one[1]]:
         sides = [values, results.get((False, event, kind))]
         if event == "partition":
             about, cells = "writes to the deposed master", [f"{sum(one):.0f}" if one else "" for one in sides]

@@ -18,7 +18,7 @@ from attrs import define
 
 from trio_sentinel import open_sentinel
 from trio_sentinel.adapters.expiry import read_expiry
-from trio_sentinel.cli import main, serve, watch
+from trio_sentinel.cli import events, main, serve, watch
 from trio_sentinel.cli import status as status_command
 from trio_sentinel.cli.client import access
 from trio_sentinel.cli.client.selection import select
@@ -106,7 +106,8 @@ async def test_watch_and_events_cover_all_groups(two_groups: Operator) -> None:
         await view.refresh()
     assert re.search("east.*orders.*west.*cache.*dead.*NO ANSWER", text_of(watch._frame(views)), re.DOTALL)
     await two_groups.types("pause --all --for 1m")
-    status, said = await two_groups.types("events")
+    status = await events._events(events.make_parser().parse_args([]), [view.target for view in views])
+    said = two_groups.capsys.readouterr().out
     assert (status, [address in said for address in two_groups.addresses.values()]) == (3, [True, True])
 
 
