@@ -17,6 +17,7 @@ from trio_sentinel.cli import main
 from trio_sentinel.cli.doctor.sentinels import about_itself, is_running
 from trio_sentinel.cli.doctor.servers import ORDERS
 from trio_sentinel.client.access import Access
+from trio_sentinel.model.comparison.profile import Profile, Version
 from trio_sentinel.model.diagnosis import preflight
 from trio_sentinel.model.diagnosis.preflight import Finding, Server
 from trio_sentinel.model.diagnosis.reasons import Reason
@@ -121,6 +122,13 @@ def test_a_missing_permission_of_switchovers_is_a_warning_and_a_missing_command_
     ]
     (found,) = preflight.about_features(MM, servers, salvage=False)
     assert (found.level, found.about, "+failover" in found.hint) == ("warning", str(A), True)
+
+
+def test_an_old_replica_without_a_link_is_not_blamed_for_its_password() -> None:
+    old = Profile(version=Version("Redis", (7, 0), 15))
+    server = evolve(REPLICA, reading=InfoReading(role=Role.REPLICA, master_link_up=False), profile=old)
+    (found,) = preflight.about_server(MM, server, master_version=Version("Valkey", (9, 1), 2))
+    assert "version" in found.hint and "masterauth" not in found.hint
 
 
 def test_a_masterauth_that_another_server_refuses() -> None:

@@ -78,6 +78,7 @@ async def _about_master(
     replicas = [server.address for server in known if server.reading.role is Role.REPLICA]
     durable = checked.extras.confirmations(master.name)
     has_overlap = not durable or len(known) - len(reached) < durable  # the master's failure must leave all but W
+    version = next((server.profile.version for server in known if server.is_master), None)
     found = [
         one
         for server in known
@@ -86,6 +87,7 @@ async def _about_master(
             server,
             is_spare=server.address != master.address and bool(set(replicas) - {server.address}) and has_overlap,
             is_master_ready=master.address in ready,
+            master_version=version,
         )
     ]
     found += [finding("warning", at, why) for at, why in foreign.items()]

@@ -10,7 +10,7 @@ from msgspec.structs import replace
 
 from trio_sentinel.model import zones
 from trio_sentinel.model.comparison import rules
-from trio_sentinel.model.comparison.profile import UNKNOWN, Profile, Users
+from trio_sentinel.model.comparison.profile import UNKNOWN, Profile, Users, Version
 from trio_sentinel.model.diagnosis import zone_loss
 from trio_sentinel.model.diagnosis.reasons import LOGIN, Code, Reason, because, hint_about, noted
 from trio_sentinel.model.diagnosis.wording import Note
@@ -72,7 +72,12 @@ def finding(level: Level, about: Address | str, reason: Reason) -> Finding:
 
 
 def about_server(
-    master: MasterSnapshot, server: Server, *, is_spare: bool = False, is_master_ready: bool = True
+    master: MasterSnapshot,
+    server: Server,
+    *,
+    is_spare: bool = False,
+    is_master_ready: bool = True,
+    master_version: Version | None = None,
 ) -> Iterator[Finding]:
     """Login, rights and CONFIG at one server. `is_spare`: a failover would work without it."""
     about = server.address
@@ -88,8 +93,15 @@ def about_server(
     if server.config is None and "CONFIG REWRITE" not in server.refused:
         yield finding("ok", about, because(Code.NO_CONFIG_GET, user=master.settings.auth_user or "default"))
     if server.reading.role is Role.REPLICA and server.reading.master_link_up is False and is_master_ready:
-        syncing = server.reading.syncing
-        yield finding("warning" if syncing else "problem", about, because(Code.SYNCING if syncing else Code.UNLINKED))
+        yield _unlinked(server, master_version)
+
+
+def _unlinked(server: Server, master_version: Version | None) -> Finding:
+    if rules.incompatibility(master_version, server.profile.version) is not None:
+        return finding("problem", server.address, noted(because(Code.UNLINKED), Note.VERSION_IS_CAUSE))
+    if server.reading.syncing:
+        return finding("warning", server.address, because(Code.SYNCING))
+    return finding("problem", server.address, because(Code.UNLINKED))
 
 
 def without_mirrors(servers: Sequence[Server]) -> tuple[list[Server], list[Address]]:
