@@ -37,4 +37,4 @@ def findings(records: Records) -> Iterator[tuple[bool, str]]:
             where = f"the switchover from {claim.old} to {claim.new} at {claim.at - records.changes[0].at:.1f} s"
             yield True, f'{where} lost {len(lost)} writes, and said "{NO_LOSS}"'
     if records.claims:
-        yield False, f'{len(records.claims)} switchovers said "{NO_LOSS}", and {len(checked)} of them could be checked'
+        yield False, f'"{NO_LOSS}": {len(checked)} of {len(records.claims)} claims could be checked'
