@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterator
 from typing import Final
 
@@ -22,6 +23,9 @@ LOOP_MS: Final = 300_000
 LOOP_SYNCS: Final = 3
 """This many full resynchronisations for each replica within `LOOP_MS` are a loop."""
 MAX_SYNC_SAMPLES: Final = 32
+MAX_VERSIONS: Final = 8
+MAX_WITH_USERS: Final = 16
+"""With more replicas, users are not read: anybody who can write to a server can announce a thousand."""
 
 
 def profile_of(observed: ServerObservation) -> Profile:
@@ -57,6 +61,16 @@ def stranded(s: Situation, master: Master, new: Address) -> list[Address]:
     return [one for one, its in others if its is not None and not its.can_follow(version)]
 
 
+def stranded_counts(s: Situation, master: Master) -> dict[Address, int]:
+    """The length of `stranded` for each replica. Its cost grows with the number of versions, not with that of pairs."""
+    versions = {one: profile_of(s.server(master, one)).version for one in (master.address, *master.replicas)}
+    common = Counter(filter(None, versions.values())).most_common(MAX_VERSIONS)
+    return {
+        one: 0 if new is None else sum(count for its, count in common if not its.can_follow(new))
+        for one, new in versions.items()
+    }
+
+
 def missing_keys(s: Situation, master: Master, address: Address) -> Reason | None:
     """For a replica that has caught up with a paused master: whether it lacks keys all the same. Neither of them
     expires or evicts any during the pause, so the counts must be equal."""
@@ -71,7 +85,9 @@ def not_compared(s: Situation, master: Master) -> Iterator[Reason]:
     known = [its for its in map(profile_of, replicas) if its is not UNKNOWN]
     if wanted is UNKNOWN or not known:
         return
-    if any(one.hides_users for one in (at_master, *replicas)):
+    if len(replicas) > MAX_WITH_USERS:
+        yield because(Code.TOO_MANY_FOR_USERS, limit=MAX_WITH_USERS)
+    elif any(one.hides_users for one in (at_master, *replicas)):
         yield because(Code.NOT_COMPARED, user=user)
     if (unreported := rules.not_reported(wanted, known)) is not None:
         yield unreported

@@ -254,12 +254,13 @@ def rank(
     timeline, into = positions.timeline_of(s, master), None if to is None else zones.of_server(s, master, to)
     refused: dict[Address, Reason] = {}
     ranks: dict[Address, Rank] = {}
+    strands = comparison.stranded_counts(s, master)
     for replica in master.replicas.values():
         reason = disqualified(s, master, replica, ordered=ordered, down=down, rescue=rescue, into=into)
         if reason is not None:
             refused[replica.address] = reason
         else:
-            key = _rank_of(s, master, replica, timeline)
+            key = _rank_of(s, master, replica, timeline)._replace(strands=strands[replica.address])
             ranks[replica.address] = key._replace(priority=0) if rescue else key
     if not ranks:
         return Ranking(None, refused, {})
@@ -295,7 +296,7 @@ def _rank_of(s: Situation, master: Master, replica: Replica, timeline: Timeline)
         silent=master.s_down and (observed.info_at_ms or 0) < (master.s_down_since_ms or 0),
         unsafe=bool(comparison.risks(s, master, replica.address)),
         priority=observed.priority,
-        strands=len(comparison.stranded(s, master, replica.address)),
+        strands=0,
         other_zone=zones.is_elsewhere(s, master, replica.address),
         ran_ms=0,
         offset=-offset,

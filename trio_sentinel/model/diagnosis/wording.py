@@ -355,6 +355,8 @@ class Code(enum.Enum):
     NOT_COMPARED = ("not-compared",
         "ACL users are not compared: the user {user} may not run ACL LIST",
         "To compare them, on every server: ACL SETUSER {user} +acl|list")
+    TOO_MANY_FOR_USERS = ("not-compared/many",
+        "ACL users are not compared, because there are more than {limit} replicas", "Run trio-sentinel doctor FILE")
     NOT_IN_INFO = ("not-compared/info",
         "Not compared, because INFO does not report them: {names}", "Compare them by hand")
     UNSAFE_REPLICA = ("unsafe-replica",

@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Final
 
 from trio_sentinel.model import inputs as i
+from trio_sentinel.model.comparison.replicas import MAX_WITH_USERS
 from trio_sentinel.model.effects import Effect, ReadUsers
 from trio_sentinel.model.identity import belonging
 from trio_sentinel.model.observations import ServerObservation
@@ -21,7 +22,7 @@ DENIED_PERIOD_MS: Final = 600_000
 
 def ask(s: Situation, master: Master, observed: ServerObservation, effects: list[Effect]) -> None:
     """Read the users of a server whose time has come, unless there is something more urgent to do."""
-    if not (observed.info_text and master.replicas and belonging.is_ours(observed)):
+    if not (observed.info_text and 0 < len(master.replicas) <= MAX_WITH_USERS and belonging.is_ours(observed)):
         return
     if s.lacks_time or pace.is_urgent(master):
         return
