@@ -31,7 +31,7 @@ class Service(Struct, frozen=True, kw_only=True):
     servers: Sequence[Address]
     """The master and its replicas, written as the sentinels report them."""
     sentinels: Sequence[Address]
-    """Their HTTP ports; for `render_polling`, their RESP ports."""
+    """Their HTTP ports; for `render_polling`, their RESP ports. List the proxy's own host first."""
     write_port: int = 6379
     read_port: int = 6380
     bind: str = ""
@@ -187,7 +187,7 @@ def _client_ports(service: Service, number: int, check_port: int) -> str:
     def servers(query: str) -> str:
         return f"""\
     option httpchk
-    http-check send meth HEAD uri-lf /masters/{name}/{query}address=%[srv_name]
+    http-check send meth HEAD uri-lf /masters/{name}/{query}address=%[srv_name] ver HTTP/1.1 hdr Host localhost
     http-check send-state
     http-check expect status 200
     timeout check 4s
@@ -245,8 +245,8 @@ backend {service.name}.sentinels
     balance first
     http-reuse always
     timeout connect 500ms
-    timeout server 1500ms
-    timeout check 1s
+    timeout server 2s
+    timeout check 2s
     retries {len(ordered) - 1 or 1}
     retry-on conn-failure empty-response response-timeout 503
     http-request set-var(txn.server) url_param(address) if {{ path_end /primary }}
