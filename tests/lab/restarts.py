@@ -62,8 +62,10 @@ class Deployment:
         self.lab.wait_until(lambda: all(one.ask("DBSIZE") == keys for one in running), f"all have {keys} keys")
 
     def stop(self, servers: Sequence[ServedServer], *sentinels: Sentinel) -> None:
+        """Stop them together. As in Kubernetes, the signals arrive a moment apart."""
         for process in (*servers, *sentinels):
             process.send_signal(signal.SIGTERM)
+            time.sleep(0.2)
         for one in sentinels:
             one.exit_code_expected = 0
         for process in (*servers, *sentinels):
@@ -129,7 +131,8 @@ def all_stop(it: Deployment) -> None:
 
 def two_stop(it: Deployment) -> None:
     master, leaving, staying = it.start(AOF if it.durable else DUMP)
-    leaving.ask("CONFIG", "SET", "replica-priority", 1)
+    for setting in (("replica-priority", 1), ("save", "3600 1"), ("rdb-key-save-delay", 20_000)):
+        leaving.ask("CONFIG", "SET", *setting)  # it is the preferred replica, and its last save takes seconds
     with Writer(it.sentinels) as writer:
         it.lab.wait_until(lambda: writer.more_than(200), "there are writes")
         it.stop([leaving, master])
@@ -137,6 +140,7 @@ def two_stop(it: Deployment) -> None:
     assert not writer.lost_on(staying)
     assert "drain" not in str(it.sentinels[0].ask("SENTINEL", "ORDERS"))
     print(f"  longest gap between two writes: {max(writer.gaps()):.2f} s")
+    assert int(it.sentinels[0].master(MASTER)["config-epoch"]) == 1, "the first switchover chose the right replica"
 
 
 def enable_aof(it: Deployment) -> None:
