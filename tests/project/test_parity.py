@@ -152,13 +152,13 @@ def test_every_difference_has_a_reason_and_a_test() -> None:
 @pytest.mark.parametrize(
     ("number", "words"),
     [
-        (resp.MAX_ARGUMENTS, "words"),
+        (resp.MAX_ARGUMENTS, "arguments"),
         (acl_commands.MAX_USERS, "users"),
         (MAX_RULES, "rules and passwords"),
-        (MAX_PATTERNS, "different patterns"),
+        (MAX_PATTERNS, "distinct patterns"),
         (MAX_LENGTH, "bytes"),
         (MAX_PREFIXES, "tracking prefixes"),
-        (network.LONG_BACKLOG, "connections not yet accepted"),
+        (network.LONG_BACKLOG, "pending connections"),
         (topology.MAX_REPLICAS, "replicas"),
         (topology.MAX_PEERS, "other sentinels"),
     ],

@@ -67,9 +67,14 @@ PARAPHRASES = {
 """Paraphrases that hide a page from someone who searches for the usual term, and what to write instead."""
 NOT_PROSE = re.compile(r"^```.*?^```|^ {4}[^\n]*|`[^`]*`|\]\([^)]*\)", re.DOTALL | re.MULTILINE)
 """Examples, quoted output, names and link targets."""
-CHECKED = """architecture configuration data durability failover logs migrating monitoring performance README reasons
-run security simulate simulator troubleshooting"""
-MANUAL = [ROOT / "README.md", *(ROOT / f"docs/{name}.md" for name in CHECKED.split())]
+CHECKED = """architecture configuration data durability failover glossary logs migrating monitoring parity performance
+README reasons run security simulate simulator troubleshooting"""
+INTERNALS = [
+    *sorted(ROOT.glob("docs/protocol/*.md")),
+    *sorted(ROOT.glob("docs/decisions/*.md")),
+    ROOT / "tests/README.md",
+]
+MANUAL = [ROOT / "README.md", *(ROOT / f"docs/{name}.md" for name in CHECKED.split()), *INTERNALS]
 
 
 def paraphrases(text: str) -> list[str]:

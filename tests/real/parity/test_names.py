@@ -1,4 +1,4 @@
-"""docs/parity.md names what not all three programs know: commands, directives and fields of INFO. Running ones tell."""
+"""docs/parity.md lists the commands, directives and INFO fields that some programs lack; running ones confirm it."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ ALONE, WITH_VALKEY = 1, 2
 
 def named(row: str, column: int) -> set[str]:
     """The names in one cell of the table."""
-    _, _, table = PAGE.read_text().partition("\n## What not all three know\n")
+    _, _, table = PAGE.read_text().partition("\n## Commands and fields by implementation\n")
     (line,) = [line for line in table.partition("\n## ")[0].splitlines() if line.startswith(f"| {row} |")]
     cell = line.split(" | ")[column]
     return {name.lower().replace("sentinel ", "sentinel|").replace(" ", "|") for name in re.findall(r"`([^`]+)`", cell)}
@@ -46,7 +46,7 @@ def _fields(rival: Rival) -> set[str]:
     return set(re.findall(r"^(\w+):", text, re.MULTILINE))
 
 
-@pytest.mark.parametrize(("row", "known"), [("commands", _commands), ("fields of `INFO`", _fields)])
+@pytest.mark.parametrize(("row", "known"), [("commands", _commands), ("`INFO` fields", _fields)])
 def test_the_page_names_what_the_programs_know(
     rivals: Mapping[Kind, Rival], row: str, known: Callable[[Rival], set[str]]
 ) -> None:
@@ -72,5 +72,5 @@ def test_the_page_names_the_directives_that_redis_refuses(kind: Kind, tmp_path: 
     if kind is Kind.REDIS7 and redis7_missing() is not None:
         pytest.skip("left out: the directives of Redis 7.0, because it is not installed")
     unknown = {name for name in directives.KINDS if not _knows(kind, name, tmp_path)}
-    newer = {name for name in named("words in `sentinel.conf`", WITH_VALKEY) if "|" not in name}
+    newer = {name for name in named("directives", WITH_VALKEY) if "|" not in name}
     assert unknown == (newer if kind is Kind.REDIS7 else set())
