@@ -132,6 +132,7 @@ async def test_a_switch_ends_a_long_poll(tmp_path: Path, monkeypatch: pytest.Mon
             path = f"/masters/mymaster/primary?address=127.0.0.1:{number}&wait=60"
             assert (await port.ask(path, x_haproxy_server_state=state)).status == status
 
+        await port.ask("/masters/mymaster/majority")  # the server has started
         nursery.start_soon(poll, NOBODY, "UP; name=a", 409)
         nursery.start_soon(poll, 8, "DOWN; name=b", 200)
         await trio.sleep(0.3)
