@@ -130,7 +130,9 @@ async def test_a_switch_ends_a_long_poll(tmp_path: Path, monkeypatch: pytest.Mon
 
         async def poll(number: int, state: str, status: int) -> None:
             path = f"/masters/mymaster/primary?address=127.0.0.1:{number}&wait=60"
+            ends_at_s = trio.current_time() + 60
             assert (await port.ask(path, x_haproxy_server_state=state)).status == status
+            assert trio.current_time() < ends_at_s
 
         await port.ask("/masters/mymaster/majority")  # the server has started
         nursery.start_soon(poll, NOBODY, "UP; name=a", 409)
