@@ -364,6 +364,9 @@ def other_values(shop: Release) -> None:
     }.items():
         shop.expect_refusal(values, saying=text)
     shop.upgrade("persistence.size=8192Mi")  # the same size
+    with shop.writing("larger volumes"):
+        shop.kubectl("delete", "statefulset", "shop-server", "--cascade=orphan")
+        shop.change("persistence.size=9Gi")
     shop.expect_healthy()
 
 

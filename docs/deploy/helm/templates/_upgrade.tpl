@@ -42,7 +42,7 @@ be able to connect and log in to each other. "helm template" and "helm rollback"
 {{- $text := printf "\n\n%s\n" (index . 1 | wrap 78) -}}
 {{- range $at, $step := slice . 2 -}}
   {{- $step = hasPrefix "--set" $step | ternary (print "helm upgrade ... " $step) $step -}}
-  {{- $text = printf "%s\n  %d. %s" $text (add1 $at) (wrapWith 74 "\n     " $step) -}}
+  {{- $text = printf "%s\n  %d. %s" $text (add1 $at) (ternary $step (wrapWith 74 "\n     " $step) (hasPrefix "kubectl" $step)) -}}
 {{- end -}}
 {{- if gt (len .) 3 -}}
   {{- $text = printf "%s\n\nLet each rollout finish before the next step. Nothing has been changed." $text -}}
@@ -103,7 +103,7 @@ be able to connect and log in to each other. "helm template" and "helm rollback"
     {{- end -}}
   {{- end -}}
   {{- if lt (int $ready) (min $after 2 | int) -}}
-    {{- include "trio-sentinel.refuse" (list $root (printf "Only %d of the %d servers that would remain are in sync. Wait until their pods are ready, then repeat this upgrade." $ready $after)) -}}
+    {{- include "trio-sentinel.refuse" (list $root "Too few of the servers that would remain are in sync. Wait until their pods are ready, then repeat this upgrade.") -}}
   {{- end -}}
   {{- $fence := include "trio-sentinel.confirmations" (get .files "sentinel.toml") | int -}}
   {{- if le $after $fence -}}
