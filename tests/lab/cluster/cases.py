@@ -315,18 +315,20 @@ def migrate(shop: Release) -> None:
         old.install()
         _fill(old)
         shop.install()
-        shop.command("pause", "mymaster", "--for", "6h")
+        shop.kubectl("scale", "statefulset", "shop-sentinel", "--replicas=0")
+        shop.wait_gone("sentinel")
         for words in (("CONFIG", "SET", "masterauth", "old"), ("REPLICAOF", old.clients.named_master(), "6379")):
             shop.kubectl("exec", SERVERS[0], "--", "valkey-cli", *words)
-        time.sleep(30)  # the sentinels must leave it alone for as long as it takes
-        info = shop.kubectl("exec", SERVERS[0], "--", "valkey-cli", "INFO", "replication")
-        expect("master_link_status:up" in info and info.count("state=online") == 2, f"all are in sync: {info}")
+
+        def is_copied() -> bool:
+            info = shop.kubectl("exec", SERVERS[0], "--", "valkey-cli", "INFO", "replication")
+            return "master_link_status:up" in info and info.count("state=online") == 2
+
+        wait_until(is_copied, "all new servers are in sync")
         shop.kubectl("exec", SERVERS[0], "--", "valkey-cli", "REPLICAOF", "NO", "ONE")
+        shop.kubectl("scale", "statefulset", "shop-sentinel", "--replicas=3")
         shop.settle()
-        with shop.writing():
-            shop.command("resume", "mymaster")
-            shop.restart("server")
-            shop.settle()
+        events.measure(shop, "delete-master")
         expect(old.is_settled(), "the old deployment is intact")
     finally:
         old.remove()

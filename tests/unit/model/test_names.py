@@ -6,6 +6,7 @@ from tests.unit.model.given import MASTER, NAME, Given, Server, given, master_in
 from trio_sentinel.model import effects as fx
 from trio_sentinel.model import events as e
 from trio_sentinel.model import inputs as i
+from trio_sentinel.model.durable import marks
 from trio_sentinel.model.settings import GlobalSettings
 from trio_sentinel.model.values import Address, Channel, InfoReading, ServerLink
 
@@ -108,6 +109,18 @@ def test_a_master_that_moved_is_found_under_its_name() -> None:
     assert kit.engine.state.ip(NAMED.host) == B
     assert kit.engine.observations.servers[NAME, NAMED].trial_since_ms is None
     assert not kit.master.s_down
+
+
+def test_a_master_that_restarts_detached_at_another_address_is_found_under_its_name() -> None:
+    """As a pod does in durable mode. It would never be a master before an election has compared it with the others."""
+    kit = watched()
+    answer(kit, A)
+    live(kit, a=MASTER_INFO)
+    lose(kit)
+    answer(kit, B)
+    live(kit, b=replica_info(marks.mark(0), run_id="c" * 40, master_link_up=False, keys=0, uptime_ms=1000))
+    assert kit.master.run_id == "c" * 40
+    assert kit.engine.observations.servers[NAME, NAMED].trial_since_ms is None
 
 
 def test_server_of_others_under_the_name_of_the_master_is_not_taken_for_it() -> None:

@@ -54,6 +54,19 @@ def test_it_is_left_where_most_sentinels_name_the_new_master_and_nobody_tells_of
     assert kit.info(MASTER, FOLLOWS_R1).one(e.MasterSwitched).new == R1
 
 
+def test_no_epoch_is_taken_for_a_server_that_replicates_from_the_master_that_a_peer_has_found() -> None:
+    """All sentinels have lost their files, and one is a moment ahead. The others must not outvote it."""
+    kit = old_file(peers=2)
+    kit.engine.observations.servers[NAME, MASTER].was_leading = False
+    kit.info(MASTER, FOLLOWS_R1)
+    kit.wait(100)
+    kit.engine.observations.servers[NAME, R1].foreign = "its data is unknown here"
+    kit.hello(P2)
+    assert not kit.hello(P1, master=R1).has(e.ConfigEpochAdopted)
+    kit.wait(1500)
+    assert kit.master.address == R1
+
+
 def test_it_is_not_left_under_an_epoch_that_others_know_while_no_sentinel_is_known_after_a_reset() -> None:
     kit = old_file(config_epoch=4)
     kit.engine.observations.servers[NAME, MASTER].was_leading = True

@@ -45,7 +45,7 @@ def contradicts(s: Situation, master: Master, hello: Hello) -> bool:
 
 def settle(s: Situation, hello: Hello, switch: Switch) -> Iterator[Event]:
     """Take the next epoch for the better one of my master and the one that `hello` names: it works, else more sentinels
-    name it, else its address decides."""
+    name it, else its address decides. A server that replicates from the other one never wins."""
     master, epoch, other = s.state.masters.get(hello.master), s.state.current_epoch + 1, hello.named
     if master is None or hello.run_id not in master.peers or not contradicts(s, master, hello):
         return
@@ -59,8 +59,9 @@ def settle(s: Situation, hello: Hello, switch: Switch) -> Iterator[Event]:
     theirs = other_works, _votes(s, said, other), s.state.address_key(other)
     periods = (s.now_ms - s.observations.masters[master.name].disputed_since_ms) / s.state.timing.publish_period_ms
     subject = s.state.subject_of_master(master)
+    is_its_replica = s.server(master).master_link_up and s.follows(s.server(master), other)
     if mine > theirs:
-        if mine[1] > master.voters // 2 or periods >= SPOKEN_PERIODS:
+        if not is_its_replica and (mine[1] > master.voters // 2 or periods >= SPOKEN_PERIODS):
             yield EpochRaised(epoch=epoch, subject=subject)
             yield ConfigEpochAdopted(subject=subject, epoch=epoch)
     elif periods >= GIVEN_PERIODS:

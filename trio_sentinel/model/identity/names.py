@@ -2,8 +2,8 @@
 
 A name may have several addresses, those of all servers in turn, or another one in each answer. So it is asked when a
 connection is needed, all its addresses are candidates, and no answer overrules a server that works. Where the name of a
-master leads to another address than before, the server there counts only once it says that it is a master.
-Addresses that lead nowhere are noted here, too.
+master leads to another address than before, the server there counts only once it says that it is a master, or is
+detached. Addresses that lead nowhere are noted here, too.
 """
 
 from __future__ import annotations
@@ -11,6 +11,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from trio_sentinel.model.diagnosis.hosts import fault_of
+from trio_sentinel.model.durable import marks
 from trio_sentinel.model.effects import CloseLink, Effect
 from trio_sentinel.model.identity import belonging
 from trio_sentinel.model.observations import MAX_UNUSABLE, ServerObservation, Unusable
@@ -81,10 +82,12 @@ def begin_trial(s: Situation, observed: ServerObservation) -> None:
 def find_master(s: Situation, observed: ServerObservation, reading: InfoReading) -> Iterator[Effect]:
     """See whether the name of a master has led to a master. If not, the connection is given up for the next address."""
     host = observed.address.host
-    if reading.role is Role.MASTER and not (observed.trial_since_ms is not None and observed.foreign):
+    others = len(s.observations.addresses.get(host, ()))
+    # In durable mode a master restarts detached. So does any server in an election: the name must be unambiguous.
+    is_master = reading.role is Role.MASTER or (not others and marks.is_detached(observed))
+    if is_master and not (observed.trial_since_ms is not None and observed.foreign):
         observed.accepted_ip, observed.trial_since_ms, observed.refusals = s.state.ip(host), None, 0
         return
-    others = len(s.observations.addresses.get(host, ()))
     if observed.trial_since_ms is None and (observed.accepted_ip is not None or observed.refusals >= others):
         return
     observed.refusals += 1
