@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from typing import Any
 
 import redis
@@ -42,25 +42,30 @@ class AppClient(Client):
     """redis-py, with Sentinel support or through a proxy. Each write is a transaction that is followed by WAIT."""
 
     options: Callable[[], dict[str, Any]]
-    proxy: Address | None = None
+    proxies: Sequence[Address] = ()
+    """After an error it tries the next one."""
     _used: dict[str, Any] | None = None
     _redis: redis.Redis | None = None
 
     def write(self, number: int, wait: tuple[int, int] | None) -> Iterator[int]:
         if (options := self.options()) is not self._used:
             self.close()
-            self._used, self.server = options, "HAProxy" if self.proxy else "Sentinel"
-            if self.proxy:
-                self._redis = redis.Redis(*self.proxy, **options)
+            self._used, self.server = options, "HAProxy" if self.proxies else "Sentinel"
+            if self.proxies:
+                self._redis = redis.Redis(*self.proxies[next(self._lookups) % len(self.proxies)], **options)
             else:
                 self._redis = Sentinel(self.sentinels, sentinel_kwargs=options, **options).master_for(MASTER)
         pipeline = self._redis.pipeline(transaction=False)
         for command in (("MULTI",), ("SET", f"write:{number}", number), ("EXEC",), ("WAIT", *wait)):
             pipeline.execute_command(*command)
-        *_, result, replicas = pipeline.execute(raise_on_error=False)
-        if not isinstance(result, list):
+        try:
+            *_, result, replicas = pipeline.execute(raise_on_error=False)
+            if not isinstance(result, list):
+                raise redis.ConnectionError(repr(result))
+        except redis.RedisError:
             self.close()
-            raise ConnectionError(repr(result))
+            self._used = None if self.proxies else self._used
+            raise
         yield replicas if isinstance(replicas, int) else 0
 
     def close(self) -> None:

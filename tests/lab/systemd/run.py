@@ -296,8 +296,8 @@ def _under_load(site: Site, steps: list[str]) -> None:
     sentinels = [(host.address, 26379) for host in site.hosts]
     settings = {"machine": site.user.workstation.machine, "wait": (1, 1000), "retry_s": 0.1}
     clients = [
-        AppClient(sentinels, 0.02, options=lambda: site.options, proxy=proxy, **settings)
-        for proxy in (None, (site.hosts[1].address, 7379))
+        AppClient(sentinels, 0.02, options=lambda: site.options, proxies=proxies, **settings)
+        for proxies in ((), [(host.address, 7379) for host in site.hosts])
     ]
     print(f"{'step':14}{'seconds':>8}{'confirmed':>11}{'lost':>6}   longest gap: Sentinel, HAProxy", flush=True)
     with Writer(clients=clients) as writer:

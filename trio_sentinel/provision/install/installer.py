@@ -208,7 +208,7 @@ def action_for(service: Service, applied: Service | None, *, active: bool) -> st
 async def _apply(service: Service, record: Installed, live: Live, timeout_s: float, *, force: bool) -> None:
     unit = service.unit
     action = action_for(service, record.services.get(unit), active=system.is_active(unit))
-    system.systemctl("enable", unit)
+    system.systemctl("enable --no-reload", unit)
     if action == "reload" and not await _reload(service, live):
         action = "restart"
     if action == "restart" and service.kind == "server" and not force:
