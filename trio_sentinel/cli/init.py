@@ -38,7 +38,13 @@ def make_parser() -> access.Parser:
     parser.refused = 1
     add = parser.add_argument
     add("deployment", metavar="NAME", help="the name of the master, or an inventory NAME.toml")
-    add("addresses", metavar="ADDRESS", nargs="*", help="three or more hosts; the first one starts as the master")
+    add(
+        "addresses",
+        metavar="ADDRESS",
+        nargs="*",
+        default=[],
+        help="all hosts, at least three; the first starts as master",
+    )
     add("--plan", action="store_true", help="show what would change, and write nothing")
     add("--renew", action="store_true", help="issue new certificates, even if they are not due yet")
     add(

@@ -53,7 +53,8 @@ _OBSERVE: Final = f"&* {_DISCOVER} {_SUBSCRIBE} +info " + _allow(f"{_QUERIES} ck
 
 APP_ON_SENTINELS: Final = f"&* {_DISCOVER} {_SUBSCRIBE}"
 ON_SENTINELS: Final = {
-    REPLICATION: f"&+switch-master {_DISCOVER} +subscribe " + _allow("orders explain failover switchover drain return", "sentinel|"),
+    REPLICATION: f"&+switch-master {_DISCOVER} +subscribe "
+    + _allow("orders explain failover switchover drain return", "sentinel|"),
     # Other sentinels, and `doctor`, which uses the same credentials.
     SENTINEL: f"&{HELLO_CHANNEL} {_DISCOVER} +publish +info "
     + _allow(f"is-master-down-by-addr prove signed {_QUERIES}", "sentinel|"),

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import shlex
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from datetime import datetime
 from pathlib import Path
 from typing import Final
@@ -56,8 +56,18 @@ def show(screen: Screen, plan: Plan, now: datetime, *, dry_run: bool) -> None:
             if plan.before is None or not changed or _clients_affected(plan, group, master):
                 _heading(screen, f"Settings for the applications of {master.name}")
                 screen.facts(list(_application(plan.folder, group, master)))
-    _install(screen, plan, changed or plan.deployment.hosts)
-    _removed_hosts(screen, plan)
+    for host in () if plan.before is None else sorted(plan.before.hosts.keys() - plan.vault.hosts.keys()):
+        _heading(screen, f"First stop {host}")
+        screen.say(f"  ssh root@{host} sh {Path(host_folder(host)).name}/install.sh --stop")
+    departures = list(_departures(plan))
+    _install(screen, plan, changed or plan.deployment.hosts, {address.host for _, address in departures})
+    if departures:
+        _heading(screen, "Tell the sentinels what is gone")
+    for master, address in departures:
+        screen.say(f"  trio-sentinel forget {master} {address} {_profile_option(plan)}")
+    _heading(screen, "Check the result")
+    screen.say(f"  trio-sentinel status {_profile_option(plan)}")
+    screen.say(f"  ssh root@{plan.deployment.hosts[0]} trio-sentinel doctor {manifest.ETC}/{manifest.SENTINEL_CONF}")
     if plan.vault.rotating:
         _heading(screen, "Finish the rotation")
         screen.note(
@@ -76,6 +86,10 @@ def _heading(screen: Screen, text: str) -> None:
 
 def _quoted(path: Path) -> str:
     return shlex.quote(str(path))
+
+
+def _profile_option(plan: Plan) -> str:
+    return f"--profile {_quoted(plan.folder / manifest.PROFILE)}"
 
 
 def _changed_files(plan: Plan, host: str) -> list[str]:
@@ -141,40 +155,30 @@ def _application(folder: Path, group: Group, master: Master) -> Iterator[tuple[s
     yield "without Sentinel", f"HAProxy on any host, such as {proxy}; port {master.read_port} for reads from replicas"
 
 
-def _install(screen: Screen, plan: Plan, hosts: Sequence[str]) -> None:
+def _install(screen: Screen, plan: Plan, hosts: Sequence[str], losing_members: Collection[str]) -> None:
+    """A server that is removed must stop, and hand over, while the other hosts' proxies still know it."""
     known = {} if plan.before is None else plan.before.hosts
     new = [host for host in hosts if host not in known]
-    hosts = [*new, *(host for host in hosts if host in known)]
+    hosts = sorted(hosts, key=lambda host: (host in known, host not in losing_members))
     first, folder = hosts[0], Path(host_folder(hosts[0]))
     _heading(screen, f"Install on {first}")
     screen.say(f"  scp -r {_quoted(plan.folder / folder)} root@{f'[{first}]' if ':' in first else first}:")
     if new or not plan.writes:  # the output of the first run may be gone
         screen.say(f"  ssh root@{first} apt-get install -y python3-venv haproxy redis-server")
     screen.say(f"  ssh root@{first} sh {folder.name}/install.sh")
-    notes = ["For Valkey, install valkey-server instead."] if new else []
+    notes = ["For Valkey, replace redis-server with valkey-server."] if new else []
     if hosts[1:]:
-        notes.append(f"Then do the same on {', '.join(hosts[1:])}{', one at a time' if known else ''}.")
+        notes.append(f"Then install on {', '.join(hosts[1:])}{', one at a time' if known else ''}.")
     if notes:
         screen.note(" ".join(notes))
-    _heading(screen, "Check the result")
-    screen.say(f"  trio-sentinel status --profile {_quoted(plan.folder / manifest.PROFILE)}")
-    screen.say(f"  ssh root@{first} trio-sentinel doctor {manifest.ETC}/{manifest.SENTINEL_CONF}")
 
 
-def _removed_hosts(screen: Screen, plan: Plan) -> None:
-    if plan.before is None:
-        return
-    ports = {master.name: group.sentinel_port for group in plan.deployment.groups for master in group.masters}
-    for host, record in plan.before.hosts.items():
-        gone = []
-        for name, was in plan.before.masters.items():
-            if name in ports and host in was.hosts and host not in plan.vault.masters[name].hosts:
-                gone.append((name, Address(host, was.port)))
-            if name in ports and was.group == record.group and host not in plan.vault.hosts:
-                gone.append((name, Address(host, ports[name])))
-        if gone or host not in plan.vault.hosts:
-            _heading(screen, f"Then finish the removal on {host}")
-        if host not in plan.vault.hosts:
-            screen.say(f"  ssh root@{host} sh {Path(host_folder(host)).name}/install.sh --stop")
-        for name, address in gone:
-            screen.say(f"  trio-sentinel forget {name} {address} --profile {_quoted(plan.folder / manifest.PROFILE)}")
+def _departures(plan: Plan) -> Iterator[tuple[str, Address]]:
+    """The servers and sentinels that a master has lost."""
+    before, after = plan.before or plan.vault, plan.vault
+    for name, was in before.masters.items():
+        if name in after.masters:
+            yield from ((name, Address(host, was.port)) for host in was.hosts if host not in after.masters[name].hosts)
+            for host, record in before.hosts.items():
+                if record.group == was.group and host not in after.hosts:
+                    yield name, Address(host, record.sentinel_port)

@@ -18,6 +18,7 @@ from trio_sentinel.provision import contents, vault
 from trio_sentinel.provision.atomic import write_file
 from trio_sentinel.provision.deployment import Deployment, Refused
 from trio_sentinel.provision.inventory import (
+    MIN_HOSTS,
     Inventory,
     MasterEntry,
     check_name,
@@ -140,6 +141,8 @@ def _deployment(inventory: Path, name: str, addresses: Sequence[str]) -> tuple[D
             example = f"trio-sentinel init {name} 10.0.0.1 10.0.0.2 10.0.0.3"
             raise Refused(f"There is no inventory {inventory}. To create one, list the hosts:\n{example}")
         return read_inventory(content, str(inventory)), None
+    if content is not None and len(addresses) < MIN_HOSTS:
+        raise Refused(f"List all hosts, at least three, including those that are in {inventory} already")
     given = deployment_of(Inventory(hosts=tuple(addresses), masters={name: MasterEntry()}))
     if content is not None:
         known = read_inventory(content, str(inventory))

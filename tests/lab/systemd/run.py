@@ -191,6 +191,10 @@ def remove_host(site: Site) -> None:
         site.user.type(f"trio-sentinel switchover {MASTER} --to {site.spare.address}:6379")
         site.user.follow("Remove a host")
         site.hosts.remove(site.spare)
+        for port in (6379, 26379):
+            plan = f"trio-sentinel forget {MASTER} {site.spare.address}:{port} --plan"
+            wait_until(lambda plan=plan: site.user.attempt(plan).returncode == 0, "the host is marked as down", pause=2)
+        site.user.follow("Remove a host", 1)
         site.apply()
 
 

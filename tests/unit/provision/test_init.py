@@ -146,7 +146,7 @@ def test_hosts_come_and_go_and_the_secrets_stay(init) -> None:
     init("shop", *HOSTS, "10.0.0.4")
     assert not changed(before) & {"app", "operator", "ca.crt", "peers.secret", "users.acl", "server.conf"}
     assert "sentinel monitor shop 10.0.0.1 6379 3\n" in host_files()["sentinel.conf"]
-    assert "install.sh --stop" in init("shop", *HOSTS)[1]
+    assert re.search(r"install.sh --stop.*scp.*forget shop 10.0.0.4:6379.*10.0.0.4:26379", init("shop", *HOSTS)[1])
     assert files().keys() == before.keys() and not Path("shop/hosts/10.0.0.4").exists()
 
 
