@@ -63,8 +63,8 @@ def show(screen: Screen, plan: Plan, now: datetime, *, dry_run: bool) -> None:
     _install(screen, plan, changed or plan.deployment.hosts, {address.host for _, address in departures})
     if departures:
         _heading(screen, "Tell the sentinels what is gone")
-    for master, address in departures:
-        screen.say(f"  trio-sentinel forget {master} {address} {_profile_option(plan)}")
+    for name, address in departures:
+        screen.say(f"  trio-sentinel forget {name} {address} {_profile_option(plan)}")
     _heading(screen, "Check the result")
     screen.say(f"  trio-sentinel status {_profile_option(plan)}")
     screen.say(f"  ssh root@{plan.deployment.hosts[0]} trio-sentinel doctor {manifest.ETC}/{manifest.SENTINEL_CONF}")

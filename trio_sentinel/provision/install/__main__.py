@@ -25,7 +25,7 @@ def main() -> int:
     parser.add_argument(
         "--force",
         action="store_true",
-        help="accept an older folder or other secrets, and restart even if that interrupts writes",
+        help="replace a newer or foreign configuration, and restart even if that interrupts writes",
     )
     given = parser.parse_args()
     try:

@@ -44,9 +44,9 @@ say = partial(print, flush=True)
 class Installed(Struct, kw_only=True):
     """`RECORD`: what earlier runs have done on this host."""
 
-    deployment: str
-    host: str
-    serial: int
+    deployment: str = ""
+    host: str = ""
+    serial: int = 0
     files: list[str] = []
     services: dict[str, Service] = {}
     """By unit, as each was last applied."""
@@ -65,8 +65,7 @@ async def install(folder: Path, *, server: str | None, timeout_s: float, force: 
     if not force:
         _refuse_existing_sentinel(record)
         refuse_mismatch(plan, record)
-    record = replace(record or Installed(deployment="", host="", serial=0), deployment=plan.deployment)
-    record.host, record.serial = plan.host, plan.serial
+    record = replace(record or Installed(), deployment=plan.deployment, host=plan.host, serial=plan.serial)
     services = [one for one in plan.services if one.kind != "haproxy" or Path(manifest.HAPROXY_PROGRAM).exists()]
     program = servers.find_program(server) if any(one.kind == "server" for one in services) else ""
     services = [
@@ -87,7 +86,7 @@ async def install(folder: Path, *, server: str | None, timeout_s: float, force: 
     if len(services) < len(plan.services):
         say("HAProxy is not installed. For clients without Sentinel support, install it and run this again.")
     for release in Path(manifest.RELEASES).iterdir():
-        if release != Path(sys.prefix):
+        if release.is_dir() and not release.samefile(sys.prefix):
             shutil.rmtree(release)
     await _conclude(services, live, timeout_s)
 
