@@ -100,16 +100,17 @@ def server_users(group: Group, master: Master, vault: Vault) -> str:
     return _text(lines)
 
 
-def haproxy_conf(group: Group, vault: Vault) -> str:
-    """The same on all hosts of a group."""
+def haproxy_conf(group: Group, host: str, vault: Vault) -> str:
+    """Each proxy asks its own host's sentinel first, which spreads the health checks."""
+    nearest_first = sorted(group.hosts, key=lambda one: one != host)
     services = [
         haproxy.Service(
             name=master.name,
             servers=master.servers,
-            sentinels=[Address(host, group.http_port) for host in group.hosts],
+            sentinels=[Address(one, group.http_port) for one in nearest_first],
             write_port=master.write_port,
             read_port=master.read_port,
-            bind="::" if any(":" in host for host in group.hosts) else "",
+            bind="::" if any(":" in one for one in group.hosts) else "",
             user=HAPROXY,
             password=vault.secret(group, HAPROXY).current,
             ca_file=f"{ETC}/{CA_FILE}",
