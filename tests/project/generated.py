@@ -20,6 +20,7 @@ from typing import Final, get_args
 from msgspec import Struct, structs
 
 from trio_sentinel.cli import first_words
+from trio_sentinel.web.metrics import FAMILIES
 from trio_sentinel.wire.conf.extras import Extras
 from trio_sentinel.wire.operator.commands import OPERATOR_COMMANDS
 from trio_sentinel.wire.operator.declaration import OperatorCommand
@@ -158,9 +159,20 @@ def settings() -> Iterator[str]:
         yield section(f"### `[{field.name}]`", about, "\n".join(rows))
 
 
+# ---------------------------------------------------------------- metrics.md
+
+
+def metrics() -> Iterator[str]:
+    for name, family in FAMILIES.items():
+        labels = f"{{{','.join(family.labels)}}}" if family.labels else ""
+        kind = "" if family.kind == "gauge" else f" ({family.kind})"
+        yield f"- `{name}{labels}`{kind}: {family.help}\n"
+
+
 PAGES: Final[dict[str, Callable[[], str]]] = {
     "commands.md": commands,
     "configuration.md": lambda: "\n".join(settings()),
+    "metrics.md": lambda: "".join(metrics()),
 }
 
 

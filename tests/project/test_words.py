@@ -61,20 +61,13 @@ PARAPHRASES = {
     r"planted": "injected",
     r"for ever": "forever",
     r"beside": "next to",
-    r"data are": "data is",
+    r"(?:its|their|whose) data are": "data is",
     r"what was tried": "the limit, without the story",
 }
 """Paraphrases that hide a page from someone who searches for the usual term, and what to write instead."""
 NOT_PROSE = re.compile(r"^```.*?^```|^ {4}[^\n]*|`[^`]*`|\]\([^)]*\)", re.DOTALL | re.MULTILINE)
 """Examples, quoted output, names and link targets."""
-CHECKED = """architecture configuration data durability failover glossary logs migrating monitoring parity performance
-README reasons run security simulate simulator troubleshooting"""
-INTERNALS = [
-    *sorted(ROOT.glob("docs/protocol/*.md")),
-    *sorted(ROOT.glob("docs/decisions/*.md")),
-    ROOT / "tests/README.md",
-]
-MANUAL = [ROOT / "README.md", *(ROOT / f"docs/{name}.md" for name in CHECKED.split()), *INTERNALS]
+MANUAL = sorted([*ROOT.glob("*.md"), *ROOT.glob("docs/**/*.md")])
 
 
 def paraphrases(text: str) -> list[str]:

@@ -126,10 +126,10 @@ def _host_key(text: str) -> str:
 
 
 class Zones(Struct, frozen=True, kw_only=True):
-    """The table ``[zones]``: availability zones or sites."""
+    """The table ``[zones]``: availability zones or sites (docs/zones.md)."""
 
     hosts: dict[str, str] = {}
-    """Host or ``host:port`` -> zone, for servers and sentinels. It overrides Valkey's ``availability-zone``."""
+    """Maps a server's or sentinel's host or ``host:port`` to its zone. It overrides Valkey's ``availability-zone``."""
     exclude: tuple[str, ...] = ()
     """Zones into which only an operator may move a master."""
 

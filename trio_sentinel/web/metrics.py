@@ -10,7 +10,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
-from typing import Final, TypeAlias
+from typing import Final, NamedTuple, TypeAlias
 
 from prometheus_client import CollectorRegistry, Histogram, generate_latest
 from prometheus_client.metrics_core import Metric
@@ -33,38 +33,87 @@ MAX_ENTRIES: Final = 64
 """At most this many entries about one master are kept until its failover ends."""
 Value: TypeAlias = float | int
 
-_PER_MASTER: Final[Mapping[str, tuple[str, Callable[[MasterFigures], Value]]]] = {
-    "redis_sentinel_master_slaves": ("Replicas that are known", lambda it: it.replicas),
-    "redis_sentinel_master_ok_slaves": ("Replicas that answer", lambda it: it.ok_replicas),
-    "redis_sentinel_master_sentinels": ("Sentinels, with this one", lambda it: it.sentinels),
-    "redis_sentinel_master_ok_sentinels": ("Sentinels that answer, with this one", lambda it: it.ok_sentinels),
-    "redis_sentinel_master_setting_ckquorum": ("The quorum", lambda it: it.settings.quorum),
-    "redis_sentinel_master_setting_failover_timeout": (
-        "failover-timeout in ms",
-        lambda it: it.settings.failover_timeout_ms,
+
+class Family(NamedTuple):
+    """A metric's help text, label names and type."""
+
+    help: str
+    labels: tuple[str, ...] = ()
+    kind: str = "gauge"
+
+
+_NAME: Final = ("master_name",)
+_MASTER: Final = (*_NAME, "master_address")
+FAMILIES: Final = {
+    "redis_up": Family("Always 1"),
+    "redis_uptime_in_seconds": Family("Uptime of this sentinel"),
+    "redis_connected_clients": Family("Connected clients"),
+    "redis_sentinel_masters": Family("Monitored masters"),
+    "redis_sentinel_tilt": Family("1 in TILT mode"),
+    "redis_sentinel_running_scripts": Family("Running scripts"),
+    "redis_sentinel_scripts_queue_length": Family("Running and queued scripts"),
+    "redis_sentinel_simulate_failure_flags": Family("Flags set by SENTINEL SIMULATE-FAILURE"),
+    "redis_sentinel_master_status": Family("1 if the master is up", (*_MASTER, "master_status")),
+    "redis_sentinel_master_slaves": Family("Known replicas", _MASTER),
+    "redis_sentinel_master_ok_slaves": Family("Replicas that are up", _MASTER),
+    "redis_sentinel_master_sentinels": Family("Known sentinels, including this one", _MASTER),
+    "redis_sentinel_master_ok_sentinels": Family("Sentinels that are up, including this one", _MASTER),
+    "redis_sentinel_master_ckquorum_status": Family("1 if SENTINEL CKQUORUM returns OK", (*_NAME, "message")),
+    "redis_sentinel_master_config_epoch": Family("Configuration epoch, which grows with each failover", _MASTER),
+    "redis_sentinel_master_last_ok_ping_reply_seconds": Family("Time since the master's last valid reply", _MASTER),
+    "redis_sentinel_master_setting_ckquorum": Family("The quorum", _MASTER),
+    "redis_sentinel_master_setting_down_after_milliseconds": Family("down-after-milliseconds", _MASTER),
+    "redis_sentinel_master_setting_failover_timeout": Family("failover-timeout, in milliseconds", _MASTER),
+    "redis_sentinel_master_setting_parallel_syncs": Family("parallel-syncs", _MASTER),
+    "trio_sentinel_failover_possible": Family("1 if a failover would work now", _NAME),
+    "trio_sentinel_failover_obstacle": Family("1 for each reason that blocks a failover", (*_NAME, "code")),
+    "trio_sentinel_failover_lag_bytes": Family("Replication lag of the replica that would be promoted", _NAME),
+    "trio_sentinel_failovers_total": Family(
+        "Finished failovers seen by this sentinel: switched or given-up", (*_NAME, "result"), "counter"
     ),
-    "redis_sentinel_master_setting_parallel_syncs": ("parallel-syncs", lambda it: it.settings.parallel_syncs),
-    "redis_sentinel_master_setting_down_after_milliseconds": (
-        "down-after-milliseconds",
-        lambda it: it.settings.down_after_ms,
+    "trio_sentinel_failover_phase_seconds": Family("Duration of failover phases", ("phase",), "histogram"),
+    "trio_sentinel_data_loss_reports_total": Family(
+        "Data loss reports: lost, possible, none or unknown", (*_NAME, "verdict"), "counter"
     ),
-    "redis_sentinel_master_config_epoch": ("Grows with each failover", lambda it: it.config_epoch),
-    "redis_sentinel_master_last_ok_ping_reply_seconds": (
-        "Since when the master has not answered",
-        lambda it: it.ok_ping_ago_ms / 1000,
+    "trio_sentinel_data_loss_bytes_total": Family("Bytes of replication stream known to be lost", _NAME, "counter"),
+    "trio_sentinel_replica_difference": Family(
+        "1 for each difference between a replica and its master", (*_NAME, "replica_address", "code", "severity")
     ),
+    "trio_sentinel_master_ping_seconds": Family("Round-trip time of the last PING", _MASTER),
+    "trio_sentinel_problem": Family("1 for each problem of this sentinel itself", ("code",)),
+    "trio_sentinel_certificate_expiry_timestamp_seconds": Family("When a TLS certificate in use expires", ("file",)),
+    "trio_sentinel_certificate_renew_by_timestamp_seconds": Family(
+        "When its renewal is due: 30 days before it expires, or a fifth of a shorter lifetime", ("file",)
+    ),
+    "trio_sentinel_saves_total": Family("Saves of the state: ok or failed", ("result",), "counter"),
+    "trio_sentinel_save_seconds": Family("Duration of the last save"),
+    "trio_sentinel_loop_lag_seconds": Family("Event loop lag, sampled every second", kind="histogram"),
+}
+"""Every metric. docs/metrics.md is generated from this table."""
+
+_PER_MASTER: Final[Mapping[str, Callable[[MasterFigures], Value]]] = {
+    "redis_sentinel_master_slaves": lambda it: it.replicas,
+    "redis_sentinel_master_ok_slaves": lambda it: it.ok_replicas,
+    "redis_sentinel_master_sentinels": lambda it: it.sentinels,
+    "redis_sentinel_master_ok_sentinels": lambda it: it.ok_sentinels,
+    "redis_sentinel_master_setting_ckquorum": lambda it: it.settings.quorum,
+    "redis_sentinel_master_setting_failover_timeout": lambda it: it.settings.failover_timeout_ms,
+    "redis_sentinel_master_setting_parallel_syncs": lambda it: it.settings.parallel_syncs,
+    "redis_sentinel_master_setting_down_after_milliseconds": lambda it: it.settings.down_after_ms,
+    "redis_sentinel_master_config_epoch": lambda it: it.config_epoch,
+    "redis_sentinel_master_last_ok_ping_reply_seconds": lambda it: it.ok_ping_ago_ms / 1000,
 }
 """Families with the labels master_name and master_address."""
 
-_PROCESS: Final[Mapping[str, tuple[str, str, Callable[[ProcessFigures], Value]]]] = {
-    "redis_up": ("gauge", "This sentinel answers", lambda it: 1),
-    "redis_uptime_in_seconds": ("gauge", "Since the start of this sentinel", lambda it: it.uptime_s),
-    "redis_connected_clients": ("gauge", "Clients of the sentinel's port", lambda it: it.clients),
-    "redis_sentinel_tilt": ("gauge", "1 while this sentinel decides nothing (TILT)", lambda it: int(it.tilt)),
-    "redis_sentinel_running_scripts": ("gauge", "Scripts that run", lambda it: it.running_scripts),
-    "redis_sentinel_scripts_queue_length": ("gauge", "Scripts that run or wait", lambda it: it.queued_scripts),
-    "redis_sentinel_simulate_failure_flags": ("gauge", "SENTINEL SIMULATE-FAILURE", lambda it: it.crash_flags),
-    "trio_sentinel_save_seconds": ("gauge", "How long the last save of sentinel.conf took", lambda it: it.save_s),
+_PROCESS: Final[Mapping[str, Callable[[ProcessFigures], Value]]] = {
+    "redis_up": lambda it: 1,
+    "redis_uptime_in_seconds": lambda it: it.uptime_s,
+    "redis_connected_clients": lambda it: it.clients,
+    "redis_sentinel_tilt": lambda it: int(it.tilt),
+    "redis_sentinel_running_scripts": lambda it: it.running_scripts,
+    "redis_sentinel_scripts_queue_length": lambda it: it.queued_scripts,
+    "redis_sentinel_simulate_failure_flags": lambda it: it.crash_flags,
+    "trio_sentinel_save_seconds": lambda it: it.save_s,
 }
 
 
@@ -93,18 +142,11 @@ class Counters:
     def __init__(self, my_id: RunId) -> None:
         self._my_id = my_id
         self._registry = CollectorRegistry()
-        self.loop_lag = Histogram(
-            "trio_sentinel_loop_lag_seconds",
-            "How long the loop that monitors took to react, asked once a second",
-            buckets=(0.001, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5),
-            registry=self._registry,
+        self.loop_lag = self._histogram(
+            "trio_sentinel_loop_lag_seconds", (0.001, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5)
         )
-        self._phases = Histogram(
-            "trio_sentinel_failover_phase_seconds",
-            "How long the phases of failovers took",
-            ["phase"],
-            buckets=(0.01, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30, 60, 180),
-            registry=self._registry,
+        self._phases = self._histogram(
+            "trio_sentinel_failover_phase_seconds", (0.01, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30, 60, 180)
         )
         for phase in PHASES:
             self._phases.labels(phase)  # so that it begins with 0
@@ -112,6 +154,9 @@ class Counters:
         self._failovers: dict[tuple[str, str], int] = {}
         self.losses: dict[str, LossCounts] = {}
         """By the name of the master; only those that had a report."""
+
+    def _histogram(self, name: str, buckets: Sequence[float]) -> Histogram:
+        return Histogram(name, FAMILIES[name].help, FAMILIES[name].labels, buckets=buckets, registry=self._registry)
 
     def receive(self, entries: Iterable[JournalEntry]) -> None:
         """Count the failovers that end in these entries of the journal, and their reports of data loss."""
@@ -159,15 +204,15 @@ def families(
 ) -> Iterator[bytes]:
     """The text of each metric family. `figures` are by master name."""
     counters.keep(figures)
-    for name, (kind, about, value) in _PROCESS.items():
-        yield _family(name, kind, about, [""], [value(process)])
+    for name, value in _PROCESS.items():
+        yield _family(name, [""], [value(process)])
     results = ['{result="ok"}', '{result="failed"}']
     saves = [process.saves, process.failed_saves]
-    yield _family("trio_sentinel_saves_total", "counter", "Saves of sentinel.conf", results, saves)
+    yield _family("trio_sentinel_saves_total", results, saves)
     codes = [f'{{code="{code}"}}' for code in process.problems]
-    yield _family("trio_sentinel_problem", "gauge", "What keeps this sentinel from its part", codes)
+    yield _family("trio_sentinel_problem", codes)
     yield from _of_certificates(process)
-    yield _family("redis_sentinel_masters", "gauge", "Masters that are monitored", [""], [len(figures)])
+    yield _family("redis_sentinel_masters", [""], [len(figures)])
     yield from _of_masters(list(figures), list(figures.values()))
     yield from _of_failovers(counters, figures, reports)
     yield _of_differences(reports)
@@ -178,11 +223,9 @@ def families(
 def _of_certificates(process: ProcessFigures) -> Iterator[bytes]:
     files = [f'{{file="{_escaped(one.file)}"}}' for one in process.certificates]
     ends = [int(one.expires_at.timestamp()) for one in process.certificates]
-    about = "When a TLS certificate in use expires"
-    yield _family("trio_sentinel_certificate_expiry_timestamp_seconds", "gauge", about, files, ends)
+    yield _family("trio_sentinel_certificate_expiry_timestamp_seconds", files, ends)
     due = [int(one.renew_by.timestamp()) for one in process.certificates]
-    about = "When it should have been renewed: 30 days earlier, or a fifth of a shorter lifetime"
-    yield _family("trio_sentinel_certificate_renew_by_timestamp_seconds", "gauge", about, files, due)
+    yield _family("trio_sentinel_certificate_renew_by_timestamp_seconds", files, due)
 
 
 def _of_masters(names: Sequence[str], figures: Sequence[MasterFigures]) -> Iterator[bytes]:
@@ -192,18 +235,17 @@ def _of_masters(names: Sequence[str], figures: Sequence[MasterFigures]) -> Itera
     ]
     status = [f'{label[:-1]},master_status="{it.status}"}}' for label, it in zip(labels, figures, strict=True)]
     answers_now = [int(it.status == "ok") for it in figures]
-    yield _family("redis_sentinel_master_status", "gauge", "1 while the master answers", status, answers_now)
-    for name, (about, value) in _PER_MASTER.items():
-        yield _family(name, "gauge", about, labels, [value(it) for it in figures])
+    yield _family("redis_sentinel_master_status", status, answers_now)
+    for name, value in _PER_MASTER.items():
+        yield _family(name, labels, [value(it) for it in figures])
     quorums = [_quorum(it.election) for it in figures]
     told = [f'{{master_name="{_escaped(name)}",{text}' for name, (text, _) in zip(names, quorums, strict=True)]
     able = [reached for _, reached in quorums]
-    yield _family("redis_sentinel_master_ckquorum_status", "gauge", "1 while CKQUORUM answers OK", told, able)
+    yield _family("redis_sentinel_master_ckquorum_status", told, able)
     known = [(label, it.round_trip_ms) for label, it in zip(labels, figures, strict=True)]
     pinged = [label for label, ms in known if ms is not None]
     times = [ms / 1000 for _, ms in known if ms is not None]
-    about = "How long the last answer to PING took"
-    yield _family("trio_sentinel_master_ping_seconds", "gauge", about, pinged, times)
+    yield _family("trio_sentinel_master_ping_seconds", pinged, times)
 
 
 def _of_failovers(counters: Counters, names: Iterable[str], reports: Sequence[MasterReport]) -> Iterator[bytes]:
@@ -211,23 +253,19 @@ def _of_failovers(counters: Counters, names: Iterable[str], reports: Sequence[Ma
     ends = [(name, result) for name in names for result in RESULTS]
     labels = [f'{{master_name="{_escaped(name)}",result="{result}"}}' for name, result in ends]
     counts = [counters.failovers(name, result) for name, result in ends]
-    about = "Failovers that this sentinel saw end"
-    yield _family("trio_sentinel_failovers_total", "counter", about, labels, counts)
+    yield _family("trio_sentinel_failovers_total", labels, counts)
     labels = [f'{{master_name="{_escaped(report.name)}"}}' for report in reports]
     possible = [int(report.failover.possible) for report in reports]
-    about = "Whether a failover would work now"
-    yield _family("trio_sentinel_failover_possible", "gauge", about, labels, possible)
+    yield _family("trio_sentinel_failover_possible", labels, possible)
     obstacles = [
         f'{label[:-1]},code="{_escaped(code)}"}}'
         for label, report in zip(labels, reports, strict=True)
         for code in dict.fromkeys([reason.code for reason in report.failover.reasons])
     ]
-    about = "A reason that stands in the way of one"
-    yield _family("trio_sentinel_failover_obstacle", "gauge", about, obstacles)
+    yield _family("trio_sentinel_failover_obstacle", obstacles)
     lags = [(label, lag) for label, it in zip(labels, reports, strict=True) if (lag := _lag(it)) is not None]
-    about = "What would be lost if the master failed now"
     with_lag, sizes = [label for label, _ in lags], [lag for _, lag in lags]
-    yield _family("trio_sentinel_failover_lag_bytes", "gauge", about, with_lag, sizes)
+    yield _family("trio_sentinel_failover_lag_bytes", with_lag, sizes)
 
 
 def _of_differences(reports: Sequence[MasterReport]) -> bytes:
@@ -239,7 +277,7 @@ def _of_differences(reports: Sequence[MasterReport]) -> bytes:
         for replica in report.replicas
         for one in replica.differences
     }
-    return _family("trio_sentinel_replica_difference", "gauge", "How a replica differs from its master", [*labels])
+    return _family("trio_sentinel_replica_difference", [*labels])
 
 
 def _of_losses(counters: Counters, names: Iterable[str]) -> Iterator[bytes]:
@@ -251,19 +289,18 @@ def _of_losses(counters: Counters, names: Iterable[str]) -> Iterator[bytes]:
         for label, it in counts.items()
         for verdict, count in {"lost": 0, **it.reports}.items()
     }
-    about = "Reports of data loss"
-    yield _family("trio_sentinel_data_loss_reports_total", "counter", about, [*reports], [*reports.values()])
+    yield _family("trio_sentinel_data_loss_reports_total", [*reports], [*reports.values()])
     labels, sizes = [f"{{{label}}}" for label in counts], [it.bytes for it in counts.values()]
-    about = "Bytes of replication stream that are known to be lost"
-    yield _family("trio_sentinel_data_loss_bytes_total", "counter", about, labels, sizes)
+    yield _family("trio_sentinel_data_loss_bytes_total", labels, sizes)
 
 
-def _family(name: str, kind: str, about: str, labels: Sequence[str], values: Sequence[Value] | None = None) -> bytes:
+def _family(name: str, labels: Sequence[str], values: Sequence[Value] | None = None) -> bytes:
     """All lines of one family. Without `values` all are 1."""
     if values is None:
         values = [1] * len(labels)
     lines = [f"{name}{label} {value}\n" for label, value in zip(labels, values, strict=True)]
-    return f"# HELP {name} {about}\n# TYPE {name} {kind}\n{''.join(lines)}".encode()
+    family = FAMILIES[name]
+    return f"# HELP {name} {family.help}\n# TYPE {name} {family.kind}\n{''.join(lines)}".encode()
 
 
 def _quorum(election: QuorumView) -> tuple[str, int]:

@@ -19,7 +19,7 @@ from trio_sentinel.web import metrics
 from trio_sentinel.web.metrics import Counters
 
 PAGE = Path(__file__).parents[3] / "docs" / "metrics.md"
-ROW = re.compile(r"^\| `((?:redis|trio_sentinel)_\w+)` \| ([\w, `]*) \|", re.MULTILINE)
+ROW = re.compile(r"^- `((?:redis|trio_sentinel)_\w+)([{\w,}]*)`", re.MULTILINE)
 NAME = 'odd"\\name'
 
 

@@ -1,4 +1,4 @@
-"""Runs the operator commands that ``wire/operator/commands.py`` declares (docs/operations.md)."""
+"""Runs the operator commands that ``wire/operator/commands.py`` declares (docs/commands.md)."""
 
 from __future__ import annotations
 
