@@ -326,10 +326,12 @@ def migrate(shop: Release) -> None:
 
         wait_until(is_copied, "all new servers are in sync")
         shop.kubectl("exec", SERVERS[0], "--", "valkey-cli", "REPLICAOF", "NO", "ONE")
+        shop.kubectl("exec", SERVERS[0], "--", "valkey-cli", "CONFIG", "SET", "masterauth", shop.clients.password)
         shop.kubectl("scale", "statefulset", "shop-sentinel", "--replicas=3")
         shop.settle()
         events.measure(shop, "delete-master")
-        expect(old.is_settled(), "the old deployment is intact")
+        expect(old.namespace in old.clients.named_master(), "the old deployment keeps its master")
+        _expect_keys(old)
     finally:
         old.remove()
     _expect_keys(shop)
