@@ -187,7 +187,12 @@ class Release:
                     ]
                     if len(members) != sets[name]["spec"]["replicas"] - 1:
                         return False
-                    if any("," in one["flags"] or one.get("master-link-status") == "err" for one in members):
+                    if any(
+                        "s_down" in one["flags"]
+                        or "disconnected" in one["flags"]
+                        or one.get("master-link-status") == "err"
+                        for one in members
+                    ):
                         return False
         for way in self.ways:
             with closing(getattr(self.clients, f"by_{way}")()) as master:
@@ -300,7 +305,14 @@ def remove_released_volumes() -> None:
     """Delete the volumes of releases that are gone, with their files."""
     volumes = json.loads(run("kubectl", "get", "persistentvolumes", "--output", "json"))["items"]
     if released := [one for one in volumes if one["status"]["phase"] == "Released"]:
-        run("kubectl", "delete", "persistentvolumes", "--wait=false", *(one["metadata"]["name"] for one in released))
+        run(
+            "kubectl",
+            "delete",
+            "pv",
+            "--ignore-not-found",
+            "--wait=false",
+            *(one["metadata"]["name"] for one in released),
+        )
         for one in released:
             shutil.rmtree(one["spec"]["local"]["path"], ignore_errors=True)
 
