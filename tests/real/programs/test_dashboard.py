@@ -3,16 +3,24 @@
 from __future__ import annotations
 
 import os
+import shlex
 import shutil
 import socket
 from collections.abc import Iterator
+from datetime import UTC, datetime
 from typing import Any
 from urllib.parse import urlsplit
 
+import msgspec
 import pytest
 
 from tests.lab.harness.lab import LIMIT_SECONDS, LOOPBACK, DataServer, Kind, Lab, Monitor, Sentinel
+from trio_sentinel.model.values import Origin
+from trio_sentinel.reports.history import FailoverRecord, FailoverResult, HistoryReport, PhaseTime
+from trio_sentinel.reports.standing import OrderReport
+from trio_sentinel.reports.status import FailoverReport, MasterReport, OwnReport, StatusReport
 from trio_sentinel.terminal import printable
+from trio_sentinel.web.app import STATIC
 
 playwright = pytest.importorskip(
     "playwright.sync_api", reason="left out: Playwright is not installed (pip install '.[dev]')"
@@ -36,6 +44,20 @@ class Browser:
         """Wait until it is there."""
         playwright.expect(self.page.locator(where)).to_contain_text(text, timeout=1000 * LIMIT_SECONDS)
 
+    def show(self, status: StatusReport, history: HistoryReport) -> None:
+        """Open the dashboard with these reports. The browser gets every response from here, not from the network."""
+        reports = {"api/v1/status": status, "api/v1/history": history}
+
+        def respond(route: Any) -> None:
+            path = urlsplit(route.request.url).path.lstrip("/")
+            if path in reports:
+                route.fulfill(body=msgspec.json.encode(reports[path]))
+            else:
+                route.fulfill(path=STATIC / (path or "index.html"))
+
+        self.page.route("**/*", respond)
+        self.page.goto(f"http://{LOOPBACK}/")
+
     def wait_other(self, text: str, where: str) -> str:
         """Wait until something else is there; returns it."""
         found = self.page.locator(where)
@@ -43,16 +65,23 @@ class Browser:
         return str(found.inner_text())
 
 
-@pytest.fixture
-def browser() -> Iterator[Browser]:
+@pytest.fixture(scope="module")
+def program() -> Iterator[Any]:
+    """One Chromium for all tests, because it starts slowly."""
     chromium = shutil.which("chromium") or shutil.which("chromium-browser") or shutil.which("google-chrome")
     if chromium is None:
         pytest.skip("left out: Chromium is not installed")
     arguments = ["--no-sandbox"] if os.geteuid() == 0 else []
     with playwright.sync_playwright() as running:
-        program = running.chromium.launch(executable_path=chromium, args=arguments)
-        yield Browser(program.new_page())
-        program.close()
+        launched = running.chromium.launch(executable_path=chromium, args=arguments)
+        yield launched
+        launched.close()
+
+
+@pytest.fixture
+def browser(program: Any) -> Iterator[Browser]:
+    with program.new_page() as page:
+        yield Browser(page)
 
 
 def _listens(address: str) -> bool:
@@ -99,7 +128,59 @@ def test_the_dashboard_shows_a_failover_and_says_when_its_sentinel_is_gone(lab: 
     assert {urlsplit(url).netloc for url in browser.asked} == {address}
 
     sentinel.kill()
-    browser.expect("The sentinel does not answer", "header")
+    browser.expect("The sentinel is not responding", "header")
     lab.start(sentinel)
     browser.expect("Live", "header")
     browser.expect(shown, ".master .box")
+
+
+def _attempt(minute: int, epoch: int, result: FailoverResult) -> FailoverRecord:
+    """An attempt in the outage that began at `minute`."""
+    return FailoverRecord(
+        id=epoch,
+        master="m",
+        started_at=datetime(2026, 1, 1, 0, minute, tzinfo=UTC),
+        epoch=epoch,
+        leader="me",
+        old_address="old:1",
+        new_address="new:1" if result == "switched" else None,
+        result=result,
+        phases=(PhaseTime(name="waiting", ms=5000),),
+    )
+
+
+def test_the_dashboard_shows_each_outage_once_and_commands_that_can_be_pasted(browser: Browser) -> None:
+    name = "a' && trio-sentinel <b>"
+    resume = ["trio-sentinel", "resume", name]
+    start = ["systemctl", "start", "valkey"]
+    master = MasterReport(
+        name=name,
+        address="old:1",
+        state="odown",
+        quorum=2,
+        failover=FailoverReport(possible=False),
+        next_step="Resume failover",
+        next_command=f"{shlex.join(start)} && {shlex.join(resume)}",
+    )
+    now = datetime.now(UTC)
+    pause = OrderReport(
+        order=f"pause {name}", kind="pause", master=name, given_at=now, until=now, origin=Origin(reason=ODD_TEXT)
+    )
+    # A failover that another sentinel led is listed before this sentinel's own aborted attempts.
+    replaced = (_attempt(1, 3, "switched"), _attempt(1, 1, "given-up"), _attempt(1, 2, "given-up"))
+    ongoing = (_attempt(2, 4, "given-up"), _attempt(2, 5, "running"))
+    browser.show(
+        StatusReport(sentinel=OwnReport(id="me", address="[::1]:5000"), masters=(master,), standing_orders=(pause,)),
+        HistoryReport(failovers=replaced + ongoing),
+    )
+
+    browser.expect("attempts", ".failovers")
+    newer, older = browser.page.locator(".failovers > li").all_inner_texts()
+    assert "in progress" in newer and "2 attempts" in newer
+    assert "old:1 → new:1" in older and "3 attempts" in older and "aborted" not in older
+    assert browser.page.locator(".legend .waiting").first.bounding_box()["width"] < 12
+
+    assert browser.page.inner_text(".overrides q") == printable(ODD_TEXT)
+    assert shlex.split(browser.page.inner_text(".overrides .command")) == [*resume, "[::1]:5000"]
+    assert shlex.split(browser.page.inner_text(".next-step .command")) == [*start, "&&", *resume, "[::1]:5000"]
+    assert browser.complaints == []

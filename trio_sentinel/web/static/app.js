@@ -38,7 +38,7 @@ function App() {
     if (chosen !== null && matchMedia("(max-width: 760px)").matches) document.getElementById("details")?.focus();
   }, [chosen]);
   const rows = useMemo(() => byUrgency(known?.status?.masters ?? []), [known?.status]);
-  if (known === null) return html`<p class="waiting">Asking the sentinel…</p>`;
+  if (known === null) return html`<p class="placeholder">Connecting to the sentinel…</p>`;
 
   const { status, trouble } = known;
   // Without a choice the most urgent master is shown, and stays when another one becomes more urgent.
@@ -56,7 +56,7 @@ function App() {
     </header>
     ${status?.sentinel.problems.length > 0 &&
     html`<section class="own" aria-label="Problems of this sentinel">
-      <h2>This sentinel cannot do all of its part</h2>
+      <h2>This sentinel is degraded</h2>
       <${Reasons} reasons=${status.sentinel.problems} />
     </section>`}
     <${Announcer} rows=${rows} />
@@ -64,7 +64,7 @@ function App() {
       ${rows.length > 1 && html`<${Masters} rows=${rows} selected=${name} />`}
       <article id="details" tabindex="-1">
         ${row && html`<${Details} key=${name} row=${row} known=${known} />`}
-        ${!row && status && html`<p class="waiting">This sentinel monitors no ${name ?? "master yet"}.</p>`}
+        ${!row && status && html`<p class="placeholder">This sentinel does not monitor ${name ?? "any master"}.</p>`}
       </article>
     </main>
   `;
@@ -84,7 +84,7 @@ function Announcer({ rows }) {
     const old = before.current ?? now;
     const changed = [...now].filter(([name, condition]) => old.has(name) && old.get(name) !== condition);
     before.current = now;
-    if (changed.length > 3) setText(`${changed.length} masters have changed`);
+    if (changed.length > 3) setText(`${changed.length} masters changed state`);
     else if (changed.length > 0) setText(changed.map(([name, to]) => `${name}: ${CONDITIONS[to].word}`).join(". "));
     const bad = rows.filter(({ condition }) => condition !== "ok").length;
     document.title = bad === 0 ? "trio-sentinel" : `(${bad}) ${counted(bad, "master needs", "masters need")} attention`;

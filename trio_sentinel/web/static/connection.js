@@ -19,13 +19,13 @@ export function Connection({ known, feed }) {
   return html`<div class="connection trouble">
     <p role="alert">
       <${Icon} name="warning" />
-      <strong>${trouble.answered ? "The sentinel sends no report" : "The sentinel does not answer"}</strong>
-      ${` (${trouble.text}). `}${heardAt === null ? "" : `What you see is from ${clock(heardAt)}.`}
+      <strong>${trouble.answered ? "The sentinel returned an error" : "The sentinel is not responding"}</strong>
+      ${` (${trouble.text}). `}${heardAt === null ? "" : `Last updated at ${clock(heardAt)}.`}
     </p>
     <p>
-      ${heardAt !== null && `${duration(Math.max(0, now - heardAt))} old. `}
-      ${wait > 0 ? `Next try in ${wait} s. ` : "Trying… "}
-      <button onClick=${() => feed.now()}>Try now</button>
+      ${heardAt !== null && `This data is ${duration(Math.max(0, now - heardAt))} old. `}
+      ${wait > 0 ? `Retrying in ${wait} s. ` : "Retrying… "}
+      <button onClick=${() => feed.now()}>Retry now</button>
     </p>
   </div>`;
 }

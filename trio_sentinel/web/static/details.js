@@ -2,10 +2,12 @@
 
 import { html } from "./text.js";
 import { useState } from "./vendor/preact-htm.js";
+import { Command } from "./command.js";
 import { Explanation } from "./explanation.js";
 import { Failovers } from "./failovers.js";
 import { Icon } from "./icons.js";
 import { Losses } from "./losses.js";
+import { Overrides } from "./overrides.js";
 import { Picture } from "./picture.js";
 import { Reasons } from "./reasons.js";
 import { clock, CONDITIONS, RUNNING_PHASES } from "./words.js";
@@ -29,15 +31,16 @@ export function Details({ row, known }) {
       </button>
     </div>
     <${Verdict} master=${master} condition=${condition} codes=${explained} />
-    <${NextStep} master=${master} />
+    <${NextStep} master=${master} own=${status.sentinel} />
     <div id="explanation" class="explanation" hidden=${!explained}>
       ${explained && html`<${Explanation} master=${master} />`}
     </div>
     ${strangers?.length > 0 &&
-    html`<${Warning} text="Ignored, because they do not prove that they are sentinels: ${strangers.join(", ")}" />`}
-    <${Overrides} all=${status.standing_orders} name=${master.name} />
+    html`<${Warning} text="Unauthenticated peers are ignored: ${strangers.join(", ")}" />`}
+    <${Overrides} all=${status.standing_orders} name=${master.name} own=${status.sentinel} />
     <${Picture} master=${master} own=${status.sentinel} />
     <${Losses} losses=${master.data_losses} />
+    <${ZoneRisks} master=${master} codes=${explained} />
     ${history && html`<${History} it=${history} own=${status.sentinel} sentinels=${master.sentinels} />`}
   `;
 }
@@ -45,11 +48,11 @@ export function Details({ row, known }) {
 function History({ it, own, sentinels }) {
   const entries = it.entries.slice(-EVENTS_SHOWN).reverse();
   return html`
-    ${it.missing && html`<${Warning} text="There is no history now (${it.missing})" />`}
-    ${it.problem && html`<${Warning} text="The journal is not kept on disk: ${it.problem}" />`}
-    <h3>Last failovers</h3>
+    ${it.missing && html`<${Warning} text="History is unavailable (${it.missing})" />`}
+    ${it.problem && html`<${Warning} text="History is not being saved to disk: ${it.problem}" />`}
+    <h3>Recent failovers</h3>
     <${Failovers} records=${it.failovers} own=${own} sentinels=${sentinels} />
-    <h3>Last events</h3>
+    <h3>Recent events</h3>
     ${entries.length === 0 && html`<p class="quiet">None.</p>`}
     <ol class="events">
       ${entries.map((each) => html`<${Entry} key=${each.id} it=${each} />`)}
@@ -57,20 +60,17 @@ function History({ it, own, sentinels }) {
   `;
 }
 
-function NextStep({ master: { next_step: step, next_command: command } }) {
+function NextStep({ master: { next_step: step, next_command: command }, own }) {
   if (!step) return null;
-  return html`<p class="next-step">${step}${command ? html`: <code>${command}</code>` : "."}</p>`;
+  return html`<div class="next-step">
+    <p><strong>Next step:</strong> ${step}${command ? ":" : "."}</p>
+    ${command && html`<${Command} line=${command} own=${own} />`}
+  </div>`;
 }
 
-// Active pauses and drains: who set each one, why, and until when.
-function Overrides({ all = [], name }) {
-  return all
-    .filter(({ kind, master }) => kind !== "forget" && [null, name].includes(master))
-    .map(({ order, until, origin }) => {
-      const who = origin.name || origin.user || "a program";
-      const why = origin.reason ? `: ${origin.reason}` : "";
-      return html`<${Warning} key=${order} text="Active until ${clock(until)}: ${order}, by ${who}${why}" />`;
-    });
+function ZoneRisks({ master: { state, zone_risks: risks = [] }, codes }) {
+  if (state !== "ok" || risks.length === 0) return null;
+  return html`<h3>Zones</h3><${Reasons} reasons=${risks} codes=${codes} />`;
 }
 
 const Warning = ({ text }) => html`<p class="warning"><${Icon} name="warning" />${text}</p>`;
@@ -84,18 +84,20 @@ function Verdict({ master, condition, codes }) {
   const chosen = successor && html`<span class="address">${successor}</span>`;
   const answers = master.state === "ok";
   const said = {
-    lost: "The master is down. ",
-    down: "Enough sentinels agree that the master is down. ",
-    silent: "The master does not answer this sentinel. Too few others agree yet. ",
+    lost: master.state === "odown" ? "The master is down. " : "This sentinel cannot reach the master. ",
+    down: "A quorum agrees that the master is down. ",
+    silent: "This sentinel cannot reach the master, but there is no quorum yet. ",
   }[condition];
   const outlook = possible
-    ? html`${answers ? "If the master failed now, " : "A failover is possible: "}${chosen} would replace it.`
+    ? html`${answers ? "If the master failed now, " : "A failover is possible: "}${chosen} would be promoted.`
     : answers
-      ? "If the master failed now, nothing would replace it:"
-      : "Nothing replaces it until this has changed:";
+      ? "If the master failed now, there would be no failover:"
+      : "Failover is blocked:";
+  // Who set a pause, and why, is shown with the overrides below.
+  const blockers = reasons.map((it) => (it.code === "paused" ? { code: it.code, text: "Failover is paused" } : it));
   return html`<div class="verdict">
     <p>${said}${outlook}</p>
-    <${Reasons} reasons=${[...reasons, ...master.problems]} codes=${codes} />
+    <${Reasons} reasons=${[...blockers, ...master.problems]} codes=${codes} />
   </div>`;
 }
 

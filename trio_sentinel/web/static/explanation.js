@@ -9,24 +9,24 @@ export function Explanation({ master }) {
   const { failover, replicas, sentinels, last_failover: last } = master;
   const unable = sentinels.filter((each) => each.state !== "ok" || each.reasons.length > 0);
   return html`<dl>
-    ${failover.possible && html`<dt>Would a failover work now?</dt><dd>Yes, no rule stands in the way.</dd>`}
+    ${failover.possible && html`<dt>Would a failover work now?</dt><dd>Yes.</dd>`}
 
     <dt>Which replica would be promoted?</dt>
     <dd>
-      ${replicas.length === 0 && "No replica is known."}
+      ${replicas.length === 0 && "There are no known replicas."}
       <ul class="ranking">${ranking(replicas, failover.successor)}</ul>
       <${Reasons} reasons=${master.not_compared ?? []} codes />
     </dd>
 
     <dt>Which sentinels can vote?</dt>
     <dd>
-      ${`${sentinels.length - unable.length} of ${sentinels.length}. ${master.quorum} must find the master down.`}
+      ${`${sentinels.length - unable.length} of ${sentinels.length}. The quorum is ${master.quorum}.`}
       <ul class="ranking">
-        ${unable.map((it) => item(it, it.state === "ok" ? "" : "cannot be reached", it.reasons))}
+        ${unable.map((it) => item(it, it.state === "ok" ? "" : "is unreachable", it.reasons))}
       </ul>
     </dd>
 
-    ${last && html`<dt>Why did the last failover go as it did?</dt><dd><${Last} it=${last} /></dd>`}
+    ${last && html`<dt>What happened in the last failover?</dt><dd><${Last} it=${last} /></dd>`}
   </dl>`;
 }
 
@@ -46,7 +46,9 @@ function ranking(replicas, successor) {
     ...others
       .filter((it) => it.promotable)
       .map((it) => item(it, "could be promoted", [...(it.behind ? [it.behind] : []), ...it.problems, ...minor(it)])),
-    ...others.filter((it) => !it.promotable).map((it) => item(it, "cannot be promoted", it.reasons)),
+    ...others
+      .filter((it) => !it.promotable)
+      .map((it) => item(it, "cannot be promoted", [...it.reasons, ...it.problems, ...minor(it)])),
   ];
 }
 
@@ -57,7 +59,7 @@ function Last({ it }) {
   return html`
     <p>${clock(it.started_at)}: ${it.cause || `${it.mode} failover`}.</p>
     ${it.new_address && html`<p><span class="address">${it.new_address}</span> was promoted.</p>`}
-    ${it.given_up_because && html`<p>It was given up: ${it.given_up_because}.</p>`}
+    ${it.given_up_because && html`<p>It was aborted: ${it.given_up_because}.</p>`}
     ${refused.length > 0 && html`<ul class="reasons">${refused}</ul>`}
   `;
 }

@@ -1,24 +1,34 @@
 // The last failovers of one master, newest first: what happened, and how long each phase took.
 
 import { html } from "./text.js";
+import { HISTORY_LIMIT } from "./feed.js";
 import { clock, duration } from "./words.js";
 
 const SHOWN = 5;
-const RESULTS = { switched: "", "given-up": "aborted", running: "running", unknown: "end not seen" };
+const RESULTS = { switched: "", "given-up": "aborted", running: "in progress", unknown: "result unknown" };
+
+// One record for each outage. Its attempts share their start: the time when the master was marked as down. They are
+// represented by the one that replaced the master, or else by the last.
+export function outages(records) {
+  const found = new Map();
+  for (const record of records) {
+    const before = found.get(record.started_at);
+    const shown = before?.result === "switched" ? before : record;
+    found.set(record.started_at, { ...shown, attempts: (before?.attempts ?? 0) + 1 });
+  }
+  const all = [...found.values()];
+  if (records.length >= HISTORY_LIMIT) all[0].truncated = true; // its first attempts may be missing
+  return all;
+}
 
 export function Failovers({ records, own, sentinels }) {
-  // The attempts of one outage have the same start: the last one stands for all.
-  const outages = new Map();
-  for (const record of records) {
-    outages.set(record.started_at, { ...record, attempts: (outages.get(record.started_at)?.attempts ?? 0) + 1 });
-  }
-  const shown = [...outages.values()].slice(-SHOWN).reverse();
-  if (shown.length === 0) return html`<p class="quiet">None since this sentinel remembers.</p>`;
+  const shown = outages(records).slice(-SHOWN).reverse();
+  if (shown.length === 0) return html`<p class="quiet">None recorded by this sentinel.</p>`;
   const longest = Math.max(1, ...shown.map(total)); // all bars have one scale
   const items = shown.map((record) => {
     const leader = sentinels.find((each) => each.id === record.leader)?.address || record.leader?.slice(0, 8);
     const led = record.leader === own.id;
-    return html`<${Failover} key=${record.id} it=${record} longest=${longest} led=${led} leader=${leader} />`;
+    return html`<${Failover} key=${record.started_at} it=${record} longest=${longest} led=${led} leader=${leader} />`;
   });
   return html`<ol class="failovers">${items}</ol>`;
 }
@@ -33,20 +43,20 @@ function Failover({ it, longest, led, leader }) {
   const silence = it.failing_ms ?? null; // null: the master worked until its failover
   const outcome = RESULTS[it.result];
   const facts = [
-    led ? "led by this sentinel" : leader && `led by ${leader}, which saw its phases`,
+    led ? "led by this sentinel" : leader && `led by ${leader}`,
     it.mode !== "automatic" && it.mode !== "unknown" && it.mode,
     `epoch ${it.epoch}`,
-    it.attempts > 1 && `${it.attempts} attempts`,
+    it.attempts > 1 && `${it.truncated ? "at least " : ""}${it.attempts} attempts`,
     it.cause,
     it.given_up_because,
   ];
   return html`<li>
     <p class="title">
       <time datetime=${it.started_at}>${clock(it.started_at)}</time>
-      <span class="address">${it.old_address ?? "?"} → ${it.new_address ?? "?"}</span>
+      <span class="address">${it.old_address ?? "unknown"}${it.new_address && ` → ${it.new_address}`}</span>
       ${switched > 0 &&
       html`<span>
-        <strong>${duration(switched + silence)}</strong> ${silence === null ? "to the new address" : "without a master"}
+        <strong>${duration(switched + silence)}</strong> ${silence === null ? "to switch" : "of downtime"}
       </span>`}
       ${outcome && html`<span class="tag">${outcome}</span>`}
     </p>

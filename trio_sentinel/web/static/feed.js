@@ -5,6 +5,7 @@
 // When no answer comes, `trouble` says why, and the last reports stay, so that the page can show how old they are. A
 // password is the browser's business: it asks for one when the sentinel wants it, and sends it with every request.
 
+export const HISTORY_LIMIT = 100; // each attempt at a failover is one record
 const PERIOD_MS = 1000;
 const MASTERS_A_SECOND = 100; // 1,000 masters are fetched every ten seconds
 const HISTORY_MS = 20_000;
@@ -53,7 +54,7 @@ export class Feed {
 
   async #turn() {
     const asking = (this.#asking = new AbortController());
-    const late = setTimeout(() => asking.abort(new Error("it did not answer in time")), PATIENCE_MS);
+    const late = setTimeout(() => asking.abort(new Error("request timed out")), PATIENCE_MS);
     try {
       await this.#ask(asking.signal);
       if (this.#asking !== asking) return; // stopped, or asked again: this answer is not wanted any more
@@ -94,7 +95,7 @@ export class Feed {
     }
     const master = this.known.status.masters.find((each) => each.name === this.#selected);
     if (master === undefined) return;
-    const before = `${master.state} ${master.address} ${master.failover.phase}`;
+    const before = `${master.state} ${master.address} ${master.failover.phase} ${master.last_failover?.epoch}`;
     if (now >= this.#historyDueAt || before !== this.#before) {
       this.#before = before;
       this.#historyDueAt = now + HISTORY_MS;
@@ -123,7 +124,7 @@ async function masterOf(name, signal) {
 // The page is useful without the history: a user may see the masters and not that, for example.
 async function historyOf(name, signal) {
   try {
-    return { name, ...(await get(`api/v1/history?master=${encodeURIComponent(name)}&limit=20`, signal)) };
+    return { name, ...(await get(`api/v1/history?master=${encodeURIComponent(name)}&limit=${HISTORY_LIMIT}`, signal)) };
   } catch (error) {
     if (!(error instanceof Refused)) throw error;
     return { name, failovers: [], entries: [], missing: error.message };

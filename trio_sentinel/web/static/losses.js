@@ -15,11 +15,15 @@ export function Losses({ losses }) {
     </ol>`;
 }
 
-const when = (at) => (at ? clock(at) : "an unknown time");
+function period({ since, until }) {
+  if (since && until) return `written between ${clock(since)} and ${clock(until)}`;
+  if (since) return `could affect writes after ${clock(since)}`;
+  return until && `could affect writes before ${clock(until)}`;
+}
 
 function Loss({ it }) {
   const facts = [
-    (it.since || it.until) && `written between ${when(it.since)} and ${when(it.until)}`,
+    it.verdict !== "none" && period(it),
     it.salvaged && `salvaged to ${it.salvaged}`,
     it.not_salvaged && `not salvaged: ${it.not_salvaged}`,
   ].filter(Boolean);

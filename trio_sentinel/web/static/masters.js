@@ -35,8 +35,8 @@ export function Masters({ rows, selected }) {
     <ul>
       ${shown.map((row) => html`<${Row} key=${row.master.name} row=${row} selected=${row.master.name === selected} />`)}
     </ul>
-    ${found.length === 0 && html`<p class="quiet">No master, replica or sentinel has this name or address.</p>`}
-    ${found.length > DRAWN && html`<p class="quiet">${found.length - DRAWN} more: search for them.</p>`}
+    ${found.length === 0 && html`<p class="quiet">No matching name or address.</p>`}
+    ${found.length > DRAWN && html`<p class="quiet">${found.length - DRAWN} more. Use the search to find them.</p>`}
   </nav>`;
 }
 

@@ -42,7 +42,7 @@ export function Picture({ master, own }) {
       <h3>Replicas</h3>
       <ul>
         ${master.replicas.map((each) => html`<${Replica} key=${each.address} it=${each} master=${master} />`)}
-        ${master.replicas.length === 0 && html`<li class="box bad"><p>None is known.</p></li>`}
+        ${master.replicas.length === 0 && html`<li class="box bad"><p>No known replicas</p></li>`}
       </ul>
     </section>
   </div>`;
@@ -54,23 +54,29 @@ const Box = ({ tone, title, tag, children }) =>
     ${children}
   </li>`;
 
+function Facts({ of: { version, zone } }) {
+  const facts = [version, zone && `zone ${zone}`].filter(Boolean);
+  return facts.length > 0 && html`<p>${facts.join(", ")}</p>`;
+}
+
 function Master({ master }) {
   const down = master.state === "odown" || master.state === "sdown";
   // In the last phases of a failover the address is that of the promoted replica already.
   const promoted = master.replicas.some((each) => each.address === master.address);
-  const role = master.state === "ok" || promoted ? "clients write here" : "is being replaced";
+  const role = master.state === "ok" || promoted ? "current master" : "being replaced";
   const opinions = master.sentinels.filter((each) => each.finds_master_down).length;
   return html`<${Box} tone=${down ? "bad" : "calm"} title=${master.address}>
-    <p>${down ? html`<${Icon} name="cross" />does not answer` : role}</p>
-    <p>${opinions > 0 && `down for ${opinions} of ${master.sentinels.length} sentinels, `}quorum ${master.quorum}</p>
+    <p>${down ? html`<${Icon} name="cross" />not responding` : role}</p>
+    <p>${opinions > 0 && `marked down by ${opinions} of ${master.sentinels.length}, `}quorum ${master.quorum}</p>
+    <${Facts} of=${master} />
   <//>`;
 }
 
 // What is wrong with a sentinel or a replica, without the hints: those are in the explanation.
 function Flaws({ it, reasons, links }) {
   const texts = reasons.map((reason) => reason.text);
-  if (texts.length === 0 && it.state !== "ok") texts.push(it.state === "down" ? "does not answer" : "no connection");
-  if (texts.length === 0 && links && it.link !== "up") texts.push("not connected to its master");
+  if (texts.length === 0 && it.state !== "ok") texts.push(it.state === "down" ? "Not responding" : "Disconnected");
+  if (texts.length === 0 && links && it.link !== "up") texts.push("Replication link is down");
   return texts.map((text) => html`<p class="flaw"><${Icon} name="warning" />${text}</p>`);
 }
 
@@ -90,25 +96,27 @@ function Sentinel({ it, master, own }) {
 }
 
 function opinionOf(it, master, own) {
-  if (it.finds_master_down) return html`<${Icon} name="cross" />finds the master down`;
-  if (it.agrees === false) return `names ${it.master_address} as the master`;
+  if (it.finds_master_down) return html`<${Icon} name="cross" />marks the master as down`;
+  if (it.agrees === false) return `reports ${it.master_address} as the master`;
   // Other sentinels are asked for their opinion only while this one finds the master down.
-  if (master.state !== "ok" || it.id === own.id) return "finds the master up";
-  return it.agrees ? "names the same master" : "is up";
+  if (master.state !== "ok" || it.id === own.id) return "sees the master as up";
+  return it.agrees ? "reports the same master" : "reachable";
 }
 
 function Replica({ it, master }) {
   const { phase, successor } = master.failover;
   const future = RUNNING_PHASES[phase] === "Promotion" ? "being promoted" : "next master";
   const promoted = it.address === master.address;
+  const flaws = [...it.reasons, ...it.problems];
   const whole = it.state === "ok" && it.link === "up";
   return html`<${Box}
-    tone=${promoted ? "busy" : whole && it.problems.length === 0 ? "calm" : "warn"}
+    tone=${promoted ? "busy" : whole && flaws.length === 0 ? "calm" : "warn"}
     title=${it.address}
     tag=${promoted ? "new master" : it.address === successor ? future : !it.promotable && "not promotable"}
   >
     <p>lag ${bytes(it.lag_bytes)}${it.priority !== null && `, priority ${it.priority}`}</p>
-    <${Flaws} it=${it} reasons=${[...it.reasons, ...it.problems]} links />
+    <${Facts} of=${it} />
+    <${Flaws} it=${it} reasons=${flaws} links />
   <//>`;
 }
 

@@ -35,7 +35,7 @@ export function ThemeSwitch() {
     setTheme(next);
   };
   return html`<label class="theme">
-    <span class="unseen">Colours</span>
+    <span class="unseen">Theme</span>
     <select value=${theme} onChange=${choose}>
       ${Object.entries(THEMES).map(([value, word]) => html`<option value=${value}>${word}</option>`)}
     </select>

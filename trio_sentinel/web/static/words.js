@@ -3,12 +3,12 @@
 
 // Most urgent first. `icon` is drawn by icons.js, `tone` is a class of style.css.
 export const CONDITIONS = {
-  lost: { word: "Down, not replaced", icon: "cross", tone: "bad" },
+  lost: { word: "Down, failover blocked", icon: "cross", tone: "bad" },
   down: { word: "Down", icon: "cross", tone: "bad" },
-  loading: { word: "Loading its data", icon: "cross", tone: "bad" },
-  failover: { word: "Failover", icon: "swap", tone: "busy" },
-  silent: { word: "No answer", icon: "cross", tone: "warn" },
-  risk: { word: "No failover possible", icon: "warning", tone: "warn" },
+  loading: { word: "Loading data", icon: "cross", tone: "bad" },
+  failover: { word: "Failover in progress", icon: "swap", tone: "busy" },
+  silent: { word: "Not responding", icon: "cross", tone: "warn" },
+  risk: { word: "Failover not possible", icon: "warning", tone: "warn" },
   partial: { word: "Degraded", icon: "warning", tone: "warn" },
   ok: { word: "OK", icon: "check", tone: "calm" },
 };
