@@ -246,4 +246,4 @@ def test_check_finds_the_configuration_of_the_manifests_valid(tmp_path: Path) ->
     words = [sys.executable, "-m", "trio_sentinel", "check", str(path)]
     done = subprocess.run(words, check=False, capture_output=True, text=True, cwd=ROOT)
     assert done.returncode == 0, done.stderr
-    assert re.fullmatch(r"(?:warning: mymaster: the name .* has no address now; .*\n)?", done.stderr)
+    assert re.fullmatch(r"(?:warning: mymaster: DNS lookup failed for .*; the sentinel will retry\n)?", done.stderr)

@@ -102,7 +102,7 @@ def test_missing_file_descriptors_are_noticed(lab: Lab, sentinel: Sentinel) -> N
     assert sentinel.info()["sentinel_problems"] == "0"
     resource.prlimit(pid, resource.RLIMIT_NOFILE, (3, before[1]))  # 0, 1 and 2 are always in use
     told = wait_problem(lab, sentinel, "descriptors")
-    assert "No file descriptor is free" in told
+    assert "The sentinel is out of file descriptors" in told
     resource.prlimit(pid, resource.RLIMIT_NOFILE, before)
     wait_well(lab, sentinel)
 
@@ -112,13 +112,13 @@ def test_a_server_that_refuses_the_password_is_disconnected_and_the_log_says_why
     (server,) = lab.servers
     server.ask("CONFIG", "SET", "requirepass", "right")
     assert sentinel.ask("SENTINEL", "SET", MASTER, "auth-pass", "wrong") == "OK"
-    refused = f"master {MASTER} {LOOPBACK} {server.port} refuses the login of this Sentinel: WRONGPASS"
+    refused = f"master {MASTER} {LOOPBACK} {server.port} rejects this sentinel's credentials: WRONGPASS"
     lab.wait_until(lambda: refused in sentinel.log(), "the log says why")
     for _ in range(20):
         assert "disconnected" in sentinel.master()["flags"]
         time.sleep(0.05)
     lab.wait_until(lambda: "s_down" in sentinel.master()["flags"], "the master is down for this sentinel")
-    assert sentinel.log().count("refuses the login") == 1
+    assert sentinel.log().count("rejects this sentinel's credentials") == 1
     assert sentinel.ask("SENTINEL", "SET", MASTER, "auth-pass", "right") == "OK"
     lab.wait_until(lambda: sentinel.master()["flags"] == "master", "the sentinel is logged in")
 
@@ -127,7 +127,7 @@ def test_the_log_names_a_command_that_the_server_forbids(lab: Lab, sentinel: Sen
     (server,) = lab.servers
     server.ask("ACL", "SETUSER", "watcher", "on", ">secret", "allchannels", "+@all", "-info")
     assert sentinel.ask("SENTINEL", "SET", MASTER, "auth-user", "watcher", "auth-pass", "secret") == "OK"
-    lab.wait_until(lambda: "refuses a command of this Sentinel: NOPERM" in sentinel.log(), "the log says why")
+    lab.wait_until(lambda: "denies this sentinel a command: NOPERM" in sentinel.log(), "the log says why")
     (line,) = [line for line in sentinel.log().splitlines() if "NOPERM" in line]
     assert "'info'" in line
     lab.wait_until(lambda: sentinel.master()["flags"] == "master", "the sentinel stays connected")

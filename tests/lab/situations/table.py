@@ -10,7 +10,7 @@ from tests.lab.situations import faults
 from tests.lab.situations.scene import Scene
 
 OK, DEGRADED, NO_FAILOVER, DOWN, LOADING = "ok", "degraded", "no failover possible", "DOWN", "LOADING"
-ALONE = "may be cut off, and the others may have another master"
+ALONE = "may be partitioned, and the others may have another master"
 NOT_HERE = "Connection refused"
 """The sentinel of this host does not run."""
 
@@ -43,19 +43,19 @@ TABLE = (
         "the line between the master's host and another one is cut",
         faults.line_of_master_cut,
         DEGRADED,
-        ("10.0.0.1 and 10.0.0.2 do not reach each other",),
+        ("10.0.0.1 and 10.0.0.2 cannot reach each other",),
     ),
     Situation(
         "the line between the hosts of the replicas is cut",
         faults.line_of_replicas_cut,
         DEGRADED,
-        ("10.0.0.2 and 10.0.0.3 do not reach each other",),
+        ("10.0.0.2 and 10.0.0.3 cannot reach each other",),
     ),
     Situation(
         "a line is cut in one direction",
         faults.one_direction_cut,
         DEGRADED,
-        ("10.0.0.1 and 10.0.0.2 do not reach each other",),
+        ("10.0.0.1 and 10.0.0.2 cannot reach each other",),
     ),
     Situation("the master's host is cut off", faults.master_cut_off, DEGRADED, apart={"a": ALONE}),
     Situation("a replica's host is cut off", faults.replica_cut_off, DEGRADED, apart={"c": ALONE}),
@@ -81,21 +81,21 @@ TABLE = (
         "two of three sentinels are killed",
         faults.two_sentinels_killed,
         NO_FAILOVER,
-        ("1 of 3 sentinels can vote, and 2 must",),
+        ("1 of 3 sentinels can vote, and a failover needs 2",),
         apart={"b": NOT_HERE, "c": NOT_HERE},
     ),
     Situation(
         "the master and two of three sentinels are killed",
         faults.master_and_two_sentinels_killed,
         DOWN,
-        ("Nothing replaces it", "1 of 3 sentinels can vote, and 2 must"),
+        ("Failover is blocked", "1 of 3 sentinels can vote, and a failover needs 2"),
         apart={"a": NOT_HERE, "b": NOT_HERE},
     ),
     Situation(
         "the master is dead, and no replica may be promoted",
         faults.master_killed_and_none_may_follow,
         DOWN,
-        ("Nothing replaces it", "its replica-priority is 0"),
+        ("Failover is blocked", "its replica-priority is 0"),
     ),
     Situation("the master was started again and loads its data", faults.master_loads, LOADING),
     Situation("a replica loads its data", faults.replica_loads, DEGRADED, ("it is loading its data",)),
@@ -137,7 +137,7 @@ TABLE = (
         "one sentinel speaks TLS, and nobody else does",
         faults.tls_on_one_side,
         DEGRADED,
-        ("The sentinel 10.0.0.3:26379 reaches nobody",),
+        ("The sentinel 10.0.0.3:26379 is reachable, but cannot connect to any server or sentinel",),
     ),
     Situation("the master has too many clients", faults.max_clients, OK),  # it was replaced, which freed its places
     Situation("a server answers only its own machine", faults.replica_refuses_strangers, DEGRADED, ("DENIED",)),
@@ -147,7 +147,7 @@ TABLE = (
         "failovers are paused, and the master is dead",
         faults.paused_and_master_killed,
         DOWN,
-        ("Nothing replaces it", "paused for another 29 min"),
+        ("Failover is blocked", "paused for another 29 min"),
     ),
     Situation("a replica's host is drained", faults.replica_drained, OK, ("it is about to stop",)),
     Situation("the quorum is higher than the number of sentinels", faults.quorum_too_high, NO_FAILOVER),

@@ -39,7 +39,7 @@ def test_a_mounted_file_that_is_replaced_outside_is_a_problem(lab: Lab) -> None:
     edited.write_text(outside.read_text())
     edited.rename(outside)
     lab.wait_until(lambda: "replaced" in str(one.info().get("problem0")), "the problem is told")
-    assert "was replaced outside of this container" in one.log() + one.output()
+    assert "was replaced outside this container" in one.log() + one.output()
 
 
 @pytest.mark.parametrize("stock", [Kind.VALKEY, pytest.param(Kind.REDIS7, marks=pytest.mark.needs_redis7)])

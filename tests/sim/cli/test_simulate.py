@@ -203,7 +203,7 @@ def test_a_good_plan_raises_no_doubts() -> None:
         (_placed("mrrs,s,s"), "all servers are in zone 1"),
         (_plan(latency_ms=(100, 300)), "two round trips"),
         (_plan(settings=MasterSettings(quorum=2, down_after_ms=400, failover_timeout_ms=9000)), "one slow answer"),
-        (_plan(settings=MasterSettings(quorum=2, down_after_ms=300_000)), "for 300 s after the master's death"),
+        (_plan(settings=MasterSettings(quorum=2, down_after_ms=300_000)), "starts only 300 s after the master fails"),
         (_plan(settings=MasterSettings(quorum=2, down_after_ms=4000, failover_timeout_ms=5000)), "is aborted"),
         (_plan(settings=MasterSettings(quorum=2, failover_timeout_ms=8)), "are aborted before the answers"),
         (_plan(replicas=3, settings=MasterSettings(quorum=2, parallel_syncs=2)), "all 2 other replicas"),
@@ -369,7 +369,7 @@ def test_times_that_are_too_long_are_not_simulated(tmp_path: Path, capsys: pytes
     conf.write_text("sentinel monitor cache 10.0.0.5 6379 2\nsentinel down-after-milliseconds cache 86400000\n")
     assert main(["--config", str(conf)]) == CANNOT
     shown = capsys.readouterr()
-    assert "for 86400 s after the master's death nobody replaces it" in shown.out
+    assert "a failover starts only 86400 s after the master fails" in shown.out
     assert "not simulated: a run without a failover would take 24 hours" in shown.err
 
 

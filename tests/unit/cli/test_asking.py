@@ -105,10 +105,10 @@ def test_no_name_or_reply_can_steer_the_terminal(
     [
         ({"HELLO": b"-NOAUTH HELLO must be called with the client already authenticated\r\n"}, "--password-file"),
         ({"HELLO": b"%0\r\n", "SENTINEL": b"-NOPERM no right to run 'sentinel|masters'\r\n"}, "sentinel|masters"),
-        ({"HELLO": b"%0\r\n"}, "This is a server and no sentinel"),
-        ({"HELLO": b"HTTP/1.1 400 Bad Request\r\n"}, "This is no answer of a sentinel"),
+        ({"HELLO": b"%0\r\n"}, "This is a data server, not a sentinel"),
+        ({"HELLO": b"HTTP/1.1 400 Bad Request\r\n"}, "The reply is not from a sentinel"),
         ({"HELLO": b""}, "No answer within 0.3 s"),
-        ({"HELLO": b"-ERR max number of clients reached\r\n"}, "Raise maxclients there"),
+        ({"HELLO": b"-ERR max number of clients reached\r\n"}, "Raise its maxclients"),
     ],
 )
 def test_a_refusal_says_who_refused_and_what_to_do(
@@ -137,7 +137,7 @@ def test_nobody_there_and_words_without_sense(capsys: pytest.CaptureFixture[str]
     assert main(["status", "--password-file", str(tmp_path / "none")]) == 3
     assert main(["status", "--user", "me"]) == 3
     said = capsys.readouterr().err
-    for words in ("Connection refused\nIt does not run", "HOST:PORT", "cannot be read", "needs a password"):
+    for words in ("Connection refused\nThe sentinel is not running", "HOST:PORT", "cannot be read", "needs a password"):
         assert words in said
     for line in (["status", "--nonsense"], ["explain"], ["explain", "127.0.0.1:1"], ["history", "one", "two"]):
         with pytest.raises(SystemExit) as ended:
@@ -172,7 +172,7 @@ def test_where_sentinels_disagree_is_shown(fake: Fake, capsys: pytest.CaptureFix
     assert f"What to do: trio-sentinel explain mm {first}\n" in out  # it can be copied
     assert out.startswith("mm  10.0.0.1:6379  no failover possible\n")
     assert main(["explain", "mm", "--timeout", "9", first]) == 1  # an address may stand behind options
-    assert "names 10.0.0.9:6379 as the master, not 10.0.0.1:6379" in capsys.readouterr().out
+    assert "reports 10.0.0.9:6379 as the master, not 10.0.0.1:6379" in capsys.readouterr().out
 
 
 def test_a_quorum_that_was_changed_on_one_sentinel_only_is_seen(fake: Fake, capsys: pytest.CaptureFixture[str]) -> None:
@@ -192,7 +192,7 @@ def test_a_sentinel_that_gives_no_votes_is_seen_by_asking_another(
     port = int(fake(other).rpartition(":")[2])
     assert main(["explain", "mm", fake(answers("mm", "", port=port, runid="c" * 40))]) == 1
     said = " ".join(capsys.readouterr().out.split())
-    assert "1 of 2 sentinels can vote, and 2 must" in said
+    assert "1 of 2 sentinels can vote, and a failover needs 2" in said
     assert "The disk is full, so this Sentinel gives no votes. Make the configuration file" in said
 
 
@@ -277,7 +277,7 @@ def test_a_sentinel_that_another_one_names_cannot_fill_the_memory(
     """There may be dozens, and all of them may be the same attacker."""
     port = int(fake({"HELLO": b"$200000000\r\n"}).rpartition(":")[2])
     main([command, "--json", fake(answers("mm", "", port=port))])
-    assert "This is no answer of a sentinel" in capsys.readouterr().out
+    assert "The reply is not from a sentinel" in capsys.readouterr().out
 
 
 def test_an_address_is_written_in_many_ways() -> None:

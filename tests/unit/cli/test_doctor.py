@@ -195,5 +195,5 @@ def test_what_concerns_several_masters_is_told_once(tmp_path: Path, capsys: pyte
     found = json.loads(capsys.readouterr().out)["findings"]
     assert [one["text"] for one in found if one["about"] == "127.0.0.1:1"] == [
         "Connection refused. This is the master",
-        "This sentinel is not reached from here: Connection refused",
+        "This sentinel is unreachable from here: Connection refused",
     ]

@@ -63,7 +63,7 @@ def test_what_comes_again_and_again_has_two_lines() -> None:
         for at, event in times
     )
     text = shown(history_page(MergedHistory(entries=entries), 1, (), limit=20))
-    events = text.partition("What else happened")[2]
+    events = text.partition("Other events")[2]
     assert events.split(" a")[:4] == [
         f" {moment(BEGAN)} +sdown",
         f" {moment(BEGAN + minute)} +tilt",

@@ -23,7 +23,7 @@ from trio_sentinel.reports.status import MasterReport, OwnReport, SentinelReport
 
 A, B, C = (f"10.1.0.{n}:26379" for n in (1, 2, 3))
 MASTER = "10.0.0.1:6379"
-BOTH = "10.0.0.1 and 10.1.0.2 do not reach each other", "10.1.0.1 and 10.1.0.2 do not reach each other"
+BOTH = "10.0.0.1 and 10.1.0.2 cannot reach each other", "10.1.0.1 and 10.1.0.2 cannot reach each other"
 REFUSED = Reason(code="refused", text="Connection refused")
 
 
@@ -42,7 +42,7 @@ def told_by(where: str, *, master: str = "ok", missing: tuple[str, ...] = (), ep
 def test_what_only_one_does_not_reach_is_a_cut_line() -> None:
     cut = told_by(B, master="sdown", missing=(A,))
     found = [one.text for one in cuts({A: told_by(A), B: cut, C: told_by(C)})]
-    assert found == [f"{line}. Others reach both" for line in BOTH]
+    assert found == [f"{line}. Other hosts reach both" for line in BOTH]
 
 
 def test_a_cut_line_is_told_once_whoever_of_both_can_be_asked() -> None:
@@ -56,7 +56,7 @@ def test_one_process_that_a_firewall_hides_is_named() -> None:
     hidden = replace(told_by(B), replicas=(replace(WELL.replicas[0], address="10.1.0.1:6379", state="down"),))
     seen = replace(hidden, replicas=(replace(hidden.replicas[0], state="ok"),))
     (found,) = cuts({A: replace(seen, sentinels=told_by(A).sentinels), B: hidden})
-    assert found.text == f"The sentinel {B} does not reach 10.1.0.1:6379. Others do"
+    assert found.text == f"The sentinel {B} cannot reach 10.1.0.1:6379. Others can"
 
 
 def test_a_master_that_says_it_is_a_replica_is_reached() -> None:
@@ -94,7 +94,7 @@ def test_a_sentinel_that_reaches_nobody_and_answers_is_not_cut_off() -> None:
     alone = told_by(C, master="sdown", missing=(A, B))
     alone = replace(alone, replicas=(replace(WELL.replicas[0], state="down"),))
     (found,) = cuts({A: told_by(A), B: told_by(B), C: alone})
-    assert found.text.startswith(f"The sentinel {C} reaches nobody")
+    assert found.text.startswith(f"The sentinel {C} is reachable, but cannot connect to any server")
     refused = Reason(code="replica-down", text="It is down. It answers with an error: TLS: wrong version number")
     alone = replace(alone, replicas=(replace(alone.replicas[0], reasons=(refused,)),))
     (found,) = cuts({A: told_by(A), B: told_by(B), C: alone})
@@ -104,7 +104,7 @@ def test_a_sentinel_that_reaches_nobody_and_answers_is_not_cut_off() -> None:
 def test_a_name_that_one_sentinel_cannot_look_up_is_no_cut_line() -> None:
     unresolved = because(Code.NAME_UNRESOLVED, host="redis-1")
     (found,) = cuts({A: told_by(A), B: replace(told_by(B, master="sdown"), problems=(unresolved,))})
-    assert found.text == f"{B}: The name redis-1 has no address"
+    assert found.text == f"{B}: DNS lookup failed for redis-1"
 
 
 def test_a_sentinel_with_another_secret_is_not_cut_off() -> None:
@@ -187,22 +187,22 @@ def test_a_sentinel_that_was_never_logged_in_does_not_call_the_master_down() -> 
     refusal = because(Code.WRONG_PASSWORD, error="WRONGPASS")
     failover = replace(WELL.failover, possible=False, reasons=(refusal,))
     text, status = page(replace(WELL, state="sdown", failover=failover, sentinels=WELL.sentinels[:1]))
-    assert (status, "not known" in text, "DOWN" in text) == (1, True, False)
+    assert (status, "unknown: authentication failed" in text, "DOWN" in text) == (1, True, False)
 
 
 def test_a_machine_that_may_be_cut_off_is_not_told_to_start_the_others() -> None:
     down = because(Code.SENTINEL_DOWN, silent="4 s")
     own, *others = told_by(A, missing=(B, C)).sentinels
     silent = replace(told_by(A), sentinels=(own, *(replace(one, reasons=(down,)) for one in others)))
-    assert "Start it again" in page(silent, AskedSentinel(address=B, answers=True), show=explain_page)[0]
-    assert "Start it again" not in page(silent, AskedSentinel(address=B, answers=False), show=explain_page)[0]
+    assert "Restart it" in page(silent, AskedSentinel(address=B, answers=True), show=explain_page)[0]
+    assert "Restart it" not in page(silent, AskedSentinel(address=B, answers=False), show=explain_page)[0]
 
 
 @pytest.mark.parametrize(
     ("asked", "word", "told"),
     [
         (AskedSentinel(address=B, answers=True), "DOWN", ""),
-        (AskedSentinel(address=B, answers=False), "DOWN from here", "This machine may be cut off"),
+        (AskedSentinel(address=B, answers=False), "DOWN from here", "This host may be partitioned"),
         (AskedSentinel(address=B, answers=False, reason=REFUSED), "DOWN", ""),
     ],
     ids=["nobody reaches it", "nobody answers", "their machines answer"],
@@ -211,5 +211,5 @@ def test_a_machine_that_may_be_cut_off_says_so(asked: AskedSentinel, word: str, 
     text, found = page(replace(WELL, state="sdown", degraded=True), asked)
     assert text.splitlines()[0].endswith(word)
     assert told in text
-    assert ("cut off" in text) is ("cut off" in told)
+    assert ("partitioned" in text) is ("partitioned" in told)
     assert found == 2

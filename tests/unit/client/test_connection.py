@@ -56,5 +56,5 @@ def test_whose_certificate_is_refused_is_told() -> None:
     assert reason_of_tls(error) == "TLS: the other side refuses us: certificate expired"
     expired = ssl.SSLCertVerificationError(1, "certificate verify failed")
     expired.verify_code, expired.verify_message = 10, "certificate has expired"
-    assert "Renew it there" in reason_of(expired).hint
+    assert "Renew its certificate" in reason_of(expired).hint
     assert reason_of_tls(expired) == "TLS: certificate has expired"

@@ -72,7 +72,7 @@ def the_furthest_replica_has_priority_zero():
 
 
 @situation(
-    Code.UNSETTLED, "master: The master has restarted, or a failover has left servers detached. It counts as down"
+    Code.UNSETTLED, "master: The master has restarted, or a failover has left servers detached. It is marked as down"
 )
 def the_master_restarts_while_two_sentinels_are_down():
     made = after_death(0, wait_s=0)

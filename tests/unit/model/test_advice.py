@@ -48,7 +48,7 @@ def test_a_sentinel_whose_hellos_still_come_is_not_to_be_started_but_reached() -
         kit.wait(2000)
         kit.hello(P1)
     told = reasons(kit)
-    assert "its hellos still come" in told["sentinel-down"].text
+    assert "its hello messages still arrive" in told["sentinel-down"].text
     for code in ("sentinel-down", "no-spare-sentinel"):
         assert "Start" not in told[code].hint
         assert "forget" not in told[code].hint
@@ -64,7 +64,7 @@ def test_a_sentinel_with_another_secret_is_not_to_be_started() -> None:
     kit.wait(20_000)
     stranger = Stranger(run_id=P1, address=peer_address(P1), master=NAME)
     kit.engine.observations.strangers[P1] = stranger
-    assert "same secret" in reasons(kit)["no-spare-sentinel"].hint
+    assert "same shared secret" in reasons(kit)["no-spare-sentinel"].hint
 
 
 def test_a_lower_quorum_is_named_where_a_majority_is_known_and_nobody_is_missing() -> None:
@@ -73,7 +73,7 @@ def test_a_lower_quorum_is_named_where_a_majority_is_known_and_nobody_is_missing
     kit.hear(i.BadHelloHeard(RunId("f" * 40), NAME, "$POD_IP"))
     told = reasons(kit)
     assert "SENTINEL SET" not in told["quorum-too-high"].hint
-    assert "a variable was not filled in" in told["unusable-address"].text
+    assert "it contains an unexpanded variable" in told["unusable-address"].text
     assert "announce-ip" in told["unusable-address"].hint
 
 

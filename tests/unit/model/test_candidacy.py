@@ -260,8 +260,8 @@ def test_a_master_that_others_reach_is_not_replaced_by_a_sentinel_that_has_never
     told = outlook(kit.engine.state, kit.engine.observations, kit.master, kit.now_ms)
     (reason,) = told.reasons
     assert reason.text == (
-        "1 of 3 sentinels find the master down, and 2 must, because this one has not reached it yet. "
-        "10.0.1.2:26379 says that it is up, 10.0.1.3:26379 says that it is up"
+        "1 of 3 sentinels see the master as down, and 2 must agree, because this one has never reached it. "
+        "10.0.1.2:26379 sees it as up, 10.0.1.3:26379 sees it as up"
     )
     kit.agree(P1)
     assert kit.wait(3000).has(e.PromotionSent)

@@ -251,8 +251,8 @@ def test_people_are_told_who_will_be_forgotten() -> None:
     replace_sentinels(kit)
     keep_talking(kit, 10 * MINUTE_MS, P3, P4)
     found = outlook(kit.engine.state, kit.engine.observations, kit.master, kit.now_ms)
-    assert "10.0.0.4:6379 came in its place, so it is forgotten in 4" in found.replicas[R2].refused[0].text
-    assert f"{peer_address(P3)} came in its place, so it is forgotten in " in found.sentinels[P1][0].text
+    assert "10.0.0.4:6379 has replaced it, so it is forgotten in 4" in found.replicas[R2].refused[0].text
+    assert f"{peer_address(P3)} has replaced it, so it is forgotten in " in found.sentinels[P1][0].text
 
 
 def test_a_replica_that_was_there_from_the_start_does_not_replace_the_first_master() -> None:

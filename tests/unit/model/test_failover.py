@@ -56,7 +56,7 @@ def test_leader_chooses_by_the_ranking_and_says_why_the_others_lost() -> None:
     kit.elected()
     chosen = next(event for event in kit.log if isinstance(event, e.ReplicaSelected))
     assert chosen.address == R1
-    assert chosen.not_chosen == ((R2, "Its replication offset is 999, and that of the chosen one 1000"),)
+    assert chosen.not_chosen == ((R2, "Its replication offset is 999, and the chosen replica's is 1000"),)
 
 
 def test_leader_tells_how_far_the_chosen_replica_is_behind() -> None:

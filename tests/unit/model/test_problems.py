@@ -78,7 +78,7 @@ def test_a_master_that_refuses_our_password_is_a_problem_until_it_accepts_it() -
     kit.hear(i.AccessDenied(kit.master.link(), "WRONGPASS invalid username-password pair or user is disabled."))
     (problem,) = problems_of(kit.engine.state, None, kit.engine.observations)
     assert (problem.code, can_vote([problem])) == (Code.WRONG_PASSWORD.value, True)
-    assert "mymaster refuses the login" in problem.text
+    assert "mymaster rejects this sentinel's credentials" in problem.text
     assert "WRONGPASS" in problem.text
     assert views.ckquorum(kit.engine.state, kit.master, kit.engine.observations).problems == (problem,)
     kit.hear(i.PingAnswered(kit.master.link(), "PONG"))
@@ -118,7 +118,7 @@ def test_a_name_without_an_address_is_named_while_the_old_one_is_used() -> None:
     kit.hear(i.NameResolved("redis-1.example", "10.0.0.1"))
     kit.hear(i.NameResolved("redis-1.example", None))
     (problem,) = outlook(kit.engine.state, kit.engine.observations, kit.master, kit.now_ms).problems
-    assert problem.text.startswith("The name redis-1.example has no address any more")
+    assert problem.text.startswith("DNS lookup now fails for redis-1.example")
     kit.hear(i.NameResolved("redis-1.example", "10.0.0.1"))
     assert not outlook(kit.engine.state, kit.engine.observations, kit.master, kit.now_ms).problems
 
@@ -135,7 +135,7 @@ def test_a_password_that_was_changed_is_noticed_while_old_connections_live() -> 
     assert 1 <= tried.count(link) <= 2
     kit.hear(i.LoginTried(link, refused))
     assert told() == [
-        f"The master would refuse a new login of this Sentinel, which is still logged in from before: {refused}"
+        f"The master would refuse a new login from this sentinel, whose existing connection still works: {refused}"
     ]
     kit.wait(5000)
     assert told(), "the answers over the old connection say nothing of the next one"
@@ -153,7 +153,7 @@ def test_the_quorum_is_blamed_only_where_it_is_too_high() -> None:
     kit = given(quorum=2)
     kit.saving = False
     kit.vote_asked(P1, 3)
-    assert advice(kit) == "Put the one in order that cannot vote"
+    assert advice(kit) == "Repair the sentinel that cannot vote"
 
 
 def test_an_old_master_that_nobody_can_log_in_to_may_still_take_writes() -> None:
@@ -165,7 +165,7 @@ def test_an_old_master_that_nobody_can_log_in_to_may_still_take_writes() -> None
     kit.wait(5000)
     assert kit.master.address == R1
     seen = outlook(kit.engine.state, kit.engine.observations, kit.master, kit.now_ms)
-    assert any("it may still take writes" in problem.text for problem in seen.problems), seen.problems
+    assert any("it may still accept writes" in problem.text for problem in seen.problems), seen.problems
 
 
 def test_the_problems_of_one_master_are_looked_up_and_not_searched() -> None:

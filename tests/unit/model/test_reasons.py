@@ -113,7 +113,7 @@ def test_the_operator_reads(code: Code) -> None:
 
 @situation(
     Code.DISK,
-    "sentinel: The configuration cannot be saved, so this Sentinel gives no votes and starts no failover: No "
+    "sentinel: The configuration cannot be saved, so this sentinel cannot vote or start a failover: No "
     "space left on device",
 )
 def the_disk_is_full() -> Given:
@@ -131,7 +131,7 @@ def host_lacks(what: HostProblemKind, detail: str = "") -> Given:
 
 @situation(
     Code.DISK_SILENT,
-    "sentinel: The disk does not answer, so this Sentinel gives no votes and starts no failover",
+    "sentinel: The disk is not responding, so this sentinel cannot vote or start a failover",
 )
 def the_disk_does_not_answer() -> Given:
     return host_lacks(HostProblemKind.DISK)
@@ -139,8 +139,8 @@ def the_disk_does_not_answer() -> Given:
 
 @situation(
     Code.REPLACED,
-    "sentinel: The configuration file was replaced outside of this container, where only the old one is seen. "
-    "The next start finds the new one, without the votes and servers that are saved here",
+    "sentinel: The configuration file was replaced outside this container, which still sees the old one. "
+    "A restart will load the new file and lose the votes and servers saved here",
 )
 def the_file_was_replaced_outside_of_the_container() -> Given:
     return host_lacks(HostProblemKind.REPLACED)
@@ -148,7 +148,7 @@ def the_file_was_replaced_outside_of_the_container() -> Given:
 
 @situation(
     Code.DESCRIPTORS,
-    "sentinel: No file descriptor is free, so no connection or file can be opened: Too many open files",
+    "sentinel: The sentinel is out of file descriptors, so it cannot open connections or files: Too many open files",
 )
 def no_file_descriptor_is_left() -> Given:
     return host_lacks(HostProblemKind.DESCRIPTORS, "Too many open files")
@@ -156,7 +156,7 @@ def no_file_descriptor_is_left() -> Given:
 
 @situation(
     Code.SCRIPT,
-    "sentinel: The script /opt/notify.sh is missing or not executable, so nobody is told of a failover by it",
+    "sentinel: The script /opt/notify.sh is missing or not executable, so it will not run on a failover",
 )
 def a_script_is_gone() -> Given:
     return host_lacks(HostProblemKind.SCRIPT, "/opt/notify.sh")
@@ -164,7 +164,8 @@ def a_script_is_gone() -> Given:
 
 @situation(
     Code.SERVICE,
-    "sentinel: Kubernetes may lead clients to another server than the master. The Service redis-master cannot be read: "
+    "sentinel: Kubernetes may route clients to a server that is not the master. "
+    "The Service redis-master cannot be read: "
     "403 Forbidden",
 )
 def the_api_server_refuses() -> Given:
@@ -176,7 +177,9 @@ def the_http_server_raised() -> Given:
     return host_lacks(HostProblemKind.OPTIONAL_SERVICE, "HTTP (KeyError)")
 
 
-@situation(Code.TILT, "sentinel: The clock jumped or the process stood still, so nothing is decided for a while (TILT)")
+@situation(
+    Code.TILT, "sentinel: The clock jumped or the process stalled, so decisions are suspended for a while (TILT)"
+)
 def the_process_stood_still() -> Given:
     kit = given()
     kit.stall(5000)
@@ -188,8 +191,8 @@ def the_process_stood_still() -> Given:
 
 @situation(
     Code.WRONG_PASSWORD,
-    "master: mymaster refuses the login of this Sentinel, so it counts as down and may be replaced although it "
-    "works: WRONGPASS invalid username-password pair or user is disabled.",
+    "master: mymaster rejects this sentinel's credentials, so it is marked as down and may be replaced "
+    "although it works: WRONGPASS invalid username-password pair or user is disabled.",
 )
 def the_master_refuses_the_password() -> Given:
     kit = given()
@@ -199,7 +202,7 @@ def the_master_refuses_the_password() -> Given:
 
 @situation(
     Code.PASSWORD_MISSING,
-    "10.0.0.2:6379: It refuses the login of this Sentinel: NOAUTH Authentication required",
+    "10.0.0.2:6379: It rejects this sentinel's credentials: NOAUTH Authentication required",
 )
 def a_replica_wants_a_password() -> Given:
     kit = given()
@@ -211,7 +214,7 @@ def a_replica_wants_a_password() -> Given:
 
 @situation(
     Code.NOT_PERMITTED,
-    "10.0.0.2:6379: It refuses a command of this Sentinel: NOPERM User sentinel has no permissions to run the "
+    "10.0.0.2:6379: It denies this sentinel a command: NOPERM User sentinel has no permissions to run the "
     "'slaveof' command",
 )
 def a_right_is_missing() -> Given:
@@ -238,7 +241,7 @@ def a_replica_refuses_connections() -> Given:
     return kit
 
 
-@situation(Code.NAME_UNRESOLVED, "redis-3.example:6379: The name redis-3.example has no address")
+@situation(Code.NAME_UNRESOLVED, "redis-3.example:6379: DNS lookup failed for redis-3.example")
 def a_name_has_no_address() -> Given:
     kit = given(globals_=GlobalSettings(resolve_hostnames=True))
     kit.info(MASTER, master_info(replicas=(R1, R2, Address("redis-3.example", 6379))))
@@ -247,7 +250,7 @@ def a_name_has_no_address() -> Given:
 
 @situation(
     Code.FOREIGN_LOOPBACK,
-    "127.0.0.1:6380: It is announced as 127.0.0.1:6380, which means this machine here and another one elsewhere",
+    "127.0.0.1:6380: It is announced as 127.0.0.1:6380, a loopback address that other hosts cannot reach",
 )
 def a_replica_is_announced_by_a_loopback_address() -> Given:
     kit = given()
@@ -268,7 +271,7 @@ def peers_are_dead(count: int, *, quorum: int = 2) -> Given:
 
 @situation(
     Code.NO_MAJORITY,
-    "failover: 1 of 3 sentinels can vote, and 2 must. Down: 10.0.1.2:26379 for 7 s, 10.0.1.3:26379 for 7 s",
+    "failover: 1 of 3 sentinels can vote, and a failover needs 2. Down: 10.0.1.2:26379 for 7 s, 10.0.1.3:26379 for 7 s",
 )
 def one_sentinel_of_three_is_left() -> Given:
     return peers_are_dead(2, quorum=1)
@@ -290,7 +293,7 @@ def test_no_lower_quorum_is_advised_while_sentinels_lack_the_secret() -> None:
     stranger = Stranger(RunId("f" * 40), Address("10.0.1.9", 26379), NAME)
     kit.engine.observations.strangers[stranger.run_id] = stranger
     reason = next(one for _, one in reasons(report(kit)) if one.code == Code.QUORUM_TOO_HIGH.value)
-    assert reason.text.endswith("Without a proof of our secret: 10.0.1.9:26379")
+    assert reason.text.endswith("Not authenticated: 10.0.1.9:26379")
     assert "fingerprint" in reason.hint and "quorum" not in reason.hint
 
 
@@ -304,7 +307,7 @@ def one_more_may_not_fail() -> Given:
 
 @situation(
     Code.SENTINEL_UNPROVEN,
-    "10.0.1.2:26379: It has not proven that it has our secret, so nothing that it says counts",
+    "10.0.1.2:26379: It has not authenticated with the shared secret, so it is ignored",
 )
 def a_sentinel_has_no_secret() -> Given:
     kit = given(peer_rules=PeerRules(proves=True, required=True))
@@ -319,10 +322,10 @@ def test_who_lacks_the_secret_is_not_said_to_be_down() -> None:
     kit.peers[P1].silent()
     kit.wait(DOWN_AFTER_MS + 2000)
     reason = next(one for _, one in reasons(report(kit)) if one.code == Code.NO_SPARE_SENTINEL.value)
-    assert reason.text.endswith("no failover is possible. Without a proof of our secret: 10.0.1.2:26379")
+    assert reason.text.endswith("no failover is possible. Not authenticated: 10.0.1.2:26379")
 
 
-@situation(Code.SENTINEL_DOWN, "10.0.1.2:26379: It is down: no good answer for 7 s")
+@situation(Code.SENTINEL_DOWN, "10.0.1.2:26379: It is down: no valid reply for 7 s")
 def a_sentinel_is_dead() -> Given:
     return peers_are_dead(1)
 
@@ -347,7 +350,9 @@ def test_two_other_sentinels_with_one_id_are_told() -> None:
     assert Code.COPIED_ID.value in [reason.code for _, reason in reasons(report(kit))]
 
 
-@situation(Code.OTHER_MASTER, "10.0.1.2:26379: It names 10.0.0.2:6379 as the master, and this sentinel 10.0.0.1:6379")
+@situation(
+    Code.OTHER_MASTER, "10.0.1.2:26379: It reports 10.0.0.2:6379 as the master, but this sentinel reports 10.0.0.1:6379"
+)
 def a_sentinel_names_another_master() -> Given:
     kit = given()
     kit.hello(P1, master=R1)
@@ -357,7 +362,7 @@ def a_sentinel_names_another_master() -> Given:
 # ---------------------------------------------------------------- the master
 
 
-@situation(Code.MASTER_SILENT, "master: The master has not answered for 3 s. It counts as down after 5 s")
+@situation(Code.MASTER_SILENT, "master: The master has not answered for 3 s. It will be marked as down after 5 s")
 def the_master_hangs() -> Given:
     kit = given()
     kit.wait_until(kit.silence(MASTER) + 3000)
@@ -366,7 +371,7 @@ def the_master_hangs() -> Given:
 
 @situation(
     Code.MASTER_GONE,
-    "master: The process of the master is gone: connections have been refused for 400 ms. It counts as down",
+    "master: The master's process is gone: connections have been refused for 400 ms. It is marked as down",
 )
 def the_process_of_the_master_has_ended() -> Given:
     kit = given(extras=ExtraSettings(detect=Detect(crash_after=0.25)))
@@ -398,14 +403,14 @@ def test_what_a_server_answers_is_quoted() -> None:
     kit.wait(DOWN_AFTER_MS + 2000)
     told = [f"{place}: {reason.text}" for place, reason in reasons(report(kit))]
     error = "MISCONF Errors writing to the AOF file: No space left on device"
-    assert f"master: The master has answered with an error for 6 s: {error}. It counts as down" in told
+    assert f"master: The master has answered with an error for 6 s: {error}. It is marked as down" in told
     assert any(text.startswith("10.0.0.2:6379: It is down") and error in text for text in told)
     assert error in next(event.why for event in kit.log if isinstance(event, e.WentDown) and event.address == MASTER)
 
 
 @situation(
     Code.MASTER_IS_REPLICA,
-    "master: The master has said for 12 s that it is a replica. It counts as down after 13 s",
+    "master: The master has reported the replica role for 12 s. It will be marked as down after 13 s",
 )
 def somebody_made_the_master_a_replica() -> Given:
     kit = given()
@@ -416,7 +421,7 @@ def somebody_made_the_master_a_replica() -> Given:
 
 @situation(
     Code.MASTER_REBOOTED,
-    "master: The master was started again 3 s ago and does not answer yet. It counts as down after 10 s",
+    "master: The master restarted 3 s ago and does not answer yet. It will be marked as down after 10 s",
 )
 def the_master_was_started_again_and_loads() -> Given:
     kit = given(reboot_down_after_ms=10_000)
@@ -429,7 +434,7 @@ def the_master_was_started_again_and_loads() -> Given:
 
 @situation(
     Code.MASTER_LOST_DATA,
-    "master: The master has restarted, and cannot prove that it has a replica's writes. It counts as down",
+    "master: The master has restarted, and cannot prove that it has a replica's writes. It is marked as down",
 )
 def the_master_came_back_without_its_data() -> Given:
     kit = given()
@@ -442,7 +447,7 @@ def the_master_came_back_without_its_data() -> Given:
 
 @situation(
     Code.WRITERS_PAUSED,
-    "master: The master answers, but has held its writers back for 13 s (CLIENT PAUSE)",
+    "master: The master answers, but writes have been paused for 13 s (CLIENT PAUSE)",
 )
 def somebody_has_paused_the_clients_of_the_master() -> Given:
     kit = given()
@@ -452,7 +457,7 @@ def somebody_has_paused_the_clients_of_the_master() -> Given:
 
 @situation(
     Code.NOT_AGREED,
-    "failover: 1 of 3 sentinels find the master down, and the quorum is 2. 10.0.1.2:26379 says that it is up, "
+    "failover: 1 of 3 sentinels see the master as down, and the quorum is 2. 10.0.1.2:26379 sees it as up, "
     "10.0.1.3:26379 has not answered for 8 s",
 )
 def only_this_sentinel_finds_the_master_down() -> Given:
@@ -489,8 +494,8 @@ def a_machine_is_about_to_stop() -> Given:
 
 @situation(
     Code.RECENT_ATTEMPT,
-    "failover: The last attempt was 20 s ago, and another one would lead to nothing now. It is tried again in 100 s, "
-    "and at once when that has changed",
+    "failover: The last attempt was 20 s ago, and another one would fail now. It is retried in 100 s, "
+    "or as soon as it can succeed",
 )
 def the_last_attempt_found_nobody_to_promote() -> Given:
     kit = all_replicas_have_priority_0()
@@ -502,7 +507,8 @@ def the_last_attempt_found_nobody_to_promote() -> Given:
 
 @situation(
     Code.STUCK_LEADER,
-    "master: Sentinel 10.0.1.2:26379 still leads the last failover, and gives no vote. It is made to end it in 11 s",
+    "master: Sentinel 10.0.1.2:26379 still leads the last failover, and will not vote. "
+    "That failover will be ended in 11 s",
 )
 def a_stock_leader_does_not_end_its_failover() -> Given:
     kit = promoted_and_dead()
@@ -518,7 +524,7 @@ def test_a_leader_that_asks_no_more_is_not_said_to_lead() -> None:
 
 @situation(
     Code.VOTED_FOR_ANOTHER,
-    "failover: Sentinel 10.0.1.2:26379 got the vote 3 s ago. If nothing comes of it, this one may begin in 7 s",
+    "failover: Sentinel 10.0.1.2:26379 got the vote 3 s ago. If it does not fail over, this sentinel may try in 7 s",
 )
 def another_sentinel_leads() -> Given:
     kit = given()
@@ -531,7 +537,7 @@ def another_sentinel_leads() -> Given:
     return kit
 
 
-@situation(Code.ITS_TURN, "failover: This sentinel begins in 100 ms, unless another one begins before")
+@situation(Code.ITS_TURN, "failover: This sentinel starts an election in 100 ms, unless another one does so first")
 def others_are_before_it() -> Given:
     kit = given(epoch=1, leader_epoch=1)
     kit.agree()
@@ -581,7 +587,7 @@ def all_replicas_have_priority_0() -> Given:
     return kit
 
 
-@situation(Code.REPLICA_DOWN, "10.0.0.2:6379: It is down: no good answer for 7 s")
+@situation(Code.REPLICA_DOWN, "10.0.0.2:6379: It is down: no valid reply for 7 s")
 def a_replica_is_dead() -> Given:
     kit = given()
     kit.silence(R1)
@@ -589,7 +595,7 @@ def a_replica_is_dead() -> Given:
     return kit
 
 
-@situation(Code.REPLICA_SILENT, "10.0.0.2:6379: Its last good answer to PING came 7 s ago, the limit is 5 s")
+@situation(Code.REPLICA_SILENT, "10.0.0.2:6379: Its last valid reply to PING was 7 s ago, and the limit is 5 s")
 def a_replica_hangs() -> Given:
     kit = given(down_after_ms=60_000)
     kit.silence(R1)
@@ -597,7 +603,7 @@ def a_replica_hangs() -> Given:
     return kit
 
 
-@situation(Code.INFO_TOO_OLD, "10.0.0.2:6379: Its last INFO came 45 s ago, the limit is 30 s")
+@situation(Code.INFO_TOO_OLD, "10.0.0.2:6379: Its last INFO reply was 45 s ago, and the limit is 30 s")
 def a_replica_does_not_answer_info() -> Given:
     kit = given()
     kit.servers[R1].info = None
@@ -605,7 +611,9 @@ def a_replica_does_not_answer_info() -> Given:
     return kit
 
 
-@situation(Code.CUT_OFF, "10.0.0.2:6379: The master has written for 7 min without it, the limit is 5 min")
+@situation(
+    Code.CUT_OFF, "10.0.0.2:6379: Its data is stale: it has missed 7 min of the master's writes, and the limit is 5 min"
+)
 def a_replica_has_been_cut_off_for_long() -> Given:
     kit = given()
     kit.info(R1, replica_info(master_link_up=False, master_link_down_ms=450_000))
@@ -620,7 +628,7 @@ def a_replica_was_started_again() -> Given:
     return kit
 
 
-@situation(Code.NO_DATA, "10.0.0.2:6379: It has no data: its first copy is not complete")
+@situation(Code.NO_DATA, "10.0.0.2:6379: It has no data: its initial sync is not complete")
 def a_new_replica_waits_for_its_copy() -> Given:
     kit = given()
     kit.info(R1, replica_info(master_link_up=False, master_link_down_ms=-1000, keys=0))
@@ -634,14 +642,14 @@ def masterauth_is_wrong() -> Given:
     return kit
 
 
-@situation(Code.SAYS_MASTER, "10.0.0.2:6379: It says that it is a master")
+@situation(Code.SAYS_MASTER, "10.0.0.2:6379: It reports the master role")
 def a_replica_takes_itself_for_a_master() -> Given:
     kit = given()
     kit.info(R1, master_info())
     return kit
 
 
-@situation(Code.FOLLOWS_ANOTHER, "10.0.0.2:6379: It follows 10.0.0.3:6379, not the master")
+@situation(Code.FOLLOWS_ANOTHER, "10.0.0.2:6379: It replicates from 10.0.0.3:6379, not the master")
 def a_replica_follows_somebody_else() -> Given:
     kit = given()
     kit.info(R1, replica_info(R2))
@@ -664,7 +672,7 @@ def a_replica_was_cut_off_with_an_old_master() -> Given:
     return kit
 
 
-@situation(Code.OLDER_DATA, "10.0.0.3:6379: Its data is older than that of the chosen one")
+@situation(Code.OLDER_DATA, "10.0.0.3:6379: Its data is older than the chosen replica's")
 def a_replica_has_not_followed_the_new_master_yet() -> Given:
     kit = second_is_behind(replid="old", repl_offset=900, master_link_up=False, master_link_down_ms=40_000)
     kit.info(MASTER, master_info(replid="new", replid2="old", replid2_until=1001))
@@ -672,7 +680,7 @@ def a_replica_has_not_followed_the_new_master_yet() -> Given:
     return kit
 
 
-@situation(Code.UNKNOWN_DATA, "10.0.0.3:6379: Its position is unknown: nothing connects its data with the master's")
+@situation(Code.UNKNOWN_DATA, "10.0.0.3:6379: Its position is unknown: it shares no replication ID with the master")
 def a_replica_has_restarted_with_an_unknown_file() -> Given:
     kit = second_is_behind(replid="random", repl_offset=1, master_link_up=False, master_link_down_ms=-1000)
     kit.info(MASTER, master_info(replid="new"))
@@ -695,7 +703,7 @@ def the_only_replica_has_just_restarted() -> Given:
 
 @situation(
     Code.MASTER_ALIVE,
-    "10.0.0.2:6379: It is not in sync, and the master is alive: it only refuses the password of this sentinel",
+    "10.0.0.2:6379: It is not in sync, and the master is alive: it only rejects this sentinel's password",
 )
 def the_password_was_changed_on_a_replica_and_the_sentinels() -> Given:
     kit = given(replicas=1)
@@ -758,13 +766,15 @@ def a_replica_never_synchronised() -> Given:
 
 @situation(
     Code.LOWER_PRIORITY,
-    "10.0.0.3:6379: Its replica-priority is 200, and that of the chosen one 100: the lowest comes first",
+    "10.0.0.3:6379: Its replica-priority is 200, and the chosen replica's is 100: the lowest wins",
 )
 def a_replica_has_a_higher_number() -> Given:
     return second_is_behind(priority=200)
 
 
-@situation(Code.RUNS_LONGER, "10.0.0.3:6379: Of those that can take over at once, the chosen one was started last")
+@situation(
+    Code.RUNS_LONGER, "10.0.0.3:6379: Of the replicas that can take over immediately, the chosen one was started last"
+)
 def a_master_is_moved_to_the_replica_that_was_started_last() -> Given:
     kit = second_is_behind(uptime_ms=90_000, repl_offset=1001)
     kit.info(R1, replica_info(uptime_ms=30_000))
@@ -772,14 +782,14 @@ def a_master_is_moved_to_the_replica_that_was_started_last() -> Given:
     return kit
 
 
-@situation(Code.LESS_DATA, "10.0.0.3:6379: Its replication offset is 900, and that of the chosen one 1000")
+@situation(Code.LESS_DATA, "10.0.0.3:6379: Its replication offset is 900, and the chosen replica's is 1000")
 def a_replica_has_less_data() -> Given:
     return second_is_behind(repl_offset=900)
 
 
 @situation(
     Code.HIGHER_RUN_ID,
-    "10.0.0.3:6379: It is as good as the chosen one, whose run id comes first in the alphabet",
+    "10.0.0.3:6379: It ties with the chosen replica, whose run ID sorts first",
 )
 def two_replicas_are_equally_good() -> Given:
     return second_is_behind()
@@ -795,7 +805,7 @@ def a_replica_without_a_run_id() -> Given:
 # ---------------------------------------------------------------- a running failover
 
 
-@situation(Code.AWAITS_VOTES, "awaits: 1 of 2 votes came in 400 ms, for epoch 1")
+@situation(Code.AWAITS_VOTES, "awaits: 1 of 2 votes received in 400 ms, for epoch 1")
 def votes_are_missing() -> Given:
     kit = given()
     kit.agree()
@@ -806,7 +816,7 @@ def votes_are_missing() -> Given:
     return kit
 
 
-@situation(Code.AWAITS_INFO, "awaits: The newest INFO is missing of 10.0.0.3:6379")
+@situation(Code.AWAITS_INFO, "awaits: Waiting for a fresh INFO reply from 10.0.0.3:6379")
 def the_leader_waits_for_info() -> Given:
     kit = given()
     kit.servers[R2].info = None
@@ -816,7 +826,7 @@ def the_leader_waits_for_info() -> Given:
 
 @situation(
     Code.AWAITS_PROMOTION,
-    "awaits: 10.0.0.2:6379 was ordered 2 s ago to become the master, and does not say so yet",
+    "awaits: 10.0.0.2:6379 was sent the promotion command 2 s ago, and does not report the master role yet",
 )
 def the_chosen_replica_does_not_become_a_master() -> Given:
     kit = given()
@@ -909,7 +919,7 @@ def test_a_sentinel_without_the_secret_is_not_told_to_rename_commands() -> None:
     kit.hear(i.AccessDenied(PeerLink(P1), "ERR No proof: we have no secret in common"))
     told = [one for one in reasons(report(kit)) if one[0] == str(peer_address(P1))]
     assert [(one.code, one.text) for _, one in told] == [
-        (Code.SENTINEL_UNPROVEN.value, "It does not prove itself: we have no secret in common")
+        (Code.SENTINEL_UNPROVEN.value, "It failed peer authentication: we have no secret in common")
     ]
     kit.hear(i.LinkOpened(PeerLink(P1), Channel.COMMAND, "10.0.1.1", True))
     assert not any(where == str(peer_address(P1)) for where, _ in reasons(report(kit)))
@@ -931,7 +941,7 @@ def test_a_second_master_is_a_problem() -> None:
     kit = given()
     kit.info(R1, master_info())
     (told,) = (reason for where, reason in reasons(report(kit)) if where == "master")
-    assert (told.code, told.text.partition(",")[0]) == (Code.SAYS_MASTER.value, f"{R1} is a master")
+    assert (told.code, told.text.partition(" (")[0]) == (Code.SAYS_MASTER.value, f"{R1} also reports the master role")
 
 
 # ---------------------------------------------------------------- addresses that were given to others
@@ -962,7 +972,7 @@ def the_address_of_a_replica_was_given_to_somebody_else() -> Given:
 
 @situation(
     Code.FOREIGN_MASTER,
-    "master: Another server has been at the address of the master for 3 s. It counts as down after 5 s",
+    "master: A different server has been at the master's address for 3 s. It will be marked as down after 5 s",
 )
 def the_address_of_the_master_was_given_to_somebody_else() -> Given:
     return somebody_else_at(MASTER)

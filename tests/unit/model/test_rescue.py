@@ -71,7 +71,7 @@ def test_sentinels_that_lost_their_files_with_the_master_are_told_of_the_new_one
     (master,) = report_on(kit.engine.state, kit.engine.observations, kit.master, kit.now_ms).masters
     for reasons in (plan.reasons, master.failover.reasons):
         (reason,) = [one for one in reasons if one.code == "no-replica"]
-        assert "SENTINEL REMOVE mymaster, and SENTINEL MONITOR mymaster" in reason.hint
+        assert "SENTINEL REMOVE mymaster and SENTINEL MONITOR mymaster" in reason.hint
 
 
 def test_the_status_names_the_way_out() -> None:
@@ -94,7 +94,7 @@ def test_a_side_that_is_cut_off_rescues_nobody() -> None:
         peer.says = (False, None, 0)
         peer.votes = False
     kit.wait(6000)
-    assert "find the master down" in (rescue(kit).one(fx.Answer).error or "")
+    assert "see the master as down" in (rescue(kit).one(fx.Answer).error or "")
     assert master_info().role is not None
 
 

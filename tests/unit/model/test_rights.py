@@ -77,7 +77,7 @@ def test_a_master_that_would_not_follow_its_successor_is_a_problem() -> None:
     kit = given()
     kit.hear(i.OrdersTried(kit.master.link(), (SLAVEOF,)))
     (problem,) = seen(kit).problems
-    assert problem.text.startswith("The master would refuse the orders of a failover")
+    assert problem.text.startswith("The master would reject the failover commands")
 
 
 @pytest.mark.parametrize(

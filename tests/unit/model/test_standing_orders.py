@@ -423,7 +423,7 @@ def test_a_side_that_is_cut_off_forgets_no_sentinel() -> None:
     for run_id in (P1, P2):
         silence_peer(kit, run_id)
     told = forget(kit, sentinel=P1).one(fx.Answer).error or ""
-    assert "Only 1 of 3 sentinels are up here" in told
+    assert "Only 1 of 3 sentinels are reachable" in told
     assert set(kit.master.peers) == {P1, P2}
 
 
@@ -633,7 +633,9 @@ def test_a_drain_ends_if_the_server_has_restarted_while_the_sentinel_was_down() 
 def test_a_machine_that_nobody_knows_is_not_safe_to_stop() -> None:
     error = drain(given(), Address("10.0.0.77", 1)).one(fx.Answer).error
     assert error is not None
-    assert error.startswith("ERR No server and no other sentinel is known on that machine. Known are 10.0.0.1, 10.0.0")
+    assert error.startswith(
+        "ERR No server and no other sentinel is known on that machine. Known hosts: 10.0.0.1, 10.0.0"
+    )
 
 
 def test_the_port_of_a_sentinel_does_not_seem_to_be_a_server_that_may_stop() -> None:

@@ -470,7 +470,7 @@ def test_a_replica_that_replicates_from_another_replica_is_named_as_the_cause() 
     kit.servers[R2].info = replica_info(R1)
     heard = order(kit)
     heard.effects += kit.wait(400).effects
-    assert f"It follows {R1}, not the master" in error(heard)
+    assert f"It replicates from {R1}, not the master" in error(heard)
     assert not heard.has(fx.PauseWriters)
     plan = plan_of(kit.engine.state, kit.engine.observations, kit.master, kit.now_ms, R2)
     assert [one.code for one in plan.reasons] == ["follows-another"]

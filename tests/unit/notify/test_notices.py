@@ -61,7 +61,7 @@ def test_a_failover_is_told_once_and_by_its_leader() -> None:
     (notice,) = [notice for one in cluster.each_up() for notice in told(cluster, one, wait_s=LEADER_S)]
     assert notice.title == "mymaster: the master is 10.0.0.3:6379 now, instead of 10.0.0.1:6379"
     assert "Why: 2 sentinels found the master down, quorum 2." in notice.text
-    assert "Not chosen: 10.0.0.2:6379. It is as good as the chosen one" in notice.text
+    assert "Not chosen: 10.0.0.2:6379. It ties with the chosen replica" in notice.text
     assert "There was no master for 2" in notice.text
     assert notice.failover is not None
 

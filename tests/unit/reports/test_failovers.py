@@ -92,7 +92,7 @@ def test_a_master_that_refused_the_login_is_said_to_have_done_so() -> None:
     cluster.kill_server(cluster.servers[MASTER])
     cluster.world.run_for(30_000)
     causes = {record.cause for of_one in records(cluster).values() for record in of_one}
-    assert causes == {f"2 sentinels found the master down, quorum 2: it refuses the login of this Sentinel: {error}"}
+    assert causes == {f"2 sentinels found the master down, quorum 2: it rejects this sentinel's credentials: {error}"}
 
 
 def test_a_failover_without_a_usable_replica_says_why_it_was_given_up() -> None:

@@ -149,11 +149,11 @@ def test_a_refused_login_is_logged_once_and_a_forbidden_command_once() -> None:
         it.about(AccessDenied(link, text))
         seen.denied += (text,)
     login, command = it.lines
-    who = "master m 10.0.0.1 6379 refuses"
+    who = "master m 10.0.0.1 6379"
     why = "WRONGPASS invalid username-password pair. Set the right password: SENTINEL SET m auth-pass"
-    assert login.startswith(f"{who} the login of this Sentinel: {why}")
+    assert login.startswith(f"{who} rejects this sentinel's credentials: {why}")
     why = "NOPERM this user has no permissions to run the 'info' command. On that server: ACL SETUSER default +info"
-    assert command.startswith(f"{who} a command of this Sentinel: {why}")
+    assert command.startswith(f"{who} denies this sentinel a command: {why}")
     it.about(AccessDenied(ServerLink("gone", WHERE), "NOAUTH x"))
     assert len(it.lines) == 2
 

@@ -49,7 +49,7 @@ async def test_a_reason_is_told_once_while_it_lasts_and_again_when_it_returns() 
         await ahead.look()
     told = (
         "mymaster: 10.0.0.2:6379: it has had no link to the master for 12 s. "
-        "Look at its log: it needs the right masterauth, and a way to the master"
+        "Check the replica's log, its masterauth, and its network path to the master"
     )
     assert lines == [told]
     kit.info(R1, replica_info())
@@ -82,7 +82,7 @@ async def test_why_a_dead_master_is_not_replaced_is_told_once() -> None:
         await ahead.look()
     assert kit.master.s_down
     assert [line[:40] for line in lines] == [
-        "mymaster: 1 of 3 sentinels find the mast",
+        "mymaster: 1 of 3 sentinels see the maste",
         "mymaster: 0 of 2 replicas could be promo",
     ]  # that each is down, events have told
 

@@ -155,7 +155,7 @@ def failover() -> list[e.AgreedDown | e.FailoverStarted | e.ReplicaSelected | e.
         e.ReplicaSelected(
             subject=subject(Kind.REPLICA, new, old),
             address=new,
-            not_chosen=((third, "Its replication offset is 8120, and that of the chosen one 8204"),),
+            not_chosen=((third, "Its replication offset is 8120, and the chosen replica's is 8204"),),
             at_ms=140,
         ),
         e.MasterSwitched(

@@ -79,7 +79,7 @@ def _master(report: ClusterReport, master: MasterReport) -> Iterator[RenderableT
         (one.address, (replace(one.behind, hint=""),)) for one in master.replicas if one.promotable and one.behind
     ]
     if behind:
-        yield from _group("Why not another one:", behind, "")
+        yield from _group("Why the other replicas rank lower:", behind, "")
     broken = [(one.address, one.problems) for one in master.replicas if one.problems]
     if broken:
         yield from _group("Replicas with problems:", broken, POOR)
@@ -126,7 +126,7 @@ def _sentinels(report: ClusterReport, master: MasterReport) -> Iterator[Renderab
         return
     yield Text()
     if len(master.sentinels) > 1:
-        yield Text(f"  All {len(master.sentinels)} sentinels answer, and name the same master.", style=page.GOOD)
+        yield Text(f"  All {len(master.sentinels)} sentinels answer, and agree on the master.", style=page.GOOD)
     else:
         yield Text("  No other sentinel is known. Sentinels find each other through the master.", style=POOR)
 

@@ -56,9 +56,9 @@ def history_page(history: MergedHistory, asked: int, silent: Sequence[NoHistory]
 def _parts(history: MergedHistory, asked: int, silent: Sequence[NoHistory], limit: int) -> Iterator[RenderableType]:
     zone = datetime.now().astimezone().strftime("%Z")
     if asked:
-        yield Text(f"Told by {counted(asked, 'sentinel')}. Times are {safe(zone)}.", style=QUIET)
+        yield Text(f"History from {counted(asked, 'sentinel')}. Times are {safe(zone)}.", style=QUIET)
     for one in silent:
-        yield say(f"{one.address} adds nothing: {one.reason.text}.", POOR)
+        yield say(f"{one.address} is not included: {one.reason.text}.", POOR)
     yield from (say(page.sentence(gap), POOR) for gap in history.gaps)
     if not asked:
         yield from (say(hint) for hint in dict.fromkeys(one.reason.hint for one in silent))
@@ -80,7 +80,7 @@ def _parts(history: MergedHistory, asked: int, silent: Sequence[NoHistory], limi
     if others:
         yield Text()
         more = f"  (the last {limit} of {len(others):,}; --limit N)" if len(others) > limit else ""
-        yield Text.assemble(("What else happened", "bold"), (more, QUIET))
+        yield Text.assemble(("Other events", "bold"), (more, QUIET))
         yield _events(others[-limit:])
 
 
@@ -115,7 +115,7 @@ def _wrong_clocks(history: MergedHistory) -> Iterator[RenderableType]:
     found = sorted({name for seen in history.entries if seen.entry.at > limit for name in seen.sentinels})
     if found:
         yield Text()
-        yield say(f"The clock was ahead at {', '.join(found)}: some of its times below lie in the future.", POOR)
+        yield say(f"The clock was ahead at {', '.join(found)}: some timestamps below are in the future.", POOR)
 
 
 def failover_lines(
@@ -141,7 +141,7 @@ def _began(record: FailoverRecord, elections: Sequence[FailoverRecord]) -> datet
 def _result(record: FailoverRecord) -> Text:
     if record.result == "switched":
         return say(f"{record.old_address or '?'} -> {record.new_address or '?'}", page.GOOD)
-    words = {"given-up": "ABORTED", "running": "RUNNING", "unknown": "ended unseen"}
+    words = {"given-up": "ABORTED", "running": "RUNNING", "unknown": "outcome unknown"}
     return say(words[record.result], BAD if record.result == "given-up" else POOR)
 
 
@@ -157,11 +157,11 @@ def _facts(
     yield "led by", f"{leader} in epoch {record.epoch}{mode}"
     if elections:
         epochs = " and ".join(str(one.epoch) for one in elections)
-        yield "votes", f"too few for anybody in epoch {epochs}; repeated"
+        yield "votes", f"no leader was elected in epoch {epochs}; retried"
     yield from _times(record)
     yield "not chosen", "; ".join(f"{address}: {why}" for address, why in record.not_chosen.items())
     if record.lag_bytes:
-        yield "perhaps lost", f"{page.size(record.lag_bytes)} that the new master had not read"
+        yield "possibly lost", f"{page.size(record.lag_bytes)} that the new master had not read"
 
 
 def _data_loss(record: FailoverRecord, losses: Sequence[DataLoss]) -> Iterator[tuple[str, str]]:

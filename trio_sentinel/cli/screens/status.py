@@ -94,11 +94,11 @@ def _parts(report: ClusterReport, everything: bool) -> Iterator[RenderableType]:
     poor = [master for master in masters if _severity(report, master) != GOOD]
     is_whole = everything or len(masters) <= SHOWN_WHOLE
     if report.sentinel.problems and not (masters and is_whole):  # else they are told with each master
-        yield Text(f"The sentinel {safe(report.sentinel.address)} cannot do its part:", style=BAD)
+        yield Text(f"The sentinel {safe(report.sentinel.address)} has problems:", style=BAD)
         yield page.reasons(report.sentinel.problems, BAD)
         yield Text()
     if not masters:
-        yield Text("This sentinel watches no master yet. SENTINEL MONITOR adds one.")
+        yield Text("This sentinel monitors no masters yet. Add one with SENTINEL MONITOR.")
         return
     if is_whole:
         for number, master in enumerate(masters):
@@ -120,7 +120,7 @@ def unproven(report: ClusterReport) -> Iterator[Text]:
     """The processes that claim to be sentinels and do not have the secret."""
     known = {one.id for master in report.masters for one in master.sentinels}  # of those the table says so
     for one in [one for one in report.strangers if one.id not in known][:LISTED]:
-        text = f"{one.address} says that it is a sentinel of {one.master}, and does not prove it: it does not count."
+        text = f"{one.address} claims to be a sentinel of {one.master}, but has not authenticated, so it is ignored."
         yield Text()
         yield say(f"{text} If it is yours, it needs the secret in [peers].", POOR)
 
@@ -129,7 +129,7 @@ def _summary(
     report: ClusterReport, masters: Sequence[MasterReport], poor: Sequence[MasterReport]
 ) -> Iterator[RenderableType]:
     """One line for each master with a problem."""
-    words = f"{counted(len(masters), 'master')}: {len(masters) - len(poor):,} in order, {len(poor):,} with problems"
+    words = f"{counted(len(masters), 'master')}: {len(masters) - len(poor):,} healthy, {len(poor):,} with problems"
     yield Text(words, style=f"bold {POOR}" if poor else page.GOOD)
     if poor:
         yield Text()
@@ -162,9 +162,11 @@ def heading(report: ClusterReport, master: MasterReport) -> Text:
     """Its name, where clients write, and its state, in the words of the dashboard."""
     word, style = STATES[master.state]
     if is_locked_out(master):
-        return Text.assemble((safe(master.name), "bold"), f"  {safe(master.address)}  ", ("not known: no login", BAD))
+        return Text.assemble(
+            (safe(master.name), "bold"), f"  {safe(master.address)}  ", ("unknown: authentication failed", BAD)
+        )
     if is_alone(report):
-        word, style = "DOWN from here" if master.state != "ok" else "not known: nobody else answers", BAD
+        word, style = "DOWN from here" if master.state != "ok" else "unknown: no other sentinel answers", BAD
     elif _is_loading(master):
         word, style = "LOADING", BAD
     elif master.state == "ok" and not master.failover.possible:
@@ -196,7 +198,7 @@ def _master(report: ClusterReport, master: MasterReport) -> Iterator[RenderableT
     yield from comparison(master)
     yield Text()
     yield page.table(
-        ("SENTINEL", "ID", "STATE", "NAMES AS MASTER"), [_sentinel(report, master, one) for one in master.sentinels]
+        ("SENTINEL", "ID", "STATE", "REPORTED MASTER"), [_sentinel(report, master, one) for one in master.sentinels]
     )
     members = {master.address, *(one.address for one in master.replicas)}
     yield from _losses([one for one in master.data_losses if one.verdict != "none" or one.server in members])
@@ -243,10 +245,8 @@ def outlook(report: ClusterReport, master: MasterReport, *, hints: bool = False)
     """Whether a failover would work now; with `hints` also what to do."""
     failover = master.failover
     if is_alone(report):
-        text = (
-            "No other sentinel answers here. This machine may be cut off, and the others may have another master: ask"
-        )
-        yield page.indented(Text(f"{text} on another machine before you change anything.", style=BAD))
+        text = "No other sentinel answers here. This host may be partitioned, and the others may have another master"
+        yield page.indented(Text(f"{text}: check from another host before you change anything.", style=BAD))
     if master.state == "failover":
         yield Text("  A failover is running.", style=POOR)
     elif failover.possible and master.state == "ok" and _is_successor_unsafe(master):
@@ -260,9 +260,9 @@ def outlook(report: ClusterReport, master: MasterReport, *, hints: bool = False)
             unable = next((one for one in master.sentinels if not can_vote(one.reasons)), master.sentinels[0])
             yield Text(f"  The sentinel {safe(unable.address)} cannot lead it; the others can.", style=POOR)
     else:
-        what = "A failover would NOT work now" if master.state == "ok" else "Nothing replaces it"
+        what = "A failover would NOT work now" if master.state == "ok" else "Failover is blocked"
         what = "This sentinel alone cannot replace the master" if is_alone(report) else what
-        what = "It may work, and this sentinel cannot see it" if is_locked_out(master) else what
+        what = "The master may be healthy, but this sentinel cannot check it" if is_locked_out(master) else what
         yield Text(f"  {what}:", style=BAD)
     if failover.reasons:
         yield page.reasons(failover.reasons, BAD, hints=hints)
@@ -322,7 +322,7 @@ def _sentinel(report: ClusterReport, master: MasterReport, one: SentinelReport) 
         others = "others reach it" if one.state == "ok" and not is_alone(report) else _brief(asked.reason)
         opinion = say(f"does not answer here: {others}", POOR)
     elif one.agrees is False:
-        opinion = say(one.master_address or "does not watch it", BAD)
+        opinion = say(one.master_address or "does not monitor it", BAD)
     else:
         opinion = say("?" if one.agrees is None and asked is None else "the same")
     told = {reason.text.rstrip(".") for reason in master.problems}

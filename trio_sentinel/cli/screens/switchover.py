@@ -23,10 +23,10 @@ def _lines(report: SwitchoverReport) -> Iterator[RenderableType]:
         case "moved":
             yield say(f"{name}: the master is {new} now, instead of {old}.", GOOD)
             if report.risks:
-                yield say(f"Writers waited for {report.paused_ms} ms. Data may have been lost on {new}:", BAD)
+                yield say(f"Writes were paused for {report.paused_ms} ms. Data may have been lost on {new}:", BAD)
                 yield page.reasons(report.risks, BAD, hints=False)
             else:
-                yield say(f"Writers waited for {report.paused_ms} ms, and no acknowledged write was lost.")
+                yield say(f"Writes were paused for {report.paused_ms} ms, and no acknowledged write was lost.")
             if not report.replicas_follow:
                 yield say(f"Some replicas do not replicate from it yet: trio-sentinel status {name}")
         case "unchanged":

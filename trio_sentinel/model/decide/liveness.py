@@ -121,7 +121,7 @@ def _why_down(s: Situation, master: Master) -> str:
         return f"{crash.GONE}: connections have been refused for {length(s.now_ms - gone_ms)}"
     login_errors = [error for error in s.server(master).denied if is_login_error(error)]
     if login_errors:
-        return f"it refuses the login of this Sentinel: {login_errors[0]}"
+        return f"it rejects this sentinel's credentials: {login_errors[0]}"
     if complaint := s.server(master).complaint:
         return f"it answers with an error: {complaint}"
     if Code.FOREIGN_MASTER in found:

@@ -15,21 +15,23 @@ _AUTH_PASS: Final = "SENTINEL SET {master} auth-pass PASSWORD"
 _SENTINEL_PASS: Final = "SENTINEL CONFIG SET sentinel-pass PASSWORD (and sentinel-user, with ACL users)"
 _CANNOT_LOG_IN: Final = "The sentinel {sentinel} cannot log in at {places}. Others can"
 _ACL: Final = "On that server: ACL SETUSER {user} {rights}, then ACL SAVE or CONFIG REWRITE"
-_RIGHTS: Final = ". docs/security.md lists all rights that are needed"
+_RIGHTS: Final = ". docs/security.md lists the required permissions"
 _EXPLAIN: Final = ". For details: SENTINEL EXPLAIN {explain}"
 _REPAIR: Final = "Repair one of the replicas"
-_NETWORK: Final = "Look at the server and at the network between"
-_REPLICA_LOG: Final = "Look at its log: it needs the right masterauth, and a way to the master"
-_SECRET: Final = "Give all of them the same secret. trio-sentinel check FILE shows its fingerprint, on each machine"
-_THEY_RUN: Final = "It runs: look at the network between these machines, and for a firewall"
-_ANNOUNCE: Final = "Let it announce an address that all machines reach: "
-_LOOPBACK: Final = "It is announced as {address}, which means this machine here and another one elsewhere"
+_NETWORK: Final = "Check the server and the network path to it"
+_REPLICA_LOG: Final = "Check the replica's log, its masterauth, and its network path to the master"
+_SECRET: Final = (
+    "Give all sentinels the same shared secret. To compare fingerprints, run trio-sentinel check FILE on each host")
+_THEY_RUN: Final = "The process is running: check the network and firewalls between these hosts"
+_ANNOUNCE: Final = "Use an address that all hosts can reach: "
+_LOOPBACK: Final = "It is announced as {address}, a loopback address that other hosts cannot reach"
 _LOWER: Final = ": SENTINEL SET {master} quorum {majority}"
-_FIND_DOWN: Final = "{agreed} of {voters} sentinels find the master down"
+_FIND_DOWN: Final = "{agreed} of {voters} sentinels see the master as down"
 _COPIED: Final = (
-    "One sentinel.conf was copied after its first start. Stop one, remove its line sentinel myid, start it again")
-_GIVE_PASSWORD: Final = "Give it with --password-file FILE or in {variable}; with ACL users also --user NAME"
-_ALIVE: Final = ", and the master is alive: it only refuses the password of this sentinel"
+    "A sentinel.conf was copied after its first start. Stop one sentinel, remove its sentinel myid line, and restart "
+    "it")
+_GIVE_PASSWORD: Final = "Pass it with --password-file FILE or in {variable}. For an ACL user, add --user NAME"
+_ALIVE: Final = ", and the master is alive: it only rejects this sentinel's password"
 
 
 class Code(enum.Enum):
@@ -52,44 +54,44 @@ class Code(enum.Enum):
 
     # ---- This sentinel alone
     DISK = ("disk",
-        "The configuration cannot be saved, so this Sentinel gives no votes and starts no failover: {cause}",
+        "The configuration cannot be saved, so this sentinel cannot vote or start a failover: {cause}",
         "Make the configuration file and its directory writable, and free space on the disk")
     CANNOT_SAVE = ("disk/command", "This sentinel cannot save its state")
     DISK_SILENT = ("disk-silent",
-        "The disk does not answer, so this Sentinel gives no votes and starts no failover",
-        "Look at the disk or the file server that has the configuration file")
+        "The disk is not responding, so this sentinel cannot vote or start a failover",
+        "Check the disk or file server that holds the configuration file")
     REPLACED = ("replaced",
-        "The configuration file was replaced outside of this container, where only the old one is seen. The next start "
-        "finds the new one, without the votes and servers that are saved here",
-        "Stop this Sentinel before its file is changed, or keep the state elsewhere with --state-dir")
+        "The configuration file was replaced outside this container, which still sees the old one. A restart will load "
+        "the new file and lose the votes and servers saved here",
+        "Stop this sentinel before changing its file, or store the state elsewhere with --state-dir")
     TILT = ("tilt",
-        "The clock jumped or the process stood still, so nothing is decided for a while (TILT)",
-        "If this comes again, look at the time service, at suspended machines and at the load")
+        "The clock jumped or the process stalled, so decisions are suspended for a while (TILT)",
+        "If this recurs, check time synchronisation, VM pauses and CPU load")
     DESCRIPTORS = ("descriptors",
-        "No file descriptor is free, so no connection or file can be opened: {detail}",
+        "The sentinel is out of file descriptors, so it cannot open connections or files: {detail}",
         "Raise the limit of open files (ulimit -n, LimitNOFILE), or lower maxclients")
     SCRIPT = ("script",
-        "The script {detail} is missing or not executable, so nobody is told of a failover by it",
+        "The script {detail} is missing or not executable, so it will not run on a failover",
         "Restore the script, or set another one with SENTINEL SET")
     SERVICE = ("service",
-        "Kubernetes may lead clients to another server than the master. {detail}",
-        "If this lasts, look whether the API server answers, and at the rights of this Sentinel there")
+        "Kubernetes may route clients to a server that is not the master. {detail}",
+        "If this persists, check the API server and this sentinel's RBAC permissions")
     OPTIONAL_SERVICE = ("optional-service",
         "An optional service failed and is being restarted: {detail}",
         "Failovers are not affected. The log has the traceback: please report it as a bug")
 
     # ---- What servers and sentinels answer, and where they are
-    WRONG_PASSWORD = ("wrong-password", "{who} refuses the login of this Sentinel: {error}", "Set the right password")
-    PASSWORD_MISSING = ("password-missing", "{who} refuses the login of this Sentinel: {error}", "Set the password")
+    WRONG_PASSWORD = ("wrong-password", "{who} rejects this sentinel's credentials: {error}", "Set the right password")
+    PASSWORD_MISSING = ("password-missing", "{who} rejects this sentinel's credentials: {error}", "Set the password")
     NOT_PERMITTED = ("not-permitted",
-        "{who} refuses a command of this Sentinel: {error}",
-        "Give the user this right with ACL SETUSER there" + _RIGHTS)
-    RIGHT_MISSING = ("not-permitted/known", "{who} refuses a command of this Sentinel: {error}", _ACL + _RIGHTS)
+        "{who} denies this sentinel a command: {error}",
+        "Grant the permission with ACL SETUSER on that server" + _RIGHTS)
+    RIGHT_MISSING = ("not-permitted/known", "{who} denies this sentinel a command: {error}", _ACL + _RIGHTS)
     FAILOVER_NOT_PERMITTED = ("not-permitted/failover",
-        "{who} would refuse the orders of a failover: the user {user} may not run {commands}", _ACL + _RIGHTS)
+        "{who} would reject the failover commands: the user {user} may not run {commands}", _ACL + _RIGHTS)
     COMMAND_MISSING = ("command-missing",
         "{who} does not know a command that a failover needs: {error}",
-        "If it was renamed there, tell how: SENTINEL SET {master} rename-command CONFIG newname")
+        "If the command was renamed, configure its new name: SENTINEL SET {master} rename-command CONFIG newname")
     FAILOVER_MISSING = ("command-missing/failover",
         "{who} does not know FAILOVER, which only a coordinated failover needs",
         "A plain failover works without it: SENTINEL FAILOVER {master}")
@@ -97,34 +99,33 @@ class Code(enum.Enum):
         "{version} does not support switchovers: it has no FAILOVER command",
         "Stop the writers, wait until the replica has caught up, then run SENTINEL FAILOVER {master}")
     UNCONNECTED = ("unconnected",
-        "There is no connection to it", "Look whether the process runs, and whether a firewall lies between")
-    NAME_SHARED = ("unconnected/name", "There is no connection to it: its name has led to {twin}")
-    TURNED_AWAY = ("unconnected/error", "{who} turns this Sentinel away: {error}")
-    NAME_UNRESOLVED = ("name-unresolved",
-        "The name {host} has no address", "Repair the name service, or use an IP address")
-    NAME_LOST = ("name-unresolved/lost", "The name {host} has no address any more. This Sentinel still uses {ip}")
+        "There is no connection to it", "Check that the process is running and that no firewall blocks it")
+    NAME_SHARED = ("unconnected/name", "There is no connection to it: its hostname resolved to {twin}")
+    TURNED_AWAY = ("unconnected/error", "{who} rejects this sentinel's connections: {error}")
+    NAME_UNRESOLVED = ("name-unresolved", "DNS lookup failed for {host}", "Fix the DNS record, or use an IP address")
+    NAME_LOST = ("name-unresolved/lost", "DNS lookup now fails for {host}. This sentinel still uses {ip}")
     FOREIGN_LOOPBACK = ("foreign-loopback",
-        "{address} is another machine for sentinel {sentinel}",
-        _ANNOUNCE + "monitor the master under another one, on all sentinels")
-    REPLICA_ON_LOOPBACK = ("foreign-loopback/replica", _LOOPBACK, _ANNOUNCE + "replica-announce-ip there")
-    SENTINEL_ON_LOOPBACK = ("foreign-loopback/sentinel", _LOOPBACK, _ANNOUNCE + "sentinel announce-ip in its file")
+        "{address} points to a different host for sentinel {sentinel}",
+        _ANNOUNCE + "change the master's address on all sentinels")
+    REPLICA_ON_LOOPBACK = ("foreign-loopback/replica", _LOOPBACK, _ANNOUNCE + "set replica-announce-ip on the replica")
+    SENTINEL_ON_LOOPBACK = ("foreign-loopback/sentinel", _LOOPBACK, _ANNOUNCE + "set sentinel announce-ip in its file")
     UNUSABLE_ADDRESS = ("unusable-address",
         "The master lists a replica at {host}, which cannot be used: {fault}", "")
     UNUSABLE_SENTINEL = ("unusable-address/sentinel",
-        "Sentinel {id} says that it is at {host}, which cannot be used: {fault}")
+        "Sentinel {id} announces the address {host}, which cannot be used: {fault}")
 
     # ---- Whether enough sentinels can agree and vote
     NO_MAJORITY = ("no-majority",
-        "{usable} of {voters} sentinels can vote, and {needed} must",
-        "Start the missing sentinels, or repair the network: this side may be the one that is cut off")
+        "{usable} of {voters} sentinels can vote, and a failover needs {needed}",
+        "Start the missing sentinels, or repair the network: this host may be in a minority partition")
     VOTERS_UNABLE = ("no-majority/unable",
-        "{usable} of {voters} sentinels can vote, and {needed} must. These have problems: {unable}",
-        "Look below at what they say of themselves")
+        "{usable} of {voters} sentinels can vote, and a failover needs {needed}. These have problems: {unable}",
+        "See the problems that they report below")
     TOO_FEW_TO_MOVE = ("no-majority/switchover",
         "{usable} of {voters} sentinels are reachable, and a switchover needs {needed} votes")
     TOO_FEW_TO_FORGET = ("no-majority/forget",
-        "Only {usable} of {voters} sentinels are up here, and this side may be the one that is cut off",
-        "If the others are powered off and stay so, add --fenced (docs/zones.md)")
+        "Only {usable} of {voters} sentinels are reachable, so this host may be in a minority partition",
+        "If the others are powered off and will stay off, add --fenced (docs/zones.md)")
     IN_MINORITY = ("no-majority/command",
         "This sentinel is in a minority: it reaches {usable} of {voters} sentinels, including itself. No answer from "
         "{sentinels}",
@@ -133,57 +134,58 @@ class Code(enum.Enum):
         "{usable} of {voters} sentinels could agree, and the quorum is {quorum}", "Start the missing sentinels")
     QUORUM_TOO_HIGH = ("quorum-too-high",
         "The quorum is {quorum}, and only {voters} sentinels are known",
-        "Start the other sentinels. If they run, check the address of the master there and here")
+        "Start the other sentinels. If they are running, check that all of them monitor the same master address")
     ALONE = ("quorum-too-high/alone", "The quorum is {quorum}, and only 1 sentinel is known")
     NO_SPARE_SENTINEL = ("no-spare-sentinel",
         "{usable} of {voters} sentinels can vote. If one fails, no failover is possible",
-        "Put the one in order that cannot vote")
+        "Repair the sentinel that cannot vote")
     NO_SPARE_LEFT = ("no-spare-sentinel/left",
         "{usable} of {voters} sentinels can vote. If one more fails, no failover is possible")
     SENTINEL_DOWN = ("sentinel-down",
-        "It is down: no good answer for {silent}", "Start it again, or repair the network to it")
+        "It is down: no valid reply for {silent}", "Restart it, or repair the network to it")
     SENTINEL_UNPROVEN = ("sentinel-unproven",
-        "It has not proven that it has our secret, so nothing that it says counts",
-        "Give it the secret of the others: [peers] in its sentinel.toml. Start it if it is down")
-    PROOF_REFUSED = ("sentinel-unproven/refused", "{who} does not prove itself: {error}")
+        "It has not authenticated with the shared secret, so it is ignored",
+        "Set the shared secret under [peers] in its sentinel.toml. Start it if it is down")
+    PROOF_REFUSED = ("sentinel-unproven/refused", "{who} failed peer authentication: {error}")
     COPIED_ID = ("copied-id",
         "The sentinels at {here} and {address} have the same id: together they have one vote",
-        "If it is one sentinel with two addresses, set its announce-ip. If a file was copied: stop the copy, remove "
-        "the line `sentinel myid` there, and start it again")
-    TWO_ADDRESSES = ("copied-id/peer", "Its hellos come from two addresses in turn: two sentinels have this id")
+        "If this is one sentinel with two addresses, set its announce-ip. If a file was copied, stop the copy, remove "
+        "its `sentinel myid` line, and restart it")
+    TWO_ADDRESSES = ("copied-id/peer", "Its hello messages alternate between two addresses: two sentinels have this id")
     OTHER_MASTER = ("other-master",
-        "It names {named} as the master, and this sentinel {address}",
-        "If this lasts, compare SENTINEL MASTER {master} on both, and monitor it anew on the wrong one")
+        "It reports {named} as the master, but this sentinel reports {address}",
+        "If this persists, compare SENTINEL MASTER {master} on both, then remove and re-add the master on the wrong "
+        "one")
 
     # ---- The master
     MASTER_SILENT = ("master-silent", "The master has not answered for {since}", _NETWORK)
     MASTER_ERROR = ("master-silent/error", "The master has answered with an error for {since}: {error}")
     CANNOT_HAND_OVER = ("master-silent/switchover", "The master does not answer, so it cannot hand over")
     MASTER_GONE = ("master-gone",
-        "The process of the master is gone: connections have been refused for {since}",
-        "Start it again. If a replica has taken its place, it follows that one")
-    MASTER_IS_REPLICA = ("master-is-replica", "The master has said for {since} that it is a replica", "")
+        "The master's process is gone: connections have been refused for {since}",
+        "Restart it. If a replica has been promoted, the old master rejoins as a replica")
+    MASTER_IS_REPLICA = ("master-is-replica", "The master has reported the replica role for {since}", "")
     MIGRATING = ("master-is-replica/migration",
         "The master replicates from {leader}, which is not monitored. It accepts no writes",
         "In a migration, cut over with REPLICAOF NO ONE on the master. Otherwise monitor that address instead")
     MASTER_REBOOTED = ("master-rebooted",
-        "The master was started again {since} ago and does not answer yet", "It may still load its data")
+        "The master restarted {since} ago and does not answer yet", "It may still be loading its data")
     MASTER_LOST_DATA = ("master-lost-data",
         "The master has restarted, and cannot prove that it has a replica's writes",
         "A replica takes over. To restore a backup on purpose, pause failovers before you restart the master: "
         "trio-sentinel pause {master} --for 1h")
     WRITERS_PAUSED = ("writers-paused",
-        "The master answers, but has held its writers back for {since} (CLIENT PAUSE)",
-        "If nobody is at work there, end it: CLIENT UNPAUSE, on the master")
+        "The master answers, but writes have been paused for {since} (CLIENT PAUSE)",
+        "Unless the pause is intended, run CLIENT UNPAUSE on the master")
     FOREIGN_MASTER = ("foreign-master",
-        "Another server has been at the address of the master for {since}",
-        "Find out who was given the address of the master. A replica takes its place meanwhile")
+        "A different server has been at the master's address for {since}",
+        "Find out which server took over the address. Meanwhile, a replica replaces the master")
     NOT_AGREED = ("not-agreed",
         _FIND_DOWN + ", and the quorum is {quorum}",
-        "If the others reach the master, look at the network of this machine")
+        "If the other sentinels can reach the master, check this host's network")
     NEVER_REACHED = ("not-agreed/unreached",
-        _FIND_DOWN + ", and {needed} must, because this one has not reached it yet")
-    TOO_FEW_TO_RESCUE = ("not-agreed/rescue", _FIND_DOWN + ", and {needed} must")
+        _FIND_DOWN + ", and {needed} must agree, because this one has never reached it")
+    TOO_FEW_TO_RESCUE = ("not-agreed/rescue", _FIND_DOWN + ", and {needed} must agree")
 
     # ---- When a failover may begin
     PAUSED = ("paused",
@@ -193,27 +195,27 @@ class Code(enum.Enum):
         "{address} may have more data than any replica that could be promoted now. The failover waits {left} for it",
         "Start that server. To fail over now and risk data loss: SENTINEL FAILOVER {master}")
     RECENT_ATTEMPT = ("recent-attempt",
-        "The last attempt was {ago} ago, and another one would lead to nothing now. It is tried again in {left}, and "
-        "at once when that has changed",
+        "The last attempt was {ago} ago, and another one would fail now. It is retried in {left}, or as soon as it can "
+        "succeed",
         "Fix the other problems in this list")
     VOTED_FOR_ANOTHER = ("voted-for-another",
-        "Sentinel {sentinel} got the vote {ago} ago. If nothing comes of it, this one may begin in {left}",
-        "Nothing to do: if that sentinel fails, another one takes over")
+        "Sentinel {sentinel} got the vote {ago} ago. If it does not fail over, this sentinel may try in {left}",
+        "No action is needed: if that sentinel fails, another one takes over")
     STUCK_LEADER = ("stuck-leader",
-        "Sentinel {sentinel} still leads the last failover, and gives no vote. It is made to end it in {left}",
-        "If its vote is needed and you cannot wait: SENTINEL FAILOVER {master}, at another sentinel")
+        "Sentinel {sentinel} still leads the last failover, and will not vote. That failover will be ended in {left}",
+        "If its vote is needed and you cannot wait, run SENTINEL FAILOVER {master} on another sentinel")
     STUCK_LEADER_OVERDUE = ("stuck-leader/overdue",
-        "Sentinel {sentinel} still leads the last failover, and gives no vote. It is made to end it as soon as a "
-        "majority is heard")
+        "Sentinel {sentinel} still leads the last failover, and will not vote. That failover will be ended as soon as "
+        "a majority is reachable")
     ITS_TURN = ("its-turn",
-        "This sentinel begins in {left}, unless another one begins before",
-        "Nothing to do: sentinels begin one after the other, so that they do not split the votes")
+        "This sentinel starts an election in {left}, unless another one does so first",
+        "No action is needed: elections are staggered to avoid split votes")
     OTHER_ELECTIONS = ("other-elections",
         "Elections for other masters are decided first, for {left} at most",
-        "Nothing to do: the elections that run are decided first")
+        "No action is needed: this election starts when those have finished")
     NO_MORE_EPOCHS = ("no-more-epochs",
         "The epoch is the highest possible one, so no sentinel can be elected any more",
-        "Somebody sent this epoch. Stop all sentinels, and lower the epochs in their files")
+        "A peer or client sent this epoch. Stop all sentinels, and lower the epochs in their files")
     NO_EPOCH_FOR_COMMAND = ("no-more-epochs/command",
         "The epoch is the highest possible one, so no sentinel can be elected")
 
@@ -251,43 +253,46 @@ class Code(enum.Enum):
     NONE_TAKES_OVER = ("no-good-replica/switchover", "No replica could take over. {refused}", _REPAIR + _EXPLAIN)
     NONE_TO_TAKE_OVER = ("no-good-replica/none", "No replica of the master is known", _REPAIR + _EXPLAIN)
     NONE_TO_RESCUE = ("no-good-replica/rescue", "No replica is reachable, loaded and not drained", _REPAIR + _EXPLAIN)
-    REPLICA_DOWN = ("replica-down", "It is down: no good answer for {silent}", _NETWORK)
+    REPLICA_DOWN = ("replica-down", "It is down: no valid reply for {silent}", _NETWORK)
     REPLICA_SILENT = ("replica-silent",
-        "Its last good answer to PING came {ago} ago, the limit is {limit}",
-        "Look at the load of the server and at the network between")
+        "Its last valid reply to PING was {ago} ago, and the limit is {limit}",
+        "Check the server's load and the network path to it")
     DRAINED = ("drained",
         "It is about to stop: drained {origin}",
         "No action is needed if it restarts soon. To cancel the drain: trio-sentinel return {machine}")
     PRIORITY_ZERO = ("priority-zero",
         "Its replica-priority is 0, so it is never promoted",
-        "If it may become a master: CONFIG SET replica-priority 100, there")
+        "To allow its promotion, run CONFIG SET replica-priority 100 on it")
     INFO_TOO_OLD = ("info-too-old",
-        "Its last INFO came {ago} ago, the limit is {limit}", "Look whether the server answers INFO, and at its load")
+        "Its last INFO reply was {ago} ago, and the limit is {limit}",
+        "Check the server's load, and that it answers INFO")
     NO_INFO_YET = ("info-too-old/none", "It has not answered INFO yet")
-    DATA_NOT_REPORTED = ("info-too-old/data", "It has not told yet which data it has loaded")
+    DATA_NOT_REPORTED = ("info-too-old/data", "It has not yet reported which data it loaded")
     NO_INFO_SINCE_DOWN = ("info-too-old/since-down", "It has not answered INFO since the master went down")
-    CUT_OFF = ("cut-off", "The master has written for {since} without it, the limit is {limit}", _REPLICA_LOG)
-    OUT_OF_SYNC = ("cut-off/behind", "It is out of sync: the master went on without it")
+    CUT_OFF = ("cut-off",
+        "Its data is stale: it has missed {since} of the master's writes, and the limit is {limit}", _REPLICA_LOG)
+    OUT_OF_SYNC = ("cut-off/behind", "It is out of sync: it has missed writes of the master")
     LOADING = ("loading", "It is loading its data", "Wait: it can be promoted as soon as it has loaded its data")
     MASTER_LOADING = ("loading/master",
-        "The master is loading its data. Nobody can read or write before that is done",
+        "The master is loading its data. Clients cannot read or write until it finishes",
         "Wait: no promotable replica is in sync. To risk data loss instead: SENTINEL FAILOVER {master}")
     NO_DATA = ("no-data",
-        "It has no data: its first copy is not complete",
-        "Wait until its first copy is complete. If the master is lost for good and this server must replace it, empty "
-        "as it is: SENTINEL FAILOVER {master}")
+        "It has no data: its initial sync is not complete",
+        "Wait for the initial sync to finish. If the master is permanently lost, you can promote this empty server: "
+        "SENTINEL FAILOVER {master}")
     SAYS_MASTER = ("says-master",
-        "It says that it is a master",
-        "It will be ordered to follow the master soon. If not: REPLICAOF with the address of the master")
-    SECOND_MASTER = ("says-master/second", "{address} is a master, too, by its own word: what is written there is lost")
+        "It reports the master role",
+        "The sentinels will reconfigure it as a replica shortly. If they do not, run REPLICAOF on it with the master's "
+        "address")
+    SECOND_MASTER = ("says-master/second",
+        "{address} also reports the master role (split brain): writes to it will be lost")
     MASTER_AGAIN = ("says-master/same",
-        "This address leads to the master itself, which has the same run ID",
-        "Usually a proxy or NAT hides the address of a replica. "
-        "Set replica-announce-ip on every server (and replica-announce-port, if ports are mapped). Then, on each "
-        "sentinel: SENTINEL RESET {master}")
+        "This address points to the master itself, which has the same run ID",
+        "Usually a proxy or NAT hides the address of a replica. Set replica-announce-ip on every server (and "
+        "replica-announce-port, if ports are mapped). Then, on each sentinel: SENTINEL RESET {master}")
     FOREIGN_SERVER = ("foreign-server",
         "{who} does not belong to this master, and is left alone: {evidence}",
-        "Nothing to do if it is somebody else's: it gets no order. If it is yours, and its data may be deleted: "
+        "If it belongs to another deployment, no action is needed. If it is yours and its data may be deleted: "
         "redis-cli -h {host} -p {port} REPLICAOF {master_host} {master_port}")
     MASTER_ALIVE = ("master-alive",
         "It is not in sync" + _ALIVE, "Give the sentinels the master's password: " + _AUTH_PASS)
@@ -300,7 +305,8 @@ class Code(enum.Enum):
     SYNCING = ("link-down/syncing",
         "It is copying the master's data (full resynchronisation)", "Wait until the copy is complete")
     FOLLOWS_ANOTHER = ("follows-another",
-        "It follows {leader}, not the master", "It will be ordered to follow the master after failover-timeout")
+        "It replicates from {leader}, not the master",
+        "The sentinels will point it at the master after failover-timeout")
 
     # ---- How a replica differs from its master
     OLDER_VERSION = ("older-version",
@@ -368,20 +374,20 @@ class Code(enum.Enum):
     # ---- Why another replica is chosen first
     OTHER_HISTORY = ("other-history",
         "Its data diverged from the master's at a failover or restart",
-        "Nothing to do: it copies the data of the master as soon as it follows it")
+        "No action is needed: it resynchronises when it connects to the master")
     OLDER_DATA = ("older-data",
-        "Its data is older than that of the chosen one",
-        "Nothing to do: it gets the newer data as soon as it follows the master")
+        "Its data is older than the chosen replica's",
+        "No action is needed: it catches up when it connects to the master")
     UNKNOWN_DATA = ("unknown-data",
-        "Its position is unknown: nothing connects its data with the master's",
+        "Its position is unknown: it shares no replication ID with the master",
         "If it may have data that no other server has, copy its files before it resynchronises")
-    INCOMPARABLE = ("unknown-data/tie", "It is unknown whether it has more or less than the chosen one")
+    INCOMPARABLE = ("unknown-data/tie", "Its data cannot be compared with the chosen replica's")
     PROMOTION_FAILED = ("promotion-failed",
         "Its promotion failed a moment ago",
-        "Look at its log, and whether it answers; it is tried again after the others")
+        "Check its log, and that it answers. It is retried after the other replicas")
     NEVER_SYNCED = ("never-synced",
         "It has not synchronised with the master since it was started",
-        "Look at its log, and wait until its first synchronisation is complete")
+        "Check its log, and wait for its initial sync to finish")
     OTHER_ZONE = ("other-zone",
         "The chosen replica is in the master's zone, {zone}, and this one is not",
         "To promote it anyway: trio-sentinel switchover {master} --to {address}")
@@ -389,20 +395,19 @@ class Code(enum.Enum):
         "It is in the excluded zone {zone}",
         "To move the master there: trio-sentinel switchover {master} --zone {zone}")
     LOWER_PRIORITY = ("lower-priority",
-        "Its replica-priority is {priority}, and that of the chosen one {best}: the lowest comes first",
-        "If it should come first, give it the lowest replica-priority above 0")
+        "Its replica-priority is {priority}, and the chosen replica's is {best}: the lowest wins",
+        "To prefer it, give it the lowest replica-priority above 0")
     RUNS_LONGER = ("runs-longer",
-        "Of those that can take over at once, the chosen one was started last",
-        "Nothing to do: name a replica if you want another one")
+        "Of the replicas that can take over immediately, the chosen one was started last",
+        "No action is needed. To choose another replica, pass --to to trio-sentinel switchover")
     LESS_DATA = ("less-data",
-        "Its replication offset is {offset}, and that of the chosen one {best}",
-        "Nothing to do: the replica with the newest data is chosen")
+        "Its replication offset is {offset}, and the chosen replica's is {best}",
+        "No action is needed: the replica with the newest data is chosen")
     LACKS_CONFIRMED = ("less-data/confirmed", "It may lack confirmed writes")
-    EMPTY = ("less-data/empty", "It has no data: its first copy is not complete")
-    NO_RUN_ID = ("no-run-id", "Its run id is not known yet", "Nothing to do: its first INFO is still missing")
+    EMPTY = ("less-data/empty", "It has no data: its initial sync is not complete")
+    NO_RUN_ID = ("no-run-id", "Its run id is not known yet", "No action is needed: its first INFO reply is pending")
     HIGHER_RUN_ID = ("higher-run-id",
-        "It is as good as the chosen one, whose run id comes first in the alphabet",
-        "Nothing to do: both are equally good")
+        "It ties with the chosen replica, whose run ID sorts first", "No action is needed: both are equally good")
 
     # ---- Durable mode
     MISSING_REPLICA = ("missing-replica",
@@ -451,24 +456,25 @@ class Code(enum.Enum):
 
     # ---- Why an operator need not help
     NOT_NEEDED = ("not-needed", "The master answers", "See: trio-sentinel explain {master}")
-    NOT_DOWN_YET = ("not-needed/replica", "The master says that it is a replica, and does not count as down yet")
+    NOT_DOWN_YET = ("not-needed/replica", "The master reports the replica role, and is not marked as down yet")
     CAN_CHOOSE = ("not-needed/choice", "The sentinels can choose a replica by themselves")
-    ONLY_DATA = ("not-needed/data", "No replica has data, but the server at {address}, which was made a replica, has")
+    ONLY_DATA = ("not-needed/data", "No replica has data, but the demoted server at {address} does")
 
     # ---- What a running failover waits for
     AWAITS_VOTES = ("awaits-votes",
-        "{votes} of {needed} votes came in {since}, for epoch {epoch}",
-        "If this takes long, look whether the other sentinels are up and can save")
-    AWAITS_SAVE = ("awaits-votes/save", "Its own vote must be saved before others are asked for theirs")
-    AWAITS_INFO = ("awaits-info", "The newest INFO is missing of {replicas}", "Nothing to do: it takes 300 ms at most")
+        "{votes} of {needed} votes received in {since}, for epoch {epoch}",
+        "If this persists, check that the other sentinels are up and can save their state")
+    AWAITS_SAVE = ("awaits-votes/save", "This sentinel must save its own vote before it requests the others")
+    AWAITS_INFO = ("awaits-info",
+        "Waiting for a fresh INFO reply from {replicas}", "No action is needed: this takes at most 300 ms")
     AWAITS_PROMOTION = ("awaits-promotion",
-        "{address} was ordered {since} ago to become the master, and does not say so yet",
-        "If this takes long, look at the log of the chosen replica")
+        "{address} was sent the promotion command {since} ago, and does not report the master role yet",
+        "If this persists, check the chosen replica's log")
     AWAITS_CANDIDATE = ("awaits-promotion/unsent",
-        "{address} is chosen, and gets its order when it is connected and has all data")
+        "{address} is chosen, and will be promoted when it is connected and has caught up")
     AWAITS_REPLICAS = ("awaits-replicas",
         "{address} is the master. Not following it yet: {replicas}",
-        "Nothing to do: clients use the new master. parallel-syncs says how many follow at a time")
+        "No action is needed: clients use the new master. parallel-syncs limits how many replicas sync at a time")
 
     # ---- Draining a machine
     UNKNOWN_MACHINE = ("unknown-machine", "No server and no other sentinel is known on that machine", "")
@@ -496,37 +502,39 @@ class Code(enum.Enum):
     # ---- What `status` and `explain` find by comparing the sentinels
     QUORUMS_DIFFER = ("quorums-differ",
         "The sentinels have different quorums: {quorums}",
-        "Set the same one on all: SENTINEL SET {master} quorum NUMBER")
+        "Set the same quorum on every sentinel: SENTINEL SET {master} quorum NUMBER")
     CUT_LINK = ("cut-link",
-        "The sentinel {sentinel} does not reach {places}. Others do", "If this lasts, look for a firewall between them")
+        "The sentinel {sentinel} cannot reach {places}. Others can",
+        "If this persists, check for a firewall between them")
     HOSTS_PARTITIONED = ("cut-link/hosts",
-        "{one} and {other} do not reach each other. Others reach both", "Look at the network between these machines")
+        "{one} and {other} cannot reach each other. Other hosts reach both", "Check the network between these hosts")
     REACHES_NOBODY = ("reaches-nobody",
-        "The sentinel {sentinel} reaches nobody, neither servers nor sentinels, and can be reached itself",
-        "Look at its log, and at the lines about TLS and bind in its file: trio-sentinel doctor FILE, there")
+        "The sentinel {sentinel} is reachable, but cannot connect to any server or sentinel",
+        "Check its log and its TLS and bind settings: run trio-sentinel doctor FILE on its host")
     DOES_NOT_WATCH = ("does-not-watch",
-        "does not watch this master",
-        "Give it the lines of {master}, or make the others forget it: SENTINEL RESET {master}")
+        "does not monitor this master",
+        "Add {master} to its configuration, or make the others forget it: SENTINEL RESET {master}")
     NAMES_ANOTHER = ("other-master/asked",
-        "names {named} as the master, not {address}",
-        "After a failover this lasts some seconds. If it stays so, not all sentinels reach the same servers")
+        "reports {named} as the master, not {address}",
+        "This is normal for a few seconds after a failover. If it persists, check that all sentinels reach the same "
+        "servers")
     UNKNOWN_MASTER = ("unknown-master",
-        "This sentinel does not watch a master named {master}", "trio-sentinel status shows which it watches")
+        "This sentinel does not monitor a master named {master}", "To list its masters: trio-sentinel status")
     NOT_ASKED = ("unproven",
-        "It has not proven that it is one of your sentinels, so it was told no password",
-        "If it is one of yours, name its address in the command, too")
+        "It has not authenticated as one of your sentinels, so no password was sent to it",
+        "If it is yours, add its address to the command")
 
     # ---- What `doctor` finds at servers
     SERVER_READY = ("server", "Master: no problems found", "")
     REPLICA_READY = ("server/replica", "Replica: no problems found")
     STILL_LOADING = ("loading/doctor",
-        "It is loading its data, so not everything could be tried", "Wait until it is done, and ask again")
+        "It is loading its data, so some checks were skipped", "Run doctor again when it has finished")
     RIGHTS_MISSING = ("not-permitted/doctor",
         "The sentinel may not use {commands}, which a failover needs",
-        "Give its user these rights: ACL SETUSER {user} {rights}")
+        "Grant its user these permissions: ACL SETUSER {user} {rights}")
     COMMAND_REFUSED = ("command-missing/doctor",
-        "{command} is refused, which a failover needs: {error}",
-        "If the command has another name there, say so: sentinel rename-command {master} {name} NEW-NAME")
+        "A failover needs {command}, which is rejected: {error}",
+        "If the command was renamed, configure its new name: sentinel rename-command {master} {name} NEW-NAME")
     ANSWERS_BADLY = ("answers-badly", "It answers {command} with an error: {error}", "")
     NO_CONFIG_GET = ("no-config-get",
         "Not checked: masterauth, min-replicas-to-write and persistence, because CONFIG GET is denied",
@@ -535,27 +543,28 @@ class Code(enum.Enum):
         "A switchover would fail: the user {user} may not run {commands}", _ACL)
     NO_SALVAGE = ("not-permitted/salvage", "Salvage would fail: the user {user} may not run {commands}", _ACL)
     UNLINKED = ("link-down/doctor",
-        "It has no connection to its master, so its data are old",
-        "Its own log says why. Often masterauth there is missing or wrong")
-    NO_MASTER = ("no-master", "None of its servers says that it is a master", "Is the address right?")
+        "It has no connection to its master, so its data is stale",
+        "Check the replica's log. A missing or wrong masterauth is a common cause")
+    NO_MASTER = ("no-master",
+        "None of its servers reports the master role", "Check the address in the sentinel monitor line")
     MONITORS_REPLICA = ("master-is-replica/doctor",
         "{address} is monitored as the master, and it is a replica",
         "A new sentinel needs the master: sentinel monitor {master} {host} {port} QUORUM")
     TWO_MASTERS = ("two-masters",
-        "{addresses} both say that they are the master",
-        "A running sentinel makes the old one a replica, and the writes that it took alone are lost. It leaves alone "
-        "what belongs to another deployment")
+        "{addresses} both report the master role (split brain)",
+        "A running sentinel demotes the old master, and writes that only it accepted are lost. Servers of another "
+        "deployment are left alone")
     NOTHING_TO_PROMOTE = ("no-replica/doctor",
         "The master has no replica, so there is nothing to fail over to", "Start a replica of it")
     ALL_PRIORITY_ZERO = ("priority-zero/doctor",
         "No replica may become the master: replica-priority is 0 on all of them",
-        "On one of them at least: CONFIG SET replica-priority 100, and CONFIG REWRITE")
+        "On at least one of them, run CONFIG SET replica-priority 100, then CONFIG REWRITE")
     WRITES_STOP = ("writes-stop",
         "min-replicas-to-write is {least}; after a failover {left} would be left, and it would refuse all writes",
         "Lower it, or add a replica")
     NO_PERSISTENCE = ("no-persistence",
-        "The master writes nothing to its disk. If it restarts before a failover, it is empty, and its replicas may "
-        "copy that before a sentinel can stop them",
+        "The master has no persistence. If it restarts before a failover, it comes back empty, and its replicas may "
+        "copy the empty dataset before a sentinel can stop them",
         "Set appendonly yes or save there, or start it with trio-sentinel serve")
     NO_SYNC_DELAY = ("no-sync-delay",
         "A full resynchronisation starts without delay on {addresses}. If the master restarts with older data, its "
@@ -563,24 +572,24 @@ class Code(enum.Enum):
         "Set repl-diskless-sync yes and repl-diskless-sync-delay 5, or start the servers with trio-sentinel serve")
     MASTERAUTH = ("masterauth",
         "It has a wrong masterauth or masteruser: {addresses} would refuse it as a replica",
-        "Set masterauth there to the password of the servers, also on the master: after a failover it is a replica")
+        "Set masterauth to the servers' password, on the master too: it becomes a replica after a failover")
     NO_MASTERAUTH = ("masterauth/missing", "It has no masterauth: {addresses} would refuse it as a replica")
 
     # ---- What `doctor` finds at sentinels
     SAME_ID = ("copied-id/doctor", "{addresses} have the same id {id}...", _COPIED)
     ID_IN_USE = ("copied-id/file", "{addresses} runs with the id that is in this file", _COPIED)
     OTHER_SECRET = ("unproven/doctor",
-        "It does not prove that it has the secret of this file, so it was told no password",
-        "Is it one of yours? Then give it the same secret, or name its address in 'admit'")
-    NOT_RUNNING = ("not-running", "The sentinel of this file does not run now", "")
+        "It did not authenticate with this file's shared secret, so no password was sent to it",
+        "If it is yours, give it the same secret, or add its address to 'admit'")
+    NOT_RUNNING = ("not-running", "The local sentinel is not running", "")
     PEER_REACHED = ("peer-reached", "Reached in both directions", "")
     REACHED_FROM_HERE = ("peer-reached/from-here", "Reached from here")
-    NO_ANSWER = ("no-answer", "This sentinel does not tell which others watch {master}: {error}", "")
+    NO_ANSWER = ("no-answer", "This sentinel does not list the other sentinels of {master}: {error}", "")
     NOT_KNOWN = ("not-known",
-        "It does not know the sentinel of this file, which runs",
-        "Sentinels find each other through the master: does each of them reach the same one?")
+        "It has not discovered the local sentinel, which is running",
+        "Sentinels discover each other through the master: check that they all reach the same one")
     NOT_REACHED = ("not-reached",
-        "It does not reach the sentinel of this file at {host}:{port}",
+        "It cannot reach the local sentinel at {host}:{port}",
         "Open that port for it, or announce another address: sentinel announce-ip, sentinel announce-port")
     SAVE = ("save", "A save takes {ms} ms, and each vote waits for one", "")
     SLOW_SAVE = ("slow-save",
@@ -590,44 +599,45 @@ class Code(enum.Enum):
     # ---- Why a command cannot reach a sentinel
     TIMEOUT = ("timeout",
         "No answer within {seconds} s",
-        "Look whether the machine is up, whether a firewall lets this one through, and whether both speak TLS. "
-        "--timeout S waits longer")
+        "Check that the host is up, that no firewall blocks the port, and that both sides agree on TLS. To wait "
+        "longer: --timeout S")
     LOCAL_TIMEOUT = ("timeout/local",
         "No answer within {seconds} s",
-        "Its process hangs or is stopped. Another sentinel can be asked by its address. --timeout S waits longer")
+        "Its process hangs or is stopped. To query another sentinel, pass its HOST:PORT. To wait longer: --timeout S")
     REFUSED = ("refused",
         "Connection refused",
-        "It does not run, or has another port. Another sentinel can be asked by its address: HOST:PORT")
+        "The sentinel is not running, or uses another port. To query another sentinel, pass its HOST:PORT")
     ERROR_REPLY = ("refused/error", "{error}", "")
     NOT_SAVED = ("refused/disk", "{error}", "Free space on its disk, or name another sentinel: HOST:PORT")
     NO_NAME = ("no-name",
-        "This host name has no address", "Check the spelling, or use the IP address. To name a master: --master NAME")
+        "DNS lookup failed for this hostname",
+        "Check the spelling, or use the IP address. To name a master: --master NAME")
     NETWORK = ("network", "{error}", "")
     CONNECTION_LOST = ("network/lost", "The connection was lost")
     CLOSED = ("closed",
         "The connection was closed without an answer",
-        "If this is a tls-port, add --tls. Too many clients at the sentinel are another possible cause")
+        "If this is a tls-port, add --tls. The sentinel may also have reached maxclients")
     CLOSED_WITH_ERROR = ("closed/error", "It answers: {error}", "")
     TLS = ("tls",
         "No TLS connection: {error}",
-        "Is it a tls-port? If not, leave --tls out. If it asks for a certificate, add --cert and --key")
-    CERTIFICATE = ("certificate", "Its certificate is refused: {error}", "Name its authority with --cacert FILE")
+        "If this is not a tls-port, omit --tls. If it requires a client certificate, add --cert and --key")
+    CERTIFICATE = ("certificate", "Its certificate is refused: {error}", "Pass its CA certificate with --cacert FILE")
     CERTIFICATE_EXPIRED = ("certificate/expired",
-        "Its certificate is refused: {error}", "Renew it there, or set the clock of this machine right")
+        "Its certificate is refused: {error}", "Renew its certificate, or correct this host's clock")
     OUR_CERTIFICATE = ("certificate/ours",
-        "It refuses our certificate: {error}", "Renew our certificate, or name another one with --cert and --key")
+        "It refuses our certificate: {error}",
+        "Renew the client certificate, or pass another one with --cert and --key")
     PROTECTED = ("protected",
-        "It answers only its own machine (protected-mode)", "Set a password there, or the line protected-mode no")
-    NO_SENTINEL = ("no-sentinel",
-        "This is a server and no sentinel", "Sentinels have a port of their own, mostly 26379")
+        "It accepts only local connections (protected-mode)", "Set a password on it, or set protected-mode no")
+    NO_SENTINEL = ("no-sentinel", "This is a data server, not a sentinel", "Use the sentinel's port, usually 26379")
     MAYBE_TARGET = ("no-sentinel/switchover", "This host has a replica of {master}. Nothing was changed")
     NOT_RESP = ("no-sentinel/protocol",
-        "This is no answer of a sentinel", "Is this the port of another program? If it is a tls-port, add --tls")
+        "The reply is not from a sentinel", "Check the port. If it is a tls-port, add --tls")
     CLIENT_NEEDS_PASSWORD = ("password-missing/client", "A password is needed", _GIVE_PASSWORD)
     CLIENT_WRONG_PASSWORD = ("wrong-password/client", "The user name or password is wrong", _GIVE_PASSWORD)
     CLIENT_NOT_PERMITTED = ("not-permitted/client",
-        "{error}", "Log in as another user (--user NAME), or give this one the right with ACL SETUSER")
-    CLIENT_TURNED_AWAY = ("unconnected/client", "It turns us away: {error}")
+        "{error}", "Log in as another user (--user NAME), or grant the permission with ACL SETUSER")
+    CLIENT_TURNED_AWAY = ("unconnected/client", "It rejects the connection: {error}")
     REFUSED_LOGIN = ("refused-login", "{error}", "")
     REFUSED_COMMAND = ("refused-command", "{error}", "")
 
@@ -638,7 +648,7 @@ class Code(enum.Enum):
         "redis-sentinel and valkey-sentinel write only logs. trio-sentinel events --follow shows what they publish")
     STOCK = ("stock",
         "This sentinel is not trio-sentinel, or is older",
-        "Name one that runs trio-sentinel: HOST:PORT. The votes of the others count as well")
+        "Pass the HOST:PORT of a sentinel that runs trio-sentinel. The votes of the others still count")
     STOCK_SENTINEL = ("stock-sentinel",
         "This sentinel is not trio-sentinel, or is older",
         "redis-sentinel and valkey-sentinel do not support overrides. Name another sentinel: HOST:PORT")
@@ -667,33 +677,33 @@ class Note(enum.Enum):
         "{hint}: " + _AUTH_PASS + ", on each sentinel (and auth-user, with ACL users)")
     SET_SENTINEL_PASS = ("{text}", "{hint}: " + _SENTINEL_PASS)
     MAY_BE_REPLACED = (
-        "{master} refuses the login of this Sentinel, so it counts as down and may be replaced although it works: "
+        "{master} rejects this sentinel's credentials, so it is marked as down and may be replaced although it works: "
         "{error}",)
     LOCKED_OUT = (
-        "The master has always refused the login of this Sentinel, which knows neither replicas nor other sentinels",)
-    NEXT_LOGIN = ("{who} would refuse a new login of this Sentinel, which is still logged in from before: {error}",)
+        "The master has always rejected this sentinel's credentials, so no replicas or other sentinels have been "
+        "discovered",)
+    NEXT_LOGIN = ("{who} would refuse a new login from this sentinel, whose existing connection still works: {error}",)
     MAY_TAKE_WRITES = (
-        "{address} refuses the login of this Sentinel. If it was the master before, it may still take writes, and "
-        "they are lost",)
+        "{address} rejects this sentinel's credentials. If it is a former master, it may still accept writes, which "
+        "will be lost",)
 
     # ---- Addresses
     SET_ADDRESS = ("{text}", "Set {setting} to the IP address that the others reach")
     RESOLVE_NAMES = ("{text}",
-        "Let all sentinels resolve names (sentinel resolve-hostnames yes), or set {setting} to the IP address that the "
-        "others reach")
+        "Set sentinel resolve-hostnames yes on all sentinels, or set {setting} to the IP address that the others reach")
 
     # ---- Instances that are down
     WITH_ERROR = ("{text}. It answers with an error: {error}",)
-    COUNTS_AS_DOWN = ("{text}. It counts as down",)
-    DOWN_SOON = ("{text}. It counts as down after {limit}",)
-    FORGOTTEN_LATER = ("{text}. {successor} came in its place, so it is forgotten in {left}", "")
-    FORGOTTEN_SOON = ("{text}. {successor} came in its place, so it is forgotten soon", "")
-    HELLOS_COME = ("{text}, but its hellos still come", _THEY_RUN)
+    COUNTS_AS_DOWN = ("{text}. It is marked as down",)
+    DOWN_SOON = ("{text}. It will be marked as down after {limit}",)
+    FORGOTTEN_LATER = ("{text}. {successor} has replaced it, so it is forgotten in {left}", "")
+    FORGOTTEN_SOON = ("{text}. {successor} has replaced it, so it is forgotten soon", "")
+    HELLOS_COME = ("{text}, but its hello messages still arrive", _THEY_RUN)
     FORGET = ("{text}", "{hint}. If it is gone for good: trio-sentinel forget {master} {id}")
 
     # ---- Votes
     DOWN = ("{text}. Down: {down}",)
-    UNPROVEN = ("{text}. Without a proof of our secret: {unproven}",)
+    UNPROVEN = ("{text}. Not authenticated: {unproven}",)
     OPINIONS = ("{text}. {opinions}",)
     COMPARE_SECRETS = ("{text}", _SECRET)
     THEY_RUN = ("{text}", _THEY_RUN)
@@ -705,37 +715,38 @@ class Note(enum.Enum):
 
     # ---- The master and its replicas
     FOLLOWS_LEADER = ("{text}",
-        "Do not make it a master beside {leader}, which it follows. The sentinels will agree on one of them")
+        "Do not promote it: it replicates from {leader}, so that would cause a split brain. The sentinels will agree "
+        "on one of them")
     HAS_ONLY_DATA = ("{text}", "Wait: only this server has data, so the sentinels make it the master again")
     WILL_BE_REPLACED = ("{text}", "Wait: the sentinels choose a new master")
-    LEADER_GONE = ("{text}", "If {leader}, for which it waits, is gone for good: REPLICAOF NO ONE, there")
+    LEADER_GONE = ("{text}", "If its master {leader} is permanently lost, run REPLICAOF NO ONE on this server")
     REPLICA_TAKES_OVER = ("{text}",
         "An in-sync replica takes over after down-after-milliseconds, unless failovers are paused")
     RESUME_NOW = ("{text}", "To have it replaced now: trio-sentinel resume {name}")
     MONITOR_ANEW = ("{text}",
-        "If the master is lost: REPLICAOF NO ONE at the best replica. On each sentinel SENTINEL REMOVE {master}, and "
-        "SENTINEL MONITOR {master} with its address")
-    ALL_REPLICAS = ("All servers are replicas, and nobody is the master. {text}",)
+        "If the master is lost, run REPLICAOF NO ONE on the best replica. Then, on each sentinel, run SENTINEL REMOVE "
+        "{master} and SENTINEL MONITOR {master} with the new address")
+    ALL_REPLICAS = ("All servers are replicas, so there is no master. {text}",)
     RESCUE = ("{text}",
         "Repair a replica, or promote the one with the best data: trio-sentinel rescue --plan {master}")
     END_DRAIN = ("{text}", "To make a drained replica eligible again: trio-sentinel return {machine}")
     SEE_EXPLAIN = ("{text}", "{hint}" + _EXPLAIN)
     CANNOT_TAKE_OVER = ("{address} cannot take over: {text}",)
     VERSION_IS_CAUSE = ("{text}", "The likely cause is its version: upgrade it (docs/upgrades.md)")
-    KNOWN_MACHINES = ("{text}", "Known are {known}")
+    KNOWN_MACHINES = ("{text}", "Known hosts: {known}")
 
     # ---- Comparing the sentinels
     ONE_LACKS_AUTH_PASS = (_CANNOT_LOG_IN,
         "{hint}: redis-cli -h {host} -p {port} " + _AUTH_PASS + " (and auth-user, with ACL users)")
     ONE_LACKS_SENTINEL_PASS = (_CANNOT_LOG_IN, "{hint}: redis-cli -h {host} -p {port} " + _SENTINEL_PASS)
     AT = ("{address}: {text}",)
-    ONLY_FOR_ONE = ("{text}. The sentinel {sentinel} says so, and others reach it",)
-    WITH_TLS_ERROR = ("{text}. It meets an error of {error}",)
-    REACHED_ELSEWHERE = ("{text}", "Others reach it: look at the network between")
-    NOT_REACHED_FROM_HERE = ("{text}. Others reach it", "Look at the network between this machine and that one")
+    ONLY_FOR_ONE = ("{text}. Only the sentinel {sentinel} reports this; others reach it",)
+    WITH_TLS_ERROR = ("{text}. Its connections fail with {error}",)
+    REACHED_ELSEWHERE = ("{text}", "Other sentinels reach it: check the network path to it")
+    NOT_REACHED_FROM_HERE = ("{text}. Others reach it", "Check the network between this host and that one")
     ASK_THERE = ("{text}", "What to do: trio-sentinel explain MASTER {sentinel}")
-    WATCHES = ("{text}", "It watches {masters}")
-    WATCHES_NONE = ("{text}", "It watches none. SENTINEL MONITOR adds one")
+    WATCHES = ("{text}", "It monitors {masters}")
+    WATCHES_NONE = ("{text}", "It monitors no masters. Add one with SENTINEL MONITOR")
 
     # ---- Commands
     USE_TO = ("{text}", "To make it the master: trio-sentinel switchover {master} --to {address}")
@@ -749,15 +760,16 @@ class Note(enum.Enum):
     IS_THE_MASTER = ("{text}. This is the master",)
     AUTH_PASS_IN_FILE = ("{text}",
         "Set the right one: sentinel auth-pass {master} PASSWORD (and auth-user, with ACL users)")
-    SERVER_REFUSES = ("{text}",
-        "Is the server running, and does it listen on this address? See bind and protected-mode there")
-    OWN_HANGS = ("The sentinel of this file listens and does not answer: {text}",
-        "Its process hangs or is stopped: look at its log and at the load of this machine, then restart it")
-    OWN_REFUSES = ("A sentinel listens at the port of this file and refuses the login: {text}",
-        "Other sentinels log in there with the same words: sentinel sentinel-user, sentinel-pass, or requirepass")
-    PEER_NOT_REACHED = ("This sentinel is not reached from here: {text}",)
+    SERVER_REFUSES = ("{text}", "Check that the server is running and listens on this address (bind, protected-mode)")
+    OWN_HANGS = (
+        "The local sentinel accepts connections but does not answer: {text}",
+        "Its process hangs or is stopped: check its log and this host's load, then restart it")
+    OWN_REFUSES = (
+        "A sentinel is listening on this file's port, and rejects the credentials: {text}",
+        "Other sentinels use the same credentials: check sentinel sentinel-user, sentinel-pass and requirepass")
+    PEER_NOT_REACHED = ("This sentinel is unreachable from here: {text}",)
     PEER_TLS = ("{text}",
-        "With 'tls-replication yes' sentinels speak TLS with each other: all need that line, and a tls-port")
+        "With 'tls-replication yes', sentinels use TLS between them: all need that line and a tls-port")
     PEER_PASSWORD = ("{text}",
         "All sentinels need the same requirepass, or sentinel sentinel-pass with the password of the others")
 
@@ -827,38 +839,38 @@ class Caution(_Words):
     DURABLE_NO_SPARE = (
         "{master}: durable mode requires all {known} known replicas, so losing any server stops writes; add a replica")
     SECONDS_MEANT = "{master}: {setting} is {ms} milliseconds; {meant} was probably meant"
-    PORT_ZERO = "{master}: port 0 is never connected to"
-    NAME_UNRESOLVED = "{master}: the name {host} has no address now; the sentinel will ask for it again"
+    PORT_ZERO = "{master}: the sentinel cannot connect to port 0"
+    NAME_UNRESOLVED = "{master}: DNS lookup failed for {host}; the sentinel will retry"
     LOOPBACK = (
-        "{master}: {host} is another master for sentinels on other machines, so they never agree with this one; use an "
-        "address that all machines reach, unless everything runs on this one")
+        "{master}: {host} is a loopback address, so sentinels on other hosts can never agree with this one; use an "
+        "address that all hosts can reach, unless everything runs on this one")
     ANNOUNCE_IP = (
-        "no other sentinel finds this one at 'sentinel announce-ip {host}': {fault}; write the IP address that the "
-        "others reach, or 'sentinel resolve-hostnames yes' on all")
+        "other sentinels cannot reach this one at 'sentinel announce-ip {host}': {fault}; use the IP address that the "
+        "others reach, or set 'sentinel resolve-hostnames yes' on all")
     NO_TLS_PORT = (
-        "'tls-replication yes' makes the other sentinels speak TLS to port {port}, which has none: add a line "
-        "'tls-port'")
+        "'tls-replication yes' makes the other sentinels use TLS on port {port}, which is a plaintext port: add a "
+        "'tls-port' line")
 
     # ---- `simulate`
-    ONE_SENTINEL = "one sentinel: while it is down, nobody replaces a dead master; run three"
+    ONE_SENTINEL = "one sentinel: while it is down, no failover is possible; run three"
     TWO_SENTINELS = (
-        "two sentinels: a leader needs 2 votes of 2, so while either is down, nobody replaces a dead master; run three")
+        "two sentinels: a leader needs 2 votes of 2, so while either is down, no failover is possible; run three")
     EVEN_SENTINELS = (
         "an even number of sentinels: {count} tolerate the loss of {spare}, as {fewer} do, and when a partition cuts "
         "them into equal halves, neither half can elect a leader")
     QUORUM_TOO_HIGH = (
-        "quorum {quorum} with {sentinels}: they can never agree that the master is down, so nobody will replace it")
+        "quorum {quorum} with {sentinels}: they can never agree that the master is down, so no failover is possible")
     QUORUM_ABOVE_MAJORITY = (
         "quorum {quorum} is more than a majority of {count}: {spare} of them may be missing, where a quorum of "
         "{majority} would allow {most_spare}")
     QUORUM_ONE = (
         "quorum 1: a single sentinel with a bad connection can have a healthy master replaced; with a quorum of "
-        "{majority}, that many sentinels must find the master down")
+        "{majority}, that many sentinels must see the master as down")
     NO_REPLICA = "no replica: there is nothing to promote"
     ONE_REPLICA = "one replica: after a failover there is none left until the old master is back"
     NO_MIN_REPLICAS = (
-        "min-replicas-to-write is not set on the servers (if it is, add --min-replicas N): a master that is cut off "
-        "keeps accepting writes, and all of them are lost when it is replaced")
+        "min-replicas-to-write is not set on the servers (if it is, add --min-replicas N): a partitioned master keeps "
+        "accepting writes, and all of them are lost when it is replaced")
     MIN_REPLICAS_TOO_HIGH = "min-replicas-to-write {wanted} with {replicas}: no write is ever accepted"
     MIN_REPLICAS_ALL = (
         "min-replicas-to-write {wanted} with {replicas}: when any replica is down, no write is accepted, and after a "
@@ -866,29 +878,30 @@ class Caution(_Words):
     PARALLEL_SYNCS = (
         "parallel-syncs {syncs}: after a failover all {others} other replicas may be loading the new master's data at "
         "once, and none of them answers until that is done")
-    SENTINELS_IN_ONE_ZONE = "all sentinels are in zone {zone}: when it is lost, nobody replaces a dead master"
+    SENTINELS_IN_ONE_ZONE = "all sentinels are in zone {zone}: when it is lost, no failover is possible"
     ZONE_HAS_THE_VOTES = (
-        "without zone {zone} {are_sentinels} left, and a leader needs {votes}: when that zone is lost, nobody replaces "
-        "a dead master")
+        "without zone {zone} {are_sentinels} left, and a leader needs {votes}: when that zone is lost, no failover is "
+        "possible")
     SERVERS_IN_ONE_ZONE = "all servers are in zone {zone}: when it is lost, there is nothing to promote"
     ZONE_HAS_THE_REPLICAS = (
         "without zone {zone} {are_servers} left, a master with {replicas}: with min-replicas-to-write {wanted} it "
         "accepts no writes until that zone is back")
     ZONE_WRITES_ALONE = (
-        "zone {zone} has the master and {replicas}, enough for min-replicas-to-write {wanted}: when that zone is cut "
-        "off, the old master keeps accepting writes, and all of them are lost when it is replaced")
+        "zone {zone} has the master and {replicas}, enough for min-replicas-to-write {wanted}: when that zone is "
+        "partitioned, the old master keeps accepting writes, and all of them are lost when it is replaced")
     DOWN_AFTER_WITHIN_LATENCY = (
-        "down-after-milliseconds {ms} is within two round trips ({trips_ms} ms): healthy servers will count as down")
+        "down-after-milliseconds {ms} is within two round trips ({trips_ms} ms): healthy servers will be marked as "
+        "down")
     DOWN_AFTER_SHORT = (
         "down-after-milliseconds {ms}: one slow answer (during a fork, a command on a big key, a pause of the machine) "
         "causes a failover")
-    DOWN_AFTER_LONG = "down-after-milliseconds {ms}: for {seconds} s after the master's death nobody replaces it"
+    DOWN_AFTER_LONG = "down-after-milliseconds {ms}: a failover starts only {seconds} s after the master fails"
     TIMEOUT_WITHIN_LATENCY = (
         "failover-timeout {ms} is within two round trips ({trips_ms} ms): elections and promotions are aborted before "
         "the answers arrive")
     TIMEOUT_SHORT = (
-        "failover-timeout {ms} is short beside down-after-milliseconds {down_after_ms}: a promotion that takes a "
-        "little longer is aborted")
+        "failover-timeout {ms} is short compared with down-after-milliseconds {down_after_ms}: a promotion that takes "
+        "a little longer is aborted")
 
 
 class Phrase(_Words):
@@ -900,7 +913,7 @@ class Phrase(_Words):
     NONE = "none"
     AND_MORE = "{listed} and {count} more"
     DOWN_FOR = "{address} for {since}"
-    SAYS_UP = "{address} says that it is up"
+    SAYS_UP = "{address} sees it as up"
     NO_OPINION = "{address} has not answered for {since}"
     REPLICA_ANNOUNCE_IP = "replica-announce-ip of that replica"
     SENTINEL_ANNOUNCE_IP = "sentinel announce-ip in its file"
@@ -908,23 +921,23 @@ class Phrase(_Words):
     NO_REPLICAS = "no replicas"
 
     # ---- Why an address cannot be used
-    NO_MACHINE = "it means no machine"
+    NO_MACHINE = "it is a wildcard address"
     EMPTY_HOST = "it is empty"
-    SPACE_IN_HOST = "it has a space beside the address"
-    VARIABLE_IN_HOST = "a variable was not filled in"
-    PORT_IN_HOST = "it contains a port, which has a line of its own"
+    SPACE_IN_HOST = "it contains whitespace"
+    VARIABLE_IN_HOST = "it contains an unexpanded variable"
+    PORT_IN_HOST = "it contains a port, which is a separate setting"
     NO_HOST = "it is neither an IP address nor a host name"
     NAMES_OFF = "it is a host name, and resolve-hostnames is off"
 
 
 ERROR_HINTS: Final = {
-    "MISCONF": "It cannot save its data: free space on its disk. Its log says more",
-    "DENIED": "Set a password there, or the line protected-mode no",
-    "ERR max number of clients": "Raise maxclients there, or end some of its clients",
-    "LOADING": "Wait: it was started again, and loads its data",
-    "BUSY": "A script runs there for too long. SCRIPT KILL ends it, if it has not written anything",
-    "MASTERDOWN": "It has lost its master and answers nothing before it is back (replica-serve-stale-data no)",
-    "TLS: ": "Both need TLS, and certificates that are valid now. trio-sentinel doctor FILE tries them",
-    "": "Put the server in order: its log says more. The network works",
+    "MISCONF": "It cannot save its data: free space on its disk, and check its log",
+    "DENIED": "Set a password on it, or set protected-mode no",
+    "ERR max number of clients": "Raise its maxclients, or disconnect some clients",
+    "LOADING": "Wait: it has restarted and is loading its data",
+    "BUSY": "A long-running script blocks it. SCRIPT KILL stops the script, if it has not written anything",
+    "MASTERDOWN": "It has lost its master and rejects commands until it reconnects (replica-serve-stale-data no)",
+    "TLS: ": "Both sides need TLS and valid certificates. To check them: trio-sentinel doctor FILE",
+    "": "Check the server's log. The network is working",
 }
 """The next step for a server that answers with an error that begins so, instead of the one for a silent server."""
