@@ -13,6 +13,7 @@ from typing import Final
 import msgspec
 from attrs import frozen
 
+from trio_sentinel.files import read_small
 from trio_sentinel.model.values import is_ip
 from trio_sentinel.provision import contents, vault
 from trio_sentinel.provision.atomic import write_file
@@ -128,7 +129,7 @@ def apply(plan: Plan) -> None:
 
 def _content(path: Path) -> bytes | None:
     try:
-        return path.read_bytes()
+        return read_small(path)
     except FileNotFoundError:
         return None
 
