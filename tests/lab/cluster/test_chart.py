@@ -3,6 +3,7 @@
 
 from __future__ import annotations
 
+import os
 import tempfile
 from collections.abc import Iterator
 from pathlib import Path
@@ -19,6 +20,8 @@ PREPARED_S = 240.0
 
 @pytest.fixture
 def cluster() -> Iterator[Cluster]:
+    if not os.environ.get("WITH_CLUSTER"):
+        pytest.skip("left out: the Helm chart in a real Kubernetes, which takes minutes; set WITH_CLUSTER=1")
     with tempfile.TemporaryDirectory(prefix="trio-sentinel-cluster-", dir="/tmp") as place:
         try:
             with open_cluster(Path(place), shares=4, within_s=PREPARED_S) as opened:
