@@ -101,7 +101,7 @@ def test_a_key_survives_lines_that_are_added_above() -> None:
 
 def test_every_mistake_in_the_product_is_python_and_a_change() -> None:
     """In the ten shortest files with mistakes; each is parsed as a whole."""
-    files = sorted(PACKAGE.joinpath("model").rglob("*.py"), key=lambda path: path.stat().st_size)
+    files = sorted(PACKAGE.joinpath("model").rglob("[!_]*.py"), key=lambda path: path.stat().st_size)
     seen = 0
     for path in files[:10]:
         source = path.read_bytes()

@@ -19,8 +19,8 @@ from trio_sentinel.model.data.loss import Loss
 from trio_sentinel.model.effects import Announce
 from trio_sentinel.model.settings import GlobalSettings, MasterSettings, Timing
 from trio_sentinel.model.snapshot import MasterSnapshot
-from trio_sentinel.model.state import FailoverMode
-from trio_sentinel.model.values import Address, Kind, Subject
+from trio_sentinel.model.state import FailoverMode, Switchover
+from trio_sentinel.model.values import Address, Kind, Origin, Subject
 from trio_sentinel.runtime.publisher import EventPublisher
 from trio_sentinel.wire.log_fields import FIELDS, LogFields, fields_of
 from trio_sentinel.wire.notifications import TABLE, _not_published, notifications_of
@@ -100,9 +100,13 @@ def test_the_page_names_every_field() -> None:
         "salvaged": "x",
         "not_salvaged": "x",
     }
+    drain = Switchover(until_ms=1, origin=Origin(), drained="db1")
     full: list[e.Event] = [
         e.WentDown(subject=MASTER, address=ONE, run_id=None, why="it refuses the login", failing_ms=5000, at_ms=0),
         e.FailoverAborted(subject=MASTER, reason=e.Abort.NOT_ELECTED, retry_at_ms=1, at_ms=0),
+        e.FailoverStarted(
+            subject=MASTER, epoch=1, mode=FailoverMode.COORDINATED, attempt_at_ms=0, at_ms=0, order=drain
+        ),
         e.ReplicaSelected(subject=REPLICA, address=TWO, not_chosen=((ONE, "x"),), lag_bytes=7, at_ms=0),
         e.DataLossAssessed(subject=REPLICA, loss=Loss(verdict="lost", replid="A", **loss), at_ms=0),
     ]

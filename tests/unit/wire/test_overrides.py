@@ -121,13 +121,22 @@ def test_fields_of_a_newer_sentinel_do_no_harm() -> None:
 
 @pytest.mark.parametrize(
     ("word", "ms"),
-    [("90", 90_000), ("90s", 90_000), ("30m", 1_800_000), ("30min", 1_800_000), ("2H", 7_200_000), ("1d", 86_400_000)],
+    [
+        ("90", 90_000),
+        ("90s", 90_000),
+        ("30m", 1_800_000),
+        ("30min", 1_800_000),
+        ("2H", 7_200_000),
+        ("1d", 86_400_000),
+        ("1.5h", 5_400_000),
+        ("1 h", 3_600_000),
+    ],
 )
 def test_lengths_of_time(word: str, ms: int) -> None:
     assert length_ms(word) == ms
 
 
-@pytest.mark.parametrize("word", ["", "m", "-1", "1.5h", "1w", "1 h", "9999999999"])
+@pytest.mark.parametrize("word", ["", "m", "-1", "1.h", "1w", "1h30", "9" * 13])
 def test_what_is_no_length_of_time(word: str) -> None:
     assert length_ms(word) is None
 

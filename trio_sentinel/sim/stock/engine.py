@@ -415,6 +415,7 @@ HANDLERS: Final[dict[type[i.Input], Callable[[StockEngine, Any], None]]] = {
     i.SwitchoverAsked: StockEngine._unheard,
     i.StandingOrderAsked: StockEngine._unheard,
     i.StandingOrderEndAsked: StockEngine._unheard,
+    i.CatchUpAsked: StockEngine._unheard,
     i.RollCallAsked: StockEngine._unheard,
     i.CrashPointsSetAsked: StockEngine._crash_points_set_asked,
     i.GlobalsSetAsked: StockEngine._globals_set_asked,

@@ -291,6 +291,7 @@ def _writers_stay_paused(patch: Patch) -> None:
 def _last_writes_forgotten(patch: Patch) -> None:
     """A switchover does not wait until the replica has what the paused master has written."""
     patch.setattr(failover, "_has_caught_up", lambda s, master, phase: True)
+    patch.setattr(failover.comparison, "missing_keys", lambda s, master, address: None)  # the second line of defence
 
 
 DEFECTS: dict[str, Defect] = {

@@ -134,7 +134,7 @@ def test_a_plan_changes_nothing() -> None:
     told = client.read("SENTINEL", "SWITCHOVER", "m1", "PLAN")
     assert told["result"] == "refused"
     assert [reason["code"] for reason in told["reasons"]][:2] == ["master-silent", "no-good-replica"]
-    assert port.model.asked == []
+    assert [type(one).__name__ for one in port.model.asked] == ["RollCallAsked"]
 
 
 @pytest.mark.parametrize(
