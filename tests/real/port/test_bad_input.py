@@ -94,7 +94,7 @@ def test_bad_line_is_named_with_its_number(lab: Lab, line: str, problem: str) ->
     number = text.splitlines().index(line) + 1
     said = refused_start(lab, sentinel)
     assert "*** FATAL CONFIG FILE ERROR" in said
-    shown = line.replace('"open', "******")
+    shown = line.replace(f'{MASTER} "open', "******")  # in a malformed line, any word may be the password
     assert f"Reading the configuration file, at line {number}\n>>> '{shown}'\n{problem}\n" in said
     assert sentinel.conf() == text
 

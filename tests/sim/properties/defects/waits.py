@@ -140,7 +140,10 @@ DEFECTS: dict[str, Defect] = {
         (*LONG_COPIES, *TWO_DEATHS, ("down_after_ms", 300)),
     ),
     "two masters stay under one epoch": Defect(
-        _two_masters_under_one_epoch, ("30", "31", "35"), (("second operator failover", 5), ("partition", 3))
+        _two_masters_under_one_epoch,
+        ("30", "31", "35"),
+        (("operator failover", 4), ("partition", 2), ("cut", 2)),
+        (("replicas", 4), ("sentinels", 5), ("quorum", 3), ("pause_ms", 200), ("faults_ms", 4000)),
     ),
     "a restart of the master goes unnoticed": Defect(
         restart_goes_unnoticed, AVOIDABLE_LOSS, (("older file", 5),), (*QUICK_RESTARTS, ("sync_delay_ms", 5000))
