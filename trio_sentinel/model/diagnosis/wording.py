@@ -707,7 +707,7 @@ class Note(enum.Enum):
     OPINIONS = ("{text}. {opinions}",)
     COMPARE_SECRETS = ("{text}", _SECRET)
     THEY_RUN = ("{text}", _THEY_RUN)
-    START_THEM = ("{text}", "Start those that are down, or repair the network to them")
+    START_THEM = ("{text}", "Start the sentinels that are down, or repair the network to them")
     RUN_THREE = ("{text}", "Run at least three sentinels, on three machines")
     LOWER_QUORUM = ("{text}", "Lower the quorum on all" + _LOWER)
     OR_LOWER_QUORUM = ("{text}", "{hint}, or lower the quorum on all" + _LOWER)
