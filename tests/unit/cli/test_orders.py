@@ -139,7 +139,7 @@ def test_a_wrong_name_is_answered_with_the_right_ones(
     more = {"pause": ("--for", "5m"), "forget": ("10.0.0.1:1",)}.get(command, ())
     assert main([command, "mymastr", *more, at(deployment, 0)]) > 0
     told = capsys.readouterr()
-    assert "It watches mymaster" in told.out + told.err
+    assert "It monitors mymaster" in told.out + told.err
 
 
 def test_nobody_forgets_who_answers(deployment: LocalDeployment, capsys: pytest.CaptureFixture[str]) -> None:
