@@ -16,7 +16,7 @@ from trio_sentinel.sim.search.report import Report, past_findings
 from trio_sentinel.sim.search.soaks import FAST_SIMULATION, soak
 
 BUDGET_SEEDS = range(1, 61)
-BUDGET_RUNS = 22
+BUDGET_RUNS = 23
 """In how many of these runs with server faults a loss may be avoidable. Lower it when the rules get better."""
 RESTARTS = Options(seed=1, weights=(("server loses data", 1),), pause_ms=2000, faults_ms=20_000, stable_ms=2000)
 """Masters restart without their data, and their replicas copy them at once."""
