@@ -280,7 +280,7 @@ def test_a_master_moves_whenever_its_server_is_stopped(site: Deployment) -> None
     """The lines for systemd and for Kubernetes, with the addresses of this deployment."""
     site.start()
     site.wait_well()
-    (line,) = re.findall(r"^ExecStop=-/opt/trio-sentinel/bin/(.*)$", (DEPLOY / "drain.conf").read_text(), re.MULTILINE)
+    (line,) = re.findall(r"^ExecStop=/opt/trio-sentinel/bin/(.*)$", (DEPLOY / "drain.conf").read_text(), re.MULTILINE)
     assert "10.0.0.1 may stop" in site.type(line, at=1)
     site.type("trio-sentinel return 10.0.0.1; trio-sentinel switchover mymaster --to 10.0.0.1:6379")
 
