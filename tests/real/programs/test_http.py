@@ -9,6 +9,7 @@ import socket
 import subprocess
 import urllib.request
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, suppress
 from pathlib import Path
 from typing import Any, Final
@@ -196,9 +197,10 @@ def test_many_readers_of_events_do_not_disturb_the_monitoring(lab: Lab) -> None:
         readers = [client.makefile("rb") for client in clients[SILENT:]]
         for reader in readers:
             stack.callback(reader.close)
+        pool = stack.enter_context(ThreadPoolExecutor(len(readers)))  # one that waited its turn would be disconnected
+        got_last = pool.map(lambda reader: any(b"failover-timeout 5300" in line for line in reader), readers)
         for number in range(300):
             assert sentinel.ask("SENTINEL", "SET", "mymaster", "failover-timeout", 5001 + number) == "OK"
-        for reader in readers:
-            assert any(b"failover-timeout 5300" in line for line in reader)
+        assert all(got_last)
         assert sentinel.events.named("+sdown") == []
         assert sentinel.terminate() == 0

@@ -121,7 +121,7 @@ def test_a_switchover_loses_no_write(deployment: LocalDeployment) -> None:
 
 
 def test_a_second_entry_leaves_a_running_deployment_alone(deployment: LocalDeployment) -> None:
-    with pytest.raises(RuntimeError, match="make a new one"), deployment:
+    with pytest.raises(RuntimeError, match="create a new one"), deployment:
         pass
     with client(deployment.master) as server:
         assert server.ping()
