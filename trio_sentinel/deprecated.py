@@ -59,7 +59,7 @@ SIM_FIELDS: Final = {
 
 def warn(old: str, new: str) -> None:
     """Warn the caller of our caller."""
-    warnings.warn(f"{old} is an old name: use {new}", DeprecationWarning, stacklevel=4)
+    warnings.warn(f"{old} is deprecated: use {new}", DeprecationWarning, stacklevel=4)
 
 
 def name(old: str) -> tuple[str, str]:

@@ -55,7 +55,7 @@ from trio_sentinel.wire.requests import refuse
 
 T = TypeVar("T")
 
-NOT_OURS: Final = "This sentinel runs inside another program, which decides when it ends"
+NOT_OURS: Final = "This sentinel is embedded in an application, which controls its shutdown"
 
 
 def no_log(level: Level, text: str) -> None:

@@ -22,7 +22,7 @@ from trio_sentinel.interfaces import Log
 from trio_sentinel.model.values import Level
 from trio_sentinel.wire.conf.directives import Directives
 
-RELOADED: Final = "TLS certificates have been read again"
+RELOADED: Final = "TLS certificates reloaded"
 
 
 @define(eq=False, repr=False)
@@ -44,7 +44,7 @@ class CertificateReloader:
             contexts = await trio.to_thread.run_sync(renew_contexts, self._directives)
         except StartupError as refusal:
             for line in refusal.lines[:-1] or refusal.lines:  # the last line says that a start failed
-                self._log(Level.WARNING, f"TLS certificates stay as they were: {line}")
+                self._log(Level.WARNING, f"TLS certificates were not reloaded: {line}")
             return False
         self._use(contexts)
         self._log(Level.NOTICE, RELOADED)

@@ -118,7 +118,7 @@ class JournalFile:
         with suppress(FileNotFoundError):
             Path(self.path).replace(aside)
         self._damaged = False
-        return f"The journal {self.path} was damaged. It is kept as {aside}, and a new one has begun"
+        return f"The journal {self.path} was damaged. It is kept as {aside}, and a new one was created"
 
     def _look(self, damage: str | None) -> OpenedJournal:
         """Connect, make the tables if there are none, and read where the journal ends."""
@@ -135,7 +135,7 @@ class JournalFile:
         if version > TABLES_VERSION:
             raise OSError(errno.EINVAL, f"{self.path} was written by a newer version of this program")
         if version == 0 and tables:
-            raise OSError(errno.EINVAL, f"{self.path} is no journal")
+            raise OSError(errno.EINVAL, f"{self.path} is not a journal")
         if not tables:
             connection.execute("PRAGMA auto_vacuum=INCREMENTAL")
         connection.execute("PRAGMA journal_mode=WAL")
@@ -257,7 +257,9 @@ class JournalFile:
             self.close()
             text = f"{self.path}: {error}"
             if getattr(error, "sqlite_errorcode", 0) & 0xFF == sqlite3.SQLITE_BUSY:
-                text += ". Does another sentinel use the same sentinel.conf? Both would have one id: stop one of them"
+                text += (
+                    ". Does another sentinel use the same sentinel.conf? Both would have the same ID: stop one of them"
+                )
             raise OSError(errno.EIO, text) from error
         except OSError:
             self.close()

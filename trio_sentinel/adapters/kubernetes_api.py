@@ -101,7 +101,7 @@ def _retry_after_s(header: str) -> float:
 
 def _told(connection: http.client.HTTPSConnection, error: Exception) -> str:
     reason = error.strerror if isinstance(error, OSError) and error.strerror else str(error) or type(error).__name__
-    return f"The API server at {connection.host}:{connection.port} gives no answer: {reason}"
+    return f"The API server at {connection.host}:{connection.port} is unavailable: {reason}"
 
 
 @contextmanager
@@ -139,5 +139,7 @@ def _line_of(path: Path) -> str:
 def _in_this_cluster() -> str:
     host, port = os.environ.get("KUBERNETES_SERVICE_HOST"), os.environ.get("KUBERNETES_SERVICE_PORT", "443")
     if not host:
-        raise ApiError("This Sentinel runs in no pod, so 'api' in [kubernetes] must say where the API server is")
+        raise ApiError(
+            "This Sentinel is not running in a pod, so 'api' in [kubernetes] must be set to the API server's address"
+        )
     return f"{host}:{port}"

@@ -215,11 +215,16 @@ def _refusal(host: str, port: int, kind: str, error: OSError) -> tuple[str, ...]
     failure = f"Failed listening on port {port} ({kind}), aborting."
     hint: tuple[str, ...] = ()
     if "," in host:
-        hint = ("bind takes several addresses with blanks between them, not commas",)
+        hint = ("bind takes addresses separated by spaces, not commas",)
     elif "#" in host:
         hint = ("Comments need a line of their own: bind reads every word as an address",)
     elif error.errno == errno.EADDRINUSE:
-        hint = (f"Another process has this port, maybe this Sentinel itself. Which: ss -ltnp 'sport = :{port}'",)
+        hint = (
+            (
+                "The port is in use, possibly by another instance of this Sentinel. To find the process: ss -ltnp "
+                f"'sport = :{port}'"
+            ),
+        )
     return f"Warning: Could not create server TCP listening socket {host}:{port}: {error.strerror}", *hint, failure
 
 

@@ -36,8 +36,8 @@ RESERVED_DESCRIPTORS: Final = 32  # on top of maxclients and of the links: liste
 EXTRAS: Final = "sentinel.toml"
 """The file beside sentinel.conf with settings that redis-sentinel would refuse."""
 STATE_DIR_HINT: Final = (
-    "Votes and epochs must survive a restart: make the file writable and free space on its disk, or name a directory "
-    "for them with --state-dir (in the library: state_dir)."
+    "Votes and epochs must survive a restart: make the file writable and free space on its disk, or set a state "
+    "directory with --state-dir (in the library: state_dir)."
 )
 NO_LISTENER: Final = "Configured to not listen anywhere, exiting."
 
@@ -121,8 +121,9 @@ def _unwatched(maxclients: int, links: int) -> tuple[str, ...]:
     if limit == resource.RLIM_INFINITY or links + LEAST_CLIENTS + RESERVED_DESCRIPTORS <= limit:
         return ()
     text = (
-        f"To watch all servers, {links} connections are needed, and at most {limit} files may be open. So some servers "
-        f"are not watched and seem to be down. Increase 'ulimit -n' to {maxclients + RESERVED_DESCRIPTORS + links}."
+        f"Monitoring all servers needs {links} connections, but the open file limit is {limit}. Some servers are "
+        "not monitored and will appear to be down. Increase 'ulimit -n' to "
+        f"{maxclients + RESERVED_DESCRIPTORS + links}."
     )
     return (text,)
 

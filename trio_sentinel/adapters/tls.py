@@ -63,7 +63,7 @@ def make_contexts(directives: Directives) -> TlsContexts | None:
     server.verify_mode = _CLIENT_CHECKS[directives.tls_auth_clients]
     _load_certificate(server, directives.tls_cert_file, directives.tls_key_file, directives.tls_key_file_pass)
     odd = _configure(server, directives)
-    odd += [f"Others will refuse this Sentinel: {problem}" for problem in _out_of_date(directives)]
+    odd += [f"Peers will reject this Sentinel: {problem}" for problem in _out_of_date(directives)]
     client = replication_context(directives) if directives.tls_replication else None
     chains = directives.tls_cert_file, None if client is None else _client_pair(directives)[0]
     certificates = read_expiry(chains, directives.tls_ca_cert_file)
@@ -234,7 +234,7 @@ def _configure(context: ssl.SSLContext, directives: Directives) -> list[str]:
     if directives.tls_ciphersuites:
         choose = getattr(context, "set_ciphersuites", None)  # Python 3.15 and later
         if choose is None:
-            odd.append("This Python cannot choose tls-ciphersuites; those of the TLS library are used.")
+            odd.append("This Python cannot set tls-ciphersuites; the defaults of the TLS library are used.")
         else:
             try:
                 choose(directives.tls_ciphersuites)

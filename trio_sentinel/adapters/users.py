@@ -18,7 +18,7 @@ from trio_sentinel.wire.conf.directives import Directives
 
 REQUIREPASS_IGNORED: Final = "requirepass is ignored because an ACL file is configured; set the password of its users"
 REQUIREPASS_OVERRULED: Final = (
-    "requirepass has no effect: anybody gets in without a password, because of the line 'user default ... nopass'. "
+    "requirepass has no effect: anyone can connect without a password, because of the line 'user default ... nopass'. "
     "Stop this sentinel, remove that line from its file, and start it again"
 )
 

@@ -20,7 +20,7 @@ from trio_sentinel.daemon.process import INTERRUPTED, REFUSED, run_sentinel
 CLOSED_PIPE: Final = 141
 """The status of other programs, which SIGPIPE ends then."""
 USAGE: Final = f"""\
-{NAME} {VERSION} watches Redis and Valkey masters, and promotes a replica
+{NAME} {VERSION} monitors Redis and Valkey masters and promotes a replica
 when a master fails.
 
 Usage: {NAME} FILE [--DIRECTIVE VALUE ...] [-]
@@ -29,59 +29,59 @@ Usage: {NAME} FILE [--DIRECTIVE VALUE ...] [-]
 Configurations:
   {NAME} init NAME ADDRESS ...
                                 generate a production deployment for these hosts
-  {NAME} check FILE      what a configuration means, and its mistakes
-  {NAME} doctor FILE     the same, and tries it on the servers
-  {NAME} export FILE     one file with all that was learnt, for
+  {NAME} check FILE      validate and summarize a configuration
+  {NAME} doctor FILE     check it against the running servers
+  {NAME} export FILE     merge the saved state into one file, for
                                 redis-sentinel or valkey-sentinel
   {NAME} notify-test FILE
-                                send a test message to people
+                                send a test notification
 
-Ask running sentinels, also redis-sentinel and valkey-sentinel:
-  {NAME} status          is all well, and would a failover work now?
-  {NAME} watch           the same, live
-  {NAME} explain NAME    why it would not work, and what to do
-  {NAME} history         which failovers there were, and why
-  {NAME} events          every event, with its time
-  {NAME} ping            does a sentinel answer?
+Query running sentinels (including redis-sentinel and valkey-sentinel):
+  {NAME} status          show health and failover readiness
+  {NAME} watch           show the status continuously
+  {NAME} explain NAME    show what blocks a failover, and how to fix it
+  {NAME} history         show past failovers and their causes
+  {NAME} events          list events with timestamps
+  {NAME} ping            check that a sentinel responds
 
 Run a server:
   {NAME} serve NAME -- valkey-server FILE
-                                start it as master or replica, as the sentinels
-                                say, and hand over before it stops
+                                start it in the role that the sentinels assign,
+                                and switch over before it stops
 
 After a data loss:
   {NAME} salvage PATH    list and export the writes that were salvaged
 
-Planned work:
+Maintenance:
 {{operator_commands}}
 
 Try it:
   {NAME} demo            start servers and sentinels on this machine,
                                 and kill the master
-  {NAME} simulate        simulate failures, also in a deployment like
-                                yours
+  {NAME} simulate        simulate failures in random deployments or in
+                                your own
 
   {NAME} completion bash | zsh
-                                complete these words in a shell
+                                print a shell completion script
 
 Each command has its own --help. {NAME} --version shows the version.
 
 FILE is the sentinel.conf of redis-sentinel or valkey-sentinel. It must be
-writable, because the sentinel saves its votes there, and the servers that it
-finds; or name a directory for that with --state-dir. The shortest file is a
+writable, because the sentinel saves its votes and discovered servers there,
+unless you give it a state directory with --state-dir. A minimal file has a
 single line:
 
   sentinel monitor mymaster 127.0.0.1 6379 2
 
-It means: monitor the master at 127.0.0.1:6379 under the name "mymaster", and
-find its replicas and the other sentinels through it. The master counts as down
-when 2 sentinels say so. Run three or more sentinels, on different machines.
+This monitors the master at 127.0.0.1:6379 under the name "mymaster", and
+discovers its replicas and the other sentinels. The master is marked as down
+when 2 sentinels agree. Run three or more sentinels, on different hosts.
 
-Options after FILE are read like lines at the end of the file, so they win.
+Options after FILE are read as extra lines of the file, and take precedence.
 With "-" at the end, more lines are read from standard input.
-  --extras FILE    read settings that redis-sentinel does not know from FILE;
-                   without it, from {EXTRAS} beside the sentinel.conf, if
-                   there is one: log_format = "json", state_dir = "DIR"
+  --extras FILE    read settings that are specific to trio-sentinel from FILE
+                   (default: {EXTRAS} next to sentinel.conf, if it
+                   exists), such as log_format = "json" or state_dir = "DIR"
   --state-dir DIR  save to DIR, and never change FILE; also read from
                    TRIO_SENTINEL_STATE_DIR
 

@@ -28,13 +28,12 @@ if TYPE_CHECKING:
 HELP: Final = f"""\
 Usage: {NAME} check FILE [--DIRECTIVE VALUE ...]
 
-Reads a configuration as a sentinel would, tries to save it, and shows what it
-means. Starts nothing, and leaves all files as they are.
+Validate a configuration, check that it can be saved, and print a summary.
+Does not start a sentinel or change any file.
 
-Exit status 0: a sentinel can run with it. Warnings name what it would run
-with, and what is probably meant otherwise, such as a quorum that is never
-reached.
-Exit status 1: it cannot run, and the text says why.
+Exit status 0: the configuration is valid. Warnings point out settings that are
+accepted but probably unintended, such as a quorum that cannot be reached.
+Exit status 1: the configuration is invalid; the output gives the reason.
 """
 
 
@@ -68,14 +67,14 @@ class Checked:
         yield from _summary(self.configuration)
         if self.proofs is not None:
             marks = " and ".join(self.proofs.keys.fingerprints)
-            yield f"proves itself with a secret; its fingerprint, the same at all sentinels, is {marks}"
+            yield f"authenticates peers with a shared secret; the fingerprint must match on all sentinels: {marks}"
         if self.extras.http is not None:
             yield f"serves HTTP{'S' * self.extras.http.tls} on {self.extras.http.listen}"
         if self.extras.kubernetes is not None:
             for master, service in self.extras.kubernetes.services.items():
-                yield f"leads the Service {service} to {master}"
+                yield f"points the Service {service} to {master}"
         if (crash_after := self.extras.detect.crash_after) is not None:
-            yield f"a master that refuses connections for {crash_after:g} s counts as down"
+            yield f"a master that refuses connections for {crash_after:g} s is marked as down"
         for name in (one.name for one in self.configuration.snapshot.masters):
             if replicas := self.extras.confirmations(name):
                 yield f"durable mode for {name}, for writes confirmed by WAIT {replicas}"
@@ -85,7 +84,7 @@ class Checked:
         if (salvage := self.extras.salvage) is not None:
             yield f"salvages diverged writes to {salvage.dir}: up to {salvage.max_mb} MB, for {salvage.max_days} days"
         for port in self.taken:
-            yield f"note: port {port} is taken now, by this sentinel if it runs"
+            yield f"note: port {port} is in use, possibly by this sentinel"
 
 
 def check(words: Sequence[str]) -> int:
@@ -178,7 +177,10 @@ def read(words: Sequence[str], command: str) -> Checked | None:
             *_services_of_nobody(configuration, extras),
             *about_durable_mode(configuration.snapshot, extras),
             *_doubts_about_tls(configuration.directives),
-            *(f"bind {host}: this machine does not have that address now, so a start fails here" for host in elsewhere),
+            *(
+                f"bind {host}: this host does not have that address, so the sentinel cannot start here"
+                for host in elsewhere
+            ),
         ),
         taken=taken,
     )
@@ -190,7 +192,7 @@ def _wrong_file(path: str) -> Iterator[str]:
 
     words = {line.split()[0].lower() for line in disk.read_file_if_any(path).splitlines() if line.split()}
     if b"sentinel" not in words and len(words & OF_SERVERS) > 1:
-        yield "this looks like the file of a server: no line begins with `sentinel`"
+        yield "this looks like a server configuration: no line begins with `sentinel`"
 
 
 def _doubts_about_tls(directives: Directives) -> tuple[str, ...]:
@@ -276,11 +278,11 @@ def _summary(configuration: Configuration) -> Iterator[str]:
     with suppress(disk.SaveError):
         assert configuration.path is not None
         yield f"keeps its state in {configuration.path}; when it saves, {disk.try_save(configuration.path).value}"
-    yield f"id {snapshot.my_id or 'not chosen yet: done by the first start'}; epoch {snapshot.current_epoch}"
+    yield f"id {snapshot.my_id or 'not assigned until the first start'}; epoch {snapshot.current_epoch}"
     for master in snapshot.masters:
         settings = master.settings
         yield f"master {master.name} at {master.address}, quorum {settings.quorum}, epoch {master.config_epoch}"
         yield f"  known replicas: {len(master.replicas)}; other known sentinels: {len(master.peers)}"
         yield f"  down after {settings.down_after_ms} ms, failover timeout {settings.failover_timeout_ms} ms"
     if not snapshot.masters:
-        yield "note: no master is watched yet; SENTINEL MONITOR adds one"
+        yield "note: no master is monitored yet; SENTINEL MONITOR adds one"

@@ -13,13 +13,13 @@ from trio_sentinel.cli.first_words import all_commands, parser_of
 EPILOG: Final = f"""\
 For bash:  {NAME} completion bash > /etc/bash_completion.d/{NAME}
 For zsh:   {NAME} completion zsh > /usr/local/share/zsh/site-functions/_{NAME}
-A shell that starts after that completes the words of {NAME}.
+Then start a new shell to get tab completion for {NAME}.
 """
 
 
 def make_parser() -> access.Parser:
     """The options of ``completion``."""
-    parser = access.make_parser("completion", "Print the completion for a shell.", epilog=EPILOG)
+    parser = access.make_parser("completion", "Print a shell completion script.", epilog=EPILOG)
     parser.refused = 1
     parser.add_argument("shell", choices=("bash", "zsh"), help="the shell")
     return parser

@@ -40,7 +40,7 @@ async def drain(given: argparse.Namespace, wheres: Sequence[Where], login: Acces
             raise
         return await drain(given, others, login)
     if known is None:
-        text = f"{given.machine} is no longer drained: somebody ended the drain, or a server there restarted"
+        text = f"{given.machine} is no longer drained: someone ended the drain, or a server there restarted"
         return max(overrides.show(given, overrides.Ordered(text=text)), access.WARNING)
     if known.awaits:
         text = f"{given.machine} must not stop yet. {back}"

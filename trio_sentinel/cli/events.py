@@ -18,8 +18,8 @@ if TYPE_CHECKING:
     from trio_sentinel.reports.history import JournalEntry
 
 EPILOG: Final = """\
-Without --follow it shows what the sentinel remembers; redis-sentinel and
-valkey-sentinel remember nothing. Exit status: 0; 3 when it could not be asked.
+Without --follow it shows recorded events; redis-sentinel and valkey-sentinel
+record none. Exit status: 0 on success; 3 if the query failed.
 """
 RETRY_S: Final = 1.0
 
@@ -28,9 +28,9 @@ def make_parser() -> access.Parser:
     """The options of ``events``."""
     parser = access.make_parser("events", "Show the events of sentinels, oldest first.", epilog=EPILOG)
     parser.add_argument(
-        "where", nargs="*", metavar="HOST:PORT", help=f"one sentinel or several ({access.DEFAULT_SENTINELS})"
+        "where", nargs="*", metavar="HOST:PORT", help=f"one or more sentinels ({access.DEFAULT_SENTINELS})"
     )
-    parser.add_argument("-f", "--follow", action="store_true", help="go on with each new event until Ctrl-C")
+    parser.add_argument("-f", "--follow", action="store_true", help="stream new events until Ctrl-C")
     parser.add_argument("-n", "--limit", type=int, default=20, metavar="N", help="the last N events (default: 20)")
     access.add_output(parser)
     access.add_login(parser)
@@ -86,7 +86,7 @@ async def _events(given: argparse.Namespace, targets: Sequence[Target]) -> int:
     if not given.follow:
         silent = [str(where) for where, history in remembered if history is None]
         if silent:
-            print(f"{', '.join(silent)}: it remembers no events. --follow shows those to come.", file=sys.stderr)
+            print(f"{', '.join(silent)}: it has no recorded events. Use --follow to see new ones.", file=sys.stderr)
         return UNKNOWN if len(silent) == len(wheres) or len(wheres) < len(targets) else GOOD
     async with trio.open_nursery() as nursery:
         for where, login in wheres.items():
@@ -114,7 +114,7 @@ async def _follow(where: Where, login: Access, output: _Output) -> None:
                 await _listen(connection, output)
         except NoAnswer as error:
             if not lost:
-                output.note(f"{error}\nTrying again until it answers. What happens meanwhile is not shown.")
+                output.note(f"{error}\nRetrying until it responds. Events in the meantime are not shown.")
             lost = True
         await trio.sleep(RETRY_S)
 

@@ -12,19 +12,19 @@ if TYPE_CHECKING:
     from trio_sentinel.client.access import Access, Where
 
 EPILOG: Final = """\
-Exit status: 0 a failover would work; 1 something stands in its way, or the next
-failure would hurt; 2 the master is down or loads its data; 3 no sentinel could
-be asked.
+Exit status: 0 a failover would work; 1 a failover is blocked, or the deployment is
+degraded; 2 the master is down or loading its data; 3 no sentinel could be
+queried.
 """
 
 
 def make_parser() -> access.Parser:
     """The options of ``explain``."""
-    about = "Tell what stands in the way of a failover, and what to do about it."
+    about = "Show what blocks a failover, and how to fix it."
     parser = access.make_parser("explain", about, epilog=EPILOG)
     parser.add_argument("name", metavar="NAME", help="the name of the master, as in sentinel monitor")
     parser.add_argument("where", nargs="*", metavar="HOST:PORT", help=f"a sentinel ({access.DEFAULT_SENTINELS})")
-    parser.add_argument("--only", action="store_true", help="ask no sentinels but those that are named here")
+    parser.add_argument("--only", action="store_true", help="query only the given sentinels; do not discover others")
     access.add_output(parser)
     access.add_login(parser)
     return parser

@@ -21,8 +21,8 @@ HELP: Final = f"""\
 
 Writes one configuration to standard output: FILE, with the id, votes, epochs
 and servers that are saved in the state directory. redis-sentinel and
-valkey-sentinel can start with it: rules of users about commands that they do
-not have are left out. Changes no file. Stop the sentinel first, so that no vote
+valkey-sentinel can start with it: ACL rules for commands that they do not
+support are omitted. Changes no file. Stop the sentinel first, so that no vote
 is missing.
 """
 OURS: Final = """
@@ -40,7 +40,7 @@ _RULE: Final = re.compile(rb" ?[+-]sentinel\|(?:%b)(?=[ )\"]|$)" % "|".join(OURS
 _RULE_OF_VALKEY: Final = re.compile(
     rb"[+-](?:client\|setinfo|sentinel\|(?:(?:get|is)-)?primar[a-z-]+)(?=[ )\"]|$)", re.IGNORECASE
 )
-NO_STATE: Final = "If one runs with a state directory, name it with --state-dir"
+NO_STATE: Final = "If it uses a state directory, specify it with --state-dir"
 
 
 def export(words: Sequence[str]) -> int:
@@ -64,7 +64,7 @@ def export(words: Sequence[str]) -> int:
     if b"\nsentinel myid " not in b"\n" + content:
         print(f"note: {command.path} has no id yet: no sentinel has kept its state there. {NO_STATE}", file=sys.stderr)
     elif command_line.state_dir_of(command) is None and (kept := _kept_elsewhere(command)) is not None:
-        print(f"note: the sentinel that runs keeps its state in {kept}, which is missing here", file=sys.stderr)
+        print(f"note: the running sentinel keeps its state in {kept}, which is missing here", file=sys.stderr)
         print(f"Export it with --state-dir {Path(kept).parent}", file=sys.stderr)
     sys.stdout.buffer.write(for_stock(content, note=lambda text: print(f"note: {text}", file=sys.stderr)))
     return 0
@@ -83,10 +83,10 @@ def for_stock(content: bytes, note: Callable[[str], None]) -> bytes:
             note(f"the ACL file {name} is not changed; redis-sentinel refuses rules there about: {', '.join(OURS)}")
     users = b" ".join(line for line in lines if line.startswith(b"user "))
     if rules_of_valkey := sorted({rule.decode() for rule in _RULE_OF_VALKEY.findall(users)}):
-        note(f"for redis-sentinel 7.0, remove these rules of users, which it refuses: {', '.join(rules_of_valkey)}")
+        note(f"for redis-sentinel 7.0, remove these ACL rules, which it rejects: {', '.join(rules_of_valkey)}")
     first_words = [line.partition(b" ")[0].decode("ascii", "replace") for line in lines]
     if only_valkey := sorted(ONLY_VALKEY.intersection(first_words)):
-        note(f"for redis-sentinel, remove these lines, which only valkey-sentinel knows: {', '.join(only_valkey)}")
+        note(f"for redis-sentinel, remove these lines, which only valkey-sentinel supports: {', '.join(only_valkey)}")
     return b"\n".join(lines)
 
 

@@ -16,7 +16,7 @@ if TYPE_CHECKING:
     from trio_sentinel.client.access import Access, Where
 
 EPILOG: Final = """\
-Exit status: 0; 3 when no sentinel could be asked, or none remembers anything.
+Exit status: 0 on success; 3 if no sentinel could be queried or has a history.
 redis-sentinel and valkey-sentinel keep no history.
 """
 MANY: Final = 5000
@@ -38,7 +38,7 @@ def make_parser() -> access.Parser:
     )
     add("--since", type=_length, metavar="TIME", help="only the last TIME, such as 30m, 12h or 7d")
     add("-n", "--limit", type=int, default=20, metavar="N", help="at most N failovers and N events (default: 20)")
-    add("--only", action="store_true", help="ask no sentinels but those that are named here")
+    add("--only", action="store_true", help="query only the given sentinels; do not discover others")
     access.add_output(parser)
     access.add_login(parser)
     return parser
@@ -47,7 +47,7 @@ def make_parser() -> access.Parser:
 def _length(text: str) -> timedelta:
     ms = length_ms(text)
     if ms is None:
-        raise argparse.ArgumentTypeError("write a time such as 30m, 1h30m or 7d")
+        raise argparse.ArgumentTypeError("expected a duration such as 30m, 1h30m or 7d")
     return min(timedelta(milliseconds=ms), LONGEST)
 
 

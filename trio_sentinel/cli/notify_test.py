@@ -18,16 +18,16 @@ if TYPE_CHECKING:
     from trio_sentinel.notify.messages import Message
 
 ABOUT: Final = """\
-Send a test message to each receiver in [notify] of sentinel.toml. Starts no
-sentinel."""
-EPILOG: Final = "Exit status: 0 all took it; 1 one did not, or there is none.\n"
+Send a test notification to each receiver in [notify] of sentinel.toml. Does
+not start a sentinel."""
+EPILOG: Final = "Exit status: 0 all receivers accepted it; 1 a delivery failed, or there is no\nreceiver.\n"
 
 
 def make_parser() -> access.Parser:
     """The options of ``notify-test``."""
     parser = access.make_parser("notify-test", ABOUT, epilog=EPILOG)
     parser.refused = 1
-    parser.add_argument("file", metavar="FILE", help="the sentinel.toml, or the sentinel.conf beside it")
+    parser.add_argument("file", metavar="FILE", help="the sentinel.toml, or the sentinel.conf next to it")
     return parser
 
 
@@ -50,7 +50,7 @@ def notify_test(words: Sequence[str]) -> int:
     if not receivers:
         print("No receiver: sentinel.toml has no [notify] with a webhook or urls", file=sys.stderr)
         return 1
-    notice = Notice(level="info", title="Test of trio-sentinel", text="Messages about failovers will come here.")
+    notice = Notice(level="info", title="Test of trio-sentinel", text="Failover notifications will be sent here.")
     message = message_of([notice], my_id="test", at=datetime.now(UTC))
     return trio.run(_send, receivers, message)
 

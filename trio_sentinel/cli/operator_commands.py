@@ -35,8 +35,8 @@ the command could elect a leader; 3 refused, or no sentinel answered.
 """
 EPILOGS: Final = {
     "switchover": f"""\
-Exit status: 0 the wanted server is the master (with --plan: it would be);
-1 refused or aborted: the old master continues; 3 no sentinel could be asked,
+Exit status: 0 the target is the master (with --plan: it would be);
+1 refused or aborted: the old master continues; 3 no sentinel was reachable,
 or the reply was lost: {NAME} history shows the result.
 
 Examples:
@@ -45,7 +45,7 @@ Examples:
 """,
     "rescue": """\
 Exit status: 0 there is a master (with --plan: there would be); 1 refused or
-aborted; 3 no sentinel could be asked, or the reply was lost.
+aborted; 3 no sentinel was reachable, or the reply was lost.
 """,
     "drain": f"""\
 Exit status: 0 the host may stop (with --plan: it would be able to); 1 a master

@@ -20,11 +20,11 @@ if TYPE_CHECKING:
 
 MAX_ANSWER: Final = 1024
 ABOUT: Final = """\
-Send PING to a sentinel, and show the answer. For health checks where there is
-no redis-cli."""
+Send PING to a sentinel, and print the reply. Use it for health checks where
+redis-cli is not installed."""
 EPILOG: Final = """\
-Exit status: 0 it answers; 1 it does not. A refusal is an answer, too: no
-password is needed.
+Exit status: 0 it responds; 1 it does not. An authentication error counts as a
+response, so no password is needed.
 """
 
 

@@ -13,10 +13,10 @@ if TYPE_CHECKING:
     from trio_sentinel.reports.cluster import ClusterReport
 
 EPILOG: Final = """\
-Exit status: 0 all is well; 1 the masters work, and the next failure would hurt
-or a certificate expires soon; 2 a master is down or loads its data; 3 no
-sentinel could be asked. The other sentinels are found through the first one,
-and asked with the same login. With a profile, all its groups are shown.
+Exit status: 0 healthy; 1 the masters are up, but degraded, or a
+certificate expires soon; 2 a master is down or loading its data; 3 no sentinel
+could be queried. The other sentinels are discovered through the first one, and
+queried with the same credentials. With a profile, all its groups are shown.
 """
 
 
@@ -24,7 +24,7 @@ def make_parser(command: str = "status") -> access.Parser:
     """The options of ``status``, and those of ``watch``."""
     live = command != "status"
     about = "Show masters, replicas and sentinels, where they disagree, and whether a\nfailover would work now"
-    about += ", again and again until Ctrl-C." if live else "."
+    about += ", refreshing until Ctrl-C." if live else "."
     parser = access.make_parser(command, about, epilog="" if live else EPILOG)
     add = parser.add_argument
     add(
@@ -34,11 +34,11 @@ def make_parser(command: str = "status") -> access.Parser:
         metavar="HOST:PORT",
         help=f"a sentinel, or the path of its socket ({access.DEFAULT_SENTINELS})",
     )
-    add("--master", metavar="NAME", help="only this master (or give its name as the first word)")
+    add("--master", metavar="NAME", help="only this master (or give its name as the first argument)")
     add("--all", action="store_true", help="show every master in full, however many there are")
-    add("--only", action="store_true", help="ask no sentinels but those that are named here")
+    add("--only", action="store_true", help="query only the given sentinels; do not discover others")
     if live:
-        add("--interval", metavar="S", type=access.seconds, default=1.0, help="time between two looks (default: 1)")
+        add("--interval", metavar="S", type=access.seconds, default=1.0, help="refresh interval (default: 1)")
     access.add_output(parser)
     access.add_login(parser)
     if live:

@@ -36,7 +36,7 @@ WITHIN_MS: Final = 30_000
 MORE_S: Final = 10.0
 """The answer may come this much later than the new master: it waits for the other replicas."""
 LOOK_AGAIN_S: Final = 2.0
-WHAT_HOLDS: Final = f"The command may still be carried out. To see where the master is: {NAME} status"
+WHAT_HOLDS: Final = f"The command may still be executed. To see where the master is: {NAME} status"
 WAITING: Final = "{to} is not a known replica of {master}. Waiting up to {seconds:g} s in case it is new..."
 
 

@@ -117,11 +117,11 @@ def _head(report: ClusterReport, refused: Exception | None) -> RenderableType:
 
     now = time.strftime("%H:%M:%S")
     if refused is None:
-        head = Text.assemble((now, "bold"), f"  told by {page.safe(report.sentinel.address)}")
+        head = Text.assemble((now, "bold"), f"  reported by {page.safe(report.sentinel.address)}")
         return head.append("  Ctrl-C ends this", style=page.QUIET)
     first = str(refused).partition("\n")[0]
     head = Text.assemble((f"{now}  NO ANSWER", page.BAD), f"  {page.safe(first)}")
-    return head.append("\nWhat follows is old. Trying again.", style=page.POOR)
+    return head.append("\nThe status below is stale. Retrying.", style=page.POOR)
 
 
 @contextmanager

@@ -178,7 +178,7 @@ def _serve(job: Job) -> int:
         status = INTERRUPTED
     except* Exception as group:  # a bug in this program; nothing else catches every exception
         status = REFUSED
-        job.log(Level.WARNING, f"{NAME} ends because of a bug in it: {'; '.join(map(repr, _leaves(group)))}")
+        job.log(Level.WARNING, f"{NAME} is exiting because of a bug: {'; '.join(map(repr, _leaves(group)))}")
         for line in "".join(traceback.format_exception(group)).splitlines():
             job.log(Level.WARNING, line)
     if refusals:
@@ -226,8 +226,10 @@ class _Shutdown(Struct, frozen=True, eq=False):
     def _say_why(self) -> None:
         if self.job.pid_file:
             system.remove_pid_file(self.job.pid_file)
-        text = f"Not ended after {END_LIMIT_S:g} s, as when the disk does not answer: exiting without the last save."
-        self.job.log(Level.WARNING, f"{text} Nothing that others were told is lost")
+        text = (
+            f"Shutdown timed out after {END_LIMIT_S:g} s, possibly on a stalled disk: exiting without the final save."
+        )
+        self.job.log(Level.WARNING, f"{text} No state that was announced to others is lost")
 
     async def handle_signals(self, task_status: trio.TaskStatus[None]) -> None:
         """SIGTERM and SIGINT stop the service; SIGINT while it stops ends the process at once

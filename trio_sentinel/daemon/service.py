@@ -86,5 +86,5 @@ async def _reload_on_sighup(certificates: CertificateReloader, log: Log, *, task
     with trio.open_signal_receiver(signal.SIGHUP) as hangups:
         task_status.started()
         async for _ in hangups:
-            log(Level.NOTICE, "Received SIGHUP: reading the TLS certificates again")
+            log(Level.NOTICE, "Received SIGHUP: reloading the TLS certificates")
             await certificates.reload()

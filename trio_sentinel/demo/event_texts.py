@@ -68,18 +68,18 @@ class EventDescriber:
 
 def _sdown(describer: EventDescriber, sentinel: str, words: list[str]) -> EventText:
     if words[0] != "master":
-        return EventText(f"finds {describer.instance(words)} down", Importance.NORMAL)
+        return EventText(f"marks {describer.instance(words)} as down", Importance.NORMAL)
     describer.suspects.add(sentinel)
     count = f"{len(describer.suspects)} of {describer.quorum} needed"
     if len(describer.suspects) > describer.quorum:
         count = "more than needed"
-    return EventText(f"finds the master down ({count})", Importance.MAJOR)
+    return EventText(f"marks the master as down ({count})", Importance.MAJOR)
 
 
 def _back(describer: EventDescriber, sentinel: str, words: list[str]) -> EventText:
     if words[0] == "master":
         describer.suspects.discard(sentinel)
-    return EventText(f"finds {describer.instance(words)} up again", Importance.NORMAL)
+    return EventText(f"marks {describer.instance(words)} as up again", Importance.NORMAL)
 
 
 def _odown(describer: EventDescriber, sentinel: str, words: list[str]) -> EventText:
@@ -120,9 +120,9 @@ EVENT_TEXTS: dict[str, Callable[[EventDescriber, str, list[str]], EventText]] = 
     "+sdown": _sdown,
     "-sdown": _back,
     "+odown": _odown,
-    "-odown": _about("no longer has a quorum that finds {} down", Importance.MINOR),
+    "-odown": _about("no longer has a quorum that {} is down", Importance.MINOR),
     "+new-epoch": _plain("begins epoch {}", Importance.MINOR),
-    "+try-failover": _plain("asks the others for their votes"),
+    "+try-failover": _plain("starts an election"),
     "+vote-for-leader": _vote,
     "+elected-leader": _plain("has a majority: it leads the failover", Importance.MAJOR),
     "+detach": _about("detaches {} from the old master"),
@@ -134,21 +134,21 @@ EVENT_TEXTS: dict[str, Callable[[EventDescriber, str, list[str]], EventText]] = 
     "+promoted-slave": _about("sees that {} is a master now", Importance.MAJOR),
     "+failover-state-reconf-slaves": _plain("reconfigures the other replicas", Importance.MINOR),
     "+slave-reconf-sent": _about("makes {} follow the new master"),
-    "+slave-reconf-sent-be": _about("makes {} follow, out of time"),
+    "+slave-reconf-sent-be": _about("makes {} follow after the timeout"),
     "+slave-reconf-inprog": _about("sees {} connect to the new master", Importance.MINOR),
     "+slave-reconf-done": _about("sees {} follow the new master"),
     "-slave-reconf-sent-timeout": _about("waited too long for {}"),
     "+failover-end": _plain("ends the failover"),
-    "+failover-end-for-timeout": _plain("ends the failover, out of time"),
+    "+failover-end-for-timeout": _plain("ends the failover after the timeout"),
     "+config-update-from": _about("receives the result from {}"),
     "+switch-master": _switch,
     "-failover-abort-not-elected": _plain("aborts: it got too few votes", Importance.MAJOR),
     "-failover-abort-no-good-slave": _plain("aborts: no usable replica", Importance.MAJOR),
     "-failover-abort-slave-timeout": _plain("aborts: promotion too slow", Importance.MAJOR),
     "+slave": _about("adds {} to the replicas", Importance.MINOR),
-    "+sentinel": _about("finds {}", Importance.MINOR),
-    "+role-change": _about("sees {} in the role it should have", Importance.MINOR),
-    "-role-change": _about("sees {} in another role than it should have", Importance.MINOR),
+    "+sentinel": _about("discovers {}", Importance.MINOR),
+    "+role-change": _about("sees {} in the expected role", Importance.MINOR),
+    "-role-change": _about("sees {} in an unexpected role", Importance.MINOR),
     "+convert-to-slave": _about("makes {} follow the new master", Importance.MAJOR),
     "+fix-slave-config": _about("makes {} follow the master"),
     "+reboot": _about("notices that {} was restarted"),

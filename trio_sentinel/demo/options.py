@@ -55,7 +55,7 @@ def make_parser() -> argparse.ArgumentParser:
     parser = argparse.ArgumentParser(
         prog="trio-sentinel demo",
         description="Start a master, two replicas and three sentinels on this machine, write to the "
-        "master, kill it, and show how the sentinels replace it. Everything ends with the demo.",
+        "master, kill it, and show how the sentinels replace it. All processes stop when the demo ends.",
     )
     add = parser.add_argument
     add("--partition", action="store_true", help="partition the master and its clients instead (Redis 7 or later)")
@@ -68,7 +68,7 @@ def make_parser() -> argparse.ArgumentParser:
         "--down-after",
         type=_positive,
         metavar="MS",
-        help="after how many ms without an answer the master counts as down (default: 1000)",
+        help="mark the master as down after this many ms without a reply (default: 1000)",
     )
     add(
         "--server",

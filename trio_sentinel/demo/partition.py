@@ -65,7 +65,7 @@ def _partition(run: DemoRun) -> None:
     processes = run.processes
     old, sentinel = processes.servers[0], processes.sentinels[0]
     run.title = f"{old.name} is partitioned"
-    run.screen.title(f"The network is partitioned: {old.name} and {sentinel.name} lose all others")
+    run.screen.title(f"The network is partitioned: {old.name} and {sentinel.name} are isolated")
     run.screen.note("Both clients stay on the side of the master. Times are seconds after the partition.")
     minority = frozenset({old.name, sentinel.name})
     run.old_master, run.fault_at = old, time.monotonic()

@@ -70,9 +70,7 @@ async def start_processes(run: DemoRun) -> None:
     if not await run.wait(lambda: list(run.roles.values()) == ["master", "replica", "replica"], START_LIMIT_S):
         raise DemoError(f"the servers do not replicate after {START_LIMIT_S:.0f} s: {run.roles}")
     screen.facts([(s.name, f"{s.address}  {run.roles[s.name]}") for s in processes.servers])
-    screen.note(
-        "Three sentinels monitor them. Their configuration names only the master; they find the rest themselves."
-    )
+    screen.note("Three sentinels monitor them. Their configuration names only the master; they discover the rest.")
     began_at = time.monotonic()
     for sentinel in processes.sentinels:
         sentinel.start()
@@ -143,7 +141,7 @@ async def kill_the_master(run: DemoRun) -> None:
     down_after_s = run.options.down_after_ms / 1000
     run.screen.title(f"The master, {old_master.name}, is killed")
     run.screen.note(
-        f"A sentinel finds the master down after {down_after_s:g} s without an answer. When {QUORUM} sentinels agree, "
+        f"A sentinel marks the master as down after {down_after_s:g} s without a reply. When {QUORUM} sentinels agree, "
         "they elect one of them, which promotes a replica. Times are seconds after the kill."
     )
     run.old_master = old_master

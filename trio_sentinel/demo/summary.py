@@ -87,8 +87,8 @@ def show_summary(run: DemoRun, outcome: Outcome) -> None:
     run.title = "the end"
     run.screen.title("Summary")
     timeline = [
-        ("found down by one sentinel", outcome.noticed_ms),
-        ("found down by the quorum", outcome.agreed_ms),
+        ("marked down by one sentinel", outcome.noticed_ms),
+        ("marked down by the quorum", outcome.agreed_ms),
         (f"leader elected ({outcome.leader or 'none'})", outcome.elected_ms),
         ("replica promoted", outcome.promoted_ms),
         ("published to clients", outcome.published_ms),

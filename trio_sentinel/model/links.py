@@ -169,7 +169,7 @@ def follow_name(s: Situation, host: str) -> Iterator[Effect]:
         for channel, connection in connections:
             if connection.open or connection.opening:
                 observed.lose(channel, s.now_ms)
-                yield CloseLink(observed.link, channel, "its name has another address")
+                yield CloseLink(observed.link, channel, "its hostname resolves to a new address")
                 connection.opening, connection.wanted_at_ms = True, s.now_ms
                 yield OpenLink(observed.link, observed.address, channel)
 

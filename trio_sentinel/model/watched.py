@@ -143,7 +143,7 @@ def _drop_gone(s: Situation, name: str, master: Master | None) -> Iterator[Effec
             del s.observations.servers[name, address]
             observed = timer.servers.pop(address)
             observed.gone = True
-            yield CloseLink(observed.link, None, "no longer watched")
+            yield CloseLink(observed.link, None, "no longer monitored")
     for run_id in tuple(timer.opinions):
         if master is None or run_id not in master.peers:
             del s.observations.opinions[name, run_id]
@@ -335,7 +335,7 @@ def _setting_changed(s: Situation, event: e.SettingChanged) -> Iterator[Effect]:
     for run_id in s.state.masters[event.subject.master].peers:
         _note_down_after(s, s.observations.peers[run_id])
     if event.words[0].lower() in ("auth-pass", "auth-user", "rename-command"):
-        yield from links.close_server_links(s, event.subject.master, "credentials or names of commands changed")
+        yield from links.close_server_links(s, event.subject.master, "credentials or command names changed")
 
 
 def _failover_started(s: Situation, event: e.FailoverStarted) -> Iterator[Effect]:

@@ -127,6 +127,6 @@ async def _deliver(receiver: Receiver, messages: trio.MemoryReceiveChannel[Messa
                 log(Level.NOTICE, f"Told {receiver.name}: {message.title}")
                 break
             if delay_s is None or not may_retry:
-                log(Level.WARNING, f"Could not tell {receiver.name}: {problem}. Not sent: {message.title}")
+                log(Level.WARNING, f"Could not notify {receiver.name}: {problem}. Not sent: {message.title}")
                 break
             await trio.sleep(delay_s)

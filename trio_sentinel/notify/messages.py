@@ -79,7 +79,7 @@ def told_failover(record: FailoverRecord, leader: str, now: MasterReport | None 
         what = "switchover" if record.mode == "coordinated" else "failover"
         outcome = f"; {record.old_address} is still the master" if is_harmless else f": {cause}"
         title = f"{record.master}: a {what} was aborted{outcome}"
-    lines = [f"Why: {record.cause}. Started at {_clock(record.started_at)}, epoch {record.epoch}"]
+    lines = [f"Cause: {record.cause}. Started at {_clock(record.started_at)}, epoch {record.epoch}"]
     if record.result != "switched":
         lines.append(f"Aborted because {cause}")
     if parts := record.gap():
@@ -114,7 +114,7 @@ def told_loss(loss: DataLoss, sentinel: str) -> Notice:
 def told_down(name: str, since: datetime, report: MasterReport) -> Notice:
     """A master that is down, and was not replaced."""
     reasons = [f"{reason.text}. {reason.hint}".rstrip(". ") for reason in report.failover.reasons]
-    lines = [f"Down since {_clock(since)}", *(reasons or ["A failover is possible and may be under way"])]
+    lines = [f"Down since {_clock(since)}", *(reasons or ["A failover is possible and may be in progress"])]
     if report.next_command:
         lines.append(f"{report.next_step}: {report.next_command}")
     return Notice(
@@ -129,8 +129,8 @@ def told_loading(name: str, since: datetime, report: MasterReport) -> Iterator[N
     """A master that was started again, if it still loads its data: it counts as up, and serves nobody."""
     for reason in report.problems:
         if reason.code == Code.LOADING.value:
-            title = f"{name}: the master {report.address} loads its data, and nobody can read or write"
-            text = f"Started again at {_clock(since)}\n{reason.text}. {reason.hint}"
+            title = f"{name}: the master {report.address} is loading its data, so reads and writes fail"
+            text = f"Restarted at {_clock(since)}\n{reason.text}. {reason.hint}"
             yield Notice(level="failure", title=title, text=text, master=name)
 
 

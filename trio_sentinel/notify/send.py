@@ -82,7 +82,7 @@ def by_apprise(url: str, message: dict[str, Any]) -> None:
         fail(NEVER, "urls need the package apprise: pip install 'trio-sentinel[notify]'")
     receiver = apprise.Apprise()
     if not receiver.add(url):
-        fail(NEVER, "Apprise does not understand this URL")
+        fail(NEVER, "Apprise does not support this URL")
     # Without body_format the text goes out unescaped where a service takes HTML, as mail does.
     if not receiver.notify(
         title=message["title"],

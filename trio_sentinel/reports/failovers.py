@@ -14,7 +14,10 @@ from msgspec.structs import replace
 from trio_sentinel.model.values import Address, Origin, RunId
 from trio_sentinel.reports.history import FailoverRecord, JournalEntry, PhaseTime
 
-CAUSES: Final = {"forced": "ordered by an operator", "coordinated": "ordered by an operator, without losing a write"}
+CAUSES: Final = {
+    "forced": "requested by an operator",
+    "coordinated": "requested by an operator, without losing a write",
+}
 TURN_MS: Final = 1000
 """The wait for a sentinel's turn belongs to the election. A sentinel that begins later had a reason to wait."""
 TOO_FEW_VOTES: Final = "too few sentinels voted for it"
@@ -164,7 +167,7 @@ def _failing_ms(down: JournalEntry | None) -> int | None:
 
 def _found_down(agreed: JournalEntry, down: JournalEntry | None) -> str:
     count, why = agreed.fields["sentinels_down"], "" if down is None else down.fields.get("why", "")
-    text = f"{count} sentinel{'' if count == 1 else 's'} found the master down, quorum {agreed.fields['quorum']}"
+    text = f"{count} sentinel{'' if count == 1 else 's'} marked the master as down, quorum {agreed.fields['quorum']}"
     return f"{text}: {why}" if why else text
 
 
@@ -226,7 +229,7 @@ def _led_elsewhere(
         started_at=first.at,
         epoch=epoch,
         mode="unknown" if first is entry else "automatic",
-        cause="told by another sentinel" if agreed is None else _found_down(agreed, progress.down),
+        cause="reported by another sentinel" if agreed is None else _found_down(agreed, progress.down),
         failing_ms=_failing_ms(progress.down),
         leader=leader,
         result="switched",

@@ -67,7 +67,7 @@ class MergedHistory:
 def gaps_of(address: str, report: HistoryReport) -> Iterator[str]:
     """What a sentinel cannot tell."""
     if report.problem is not None:
-        yield f"{address} tells only what happened since its start. Its journal: {report.problem}"
+        yield f"{address} only has history since its last start. Its journal: {report.problem}"
     if report.lost:
         yield f"{address} has lost {report.lost:,} entries, because they could not be written"
 

@@ -128,7 +128,7 @@ class Diagnostics:
     def _tell_unusable(self, address: str, who: str) -> None:
         if address not in self._unusable and len(self._unusable) < MAX_NAMES:
             self._unusable.add(address)
-            self._log(Level.WARNING, f"{who} {address}, which cannot be used. SENTINEL EXPLAIN says what to change")
+            self._log(Level.WARNING, f"{who} {address}, which cannot be used. SENTINEL EXPLAIN shows what to change")
 
     def _is_new_stranger(self, heard: HelloHeard) -> bool:
         hello, strangers = heard.hello, self._observations.strangers
@@ -148,7 +148,7 @@ class Diagnostics:
                 self._log(
                     Level.WARNING,
                     f"The INFO of {subject} has {heard.size} bytes. Only the first {len(heard.text)} are read, and "
-                    "this server is asked less often. Check who can write to it",
+                    "this server is polled less often. Check who can write to it",
                 )
         master = self._state.masters.get(name)
         if master is not None and master.address == address and heard.reading is not None:
@@ -160,8 +160,9 @@ class Diagnostics:
             self._full.add(name)
             self._log(
                 Level.WARNING,
-                f"{self._subject(heard.link)} has more than {MAX_REPLICAS} replicas. The others are not watched. Check "
-                f"who can write to it, then forget those that do not exist with SENTINEL RESET {name}",
+                f"{self._subject(heard.link)} has more than {MAX_REPLICAS} replicas. The others are not "
+                "monitored. Check who can write to it, then forget those that do not exist with SENTINEL RESET "
+                f"{name}",
             )
 
     def _name(self, heard: NameResolved) -> None:
@@ -179,7 +180,7 @@ class Diagnostics:
             return
         if heard.reason.startswith(UNPROVEN) and (peer := self._subject(heard.link)) is not None:
             if peer.name not in self._unproven:
-                self._log(Level.WARNING, f"Nothing counts that {peer} says: {heard.reason}")
+                self._log(Level.WARNING, f"Ignoring all messages from {peer}: {heard.reason}")
             self._unproven.add(peer.name)
             return
         subject = self._subject(heard.link) if heard.reason.startswith(CANNOT_BIND) else None

@@ -49,7 +49,7 @@ LAST_WRITE_S: Final = 1.0
 """How long the last write may take when the sentinel is stopped."""
 OFF: Final = "it is turned off"
 SILENT: Final = "the disk does not answer"
-REMEDY: Final = "Failovers do not need it. [journal] in sentinel.toml can name another path, or turn it off"
+REMEDY: Final = "Failovers do not need it. [journal] in sentinel.toml can set another path, or disable it"
 T = TypeVar("T")
 
 
@@ -218,7 +218,7 @@ class Journal:
             if self._problem is not None:
                 self._problem = None
                 lost = f"{self._lost} entries were lost" if self._lost else "nothing was lost"
-                self._tell("journal-written-again", f"The journal is written again: {lost}")
+                self._tell("journal-written-again", f"The journal is writable again: {lost}")
             return True
 
     async def _write(self) -> None:
@@ -257,11 +257,13 @@ class Journal:
                 self._renumber(found.last_id)
             self._keep(map(interrupted, found.running))
             if found.is_new:
-                self._log(Level.NOTICE, f"The journal is in {path}: what this Sentinel decides, for SENTINEL HISTORY")
+                self._log(
+                    Level.NOTICE, f"The journal is in {path}: it records this Sentinel's decisions for SENTINEL HISTORY"
+                )
         if found.damage is not None:
             self._tell("journal-damaged", found.damage)
         elif found.last_id < before:
-            self._tell("journal-removed", f"The journal {path} was removed. A new one has begun")
+            self._tell("journal-removed", f"The journal {path} was removed. A new one was created")
         if found.last_id < before:
             self._changed = dict(self._records)  # the new file gets all that is in memory
 

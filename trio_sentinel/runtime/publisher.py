@@ -232,7 +232,7 @@ class EventPublisher:
         if not self._subscriptions or not notification.published:
             return
         if len(self._waiting) >= MAX_WAITING:
-            self.log(Level.WARNING, "Subscribers are disconnected: there are too many of them, or of their patterns")
+            self.log(Level.WARNING, "Disconnecting subscribers: too many subscribers or patterns")
             self._waiting.clear()
             self._waiting.append(None)
         self._waiting.append(notification)

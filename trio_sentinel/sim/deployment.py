@@ -342,6 +342,6 @@ def _flavours(stock: Sequence[str | None], sentinels: int) -> list[Flavour | Non
     require(not isinstance(stock, str), f"stock: a kind for each sentinel in turn, such as ({stock!r}, None)")
     require(len(stock) <= sentinels, f"stock: {len(stock)} kinds for {sentinels} sentinels")
     for kind in stock:
-        require(kind is None or kind in kinds, f"stock: {kind!r} is none of None, {', '.join(map(repr, kinds))}")
+        require(kind is None or kind in kinds, f"stock: {kind!r} is not one of None, {', '.join(map(repr, kinds))}")
     chosen = [None if kind is None else Flavour(kind) for kind in stock]
     return [*chosen, *[None] * (sentinels - len(chosen))]

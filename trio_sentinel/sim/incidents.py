@@ -244,7 +244,7 @@ INCIDENTS: dict[str, Incident] = {
     "pause": Incident(title="the master pauses briefly", begin=_short_pause, harmless=True),
     "sentinel cut off": Incident(title="a sentinel's machine is cut off", begin=_sentinel_cut_off, harmless=True),
     "half blind": Incident(title="a sentinel cannot reach the master", begin=_sentinel_half_blind, harmless=True),
-    "planned": Incident(title="an operator orders a failover", begin=_planned, planned=True),
+    "planned": Incident(title="an operator requests a failover", begin=_planned, planned=True),
 }
 
 
@@ -275,7 +275,7 @@ def tasks(plan: Plan, *, runs: int, first_seed: int = 0) -> Iterator[Task]:
 def sample(task: Task) -> Sample:
     """Do one run and measure it."""
     if task.incident not in INCIDENTS:
-        raise KeyError(f"{task.incident!r} is none of {', '.join(INCIDENTS)}")
+        raise KeyError(f"{task.incident!r} is not one of {', '.join(INCIDENTS)}")
     place = list(INCIDENTS).index(task.incident)
     trial, incident = build(task.plan, task.seed * len(INCIDENTS) + place), INCIDENTS[task.incident]
     world, before = trial.cluster.world, trial.master.address

@@ -68,7 +68,7 @@ def parse_zones(words: str) -> tuple[tuple[int, ...], tuple[int, ...]]:
     for zone, letters in enumerate(words.split(",")):
         for letter in letters.strip().lower():
             if letter not in "mrs":
-                raise ValueError(f"'{letter}' is none of m (master), r (replica) and s (sentinel)")
+                raise ValueError(f"'{letter}' is not one of m (master), r (replica) and s (sentinel)")
             {"m": masters, "r": replicas, "s": sentinels}[letter].append(zone)
     if len(masters) != 1 or not sentinels:
         raise ValueError("there must be one m (the master), and at least one s (a sentinel)")

@@ -152,17 +152,17 @@ def _host_problem_found(event: e.HostProblemFound) -> Notifications:
 
 
 def _host_problem_over(event: e.HostProblemOver) -> Notifications:
-    text = "File descriptors are free again"
+    text = "File descriptors are available again"
     if event.problem.what is HostProblemKind.SCRIPT:
-        text = f"The script {event.problem.detail} can be executed again, or is not needed any more"
+        text = f"The script {event.problem.detail} can be executed again, or is no longer needed"
     elif event.problem.what is HostProblemKind.SERVICE:
-        text = "Kubernetes leads clients to the master again"
+        text = "Kubernetes routes clients to the master again"
     elif event.problem.what is HostProblemKind.OPTIONAL_SERVICE:
-        text = "All optional services work again"
+        text = "All optional services have recovered"
     elif event.problem.what is HostProblemKind.DISK:
-        text = "The disk answers again"
+        text = "The disk is responding again"
     elif event.problem.what is HostProblemKind.REPLACED:
-        text = "The configuration file is the one that the next start finds"
+        text = "The configuration file is back in place for the next start"
     return (log_line(NOTICE, text),)
 
 
@@ -258,7 +258,7 @@ def _master_switched(event: e.MasterSwitched) -> Notifications:
 def _epoch_adopted(event: e.ConfigEpochAdopted) -> Notifications:
     if event.freed is None:
         return ()
-    text = f"{event.freed} does not end its failover, whose new master is down. Epoch {event.epoch} ends it"
+    text = f"{event.freed} has a stuck failover whose new master is down. Epoch {event.epoch} supersedes it"
     return (log_line(WARNING, text),)
 
 

@@ -27,7 +27,7 @@ from trio_sentinel.wire.signs import is_utf_16, odd_sign, without_mark
 
 MIN_SECRET: Final = 32
 """Characters. Secrets can be tried offline on a recorded proof, so a password that people remember is too short."""
-UNPROVEN: Final = "it does not prove that it has our secret"
+UNPROVEN: Final = "it did not authenticate with the shared secret"
 """Why a connection to a sentinel was given up."""
 REFUSED: Final = NO_PROOF
 """How a sentinel begins to say why it does not prove itself."""
@@ -97,11 +97,11 @@ def read_keys(text: bytes, *, path: str) -> Keys:
     secrets = tuple(dict.fromkeys(found))
     if not secrets:
         only = "only comments: lines that begin with #" if any(line for _, line in lines) else "no secret"
-        raise ConfigError(f"{path} has {only}. Make a secret with: openssl rand -hex 32")
+        raise ConfigError(f"{path} has {only}. Generate a secret with: openssl rand -hex 32")
     if len(secrets) > MAX_SECRETS:
         raise ConfigError(f"{path} has {len(secrets)} secrets; at most {MAX_SECRETS} lines are allowed, new and old")
     if min(map(len, secrets)) < MIN_SECRET:
-        raise ConfigError(f"{path}: a secret needs {MIN_SECRET} characters. Make one with: openssl rand -hex 32")
+        raise ConfigError(f"{path}: a secret needs {MIN_SECRET} characters. Generate one with: openssl rand -hex 32")
     return Keys(secrets)
 
 
@@ -113,8 +113,8 @@ def _secret(line: bytes, place: str) -> bytes:
     if _PLAIN.fullmatch(word):
         return word
     odd = odd_sign(word.decode("utf-8", "replace"))
-    problem = odd or "is not alone in its line"
-    hint = "Comments need a line of their own" if b"#" in word else "Make one with: openssl rand -hex 32"
+    problem = odd or "must be on a line of its own"
+    hint = "Comments need a line of their own" if b"#" in word else "Generate one with: openssl rand -hex 32"
     raise ConfigError(f"{place}: the secret {problem}. {hint}")
 
 

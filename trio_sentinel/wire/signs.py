@@ -57,5 +57,5 @@ def slips_in(words: Sequence[str]) -> list[str]:
         if (odd := odd_sign(word)) is not None:
             slips.append(f"word {number} {odd}")
         elif is_placeholder(word):
-            slips.append(f"word {number} looks like a placeholder that nobody has filled in")
+            slips.append(f"word {number} looks like an unexpanded placeholder")
     return slips

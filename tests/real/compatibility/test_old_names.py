@@ -22,7 +22,7 @@ OLD, NEW = Address("10.0.0.1", 1), Address("10.0.0.2", 2)
 def test_names_of_the_package() -> None:
     found = {}
     for name in deprecated.NAMES:
-        with pytest.warns(DeprecationWarning, match=f"trio_sentinel.{name} is an old name: use trio_sentinel"):
+        with pytest.warns(DeprecationWarning, match=f"trio_sentinel.{name} is deprecated: use trio_sentinel"):
             found[name] = getattr(trio_sentinel, name)
     assert found == {"Level": Level, "WatcherTooSlow": EventReaderTooSlow, "bulletins_of": notifications_of}
 
@@ -40,7 +40,7 @@ def test_names_of_the_simulator() -> None:
         assert list(lessons(outlook)) is not None
         assert found.dead_end is False
     told = [str(warning.message) for warning in warned]
-    assert "trio_sentinel.sim.placed is an old name: use trio_sentinel.sim.parse_zones" in told
+    assert "trio_sentinel.sim.placed is deprecated: use trio_sentinel.sim.parse_zones" in told
 
 
 def test_every_old_name_of_the_simulator_leads_somewhere() -> None:
@@ -61,7 +61,7 @@ def test_fields_of_events() -> None:
     values = {"announced_old_host": "a", "announced_new_host": "b", "by": None, "replicas": ()}
     fields = {name: values.get(name) for name in events.MasterSwitched.__struct_fields__}
     switched = events.MasterSwitched(**fields)
-    with pytest.warns(DeprecationWarning, match="MasterSwitched.shown_new_host is an old name: use announced_new_host"):
+    with pytest.warns(DeprecationWarning, match="MasterSwitched.shown_new_host is deprecated: use announced_new_host"):
         assert switched.shown_new_host == "b"
     with pytest.raises(AttributeError, match="'MasterSwitched' object has no attribute 'other'"):
         switched.other  # noqa: B018
@@ -71,7 +71,7 @@ def test_fields_of_events() -> None:
 
 async def test_settings_as_words_and_a_function_for_the_log(tmp_path: Path) -> None:
     lines = []
-    with pytest.warns(DeprecationWarning, match=r"open_sentinel\(log=\.\.\.\) is an old name: use logger"):  # noqa: PT031
+    with pytest.warns(DeprecationWarning, match=r"open_sentinel\(log=\.\.\.\) is deprecated: use logger"):  # noqa: PT031
         async with open_sentinel(config(tmp_path), log=lambda level, text: lines.append((level, text))) as sentinel:
             with pytest.warns(DeprecationWarning, match=r"set\(\"orders\", quorum=3\)"):
                 await sentinel.set("orders", "quorum", "3")

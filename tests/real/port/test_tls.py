@@ -108,7 +108,7 @@ def test_certificates_are_renewed_without_a_restart(lab: Lab, tmp_path: Path, wa
             Path(certificates.key).write_text("half written")
             child.send_signal(signal.SIGHUP)
             log = tmp_path / "sentinel" / "log"
-            lab.wait_until(lambda: "TLS certificates stay as they were" in log.read_text(), "it says what is wrong")
+            lab.wait_until(lambda: "TLS certificates were not reloaded" in log.read_text(), "it says what is wrong")
             shutil.copy(tmp_path / "old" / "key.pem", certificates.key)
             assert client_of(certificates, port).ping()
         certificates.issue()

@@ -116,7 +116,7 @@ async def test_a_failover_goes_on_and_each_service_is_restarted(
             await until(lambda: all(f"{name} (" in failed_services(sentinel) for name in faults))
             for name in faults:
                 assert f"Optional service failed: {name}: ZeroDivisionError: injected" in caplog.text
-            assert "work again" not in caplog.text
+            assert "have recovered" not in caplog.text
             assert all(one.code != "optional-service" for one in sentinel.status().masters[0].failover.reasons)
 
             broken = False

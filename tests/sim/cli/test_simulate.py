@@ -101,7 +101,7 @@ def test_a_search_tells_how_much_it_did(capsys: pytest.CaptureFixture[str]) -> N
 
 def test_a_search_says_when_it_had_no_time_for_a_run(capsys: pytest.CaptureFixture[str]) -> None:
     assert main(["--seconds", "0", "--jobs", "2"]) == 0
-    assert "no run was finished" in capsys.readouterr().out
+    assert "before any run finished" in capsys.readouterr().out
 
 
 def test_a_search_tells_of_how_many_runs_liveness_was_not_demanded(capsys: pytest.CaptureFixture[str]) -> None:
@@ -176,7 +176,7 @@ def _placed(words: str) -> Plan:
 def test_places_are_written_as_letters() -> None:
     assert parse_zones("ms, rs,rss") == ((0, 1, 2), (0, 1, 2, 2))
     for wrong in ("rs,rs", "mms", "m,r", "mx,s"):
-        with pytest.raises(ValueError, match=r"must be|is none of"):
+        with pytest.raises(ValueError, match=r"must be|is not one of"):
             parse_zones(wrong)
 
 
@@ -356,11 +356,11 @@ def test_a_failover_that_needs_an_operator_is_never_in_the_table(capsys: pytest.
 
 def test_an_order_that_nothing_comes_of_is_told() -> None:
     (lesson,) = recommendations(_results(_plan(replicas=0, min_replicas=0), "planned", 2))
-    assert lesson == "an operator orders a failover: in 2 of 2 runs there was no failover"
+    assert lesson == "an operator requests a failover: in 2 of 2 runs there was no failover"
 
 
 def test_an_incident_that_is_none_is_refused() -> None:
-    with pytest.raises(KeyError, match="is none of dies, power"):
+    with pytest.raises(KeyError, match="is not one of dies, power"):
         incidents.simulate_incident(_plan(), "earthquake")
 
 

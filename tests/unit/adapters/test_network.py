@@ -100,7 +100,10 @@ def test_a_port_in_use(taken: int, port: int, option: str, kind: str) -> None:
         open_listeners(Directives(bind=("127.0.0.1",), **ports))  # type: ignore[arg-type]
     assert caught.value.lines == (
         f"Warning: Could not create server TCP listening socket 127.0.0.1:{taken}: bind: Address already in use",
-        f"Another process has this port, maybe this Sentinel itself. Which: ss -ltnp 'sport = :{taken}'",
+        (
+            "The port is in use, possibly by another instance of this Sentinel. "
+            f"To find the process: ss -ltnp 'sport = :{taken}'"
+        ),
         f"Failed listening on port {taken} ({kind}), aborting.",
     )
     with socket.socket() as sock:

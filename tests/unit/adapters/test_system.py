@@ -61,14 +61,14 @@ def test_limits_are_named_when_they_are_met(hard_limit: None) -> None:
     assert [limit(200, links) for links in (10, 100, 200, 210, 260, 400)] == [200, 200, 168, 158, 108, LEAST_CLIENTS]
     assert len(told) == 3
     assert "leave room for 168 clients" in told[0]
-    assert "400 connections are needed, and at most 400 files may be open" in told[2]
+    assert "400 connections, but the open file limit is 400" in told[2]
 
 
 def test_the_start_counts_the_links_to_servers(hard_limit: None) -> None:
     lines = [text for _, text in fit_descriptors(10_000, 100)]
     assert f"maxclients has been reduced to {FEW - RESERVED_DESCRIPTORS - 100} " in lines[2]
     assert len(lines) == 3
-    assert "some servers are not watched" in fit_descriptors(10_000, 1000)[-1][1]
+    assert "Some servers are not monitored" in fit_descriptors(10_000, 1000)[-1][1]
 
 
 def test_a_running_sentinel_survives_a_limit_that_would_forbid_its_start(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -203,7 +203,7 @@ async def test_certificates_can_be_renewed(files: dict[str, str], tmp_path: Path
     assert fingerprint(directives) != before
     assert not await certificates.reload(), "half written: the key is still the old one"
     assert not used
-    assert lines == [f"TLS certificates stay as they were: Failed to load private key: {key}: key values mismatch"]
+    assert lines == [f"TLS certificates were not reloaded: Failed to load private key: {key}: key values mismatch"]
     shutil.copy(directory / "client.key", key)
     assert await certificates.reload()
     (contexts,) = used

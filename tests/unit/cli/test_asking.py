@@ -322,4 +322,4 @@ def test_who_interrupts_a_command_learns_what_goes_on(
     where = fake(WELL)
     monkeypatch.setattr(Connection, "ask_and_wait", interrupted)
     assert main(["switchover", "mymaster", where]) == 130
-    assert "The command may still be carried out" in capsys.readouterr().err
+    assert "The command may still be executed" in capsys.readouterr().err

@@ -25,7 +25,7 @@ def conf(tmp_path: Path) -> Path:
 @pytest.mark.parametrize(
     ("lines", "problem"),
     [
-        ("bind 127.0.0.1,127.0.0.2", "blanks between them, not commas"),
+        ("bind 127.0.0.1,127.0.0.2", "separated by spaces, not commas"),
         ("bind 127.0.0.1 # only here", "Comments need a line of their own"),
         ("logfile nothere/log", "Can't open the log file"),
         ("unixsocket nothere/sock", "Failed opening Unix socket nothere/sock: No such file or directory"),
@@ -45,7 +45,7 @@ def test_what_prevents_a_start_is_a_problem(conf: Path, lines: str, problem: str
 def test_what_may_be_right_elsewhere_is_a_warning(conf: Path) -> None:
     status, out, err = run("check", str(conf), "--bind", "203.0.113.7")
     assert (status, out.partition("\n")[0]) == (0, f"{conf}: valid, with warnings")
-    assert "203.0.113.7: this machine does not have that address" in err
+    assert "203.0.113.7: this host does not have that address" in err
 
 
 def test_a_taken_port_is_only_noted(tmp_path: Path) -> None:
@@ -55,7 +55,7 @@ def test_a_taken_port_is_only_noted(tmp_path: Path) -> None:
         (path := tmp_path / "sentinel.conf").write_text(f"port {port}\nbind 127.0.0.1\n{MASTER}")
         status, out, err = run("check", str(path))
         assert (status, err) == (0, "")
-        assert f"port {port} is taken now" in out
+        assert f"port {port} is in use" in out
         with pytest.raises(StartupError, match="Address already in use"):
             open_listeners(Directives(port=port, bind=("127.0.0.1",)))
 
@@ -66,7 +66,7 @@ def test_the_fingerprint_of_a_secret_is_shown_and_never_the_secret(conf: Path, s
     conf.with_name("secret").write_text(secret)
     status, out, err = run("check", str(conf))
     assert (status, err) == (0, "")
-    assert "fingerprint, the same at all sentinels, is 23ee368b5a39" in out
+    assert "fingerprint must match on all sentinels: 23ee368b5a39" in out
     assert SECRET not in out
 
 
@@ -95,11 +95,11 @@ def test_lines_may_end_as_on_an_old_mac(conf: Path) -> None:
 
 def test_it_tells_when_a_crash_counts(conf: Path) -> None:
     conf.with_name("sentinel.toml").write_text("[detect]\ncrash_after = 0.25\n")
-    assert "  a master that refuses connections for 0.25 s counts as down\n" in run("check", str(conf))[1]
+    assert "  a master that refuses connections for 0.25 s is marked as down\n" in run("check", str(conf))[1]
 
 
 def test_a_service_for_a_master_that_nobody_knows_is_a_warning(conf: Path) -> None:
     conf.with_name("sentinel.toml").write_text('[kubernetes]\nservices = {x = "redis-master"}\n')
     status, out, err = run("check", str(conf))
-    assert (status, "leads the Service redis-master to x" in out) == (0, True)
+    assert (status, "points the Service redis-master to x" in out) == (0, True)
     assert "the Service redis-master leads nowhere: no master x is monitored" in err

@@ -263,7 +263,7 @@ def test_check_knows_the_file_of_a_server(tmp_path: Path) -> None:
     """A sentinel would start with it, and watch nothing."""
     (file := tmp_path / "redis.conf").write_text("port 6379\nsave 900 1\nappendonly yes\n")
     status, out, err = run("check", str(file))
-    assert (status, "this looks like the file of a server" in err) == (0, True), (out, err)
+    assert (status, "this looks like a server configuration" in err) == (0, True), (out, err)
 
 
 def test_check_has_help() -> None:
@@ -300,7 +300,7 @@ def test_export_says_where_the_running_sentinel_keeps_its_state(tmp_path: Path) 
         status, out, err = run("export", str(path))
     assert (status, f"myid {'a' * 40}" in out) == (0, True)
     assert err.splitlines() == [
-        "note: the sentinel that runs keeps its state in /var/lib/s/sentinel.conf, which is missing here",
+        "note: the running sentinel keeps its state in /var/lib/s/sentinel.conf, which is missing here",
         "Export it with --state-dir /var/lib/s",
     ]
 
@@ -346,7 +346,7 @@ def test_check_says_how_names_are_allowed(conf: Path) -> None:
     assert status == 1
     assert err.endswith(
         "Can't resolve instance hostname.\n"
-        "Write an IP address, or allow names with the line: sentinel resolve-hostnames yes\n"
+        "Use an IP address, or allow hostnames with the line: sentinel resolve-hostnames yes\n"
     )
 
 
@@ -485,8 +485,8 @@ def test_a_disk_that_hangs_does_not_hold_up_the_end(start: Start, conf: Path) ->
     out, _ = process.communicate(timeout=60)
     assert process.returncode == 1
     assert texts(out.decode())[-1] == (
-        "Not ended after 0.1 s, as when the disk does not answer: exiting without the last save. "
-        "Nothing that others were told is lost"
+        "Shutdown timed out after 0.1 s, possibly on a stalled disk: exiting without the final save. "
+        "No state that was announced to others is lost"
     )
     assert not pid_file.exists()
 

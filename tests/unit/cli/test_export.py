@@ -40,7 +40,7 @@ def test_rules_about_our_own_commands_are_left_out_and_named(conf: Path) -> None
 def test_lines_that_only_valkey_knows_are_named(conf: Path) -> None:
     status, out, err = run("export", str(conf), "--log-format", "json")
     assert (status, "log-format json" in out) == (0, True)
-    assert err.splitlines()[-1].endswith("which only valkey-sentinel knows: log-format")
+    assert err.splitlines()[-1].endswith("which only valkey-sentinel supports: log-format")
 
 
 def test_rules_that_redis_refuses_are_named(conf: Path) -> None:
@@ -49,7 +49,7 @@ def test_rules_that_redis_refuses_are_named(conf: Path) -> None:
         file.write(f"user app on nopass -@all +sentinel|master {' '.join(rules)}\n")
     status, out, err = run("export", str(conf))
     assert (status, all(rule in out for rule in rules)) == (0, True)
-    assert err.splitlines()[-1].endswith(f"which it refuses: {', '.join(rules)}")
+    assert err.splitlines()[-1].endswith(f"which it rejects: {', '.join(rules)}")
 
 
 def test_the_commands_of_our_own_are_those_that_running_stock_programs_lack() -> None:

@@ -51,7 +51,7 @@ CASES: list[tuple[str, str, Callable[[Sentinel], Awaitable[object]], str]] = [
     ("forget orders ''", "FORGET orders '' EVERYWHERE", lambda s: s.forget("orders", ""), "sentinel is empty"),
     ("resume ''", "RESUME ''", lambda s: s.resume(""), "The name of the master is empty"),
     ("drain 127.0.0.1:9 --timeout 60", "DRAIN 127.0.0.1:9 TIMEOUT 60000", lambda s: s.drain("127.0.0.1:9"), ACCEPTED),
-    ("drain ${HOST}", "DRAIN ${HOST}", lambda s: s.drain("${HOST}"), "This is no machine"),
+    ("drain ${HOST}", "DRAIN ${HOST}", lambda s: s.drain("${HOST}"), "Not a valid host"),
     ("drain ''", "DRAIN ''", lambda s: s.drain(""), "The host is empty"),
     ("return 127.0.0.1", "RETURN 127.0.0.1", lambda s: s.end_drain("127.0.0.1"), ACCEPTED),
     ("return 10.0.0.1:65536", "RETURN 10.0.0.1:65536", lambda s: s.end_drain("10.0.0.1:65536"), "Invalid port"),

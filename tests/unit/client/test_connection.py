@@ -53,7 +53,7 @@ def test_whose_certificate_is_refused_is_told() -> None:
     error = ssl.SSLError(1, "[SSL: SSLV3_ALERT_CERTIFICATE_EXPIRED] sslv3 alert certificate expired (_ssl.c:2580)")
     error.reason = "SSLV3_ALERT_CERTIFICATE_EXPIRED"
     assert reason_of(error).text == "It refuses our certificate: certificate expired"
-    assert reason_of_tls(error) == "TLS: the other side refuses us: certificate expired"
+    assert reason_of_tls(error) == "TLS: rejected by the peer: certificate expired"
     expired = ssl.SSLCertVerificationError(1, "certificate verify failed")
     expired.verify_code, expired.verify_message = 10, "certificate has expired"
     assert "Renew its certificate" in reason_of(expired).hint

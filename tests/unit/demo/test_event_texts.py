@@ -30,8 +30,8 @@ def describe(who: str, channel: str, payload: str, by: EventDescriber | None = N
         ("+vote-for-leader", f"{ONE} 7", "votes for itself in epoch 7"),
         ("+selected-slave", REPLICA, "selects server-b to become the master"),
         ("+config-update-from", PEER, "receives the result from sentinel-2"),
-        ("+sdown", REPLICA, "finds server-b down"),
-        ("+sdown", PEER, "finds sentinel-2 down"),
+        ("+sdown", REPLICA, "marks server-b as down"),
+        ("+sdown", PEER, "marks sentinel-2 as down"),
         ("+switch-master", "mymaster 127.0.0.1 7001 127.0.0.1 7002", "tells clients: server-b is the master"),
         ("+tilt", "#tilt mode entered", "its clock jumped: it only observes for a while"),
     ],
@@ -43,7 +43,7 @@ def test_event_is_told_in_words(channel: str, payload: str, words: str) -> None:
 def test_silence_of_the_master_is_counted_against_the_quorum() -> None:
     one = describer()
     assert describe("sentinel-1", "+sdown", MASTER, one).endswith("(1 of 2 needed)")
-    assert describe("sentinel-1", "-sdown", MASTER, one) == "finds server-a up again"
+    assert describe("sentinel-1", "-sdown", MASTER, one) == "marks server-a as up again"
     assert describe("sentinel-2", "+sdown", MASTER, one).endswith("(1 of 2 needed)")
     assert describe("sentinel-1", "+sdown", MASTER, one).endswith("(2 of 2 needed)")
     assert describe("sentinel-3", "+sdown", MASTER, one).endswith("(more than needed)")

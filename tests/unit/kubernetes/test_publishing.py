@@ -146,7 +146,7 @@ def test_what_is_wrong_is_named(api: MockApi, tmp_path: Path, monkeypatch: pytes
     with pytest.raises(ApiError, match=r"service account cannot be used: .*/token: No such file"):
         lead(api, FIRST)
     monkeypatch.delenv("KUBERNETES_SERVICE_HOST", raising=False)
-    with pytest.raises(ApiError, match="runs in no pod"):
+    with pytest.raises(ApiError, match="is not running in a pod"):
         publish(replace(api.settings, api=None), SERVICE, FIRST, "me")
 
 
@@ -166,7 +166,7 @@ def test_a_service_without_ports_is_led_to_the_port_of_the_master(api: MockApi) 
 
 def test_an_unknown_certificate_is_refused(api: MockApi, tmp_path: Path) -> None:
     trustme.CA().cert_pem.write_to_path(str(tmp_path / "ca.crt"))
-    with pytest.raises(ApiError, match=r"gives no answer: .*certificate verify failed"):
+    with pytest.raises(ApiError, match=r"is unavailable: .*certificate verify failed"):
         lead(api, FIRST)
     assert api.asked == []
 

@@ -90,7 +90,7 @@ async def test_what_the_program_raises_comes_out_as_it_was(tmp_path: Path, kind:
 async def test_clients_cannot_end_the_program(tmp_path: Path) -> None:
     async with open_sentinel(config(tmp_path)) as sentinel:
         for request in (b"SHUTDOWN", b"SHUTDOWN NOSAVE", b"SENTINEL SIMULATE-FAILURE crash-after-election"):
-            assert (await ask(sentinel, request)).startswith(b"-ERR This sentinel runs inside another program")
+            assert (await ask(sentinel, request)).startswith(b"-ERR This sentinel is embedded in an application")
         with trio.fail_after(LIMIT_S):
             async with trio.open_nursery() as nursery:
                 nursery.start_soon(sentinel.wait_shutdown)

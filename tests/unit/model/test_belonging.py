@@ -55,11 +55,11 @@ STRANGERS = {
     "a master with data": (stranger(), "it is a master with 1 key that did not come from this one"),
     "a master with a replica": (
         stranger(replicas=(THEIR_REPLICA,)),
-        "it has replicas that are none of this master: 10.7.0.2:6379",
+        "it has replicas that do not belong to this master: 10.7.0.2:6379",
     ),
     "a copy of our data with replicas of its own": (
         stranger(replid2=OURS, replicas=(THEIR_REPLICA,)),
-        "it has replicas that are none of this master: 10.7.0.2:6379",
+        "it has replicas that do not belong to this master: 10.7.0.2:6379",
     ),
     "a replica of others": (
         replica_info(THEIR_MASTER, run_id="5" * 40, replid=OTHERS, keys=1, uptime_ms=HOUR_MS),
@@ -168,7 +168,8 @@ def test_master_that_a_foreign_sentinel_announces_is_left_alone_and_so_are_our_e
     assert kit.master.address == MASTER
     assert P3 not in kit.master.peers
     assert (
-        kit.engine.observations.servers[NAME, R1].foreign == f'the sentinel 10.7.0.3:26379 calls it the master "{name}"'
+        kit.engine.observations.servers[NAME, R1].foreign
+        == f'the sentinel 10.7.0.3:26379 reports it as the master "{name}"'
     )
 
 
@@ -290,7 +291,7 @@ def test_sentinel_that_was_off_calls_a_server_foreign_that_only_a_foreign_sentin
     for _ in range(7):
         kit.hear(theirs("other", MASTER, on=MASTER))
         kit.wait(2000)
-    why = 'it has other data, and the sentinel 10.7.0.3:26379 watches it for the master "other"'
+    why = 'it has other data, and the sentinel 10.7.0.3:26379 monitors it for the master "other"'
     assert kit.engine.observations.servers[NAME, MASTER].foreign == why
     kit.ask(lambda n: i.ResetAsked(n, (NAME,)))
     kit.wait(3000)

@@ -141,6 +141,7 @@ def test_links_are_closed_on_both_channels_when_a_name_has_led_to_a_replica() ->
     kit.servers.at = {B: Server(info=REPLICA_INFO)}
     heard = kit.wait(2000)
     assert (
-        fx.CloseLink(ServerLink(NAME, NAMED), None, "its name has led to a server that is no master") in heard.effects
+        fx.CloseLink(ServerLink(NAME, NAMED), None, "its hostname resolved to a server that is not a master")
+        in heard.effects
     )
     assert heard.all(fx.OpenLink)[-1].channel in Channel

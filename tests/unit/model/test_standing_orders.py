@@ -617,7 +617,7 @@ def test_a_machine_is_ready_again_when_it_was_started_again() -> None:
     assert not kit.find(R1).has(e.StandingOrderEnded), "only the network was down"
     heard = kit.info(R1, replace(kit.servers[R1].info, run_id="f" * 40))
     heard.events += kit.wait(1000, look=False).events
-    assert heard.one(e.StandingOrderEnded).known.order.origin.reason == "it was started again"
+    assert heard.one(e.StandingOrderEnded).known.order.origin.reason == "it restarted"
 
 
 def test_a_drain_ends_if_the_server_has_restarted_while_the_sentinel_was_down() -> None:

@@ -403,7 +403,7 @@ def test_the_clients_of_an_old_master_are_held_back_for_a_short_time_only() -> N
     assert (heard.one(fx.PauseWriters).pause_ms, heard.has(fx.UnpauseWriters)) == (10, False)
     heard.effects += kit.wait(2000).effects
     assert not heard.has(fx.Repoint)
-    assert "did not get the last writes in time" in error(heard)
+    assert "did not catch up in time" in error(heard)
 
 
 def test_an_old_master_with_a_late_replica_hands_over_as_soon_as_that_has_everything() -> None:
@@ -454,7 +454,7 @@ def test_an_info_that_never_comes_ends_a_move_and_is_told(to: Address | None) ->
     kit.wait(2500)
     order(kit, to, timeout_ms=5000)
     text = error(kit.wait(5000))
-    assert "the replica cannot take over any more" in text
+    assert "the replica can no longer take over" in text
     assert "INFO" in text
 
 

@@ -108,7 +108,7 @@ async def test_a_receiver_that_fails_is_tried_again_and_then_given_up(monkeypatc
         where = Receiver(name="the webhook", webhook=f"http://127.0.0.1:{port}/{SECRET}")
         await delivery._deliver(where, get, lambda level, line: lines.append(line))
     assert len(got) == 2
-    assert lines == ["Could not tell the webhook: it answered 500. Not sent: Title"]
+    assert lines == ["Could not notify the webhook: it answered 500. Not sent: Title"]
 
 
 async def test_a_receiver_that_never_answers_is_left(monkeypatch: pytest.MonkeyPatch) -> None:

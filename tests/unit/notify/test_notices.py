@@ -60,7 +60,7 @@ def test_a_failover_is_told_once_and_by_its_leader() -> None:
     cluster = after_a_crash(simple_cluster(1, down_after_ms=2000))
     (notice,) = [notice for one in cluster.each_up() for notice in told(cluster, one, wait_s=LEADER_S)]
     assert notice.title == "mymaster: the master is 10.0.0.3:6379 now, instead of 10.0.0.1:6379"
-    assert "Why: 2 sentinels found the master down, quorum 2." in notice.text
+    assert "Cause: 2 sentinels marked the master as down, quorum 2." in notice.text
     assert "Not chosen: 10.0.0.2:6379. It ties with the chosen replica" in notice.text
     assert "There was no master for 2" in notice.text
     assert notice.failover is not None
@@ -105,7 +105,7 @@ def test_a_master_that_loads_its_data_for_long_is_told() -> None:
     cluster.servers[MASTER].restart(cluster.new_id(), loading_ms=120_000)
     cluster.world.run_for(40_000)
     (notice,) = [notice for one in cluster.each_up() for notice in told(cluster, one, wait_s=DOWN_S)]
-    assert notice.title == "mymaster: the master 10.0.0.1:6379 loads its data, and nobody can read or write"
+    assert notice.title == "mymaster: the master 10.0.0.1:6379 is loading its data, so reads and writes fail"
     cluster.world.run_for(120_000)
     assert [notice for one in cluster.each_up() for notice in told(cluster, one, wait_s=DOWN_S)] == []
 

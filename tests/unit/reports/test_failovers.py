@@ -42,7 +42,7 @@ def test_every_sentinel_has_one_record_of_a_failover_and_names_the_same_leader()
     for (record,) in told.values():
         assert (record.result, record.epoch, record.mode) == ("switched", 1, "automatic")
         assert (record.old_address, record.new_address) == (str(MASTER), successor)
-        assert record.cause == "2 sentinels found the master down, quorum 2"
+        assert record.cause == "2 sentinels marked the master as down, quorum 2"
     (full,) = told[leader]
     assert [phase.name for phase in full.phases] == [
         "agreement",
@@ -92,7 +92,9 @@ def test_a_master_that_refused_the_login_is_said_to_have_done_so() -> None:
     cluster.kill_server(cluster.servers[MASTER])
     cluster.world.run_for(30_000)
     causes = {record.cause for of_one in records(cluster).values() for record in of_one}
-    assert causes == {f"2 sentinels found the master down, quorum 2: it rejects this sentinel's credentials: {error}"}
+    assert causes == {
+        f"2 sentinels marked the master as down, quorum 2: it rejects this sentinel's credentials: {error}"
+    }
 
 
 def test_a_failover_without_a_usable_replica_says_why_it_was_given_up() -> None:

@@ -87,6 +87,6 @@ def test_a_journal_that_cannot_be_read_is_no_quiet_year() -> None:
     """Otherwise "No failover." would be a lie."""
     silent = SentinelHistory(address="a:26379", id="a", report=HistoryReport(problem="the disk is full", lost=2000))
     assert merged([silent, history("b")]).gaps == (
-        "a:26379 tells only what happened since its start. Its journal: the disk is full",
+        "a:26379 only has history since its last start. Its journal: the disk is full",
         "a:26379 has lost 2,000 entries, because they could not be written",
     )

@@ -179,7 +179,7 @@ def test_replicas_that_are_not_watched_are_told_once() -> None:
     for _ in range(3):
         it.about(replace(full, reading=InfoReading(replicas=(*known, Address("10.0.0.3", 1)))))
     (line,) = it.lines
-    assert line.startswith("master m 10.0.0.1 6379 has more than 1024 replicas. The others are not watched.")
+    assert line.startswith("master m 10.0.0.1 6379 has more than 1024 replicas. The others are not monitored.")
 
 
 def test_a_master_whose_process_is_gone_is_told_with_the_reason() -> None:

@@ -206,7 +206,7 @@ async def test_while_the_disk_fails_entries_wait_in_memory_and_are_written_later
         assert [entry.fields["port"] for entry in report.entries] == [1]
         one.store.error = None
         await one.wait_kept(2)
-        assert one.lines[1:] == ["The journal is written again: nothing was lost"]
+        assert one.lines[1:] == ["The journal is writable again: nothing was lost"]
         report = await one.journal.history()
         assert report.problem is None
         assert [entry.event for entry in report.entries] == ["+sdown", "journal-written-again"]
@@ -255,7 +255,7 @@ async def test_what_is_lost_is_counted(quick: None, monkeypatch: pytest.MonkeyPa
         one.store.error = None
         while len(one.lines) < 2:
             await trio.sleep(0.01)
-        assert one.lines[1] == "The journal is written again: 5 entries were lost"
+        assert one.lines[1] == "The journal is writable again: 5 entries were lost"
 
 
 async def test_a_removed_journal_begins_again_with_what_is_in_memory(quick: None) -> None:

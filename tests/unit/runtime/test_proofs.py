@@ -204,8 +204,8 @@ def test_a_secret_may_be_a_phrase() -> None:
 @pytest.mark.parametrize(
     ("line", "problem"),
     [
-        (OLD + b" # new", "x, line 2: the secret is not alone in its line. Comments need a line of their own"),
-        (b"secret = " + OLD, "x, line 2: the secret is not alone in its line"),
+        (OLD + b" # new", "x, line 2: the secret must be on a line of its own. Comments need a line of their own"),
+        (b"secret = " + OLD, "x, line 2: the secret must be on a line of its own"),
         ("“".encode() + OLD, r"x, line 2: the secret begins with a left double quotation mark \(U\+201C\)"),
         (OLD + b"\xc2\xa0", r"x, line 2: the secret ends with a no-break space \(U\+00A0\)"),
     ],

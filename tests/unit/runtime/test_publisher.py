@@ -303,4 +303,4 @@ def test_subscribers_that_cannot_be_served_are_disconnected_and_miss_nothing_sil
     assert len(world.publisher._waiting) <= MAX_WAITING
     slices.finish()
     assert all((None, b"cut off", b"") in subscriber.messages for subscriber in subscribers)
-    assert len([line for _, line in world.lines if line.startswith("Subscribers are disconnected")]) == 1
+    assert len([line for _, line in world.lines if line.startswith("Disconnecting subscribers")]) == 1

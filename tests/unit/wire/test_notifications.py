@@ -163,16 +163,16 @@ CASES: list[tuple[e.Event, list[Line]]] = [
     ),
     (
         e.HostProblemOver(problem=NO_SCRIPT),
-        [(N, None, "The script /opt/notify.sh can be executed again, or is not needed any more")],
+        [(N, None, "The script /opt/notify.sh can be executed again, or is no longer needed")],
     ),
     (
         e.HostProblemOver(problem=HostProblem(HostProblemKind.DESCRIPTORS, "")),
-        [(N, None, "File descriptors are free again")],
+        [(N, None, "File descriptors are available again")],
     ),
-    (e.HostProblemOver(problem=HostProblem(HostProblemKind.DISK, "")), [(N, None, "The disk answers again")]),
+    (e.HostProblemOver(problem=HostProblem(HostProblemKind.DISK, "")), [(N, None, "The disk is responding again")]),
     (
         e.HostProblemOver(problem=HostProblem(HostProblemKind.REPLACED, "")),
-        [(N, None, "The configuration file is the one that the next start finds")],
+        [(N, None, "The configuration file is back in place for the next start")],
     ),
     (
         e.DiskFailed(reason="Could not create tmp config file (Permission denied)"),

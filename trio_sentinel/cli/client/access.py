@@ -79,8 +79,12 @@ def add_output(parser: argparse.ArgumentParser) -> None:
 def add_login(parser: argparse.ArgumentParser, *, timeout: bool = True) -> None:
     """The options that say how to connect and log in; `timeout`: also how long to wait for an answer."""
     add = parser.add_argument_group("login").add_argument
-    add("--user", metavar="NAME", help=f"log in as this user (or set {USER_VARIABLE})")
-    add("--password-file", metavar="FILE", help=f"its first line is the password (or set {PASSWORD_VARIABLES[0]})")
+    add("--user", metavar="NAME", help=f"authenticate as this user (or set {USER_VARIABLE})")
+    add(
+        "--password-file",
+        metavar="FILE",
+        help=f"read the password from its first line (or set {PASSWORD_VARIABLES[0]})",
+    )
     add_connection(parser, timeout=timeout)
 
 
@@ -88,12 +92,12 @@ def add_connection(parser: argparse.ArgumentParser, *, timeout: bool = True) -> 
     """The options that say how to connect."""
     add_profile(parser)
     add = parser.add_argument_group("connection").add_argument
-    add("--tls", action="store_true", help="the port is a tls-port")
-    add("--cacert", metavar="FILE", help="accept certificates of this authority, whatever address they name")
-    add("--cert", metavar="FILE", help="show this certificate")
+    add("--tls", action="store_true", help="connect with TLS")
+    add("--cacert", metavar="FILE", help="trust certificates from this CA, without hostname verification")
+    add("--cert", metavar="FILE", help="the client certificate")
     add("--key", metavar="FILE", help="the private key of the certificate")
     if timeout:
-        add("--timeout", metavar="S", type=seconds, default=TIMEOUT_S, help="longest wait for an answer (default: 3)")
+        add("--timeout", metavar="S", type=seconds, default=TIMEOUT_S, help="timeout for each reply (default: 3)")
     else:
         parser.set_defaults(timeout=TIMEOUT_S)
 
@@ -158,14 +162,14 @@ def tls_of(given: argparse.Namespace) -> ssl.SSLContext | None:
         return None
     for path in (given.cacert, given.cert, given.key):
         if path is not None and not Path(path).is_file():
-            raise Unusable(f"There is no file {path}")
+            raise Unusable(f"No such file: {path}")
     from trio_sentinel.follow.tls import client_context
 
     try:
         # Sentinels announce IP addresses, which few certificates list. So a private CA is enough.
         context = client_context(cafile=given.cacert, check_hostname=given.cacert is None)
     except OSError as error:
-        raise Unusable(f"The authority {given.cacert} cannot be used: {error}") from None
+        raise Unusable(f"The CA file {given.cacert} cannot be used: {error}") from None
     try:
         if given.cert is not None:
             context.load_cert_chain(given.cert, given.key, password=lambda: "")

@@ -57,7 +57,7 @@ async def look(
         found = _others(report, [where, *more]) if others else {}
         asked = await _ask_others(more, found, access, _unproven(report))
         return replace(compared(report, (*refused, *asked)), where=str(where), client_certificates=access.certificates)
-    raise Unusable("No sentinel is named")
+    raise Unusable("No sentinel was specified")
 
 
 # ---------------------------------------------------------------- the first one

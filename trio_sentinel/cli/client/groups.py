@@ -52,7 +52,7 @@ async def first_answer(target: Target) -> tuple[Where, list[str]]:
         except NoAnswer:
             if where == target.wheres[-1]:
                 raise
-    raise Unusable("No sentinel is named")
+    raise Unusable("No sentinel was specified")
 
 
 async def group_of(master: str, targets: Sequence[Target], *, certain: bool) -> Target:

@@ -80,7 +80,7 @@ class Wording:
 
     def ended(self) -> str:
         """The result if the override ended before the other sentinels confirmed it. May raise NoAnswer."""
-        return f"Somebody has ended the {self.given.command.name} already"
+        return f"Someone has already ended the {self.given.command.name}"
 
 
 async def set_override(

@@ -59,7 +59,7 @@ def _load(given: argparse.Namespace, environ: Mapping[str, str], *, needed: bool
         if named:
             raise
         if needed and not (is_service and is_unreadable):
-            raise Unusable(f"{error}\nTo do without the profile, add: --profile {profile.NONE}") from None
+            raise Unusable(f"{error}\nTo ignore the profile, add: --profile {profile.NONE}") from None
         if not is_unreadable:
             print_error(f"Ignoring the profile {error}")
         return None

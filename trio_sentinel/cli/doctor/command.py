@@ -21,13 +21,13 @@ if TYPE_CHECKING:
 
 ABOUT: Final = """\
 Check a configuration, then connect to its servers and sentinels as a sentinel
-would: passwords, permissions, masterauth, persistence, who reaches whom, how
+would: passwords, permissions, masterauth, persistence, connectivity, how
 each replica differs from its master, and how long a save takes. Changes nothing
 on the servers."""
 EPILOG: Final = """\
 --DIRECTIVE VALUE after FILE is read like a line at its end, as by check.
-Exit status: 0 nothing was found; 1 warnings; 2 problems, with which a failover
-may fail; 3 the file cannot be read.
+Exit status: 0 no findings; 1 warnings; 2 problems that can make a failover
+fail; 3 the file cannot be read.
 """
 SLOW_SAVE_MS: Final = 100
 SERVER_PASSWORD: Final = "TRIO_SENTINEL_SERVER_PASSWORD"
@@ -38,9 +38,9 @@ def make_parser() -> access.Parser:
     """The options of ``doctor``."""
     parser = access.make_parser("doctor", ABOUT, epilog=EPILOG)
     parser.add_argument("file", metavar="FILE", help="a sentinel.conf")
-    parser.add_argument("--timeout", metavar="S", type=access.seconds, default=TIMEOUT_S, help="for each answer")
+    parser.add_argument("--timeout", metavar="S", type=access.seconds, default=TIMEOUT_S, help="timeout for each reply")
     about = "for the settings and ACL users that the sentinel's user may not read"
-    add = parser.add_argument_group("second login at the servers", about).add_argument
+    add = parser.add_argument_group("additional server credentials", about).add_argument
     add("--server-user", metavar="NAME", help="a user with +config|get and +acl|list")
     add("--server-password-file", metavar="FILE", help=f"its password (or set {SERVER_PASSWORD})")
     access.add_output(parser)
@@ -133,7 +133,7 @@ def _page(checked: Checked, findings: Sequence[Finding]) -> RenderableType:
         words = f"{counted(count['problem'], 'problem')}, {counted(count['warning'], 'warning')}."
         parts.append(Text(words, style=page.BAD if count["problem"] else page.POOR))
     elif any(found.code == Code.NOT_RUNNING.value for found in findings):
-        parts.append(Text("Nothing is wrong, but this sentinel does not run.", style=page.POOR))
+        parts.append(Text("Nothing is wrong, but this sentinel is not running.", style=page.POOR))
     elif any(found.code in SKIPPED for found in findings):
         parts.append(Text("Nothing is wrong, but some checks were skipped.", style=page.GOOD))
     else:

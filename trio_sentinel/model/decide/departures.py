@@ -100,7 +100,7 @@ def obey(s: Situation, master: Master) -> Iterator[Event]:
     if not s.state.standing or master.failover is not None:
         return
     for known, what in [*forgotten(s, master.name)]:
-        why = f"an operator wants it, {known.order.origin}"
+        why = f"requested by an operator, {known.order.origin}"
         match _named(s, master, what):
             case Replica() as replica if replica.s_down and may_leave(s, master, replica.address):
                 subject = s.state.subject_of_replica(master, replica.address)

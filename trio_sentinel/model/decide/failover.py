@@ -89,7 +89,7 @@ DEMOTION_MS = 1000
 """How long such a master may take to become a replica, and the candidate to show that it has everything."""
 GAVE_UP_MS = 1000
 """A master whose INFO shows no handover this long after the order has refused it or given up."""
-EXCHANGED = "is another process now, and may lack the data that it was chosen for"
+EXCHANGED = "is now another process, and may lack the data that it was chosen for"
 
 
 def check(s: Situation, master: Master) -> Iterator[Event]:
@@ -208,7 +208,7 @@ def _select(s: Situation, master: Master, failover: Failover, phase: SelectingRe
 def _why_not_yet(s: Situation, master: Master, best: Address) -> str:
     """Why the best replica is not promoted automatically, by what its newest INFO shows; empty if it is."""
     if restarts.is_back(s, master) and not restarts.is_ahead(s, master, master.replicas[best]):
-        return f"{best} has no more than the restarted master"
+        return f"{best} has no more data than the restarted master"
     better = awaited(s, master)
     return "" if better is None else f"{better[0]} may have more data than {best}, and may be back in a moment"
 
@@ -289,7 +289,7 @@ def _named(s: Situation, master: Master, to: Address, ranking: Ranking, *, rescu
     """The choice of an operator, unless it may no longer be promoted."""
     reason = ranking.refused.get(to)
     if to not in master.replicas or reason is not None:
-        why = f"{to} is no replica any more" if reason is None else f"{to}: {reason.text}"
+        why = f"{to} is no longer a replica" if reason is None else f"{to}: {reason.text}"
         return _abort(s, master, Abort.NO_GOOD_REPLICA, why)
     others = {address: f"The operator named {to}" for address in master.replicas if address != to}
     if rescue:  # there the sentinel itself has chosen the best one
@@ -422,7 +422,7 @@ def _exchange_roles(s: Situation, master: Master, phase: SendingPromotion, pause
         elif _has_caught_up(s, master, phase):
             yield MasterDemoted(subject=subject, address=phase.candidate, at_ms=s.now_ms)
         elif s.now_ms >= paused_at_ms + _catch_up_ms(master):
-            yield _abort(s, master, Abort.MASTER_TIMEOUT, f"{phase.candidate} did not get the last writes in time")
+            yield _abort(s, master, Abort.MASTER_TIMEOUT, f"{phase.candidate} did not catch up in time")
         return
     written = observed.stopped_at_offset
     if written is not None and candidate.repl_offset >= written:
@@ -434,7 +434,7 @@ def _exchange_roles(s: Situation, master: Master, phase: SendingPromotion, pause
             at_ms=s.now_ms,
         )
     elif (observed.stopped and not candidate.master_link_up) or s.now_ms - phase.demoted_at_ms >= DEMOTION_MS:
-        why = "it did not become a replica" if written is None else f"{phase.candidate} had not got the last writes"
+        why = "it did not become a replica" if written is None else f"{phase.candidate} had not caught up"
         yield _abort(s, master, Abort.MASTER_TIMEOUT, why)
 
 

@@ -93,5 +93,5 @@ def _what_is_lost(s: Situation, master: Master) -> str:
         return ""
     else:
         what = "with data of unknown age"
-    why = "failovers are paused" if pause_of(s, master) is not None else "no replica with more took over in time"
+    why = "failovers are paused" if pause_of(s, master) is not None else "no replica with more data took over in time"
     return f"restarted {what}. It stays the master because {why}, and its replicas copy it"

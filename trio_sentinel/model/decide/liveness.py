@@ -129,12 +129,12 @@ def _why_down(s: Situation, master: Master) -> str:
     if Code.UNSETTLED in found:
         return "it has restarted, or a failover has left servers detached"
     if Code.MASTER_IS_REPLICA in found:
-        return "it says that it is a replica"
+        return "it reports that it is a replica"
     if Code.MASTER_LOST_DATA in found:
         return "it restarted, and cannot prove that it has the writes that a replica has"
     if Code.LOADING in found:
         return "it is still loading its data, and an in-sync replica can take over"
-    return "it was started again and does not answer yet" if Code.MASTER_REBOOTED in found else ""
+    return "it restarted and is not responding yet" if Code.MASTER_REBOOTED in found else ""
 
 
 def check(s: Situation, master: Master) -> Iterator[Event]:

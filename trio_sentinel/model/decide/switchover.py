@@ -110,7 +110,7 @@ def return_when_back(s: Situation, master: Master) -> Iterator[Event]:
     for address in (master.address, *master.replicas) if s.state.standing else ():
         drained = drain_of(s, address)
         if drained is not None and _has_restarted(s.server(master, address), drained):
-            yield over(s, drained, "it was started again")
+            yield over(s, drained, "it restarted")
 
 
 def _has_restarted(observed: ServerObservation, drain: Known) -> bool:

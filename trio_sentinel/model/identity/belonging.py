@@ -205,13 +205,13 @@ def _why_no_replica_of_ours(
     lineage: Lineage,
 ) -> str:
     if (claim := claim_on(s, observed)) is not None:
-        return f'the sentinel {claim.by} calls it the master "{claim.master}"'
+        return f'the sentinel {claim.by} reports it as the master "{claim.master}"'
     of_master = reading.role is Role.REPLICA and s.state.same_address(_leader(reading), master.address)
     if of_master and not _ran_before(s, observed, reading):
         return ""  # whoever follows it in turn
     if unknown:
         named = ", ".join(map(str, unknown[:MAX_NAMED]))
-        return f"it has replicas that are none of this master: {named}"
+        return f"it has replicas that do not belong to this master: {named}"
     elsewhere = reading.master_link_up and not _follows_ours(s, master, reading)
     if not lineage.histories and reading.role is not Role.MASTER and not elsewhere:
         return ""  # the master has not been heard yet
@@ -384,7 +384,7 @@ def _compare_with_file(s: Situation, master: Master, observed: ServerObservation
                 return None
             claim = claim_on(s, observed)
             if claim is not None and claim.at_ms >= (observed.command.opened_at_ms or 0):  # else of the one before
-                return f'it has other data, and the sentinel {claim.by} watches it for the master "{claim.master}"'
+                return f'it has other data, and the sentinel {claim.by} monitors it for the master "{claim.master}"'
         lineage.histories.clear()
         lineage.from_file = False
     lineage.in_doubt, observed.claim = False, None

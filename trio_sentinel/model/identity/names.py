@@ -99,12 +99,12 @@ def find_master(s: Situation, observed: ServerObservation, reading: InfoReading)
     if others and observed.refusals % others:  # each address is tried at once, and after all of them there is a pause
         observed.command.wanted_at_ms = None
         observed.polling.make_due()
-    yield CloseLink(observed.link, None, "its name has led to a server that is no master")
+    yield CloseLink(observed.link, None, "its hostname resolved to a server that is not a master")
 
 
 def note_unusable(s: Situation, name: str, host: str, shown: str, run_id: RunId | None = None) -> None:
     """A replica or sentinel announces an address where nobody can be reached: it is missing, and this is why."""
-    fault = fault_of(host, names=s.state.settings.resolve_hostnames) or "it is no address"
+    fault = fault_of(host, names=s.state.settings.resolve_hostnames) or "it is not a valid address"
     noted, key = s.observations.masters[name].unusable, run_id or shown
     if key in noted or len(noted) < MAX_UNUSABLE:
         noted[key] = Unusable(shown, fault, s.now_ms, run_id)

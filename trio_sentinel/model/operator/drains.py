@@ -26,7 +26,7 @@ one of them. So the machine may stop when all other sentinels know the order. On
 says so: then no master must have been there for this long."""
 
 
-OVER: Final = "GIVENUP The drain has ended: somebody ran RETURN, or a server there was restarted"
+OVER: Final = "GIVENUP The drain has ended: someone ran RETURN, or a server there was restarted"
 
 
 class _Waiting(Struct):

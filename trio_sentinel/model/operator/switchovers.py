@@ -21,7 +21,7 @@ from trio_sentinel.model.values import Address, Millis
 
 GIVEN_UP: dict[e.Abort, str] = {
     e.Abort.NOT_ELECTED: "too few sentinels voted for it",
-    e.Abort.NO_GOOD_REPLICA: "the replica cannot take over any more",
+    e.Abort.NO_GOOD_REPLICA: "the replica can no longer take over",
     e.Abort.REPLICA_TIMEOUT: "the replica did not become the master in time",
     e.Abort.MASTER_TIMEOUT: "the master did not hand over in time",
     e.Abort.BY_OPERATOR: "SENTINEL RESET or REMOVE ended it",
@@ -179,7 +179,7 @@ class Switchovers:
     def _what_holds(self, name: str) -> str:
         old, master = self._moves[name].old, self._s.state.masters.get(name)
         if master is not None and master.s_down:
-            return f"{old} is down. What becomes of it: trio-sentinel status"
+            return f"{old} is down. To follow up: trio-sentinel status"
         return f"{old} is still the master"
 
     def _fail(self, name: str, move: _Move, why: str) -> Answer:

@@ -214,7 +214,7 @@ def simulate_failure(session: Session, argv: Argv) -> Reply:
     points = requests.crash_points(argv)
     last: bytes | None = None
     if not (session.context.may_crash or points.help):
-        raise requests.refuse("This sentinel runs inside another program, which it must not end")
+        raise requests.refuse("This sentinel is embedded in an application, and must not terminate it")
     if points.help:
         last = resp.bulks(["crash-after-election", "crash-after-promotion"])
     elif points.refusal is not None:

@@ -120,11 +120,11 @@ def make_parser() -> argparse.ArgumentParser:
 Simulate sentinels and Redis or Valkey servers while machines, disks and
 networks fail. Nothing real is started or changed, and hours pass in seconds.
 
-  {NAME}                 search for mistakes in trio-sentinel
+  {NAME}                 search for bugs in trio-sentinel
   {NAME} --seed 47       show one simulated run
   {NAME} --config sentinel.conf --zones ms,rs,rs
       find out how your deployment reacts to incidents""",
-        epilog="Exit status: 0 no mistake found, 1 mistake found, 2 wrong arguments or file,\n130 interrupted.",
+        epilog="Exit status: 0 no bug found, 1 bug found, 2 invalid arguments or file,\n130 interrupted.",
     )
     parser.add_argument(
         "--jobs", type=jobs, default=os.cpu_count() or 1, metavar="N", help="processes to use (default: one per CPU)"
@@ -135,7 +135,7 @@ networks fail. Nothing real is started or changed, and hours pass in seconds.
         action="store_true",
         help="simulate whole daemons, with connections and files: slower, but closer to reality",
     )
-    _add_search(parser.add_argument_group("search for mistakes (without --seed, --replay and --config)"))
+    _add_search(parser.add_argument_group("search for bugs (without --seed, --replay and --config)"))
     _add_run(parser.add_argument_group("show one run"))
     _add_deployment(parser.add_argument_group("try out your deployment"))
     return parser
@@ -169,11 +169,11 @@ def _add_search(group: argparse._ArgumentGroup) -> None:
         action="store_true",
         help="run each seed with trio-sentinel and with Redis Sentinel, and compare the data loss; also with --seed",
     )
-    add("--no-shrink", action="store_true", help="do not look for a shorter run that shows the same mistake")
+    add("--no-shrink", action="store_true", help="do not look for a shorter run that shows the same bug")
     add(
         "--coverage",
         action="store_true",
-        help="show how often each interesting state was reached and each property was judged; exit status 1 when a "
+        help="show how often each interesting state was reached and each property was checked; exit status 1 when a "
         "long search missed a state",
     )
 
@@ -181,7 +181,7 @@ def _add_search(group: argparse._ArgumentGroup) -> None:
 def _add_run(group: argparse._ArgumentGroup) -> None:
     add = group.add_argument
     add("--seed", type=whole, metavar="SEED", help="the run of this seed")
-    add("--replay", metavar="OPTIONS", help="the run with these options, as the search prints them for a mistake")
+    add("--replay", metavar="OPTIONS", help="the run with these options, as the search prints them for a bug")
     add("--last", type=count, metavar="N", help="show the last N events only")
     add("--details", action="store_true", help="show every event with all its fields")
 

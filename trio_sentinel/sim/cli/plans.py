@@ -86,7 +86,7 @@ def _simulate(plan: Plan, args: argparse.Namespace, screen: Screen) -> int:
     except KeyboardInterrupt:
         interrupted = True
     if results.count < total:
-        reason = "interrupted" if interrupted else "time is over"
+        reason = "interrupted" if interrupted else "time limit reached"
         screen.warn(f"{reason} after {results.count:,} of {counted(total, 'run')}")
     if results.count:
         show_results(results, screen)
@@ -117,7 +117,9 @@ def _compare_modes(results: IncidentResults, args: argparse.Namespace, screen: S
     screen.say("")
     screen.note("Figures: maximum of the runs. Times are in seconds. Confirmed: lost writes that WAIT had confirmed.")
     if len(plan.zones) == 1:
-        screen.note("No client is cut off together with the master. To see what a split brain loses, add --zones 3.")
+        screen.note(
+            "No client is partitioned together with the master. To see what a split brain loses, add --zones 3."
+        )
     if not plan.durable:
         screen.note(f"To enable durable mode, add this to {OWN_SETTINGS}: durable = {{ {json.dumps(plan.name)} = 1 }}")
 
@@ -205,7 +207,7 @@ def _chosen(masters: tuple[MasterSnapshot, ...], args: argparse.Namespace) -> Ma
     name: str | None = args.master
     found = next((master for master in masters if name in (None, master.name)), None)
     if found is None:
-        raise ValueError(f"{args.config} watches no master" + ("" if name is None else f" named {name}"))
+        raise ValueError(f"{args.config} monitors no master" + ("" if name is None else f" named {name}"))
     return found
 
 

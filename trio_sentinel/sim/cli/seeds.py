@@ -106,7 +106,7 @@ def search_seeds(simulation: Simulation, args: argparse.Namespace, screen: Scree
         show_losses(totals.losses, screen)
         show_totals(totals, screen, missed)
     elif not interrupted:
-        screen.warn("time is over, and no run was finished: give it more --seconds")
+        screen.warn("time limit reached before any run finished: increase --seconds")
     if interrupted:
         return INTERRUPTED
     return FOUND if totals.findings or missed else 0
@@ -158,7 +158,7 @@ def _seed_command(args: argparse.Namespace) -> str:
 
 
 def _show_shorter_runs(simulation: Simulation, totals: Totals, args: argparse.Namespace, screen: Screen) -> None:
-    screen.title("Shorter runs that show the same mistake")
+    screen.title("Shorter runs that show the same bug")
     for report, shorter in shorten_findings(simulation, totals.findings):
         screen.say(f"seed {report.options.seed}: {shorter.broken} ({shortened(report, shorter)})")
         screen.say(f"    {_command(args)} --replay {shlex.quote(shorter.options.text)}")
@@ -176,7 +176,7 @@ def _show_coverage(simulation: Simulation, totals: Totals, screen: Screen) -> li
 
 def _show_judgements(totals: Totals, screen: Screen) -> None:
     """Show how often each property was judged, and how often and why its check abstained."""
-    screen.title("How often each property was judged")
+    screen.title("How often each property was checked")
     screen.say(f"  {'property':<14}{'judged':>12}{'abstained':>12}")
     numbers = {*totals.judged, *(number for number, _ in totals.abstained)}
     for number in sorted(numbers, key=lambda number: number.zfill(3)):
@@ -210,7 +210,7 @@ def show_totals(totals: Totals, screen: Screen, missed: Sequence[str] = ()) -> N
             screen.say(f"  {runs:>6,}  {reason}")
     every = counted(totals.runs, "run")
     if totals.findings:
-        screen.verdict(False, f"a property was broken in {len(totals.findings):,} of {every}")
+        screen.verdict(False, f"a property was violated in {len(totals.findings):,} of {every}")
     elif missed:
         screen.verdict(False, f"{every} had to reach these states, and never did: {', '.join(missed)}")
     elif not_recovered:

@@ -112,7 +112,7 @@ def timeline(report: Report, *, width: int = 120, last: int | None = None, detai
         del rows[1 + max(n for n, row in enumerate(rows) if row.kind is Broken) :]
     shown = rows if last is None else rows[max(0, len(rows) - last) :]
     if len(shown) < len(rows):
-        yield f"{'...':>{TIME_WIDTH}}  {len(rows) - len(shown)} rows before these are left out"
+        yield f"{'...':>{TIME_WIDTH}}  {len(rows) - len(shown)} earlier rows omitted"
     for row in shown:
         yield from columns.printed(row)
     for loss in report.losses:

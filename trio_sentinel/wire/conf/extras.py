@@ -119,7 +119,7 @@ class Kubernetes(Struct, frozen=True, kw_only=True):
         _refuse_empty(account_dir=self.account_dir)
         for name in (*self.services.values(), *(() if self.namespace is None else (self.namespace,))):
             if DNS_LABEL.fullmatch(name) is None:
-                raise ValueError(f"{name!r} is no name that Kubernetes allows")
+                raise ValueError(f"{name!r} is not a valid Kubernetes name")
         if len(set(self.services.values())) < len(self.services):
             raise ValueError("each master needs a Service of its own")
         if self.api is not None and Address.read(self.api) is None:
@@ -172,7 +172,7 @@ def load_extras(text: bytes, *, path: str) -> Extras:
         key = key.rstrip("`")
         where = f" (at '{key}')" if key else ""
         words = _allowed(key)
-        hint = f"Write one of these words: {', '.join(words)}" if words else ""
+        hint = f"Use one of these values: {', '.join(words)}" if words else ""
         if "got `object`" in problem and key.endswith("[...]"):
             hint = 'A key with a dot in it must be in quotes, as in "10.0.0.1"'
         raise ConfigError(f"{path}: {problem}{where}", hint=hint) from None

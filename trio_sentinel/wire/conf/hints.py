@@ -14,7 +14,7 @@ BAD_DIRECTIVE: Final = "Bad directive or wrong number of arguments"
 UNRECOGNIZED: Final = "Unrecognized sentinel configuration statement."
 UNRESOLVED: Final = "Can't resolve instance hostname."
 NO_SUCH_MASTER: Final = "No such master with specified name."
-ALLOW_NAMES: Final = "Write an IP address, or allow names with the line: sentinel resolve-hostnames yes"
+ALLOW_NAMES: Final = "Use an IP address, or allow hostnames with the line: sentinel resolve-hostnames yes"
 
 FORMS: Final = {
     "known-replica": "NAME IP PORT",
@@ -32,7 +32,7 @@ def hint_for(problem: str, words: Sequence[str]) -> str:
     """What to do about a line with these `words`; empty where `problem` says it all."""
     slips = slips_in(words)
     if slips:
-        return f"Look at this line: {'; '.join(slips)}"
+        return f"Check this line: {'; '.join(slips)}"
     name = words[0].lower() if words else ""
     if (name != "user" and any(word.startswith("#") for word in words[1:])) or "#" in words:
         return "A comment needs a line of its own: # is read as a value here"
@@ -41,7 +41,7 @@ def hint_for(problem: str, words: Sequence[str]) -> str:
     if problem == NO_SUCH_MASTER and len(words) > 2:
         if words[1].lower() == "auth-pass":  # the password may be where the name belongs
             return f"Write it as: sentinel auth-pass {FORMS['auth-pass']}, after the line 'sentinel monitor NAME'"
-        return f"Is '{words[2]}' spelt as in its line 'sentinel monitor'? That line must come first"
+        return f"Is '{words[2]}' spelled as in its 'sentinel monitor' line? That line must come first"
     if problem == UNRECOGNIZED and len(words) > 1:
         return _about_statement(words[1].lower())
     if problem == BAD_DIRECTIVE:

@@ -190,7 +190,7 @@ class _Loading(Struct, eq=False, kw_only=True):
                 raise ConfigError(problem, line=number, source=shown, hint=hint_for(problem, words)) from None
             if _MAY_SLIP.search(line):
                 place = place_of(number, shown)
-                self.warnings += [f"{place}: {slip}; was that meant?" for slip in slips_in(words)]
+                self.warnings += [f"{place}: {slip}; is that intended?" for slip in slips_in(words)]
 
     def apply(self, name: str, values: list[str], statement: Statement) -> None:
         """One line. Raises `BadValue`, and `ConfigError` from an included file."""

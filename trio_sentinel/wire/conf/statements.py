@@ -151,8 +151,8 @@ class Statements(Struct, eq=False, kw_only=True):
                     self.doubts.clear()
         masters = self.masters.values()
         self.warnings += [
-            f"{master.name} has {len(master.replicas)} known replicas. More than {MAX_REPLICAS} are watched only if "
-            f"the file has them. Forget those that are gone with SENTINEL RESET {master.name}"
+            f"{master.name} has {len(master.replicas)} known replicas. More than {MAX_REPLICAS} are monitored "
+            f"only if the file lists them. Forget those that are gone with SENTINEL RESET {master.name}"
             for master in masters
             if len(master.replicas) > MAX_REPLICAS
         ]
@@ -250,7 +250,7 @@ class Statements(Struct, eq=False, kw_only=True):
     def _announce_port(self, value: str) -> None:
         port = self._number(value, _ANNOUNCED_PORT)
         if not 0 <= port <= 65535:  # redis-sentinel announces it, and the other sentinels never find this one
-            self.doubts.append(f"{port} is no port and is ignored; {_PORT.otherwise} was probably meant")
+            self.doubts.append(f"{port} is not a valid port and is ignored; {_PORT.otherwise} was probably meant")
             port = 0
         self._set(announce_port=port)
 
@@ -306,7 +306,7 @@ class Statements(Struct, eq=False, kw_only=True):
         host = address.host.lower()
         if host in master.hosts.get(address.port, ()):
             if origin is Origin.FILE:
-                self.doubts.append("this replica stands there twice, and counts once")
+                self.doubts.append("this replica is listed twice; the duplicate is ignored")
             return
         if self._leads_to_known(master, address):
             return  # two names may lead to one address now; that must not prevent a start
@@ -328,7 +328,7 @@ class Statements(Struct, eq=False, kw_only=True):
                 return
             if master.peers[run_id] != address:
                 raise BadValue("Duplicate runid for sentinel.")
-            self.doubts.append("this sentinel stands there twice, and counts once")
+            self.doubts.append("this sentinel is listed twice; the duplicate is ignored")
             return
         if run_id and run_id != self.my_id:  # this sentinel as its own peer would count as one more voter: defect Q10
             master.peers[run_id] = address

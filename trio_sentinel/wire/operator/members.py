@@ -53,7 +53,7 @@ def member_of(state: SentinelState, master: Master, word: str) -> Forget:
     if wanted is not None and _matching(state, (master.address,), wanted):
         raise refuse(f"This is the master of {master.name}. It can be forgotten when another server is the master")
     known = [*map(str, master.replicas), *(str(peer.address) for peer in master.peers.values())]
-    raise refuse(Refusal.NOT_KNOWN.text + (f". Known are {', '.join(known[:MAX_NAMED])}" if known else ""))
+    raise refuse(Refusal.NOT_KNOWN.text + (f". Known: {', '.join(known[:MAX_NAMED])}" if known else ""))
 
 
 def _matching(state: SentinelState, known: Iterable[Address], wanted: Address) -> list[Address]:

@@ -165,7 +165,7 @@ class Timeout(Count):
         try:
             return length_ms(text) or round(float(text) * 1000)
         except (ValueError, OverflowError):
-            raise refuse("write a number of seconds, or a time such as 2m") from None
+            raise refuse("expected a number of seconds, or a duration such as 2m") from None
 
     def check(self, value: Millis) -> Millis:
         if not MIN_TIMEOUT_MS <= value <= MAX_TIMEOUT_MS:
@@ -180,7 +180,7 @@ class Duration(ValueType):
 
     def from_resp(self, words: list[str]) -> Millis:
         if (ms := length_ms(words[0])) is None:
-            raise refuse("Write for how long: 90s, 30m or 1h30m")
+            raise refuse("Specify a duration: 90s, 30m or 1h30m")
         if words[0].isdecimal() and ms and int(words[0]) % ROUND_MS == 0:
             raise refuse(f"Add a unit: {words[0]}ms is {length(ms // 1000)}, and {words[0]}s is {length(ms)}")
         return ms
@@ -190,7 +190,7 @@ class Duration(ValueType):
 
     def from_cli(self, text: str) -> Millis:
         if not (ms := length_ms(text)) or text.isdecimal():  # people who write 30 may mean minutes
-            raise refuse("write a time such as 90s, 30m or 1h30m")
+            raise refuse("expected a duration such as 90s, 30m or 1h30m")
         return ms
 
 
@@ -219,7 +219,7 @@ def drain_of(word: str) -> Drain:
         port = "0"
     host = word.removeprefix("[").removesuffix("]")
     if fault_of(host) is not None:
-        raise refuse(f"This is no machine: {fault_of(host)}")
+        raise refuse(f"Not a valid host: {fault_of(host)}")
     return Drain(host=canonical_ip(host) or host, port=int(port))
 
 

@@ -34,7 +34,7 @@ def test_a_pause_can_be_taken_back() -> None:
 def test_a_pause_needs_an_end() -> None:
     client = ClientPort().client()
     assert client.say(b"SENTINEL PAUSE mymaster\r\n").startswith(b"-ERR wrong number of arguments")
-    assert client.say(b"SENTINEL PAUSE mymaster long\r\n").startswith(b"-ERR Write for how long")
+    assert client.say(b"SENTINEL PAUSE mymaster long\r\n").startswith(b"-ERR Specify a duration")
 
 
 def test_orders_tell_who_wants_what_until_when() -> None:
@@ -63,7 +63,7 @@ def test_a_machine_is_drained_and_returned() -> None:
     assert client.read("SENTINEL", "DRAIN", "10.0.0.1") == "drain 10.0.0.1"
     assert client.read("SENTINEL", "RETURN", "[fe80::1]:6379", "REASON", "ready") == "drain [fe80::1]:6379"
     assert [asked.what for asked in port.model.asked] == [Drain(host="10.0.0.1"), Drain(host="fe80::1", port=6379)]
-    assert client.say(b"SENTINEL DRAIN ${HOST}\r\n").startswith(b"-ERR This is no machine")
+    assert client.say(b"SENTINEL DRAIN ${HOST}\r\n").startswith(b"-ERR Not a valid host")
 
 
 def test_a_machine_is_awaited_for_as_long_as_the_client_says() -> None:

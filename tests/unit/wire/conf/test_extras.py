@@ -25,7 +25,7 @@ def test_settings_and_defaults() -> None:
         (b"state_dir = 1", "Expected `str | null`, got `int` (at 'state_dir')"),
         (b"state_dir = ''", "'state_dir' must not be empty"),
         (b"[kubernetes]\nservices = {a = 'x', b = 'x'}", "each master needs a Service of its own (at 'kubernetes')"),
-        (b"[kubernetes]\nservices = {a = 'X/y'}", "'X/y' is no name that Kubernetes allows (at 'kubernetes')"),
+        (b"[kubernetes]\nservices = {a = 'X/y'}", "'X/y' is not a valid Kubernetes name (at 'kubernetes')"),
         (b"[kubernetes]\napi = '10.96.0.1'", "'api' must be HOST:PORT, such as \"10.96.0.1:443\" (at 'kubernetes')"),
         (b"[detect]\ncrash_after = 250", "'crash_after' must be 0.05 to 60 seconds: 250 (at 'detect')"),
         (b"log_format = 'xml'", "Invalid enum value 'xml' (at 'log_format')"),
@@ -47,7 +47,7 @@ def test_what_is_wrong_is_named(text: bytes, problem: str) -> None:
 def test_a_wrong_word_is_answered_with_the_right_ones(text: bytes, words: str) -> None:
     with pytest.raises(ConfigError) as caught:
         load_extras(text, path="/etc/x.toml")
-    assert caught.value.hint == f"Write one of these words: {words}"
+    assert caught.value.hint == f"Use one of these values: {words}"
 
 
 @pytest.mark.parametrize("text", [b"log_format", b"\xff"])

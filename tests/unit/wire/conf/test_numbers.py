@@ -67,7 +67,7 @@ def test_an_announce_port_that_is_none_is_not_announced(word: str) -> None:
     loaded = load(f"sentinel announce-port {word}\n".encode())
     assert loaded.snapshot.settings.announce_port == 0
     (warning,) = loaded.warnings
-    assert warning.endswith(f"{word} is no port and is ignored; a number from 1 to 65535 was probably meant")
+    assert warning.endswith(f"{word} is not a valid port and is ignored; a number from 1 to 65535 was probably meant")
 
 
 def test_good_numbers_cause_no_warning() -> None:
