@@ -162,7 +162,7 @@ def test_q14_a_leader_that_outlasts_failover_timeout_is_freed_once_by_the_lowest
     goes_on(kit, 10)
     assert (kit.master.address, kit.master.config_epoch) == (R1, 4)
     (told,) = (line for one in kit.log if isinstance(one, e.ConfigEpochAdopted) for line in notifications_of(one))
-    assert told.line.startswith(f"sentinel {P1} ") and told.line.endswith("new master is down. Epoch 4 ends it")
+    assert told.line.startswith(f"sentinel {P1} ") and told.line.endswith("new master is down. Epoch 4 supersedes it")
 
 
 def test_a_leader_that_has_ended_its_failover_needs_no_further_epoch() -> None:

@@ -177,7 +177,7 @@ def test_a_switchover_that_a_drain_caused_names_the_drain() -> None:
     orders.order(sentinel, Drain(host="10.0.0.1"), 60_000)
     cluster.world.run_for(5000)
     (notice,) = told(cluster, sentinel)
-    assert "Why: because 10.0.0.1 is drained, by operator" in notice.text
+    assert "Cause: because 10.0.0.1 is drained, by operator" in notice.text
 
 
 def test_an_aborted_switchover_does_not_read_like_an_outage_and_comes_last() -> None:
