@@ -9,7 +9,7 @@ import socket
 from collections.abc import Iterator
 from datetime import UTC, datetime
 from typing import Any
-from urllib.parse import urlsplit
+from urllib.parse import unquote, urlsplit
 
 import msgspec
 import pytest
@@ -47,9 +47,10 @@ class Browser:
     def show(self, status: StatusReport, history: HistoryReport) -> None:
         """Open the dashboard with these reports. The browser gets every response from here, not from the network."""
         reports = {"api/v1/status": status, "api/v1/history": history}
+        reports |= {f"api/v1/masters/{master.name}": master for master in status.masters}
 
         def respond(route: Any) -> None:
-            path = urlsplit(route.request.url).path.lstrip("/")
+            path = unquote(urlsplit(route.request.url).path).lstrip("/")
             if path in reports:
                 route.fulfill(body=msgspec.json.encode(reports[path]))
             else:
