@@ -1,4 +1,5 @@
-"""Reads small files whose names come from users, who may name a dump, a device or an abandoned pipe by mistake."""
+"""Reads small files whose names come from users, who may name a dump, a device or an abandoned pipe by mistake. Also
+flushes files to the disk."""
 
 from __future__ import annotations
 
@@ -44,6 +45,15 @@ def check_small(path: str) -> None:
     if not (stat.S_ISREG(about.st_mode) or stat.S_ISDIR(about.st_mode)):
         raise OSError(errno.EINVAL, "It is not a regular file", path)
     _refuse_size(about.st_size)
+
+
+def sync(path: str | os.PathLike[str]) -> None:
+    """Flush a file, or the entries of a directory, to the disk. Raises OSError."""
+    descriptor = os.open(path, os.O_RDONLY)
+    try:
+        os.fsync(descriptor)
+    finally:
+        os.close(descriptor)
 
 
 def _wait_for_writer(descriptor: int) -> bytes:

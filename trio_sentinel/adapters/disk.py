@@ -28,7 +28,7 @@ from typing import Final
 from trio_sentinel.adapters.lookup import asking_until
 from trio_sentinel.adapters.system import STATE_DIR_HINT
 from trio_sentinel.errors import SentinelError, StartupError
-from trio_sentinel.files import read_small
+from trio_sentinel.files import read_small, sync
 from trio_sentinel.wire.conf import Configuration, load_configuration
 from trio_sentinel.wire.conf.in_place import Step, Write, content_of, steps_to_write
 from trio_sentinel.wire.signs import is_utf_16, without_mark
@@ -242,7 +242,7 @@ def _replace(target: Path, content: bytes, before: os.stat_result | None) -> Non
         raise
     with _step("Could not sync config file dir"):
         try:
-            _sync(target.parent, os.O_RDONLY | os.O_DIRECTORY)
+            sync(target.parent)
         except OSError as error:
             if error.errno not in NOTHING_TO_SYNC:
                 raise
@@ -325,9 +325,9 @@ def sync_file(path: str) -> None:
     """
     try:
         target = Path(path).resolve()
-        _sync(target, os.O_RDONLY)
+        sync(target)
         if os.access(target.parent, os.W_OK):  # otherwise nothing was renamed there, and it may be unreadable
-            _sync(target.parent, os.O_RDONLY | os.O_DIRECTORY)
+            sync(target.parent)
     except FileNotFoundError:
         return  # the first save writes it
     except OSError as error:
@@ -373,14 +373,6 @@ def _copy_mode(descriptor: int, before: os.stat_result | None) -> None:
     if before is not None and os.fstat(descriptor).st_gid != before.st_gid:
         mode &= ~0o070
     os.fchmod(descriptor, mode)
-
-
-def _sync(path: Path, flags: int) -> None:
-    descriptor = os.open(path, flags | os.O_CLOEXEC)
-    try:
-        os.fsync(descriptor)
-    finally:
-        os.close(descriptor)
 
 
 # ---------------------------------------------------------------- what loading a configuration asks for

@@ -24,7 +24,7 @@ from typing import Final
 import msgspec
 from attrs import define, frozen
 
-from trio_sentinel.files import read_small
+from trio_sentinel.files import read_small, sync
 from trio_sentinel.model.settings import Salvage
 from trio_sentinel.reports.salvage import FILE_NAMES, SalvageRecord
 from trio_sentinel.wire.replication_stream import transactions
@@ -172,7 +172,7 @@ class Draft:
         record = self._record
         self.write(RECORD, msgspec.json.format(msgspec.json.encode(record)) + b"\n")
         for path in (*self._path.rglob("*"), self._path):
-            _sync(path)
+            sync(path)
         which = f"{record.replid[:8]}-{record.offset}" if record.replid else f"{record.at:%Y%m%dT%H%M%S.%f}"
         name = re.sub(r"[^\w.-]|^[.-]", "_", f"{record.master[:64]}-{record.server[:96]}-{which}", flags=re.ASCII)
         final = self._path.with_name(f"{name}-{record.kind}")
@@ -182,7 +182,7 @@ class Draft:
             if Salvaged.read(final) is None:
                 raise
             self.discard()
-        _sync(final.parent)
+        sync(final.parent)
         with suppress(OSError):
             self._directory.prune(keep=final)
         return str(final)
@@ -199,11 +199,3 @@ def _size(directory: Path) -> int:
             with suppress(FileNotFoundError):
                 total += Path(parent, name).lstat().st_size
     return total
-
-
-def _sync(path: Path) -> None:
-    descriptor = os.open(path, os.O_RDONLY)
-    try:
-        os.fsync(descriptor)
-    finally:
-        os.close(descriptor)

@@ -2,11 +2,13 @@
 
 With ``appendonly yes`` a server ignores its dump, and starts empty if it has no append-only file. A dump is also a
 valid append-only file, so `serve` copies it. Nothing here deletes data: replaced files move to a subdirectory.
+Several servers may share the directory and `appenddirname`, so only files with this server's names are touched.
 """
 
 from __future__ import annotations
 
 import os
+import re
 import shutil
 import time
 from collections.abc import Iterable
@@ -15,6 +17,7 @@ from pathlib import Path
 from tempfile import mkdtemp
 from typing import Final
 
+from trio_sentinel.files import sync
 from trio_sentinel.serve.saved import HEAD_BYTES, TAIL_BYTES, Saved, facts_of, has_no_keys, is_whole_dump
 from trio_sentinel.serve.server_conf import ServerConf
 from trio_sentinel.wire.fields import number
@@ -23,8 +26,6 @@ SIGNAL_FILE: Final = "force-master.signal"
 """An operator creates it to start the master although a replica has more data."""
 BACKUP_FILE: Final = "restore.rdb"
 """A backup that replaces the data at the next start."""
-STOP_FILE: Final = "appendonly.stopped"
-"""Records when the server last stopped with ``appendonly yes``. A later dump was written without that file."""
 
 
 def path_of(conf: ServerConf, name: str) -> Path:
@@ -47,8 +48,13 @@ def saved_data(conf: ServerConf) -> Saved:
 
 
 def data_paths(conf: ServerConf) -> list[Path]:
-    """The files or directories that hold that data."""
-    return _aof_paths(conf) if uses_aof(conf) else [Path(conf.dump)]
+    """The files that hold that data."""
+    return _aof_files(conf) if uses_aof(conf) else [Path(conf.dump)]
+
+
+def name_of(conf: ServerConf, path: Path) -> str:
+    """The path of one of those files, relative to the data directory."""
+    return f"{path.parent.name}/{path.name}" if path.parent == Path(conf.aof_dir) else path.name
 
 
 def uses_aof(conf: ServerConf) -> bool:
@@ -75,13 +81,13 @@ def convert_dump(conf: ServerConf) -> Path | None:
     try:
         shutil.copyfile(dump, draft)  # not a hard link: Redis 6 appends to it
         _adopt(draft, like=dump)
-        aside = _move_aside(conf, _aof_paths(conf))
-        path_of(conf, STOP_FILE).unlink(missing_ok=True)
+        aside = _move_aside(conf, _aof_files(conf))
+        _stop_file(conf).unlink(missing_ok=True)
         draft.replace(conf.aof_file)
     finally:
         with suppress(OSError):
             draft.unlink(missing_ok=True)
-    _sync(dump.parent)
+    sync(dump.parent)
     return aside
 
 
@@ -97,11 +103,11 @@ def has_whole_backup(conf: ServerConf) -> bool:
 def install_backup(conf: ServerConf) -> Path | None:
     """Make `BACKUP_FILE` the only data. Returns where the previous data was moved. Raises OSError."""
     backup = path_of(conf, BACKUP_FILE)
-    _sync(backup)
-    aside = _move_aside(conf, [Path(conf.dump), *_aof_paths(conf)])
+    sync(backup)
+    aside = _move_aside(conf, [Path(conf.dump), *_aof_files(conf)])
     path_of(conf, SIGNAL_FILE).touch()  # the decision survives a failure before the server has started
     backup.replace(conf.dump)
-    _sync(backup.parent)
+    sync(backup.parent)
     return aside
 
 
@@ -114,14 +120,25 @@ def note_start(conf: ServerConf) -> None:
     """The server is about to start."""
     if conf.appendonly:
         with suppress(OSError):
-            path_of(conf, STOP_FILE).unlink()
+            _stop_file(conf).unlink()
+    elif _has_aof(conf) and not _head(_stop_file(conf)):  # the last run may have been killed before `note_stop`
+        _note_aof_unused(conf)
 
 
 def note_stop(conf: ServerConf) -> None:
     """The server has exited."""
     if conf.appendonly:
-        with suppress(OSError):
-            path_of(conf, STOP_FILE).write_text(f"{int(time.time())}\n")
+        _note_aof_unused(conf)
+
+
+def _stop_file(conf: ServerConf) -> Path:
+    """Records since when the append-only file is not in use. A later dump was written without it."""
+    return Path(f"{conf.aof_file}.stopped")
+
+
+def _note_aof_unused(conf: ServerConf) -> None:
+    with suppress(OSError):
+        _stop_file(conf).write_text(f"{int(time.time())}\n")
 
 
 def _has_aof(conf: ServerConf) -> bool:
@@ -132,7 +149,7 @@ def _has_aof(conf: ServerConf) -> bool:
 def _is_aof_outdated(conf: ServerConf) -> bool:
     """Whether the server has run with ``appendonly no`` in between, as after a rollback. A dump that is newer than the
     append-only file is no evidence on its own, because every clean shutdown writes one."""
-    stopped_at = _head(path_of(conf, STOP_FILE)).strip()
+    stopped_at = _head(_stop_file(conf)).strip()
     if not stopped_at.isdigit() or has_no_keys(_head(Path(conf.dump))):
         return False
     return _dumped_at(conf) > max(int(stopped_at), _aof_written_at(conf))
@@ -148,16 +165,17 @@ def _aof_written_at(conf: ServerConf) -> int:
     return 0
 
 
-def _aof_paths(conf: ServerConf) -> list[Path]:
-    return [Path(conf.aof_dir), Path(conf.aof_file)]
+def _aof_files(conf: ServerConf) -> list[Path]:
+    """The manifest, and the base and incremental files."""
+    own = re.compile(re.escape(Path(conf.aof_file).name) + r"(\.manifest|\.\d+\.(base|incr)\..*)?")
+    paths = [Path(conf.aof_file)]
+    with suppress(OSError):
+        paths += [path for path in Path(conf.aof_dir).iterdir() if own.fullmatch(path.name)]
+    return [path for path in paths if os.path.isfile(path)]  # noqa: PTH113 - as above
 
 
 def _aof_parts(conf: ServerConf) -> list[Path]:
-    """The base and incremental files."""
-    name, parts = Path(conf.aof_file).name, [Path(conf.aof_file)]
-    with suppress(OSError):
-        parts += [path for path in Path(conf.aof_dir).iterdir() if path.name.startswith(name)]
-    return [path for path in parts if path.suffix != ".manifest" and os.path.isfile(path)]  # noqa: PTH113 - as above
+    return [path for path in _aof_files(conf) if path.suffix != ".manifest"]
 
 
 def _head(path: Path) -> bytes:
@@ -174,7 +192,11 @@ def _move_aside(conf: ServerConf, paths: Iterable[Path]) -> Path | None:
     prefix = time.strftime("replaced-%Y%m%d-%H%M%S-", time.gmtime())
     aside = Path(mkdtemp(prefix=prefix, dir=path_of(conf, BACKUP_FILE).parent))
     for path in present:
-        path.rename(aside / path.name)
+        target = aside / name_of(conf, path)
+        target.parent.mkdir(exist_ok=True)
+        path.rename(target)
+    with suppress(OSError):
+        Path(conf.aof_dir).rmdir()
     return aside
 
 
@@ -184,12 +206,4 @@ def _adopt(path: Path, *, like: Path) -> None:
     path.chmod(about.st_mode & 0o777 | 0o600)
     if os.geteuid() == 0:
         os.chown(path, about.st_uid, about.st_gid)
-    _sync(path)
-
-
-def _sync(path: Path) -> None:
-    descriptor = os.open(path, os.O_RDONLY)
-    try:
-        os.fsync(descriptor)
-    finally:
-        os.close(descriptor)
+    sync(path)

@@ -13,7 +13,7 @@ from trio_sentinel.model.durable import marks
 from trio_sentinel.model.settings import Salvage
 from trio_sentinel.model.values import Address, Level
 from trio_sentinel.reports.salvage import SalvageRecord
-from trio_sentinel.serve.data_files import data_paths, saved_data
+from trio_sentinel.serve.data_files import data_paths, name_of, saved_data
 from trio_sentinel.serve.rules import master_has
 from trio_sentinel.serve.sentinels import Sentinels
 from trio_sentinel.serve.server_conf import ServerConf
@@ -50,10 +50,7 @@ async def keep_files(sentinels: Sentinels, master: Address, conf: ServerConf, se
 
 
 def _keep(directory: SalvageDirectory, record: SalvageRecord, conf: ServerConf, drafts: list[Draft]) -> str:
-    places = data_paths(conf)
-    files = {path.name: path for path in places if path.is_file()}
-    files |= {f"{path.name}/{one.name}": one for path in places if path.is_dir() for one in path.iterdir()}
-    files = {name: path for name, path in files.items() if path.is_file()}
+    files = {name_of(conf, path): path for path in data_paths(conf)}
     drafts.append(draft := directory.begin(record, sum(path.stat().st_size for path in files.values())))
     for name, path in files.items():  # a server appends to its log; it replaces dumps and base files by renaming
         draft.add(name, path, is_immutable=path == Path(conf.dump) or name.endswith((".base.rdb", ".base.aof")))

@@ -85,6 +85,24 @@ def test_an_append_only_file_gives_way_only_to_a_dump_from_a_later_run(conf: Ser
     assert len([*tmp_path.glob("replaced-*/appendonlydir/*")]) == 3
 
 
+def test_an_append_only_file_is_known_to_be_outdated_although_serve_was_killed(conf: ServerConf) -> None:
+    write_aof(conf)
+    prepare(evolve(conf, appendonly=False))
+    Path(conf.dump).write_bytes(data := dump(later_s=60))
+    prepare(conf)
+    assert Path(conf.aof_file).read_bytes() == data
+
+
+def test_the_files_of_another_server_in_the_same_directory_stay(conf: ServerConf, tmp_path: Path) -> None:
+    write_aof(conf)
+    second = evolve(conf, dump=str(tmp_path / "second.rdb"), aof_file=str(tmp_path / "appendonly"))
+    Path(second.dump).write_bytes(dump())
+    prepare(second)
+    (tmp_path / "restore.rdb").write_bytes(dump())
+    restore_backup("m", second, PAUSED, lambda level, text: None)
+    assert saved_data(conf) == Saved(is_log=True)
+
+
 def test_a_backup_replaces_all_data_files_and_deletes_none(conf: ServerConf, tmp_path: Path) -> None:
     write_aof(conf)
     Path(conf.dump).write_bytes(EMPTY)
