@@ -230,6 +230,15 @@ def test_a_difference_that_only_the_newest_info_shows_aborts_a_switchover() -> N
     assert "maxmemory" in error(heard) and not heard.has(e.WritersPaused)
 
 
+def test_a_write_that_the_replica_rejects_during_the_pause_aborts_a_switchover() -> None:
+    kit = differing({})
+    kit.muted.add(fx.PauseWriters)
+    assert order(kit, R2).has(e.WritersPaused)
+    kit.servers[R2].text = info_text(unexpected_error_replies=1)
+    heard = kit.wait(1100)
+    assert not heard.has(fx.HandOver) and heard.has(fx.UnpauseWriters) and "lacks writes" in error(heard)
+
+
 def test_a_server_that_cannot_hand_over_is_named_before_anything_is_tried() -> None:
     kit = differing(dict.fromkeys((MASTER, R1, R2), info_text("kvrocks 2.14.0")))
     kit.engine.observations.servers[NAME, MASTER].failover_state = None

@@ -348,9 +348,7 @@ def _hand_over(s: Situation, master: Master, failover: Failover, phase: SendingP
         yield _abort(s, master, Abort.MASTER_TIMEOUT, why if linked else f"{phase.candidate} had no link to it")
     elif is_replica or (phase.demoted_at_ms is None and not (observed.command.open and linked)):
         return  # A master aborts a FAILOVER to a replica that has not finished its synchronisation.
-    elif (
-        phase.paused_at_ms is None and _is_careful(failover) and (risks := comparison.risks(s, master, phase.candidate))
-    ):
+    elif _is_careful(failover) and (risks := _risks_before_handover(s, master, phase)):
         yield _abort(s, master, Abort.NO_GOOD_REPLICA, told_of(phase.candidate, risks[0]))
     elif phase.paused_at_ms is None:
         if _is_careful(failover) and _why_not_pause(s, master, phase.candidate):
@@ -362,6 +360,11 @@ def _hand_over(s: Situation, master: Master, failover: Failover, phase: SendingP
         yield from _exchange_roles(s, master, phase, phase.paused_at_ms)
     else:
         yield from _order_handover(s, master, failover, phase, phase.paused_at_ms)
+
+
+def _risks_before_handover(s: Situation, master: Master, phase: SendingPromotion) -> list[Reason]:
+    """They are checked during the pause too: the candidate may reject one of the last writes."""
+    return comparison.risks(s, master, phase.candidate) if phase.demoted_at_ms is None else []
 
 
 def _order_handover(
