@@ -57,7 +57,7 @@ def sentinel_toml(deployment: Deployment, group: Group, host: str) -> str:
     """The settings that only trio-sentinel has."""
     tables: dict[str, Mapping[str, object]] = {
         "peers": {"secret_file": PEER_SECRET, "require": True},
-        "durable": {master.name: master.durable for master in group.masters if master.durable},
+        "durable": {master.name: master.durable for master in group.masters},  # 0 removes an earlier fence
         "detect": {"crash_after": CRASH_AFTER_S},
         "salvage": {"dir": f"{SENTINEL_STATE}/salvage", "max_mb": SALVAGE_MB},
         "http": {"listen": str(Address(host if is_ip(host) else "0.0.0.0", group.http_port)), "tls": True},

@@ -162,7 +162,7 @@ def test_the_documented_inventory_gives_each_host_its_own_part(init) -> None:
     eu, us = host_files(), host_files("us1.example.com")
     assert [Path(name).parent.name for name in (*eu, *us) if name.endswith(".acl")] == ["orders", "sessions"]
     extras = load_extras(eu["sentinel.toml"].encode(), path="")
-    assert (extras.durable, extras.zones.hosts["10.0.0.2"]) == ({"orders": 1}, "b")
+    assert (extras.durable, extras.zones.hosts["10.0.0.2"]) == ({"orders": 1, "cache": 0}, "b")
     assert eu["peers.secret"] != us["peers.secret"] and "resolve-hostnames yes" in us["sentinel.conf"]
     assert [group.masters for group in load_profile("shop/profile.toml").groups] == [("orders", "cache"), ("sessions",)]
     password = Path("shop/passwords/cache/app").read_text().strip()

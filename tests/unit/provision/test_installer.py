@@ -81,9 +81,13 @@ async def test_a_new_sentinel_monitors_the_current_master_and_an_old_one_keeps_i
 
 
 def test_a_server_keeps_its_role_and_its_fence_but_no_old_password() -> None:
-    running = b'masterauth "old"\nreplicaof 127.0.0.2 0\nmin-replicas-to-write 1\nmaxmemory 5\n'
-    merged = servers.merged_conf(b"masterauth new\n", running)
-    assert merged == b"masterauth new\nreplicaof 127.0.0.2 0\nmin-replicas-to-write 1\n"
+    kept = b"replicaof 127.0.0.2 0\nmin-replicas-to-write 1\nmin-replicas-max-lag 2\nrepl-ping-replica-period 1\n"
+    merged = servers.merged_conf(b"masterauth new\n", b'masterauth "old"\n' + kept + b"maxmemory 5\n")
+    assert merged == b"masterauth new\n" + kept
+
+
+def test_a_setting_of_an_earlier_inventory_is_not_taken_for_a_fence() -> None:
+    assert servers.merged_conf(b"min-replicas-to-write 1\n", b"min-replicas-to-write 2\n").endswith(b"write 1\n")
 
 
 @pytest.mark.parametrize(

@@ -17,13 +17,13 @@ from attrs import frozen
 from trio_sentinel.client.access import TIMEOUT_S, Access, Where
 from trio_sentinel.client.connection import NoAnswer, at_once, open_connection
 from trio_sentinel.client.profile import parse_profile
+from trio_sentinel.model.durable.fence import REQUIRED
 from trio_sentinel.model.values import Address
 from trio_sentinel.provision import manifest
 from trio_sentinel.provision.deployment import Refused
 from trio_sentinel.wire.fields import Fields, address_of, fields_of, flags_of, info_fields, instances_of, number
 from trio_sentinel.wire.replies import ErrorText
 
-FENCE: Final = "min-replicas-to-write"
 SWITCHOVER_S: Final = 25.0
 MONITOR: Final = re.compile(r'(?m)^sentinel monitor "?([^\s"]+)"? "?([^\s"]+)"? (\d+)(?= )')
 
@@ -119,8 +119,8 @@ class Live:
         if not is_master and own.get("master_link_status") != "up":
             return True  # it is of no use to the others now
         at = Address(self.host, port) if is_master else Address(own["master_host"], number(own, "master_port"))
-        fence = fields_of(await self._ask(at, "CONFIG", "GET", FENCE) or [])
-        if _replicas(await self._info(at)) <= number(fence, FENCE):
+        fence = fields_of(await self._ask(at, "CONFIG", "GET", REQUIRED) or [])
+        if _replicas(await self._info(at)) <= number(fence, REQUIRED):
             return False
         if is_master:
             sentinel = next(one for one in self.sentinels if isinstance(one, Address) and one.host == self.host)

@@ -16,6 +16,7 @@ import trio
 
 from trio_sentinel.client.access import Access
 from trio_sentinel.client.connection import NoAnswer, open_connection
+from trio_sentinel.model.durable import fence
 from trio_sentinel.model.values import Address
 from trio_sentinel.provision import manifest
 from trio_sentinel.provision.atomic import write_file
@@ -29,9 +30,7 @@ PACKAGED_PORT: Final = 6379
 HIDDEN: Final = ("/home/", "/root/", "/tmp/", "/var/tmp/")
 """The services cannot see these directories."""
 TRIAL_S: Final = 30.0
-SET_BY_SENTINELS: Final = re.compile(
-    rb"(?m)^(?:replicaof \S+|min-replicas-to-write|min-replicas-max-lag|repl-ping-replica-period) \d+$"
-)
+SET_BY_SENTINELS: Final = re.compile(rf"(?m)^(replicaof|{'|'.join(fence.settings(1))}) ((?:\S+ )?\d+)$")
 
 
 def find_program(chosen: str | None) -> str:
@@ -97,8 +96,11 @@ def write_working_conf(master: str) -> None:
 
 
 def merged_conf(generated: bytes, running: bytes) -> bytes:
-    """The `generated` configuration, with the role and the fence from the one that the server last ran with."""
-    return generated + b"".join(line + b"\n" for line in SET_BY_SENTINELS.findall(running))
+    """The `generated` configuration, with the role and the fence from the one that the server last ran with. Other
+    values of the fence's settings came from an earlier inventory, and must not override this one."""
+    found = dict(SET_BY_SENTINELS.findall(running.decode("latin-1")))
+    kept = (name for name in found if name == "replicaof" or fence.is_fence(found))
+    return generated + "".join(f"{name} {found[name]}\n" for name in kept).encode("latin-1")
 
 
 async def unused_packaged_unit() -> str | None:
