@@ -16,6 +16,8 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Final
 
+from trio_sentinel.files import read_small
+
 VARIABLE: Final = re.compile(r"(?P<hashed>#?)\$(?P<name>[A-Z0-9_]+)(?P<optional>\??)")
 
 
@@ -46,9 +48,13 @@ def main(words: Sequence[str]) -> None:
     given = parser.parse_args(words)
     source, target = given.copy
     try:
+        content = read_small(source)
+    except OSError as error:
+        sys.exit(f"{source}: {error.strerror}")
+    try:
         lines = "".join(f"\n{expand(line, os.environb)}" for line in given.append)
         with open(target, "wb", opener=lambda path, flags: os.open(path, flags, 0o600)) as file:
-            file.write(source.read_bytes() + os.fsencode(lines) + b"\n")
+            file.write(content + os.fsencode(lines) + b"\n")
         os.execvp(given.command[0], given.command)
     except LookupError as error:
         sys.exit(f"The password in ${error.args[0]} is empty. 'kubectl describe pod' shows which Secret it comes from")

@@ -8,6 +8,7 @@ from pathlib import Path
 
 import pytest
 
+from trio_sentinel.files import MAX_BYTES
 from trio_sentinel.kubernetes import launch
 from trio_sentinel.wire.lexer import split_line
 
@@ -36,3 +37,12 @@ def test_each_start_writes_the_file_anew_and_an_empty_password_opens_nothing(
     with pytest.raises(SystemExit, match="is empty"):
         launch.main(words)
     assert started == [["server", "--", "file"]] * 2
+
+
+def test_a_huge_source_is_refused_before_anything_is_written(tmp_path: Path) -> None:
+    source, target = tmp_path / "source", tmp_path / "target"
+    with source.open("wb") as file:
+        file.truncate(MAX_BYTES + 1)
+    with pytest.raises(SystemExit, match=r"source: .* limit"):
+        launch.main(["--copy", str(source), str(target), str(tmp_path / "no-program")])
+    assert not target.exists()
