@@ -2,31 +2,34 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable, Mapping
+from typing import TypeAlias
+
+from trio_sentinel.model.settings import Zones
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master
 from trio_sentinel.model.values import Address
+
+IpOf: TypeAlias = Callable[[str], str]
+"""Returns the IP address of a host, or an empty string if it is unknown."""
+
+
+def of_member(settings: Zones, address: Address, ip_of: IpOf, otherwise: str | None) -> str | None:
+    """The zone of a server or sentinel in sentinel.toml, or else `otherwise`."""
+    return (settings.hosts and settings.of(address, ip_of(address.host))) or otherwise
 
 
 def of_server(s: Situation, master: Master, address: Address) -> str | None:
     """The zone in sentinel.toml, or else the ``availability-zone`` that the server last reported."""
     observed = s.observations.servers.get((master.name, address))
-    return _configured(s, address) or (None if observed is None else observed.zone)
+    return of_member(s.state.extras.zones, address, s.state.ip, None if observed is None else observed.zone)
 
 
-def of_sentinel(s: Situation, master: Master, address: Address) -> str | None:
-    """The zone in sentinel.toml, or else that of a server on the same host."""
-    beside = (one for one in (master.address, *master.replicas) if s.state.same_host(one.host, address.host))
-    return _configured(s, address) or only({of_server(s, master, one) for one in beside})
-
-
-def only(zones: set[str | None]) -> str | None:
-    """The zone of a host's servers, if they agree."""
-    return next(iter(zones)) if len(zones) == 1 else None
-
-
-def _configured(s: Situation, address: Address) -> str | None:
-    zones = s.state.extras.zones
-    return zones.of(address, s.state.ip(address.host)) if zones.hosts else None
+def of_sentinel(settings: Zones, address: Address, ip_of: IpOf, servers: Mapping[Address, str | None]) -> str | None:
+    """The zone in sentinel.toml, or else that of the `servers` on the same host, if they agree."""
+    host = ip_of(address.host) or address.host.lower()
+    beside = {zone for one, zone in servers.items() if (ip_of(one.host) or one.host.lower()) == host}
+    return of_member(settings, address, ip_of, beside.pop() if len(beside) == 1 else None)
 
 
 def is_elsewhere(s: Situation, master: Master, replica: Address) -> bool:

@@ -173,8 +173,9 @@ def test_doctor_takes_the_zone_of_a_sentinel_from_the_server_next_to_it(exclude,
         for address, (role, zone) in roles.items()
     ]
     master = MasterSnapshot(name=NAME, address=MASTER, settings=MasterSettings(quorum=2))
-    sentinels = [Address(one.host, 26379) for one in roles]
-    found = preflight.about_zones(master, servers, sentinels, ExtraSettings(zones=Zones(exclude=exclude)))
+    ips = {f"db{number}": one.host for number, one in enumerate(roles)}
+    sentinels, extras = [Address(name, 26379) for name in ips], ExtraSettings(zones=Zones(exclude=exclude))
+    found = preflight.about_zones(master, servers, sentinels, extras, lambda host: ips.get(host, host))
     assert [(one.level, one.code) for one in found] == [(level, "zone-has-majority")]
 
 

@@ -9,6 +9,7 @@ from typing import Final, TypeAlias
 import trio
 from msgspec.structs import replace
 
+from trio_sentinel.adapters.lookup import asking_until
 from trio_sentinel.adapters.tls import make_contexts
 from trio_sentinel.cli.check import Checked
 from trio_sentinel.cli.client.cluster import MAX_ASKED
@@ -21,8 +22,9 @@ from trio_sentinel.errors import StartupError
 from trio_sentinel.model.diagnosis import preflight
 from trio_sentinel.model.diagnosis.preflight import Finding, Login, Server, finding
 from trio_sentinel.model.diagnosis.reasons import Code, Reason, because
+from trio_sentinel.model.settings import Zones
 from trio_sentinel.model.snapshot import MasterSnapshot
-from trio_sentinel.model.values import Address, Hello, Role, RunId
+from trio_sentinel.model.values import Address, Hello, Role, RunId, canonical_ip
 
 MAX_SERVERS: Final = 200
 """Servers of one master."""
@@ -106,13 +108,23 @@ async def _about_master(
     ]
     others = _peers(master, snapshot.my_id, hellos)
     myself = next((Address(one.host, one.port) for one in hellos if one.run_id == snapshot.my_id), None)
-    found += preflight.about_zones(master, known, [myself, *others.values()], checked.extras)
+    if checked.extras.zones != Zones() or any(server.reading.zone for server in known):
+        sentinels = [myself, *others.values()]
+        hosts = {one.host for one in (*(server.address for server in known), *sentinels) if one is not None}
+        ips = await trio.to_thread.run_sync(_resolve, hosts, peers.timeout_s)
+        found += preflight.about_zones(master, known, sentinels, checked.extras, ips.__getitem__)
     hangs = isinstance(answer, Reason) and answer.code == SILENT  # then nobody reaches it
     running = bool(answer) and not hangs
     return found + await at_once(
         lambda peer: ask_peer(master.name, peer, snapshot.my_id, peers, trust, running=running, durable=durable),
         others.items(),
     )
+
+
+def _resolve(hosts: Collection[str], timeout_s: float) -> dict[str, str]:
+    """The IP address of each host; empty if it is not found in time. Blocks."""
+    ask = asking_until(timeout_s)
+    return {host: canonical_ip(host) or ask(host) or "" for host in hosts}
 
 
 async def _all_servers(

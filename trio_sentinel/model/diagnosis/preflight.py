@@ -205,19 +205,19 @@ def about_data(master: MasterSnapshot, servers: Sequence[Server], *, durable: bo
 
 
 def about_zones(
-    master: MasterSnapshot, servers: Sequence[Server], sentinels: Sequence[Address | None], extras: ExtraSettings
+    master: MasterSnapshot,
+    servers: Sequence[Server],
+    sentinels: Sequence[Address | None],
+    extras: ExtraSettings,
+    ip_of: zones.IpOf,
 ) -> Iterator[Finding]:
     """What the loss of the master's zone would take with it. It is no warning where the change of zone is manual."""
-    placed = {one.address: extras.zones.of(one.address) or one.reading.zone for one in servers}
+    placed = {one.address: zones.of_member(extras.zones, one.address, ip_of, one.reading.zone) for one in servers}
     leader = next((one.address for one in servers if one.is_master), master.address)
-
-    def of_sentinel(address: Address) -> str | None:
-        return extras.zones.of(address) or zones.only({zone for at, zone in placed.items() if at.host == address.host})
-
     found = zone_loss.Placement(
         master=placed.get(leader),
         replicas={address: zone for address, zone in placed.items() if address != leader},
-        sentinels=[one and of_sentinel(one) for one in sentinels],
+        sentinels=[one and zones.of_sentinel(extras.zones, one, ip_of, placed) for one in sentinels],
         quorum=master.settings.quorum,
         confirmations=extras.confirmations(master.name),
         settings=extras.zones,

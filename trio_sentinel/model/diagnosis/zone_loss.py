@@ -33,11 +33,12 @@ class Placement(Struct, frozen=True, kw_only=True):
 
 def placement(s: Situation, master: Master, myself: Address | None) -> Placement:
     """As a running sentinel knows it. `myself` is its own address."""
-    peers = [zones.of_sentinel(s, master, peer.address) for peer in master.peers.values()]
+    servers = {one: zones.of_server(s, master, one) for one in (master.address, *master.replicas)}
+    sentinels = (myself, *(peer.address for peer in master.peers.values()))
     return Placement(
-        master=zones.of_server(s, master, master.address),
-        replicas={address: zones.of_server(s, master, address) for address in master.replicas},
-        sentinels=[None if myself is None else zones.of_sentinel(s, master, myself), *peers],
+        master=servers[master.address],
+        replicas={address: servers[address] for address in master.replicas},
+        sentinels=[one and zones.of_sentinel(s.state.extras.zones, one, s.state.ip, servers) for one in sentinels],
         quorum=master.settings.quorum,
         confirmations=s.confirmations(master),
         settings=s.state.extras.zones,
