@@ -153,11 +153,12 @@ def plan_of_drain(
             moving.append(name)
         else:
             staying.append(replace(because(Code.MASTER_WOULD_STAY, master=name, why=reason.text), hint=reason.hint))
-    return DrainPlan(moving=tuple(moving), staying=tuple(staying), warnings=tuple(_warnings(s, what)))
+    return DrainPlan(moving=tuple(moving), staying=tuple(staying), warnings=tuple(drain_warnings(s, what)))
 
 
-def _warnings(s: Situation, what: Drain) -> Iterator[Reason]:
-    """One reason for all masters that would lose the same thing."""
+def drain_warnings(s: Situation, what: Drain) -> Iterator[Reason]:
+    """What does not work while the host is stopped, for a drain that is active in `s`. There is one reason for all
+    masters that lose the same thing."""
     found: dict[Code, list[str]] = {}
     for master in s.state.masters.values():
         for loss in _lost_with(s, master, what):

@@ -16,7 +16,7 @@ from trio_sentinel.model.operator import reach
 from trio_sentinel.model.operator.override_kinds import Drain
 from trio_sentinel.reports.history import HistoryReport
 from trio_sentinel.reports.rescue import plan_of_rescue
-from trio_sentinel.reports.standing import OrdersReport, orders_of, plan_of_drain
+from trio_sentinel.reports.standing import OrdersReport, drain_warnings, orders_of, plan_of_drain
 from trio_sentinel.reports.status import report_on
 from trio_sentinel.reports.switchover import SwitchoverReport, plan_of, report_of_move
 from trio_sentinel.runtime.clients.listing import origin_of
@@ -42,12 +42,21 @@ def run(command: OperatorCommand, session: Session, argv: Argv) -> Reply:
 
     def encode(answer: Answer | AnswerOpinion) -> bytes:
         if isinstance(answer, Answer) and answer.error is None and not isinstance(asked, SwitchoverAsked):
+            _log_warnings(session, asked)
             return resp.bulk(str(asked.what))
         if isinstance(answer, Answer) and answer.moved is not None:
             return documents.write(report_of_move(values["name"], answer.moved), proto)
         return answers.answer(answer)
 
     return session.ask(lambda request: replace(asked, request=request), encode)
+
+
+def _log_warnings(session: Session, asked: _Asked) -> None:
+    """The reply to DRAIN has no room for them: scripts compare it with the name of the override."""
+    if isinstance(asked, StandingOrderAsked) and isinstance(asked.what, Drain):
+        model = session.context.model
+        for reason in drain_warnings(situation_at(model.state, model.observations, model.now_ms()), asked.what):
+            session.context.warn(f"{reason.text}. {reason.hint}")
 
 
 def _plan_after_roll_call(session: Session, asked: _Asked) -> Reply:

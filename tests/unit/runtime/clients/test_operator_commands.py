@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from tests.unit.model.given import R1, given
+from tests.unit.model.test_standing_orders import drain
 from tests.unit.runtime.clients.port import MY_ID, ClientPort
 from tests.unit.wire.test_notifications import ORDER
 from trio_sentinel.model.inputs import RollCallAsked, StandingOrderAsked, StandingOrderEndAsked, StandingOrdersHeard
@@ -29,6 +31,17 @@ def test_a_pause_can_be_taken_back() -> None:
     (asked,) = port.model.asked
     assert isinstance(asked, StandingOrderEndAsked)
     assert asked.what == Pause()
+
+
+def test_draining_the_last_replica_is_logged_and_keeps_its_reply() -> None:
+    kit, port = given(replicas=1), ClientPort()
+    drain(kit, R1)
+    port.model.state, port.model.observations = kit.engine.state, kit.engine.observations
+    port.model.clock_ms = kit.now_ms
+    log: list[str] = []
+    port.context.warn = log.append
+    assert port.client().read("SENTINEL", "DRAIN", R1.host) == f"drain {R1.host}"
+    assert [line.startswith("No failover is possible for mymaster") for line in log] == [True]
 
 
 def test_a_pause_needs_an_end() -> None:
