@@ -26,7 +26,7 @@ def test_an_unclear_duration_is_refused(text: str) -> None:
 
 
 def test_a_bare_number_over_resp_is_seconds_unless_it_looks_like_milliseconds() -> None:
-    for unit_s, most in ((1, 600), (60, 8 * 60), (3600, 24), (86_400, 30)):
+    for unit_s, most in ((1, 600), (60, 8 * 60), (3600, 24), (86_400, 21)):
         for seconds in range(unit_s, unit_s * most + 1, unit_s):
             assert LENGTH.type.from_resp([str(seconds)]) == seconds * 1000
     for ms in (10_000, 30_000, *range(60_000, 3_600_001, 60_000)):

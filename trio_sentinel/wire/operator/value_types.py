@@ -24,7 +24,7 @@ MIN_TIMEOUT_MS: Final = 2000
 MAX_TIMEOUT_MS: Final = 600_000
 ROUND_MS: Final = 10_000
 """Separates the two ways to read a bare number. In milliseconds, all whole minutes and tens of seconds are multiples of
-it. In seconds, no whole number of minutes up to 8 hours is, nor of hours up to a day, nor of days."""
+it. In seconds, no whole number of minutes up to 8 hours is, nor of hours up to a day, nor of days up to 3 weeks."""
 _UNITS: Final = {"d": 86_400_000, "h": 3_600_000, "m": 60_000, "s": 1000, "ms": 1}
 _LONG_UNITS: Final = {"day": "d", "hour": "h", "hr": "h", "minute": "m", "min": "m", "second": "s", "sec": "s"}
 _SPELLINGS: Final = _UNITS | {word + s: _UNITS[unit] for word, unit in _LONG_UNITS.items() for s in ("", "s")}
