@@ -89,7 +89,7 @@ def test_what_a_client_meets_has_the_words_of_a_real_server(deployment: Deployme
     assert not deployment.is_lost(deployment.write(master))
     for name in deployment.sentinels:
         deployment.kill(name)
-    with pytest.raises(ServerUnreachable, match="no sentinel answers"):
+    with pytest.raises(ServerUnreachable, match="no sentinel is reachable"):
         deployment.master_address()
 
 
@@ -157,14 +157,16 @@ def test_the_same_calls_have_the_same_consequences() -> None:
 )
 def test_what_no_deployment_can_be_is_refused_by_its_name(options: dict[str, Any]) -> None:
     (name,) = options
-    with pytest.raises(ValueError, match=f"^{name}: "):
+    with pytest.raises(ValueError, match=f"^{name} (must be|must have|has|entries must be) "):
         Deployment(**options)
 
 
 @pytest.mark.parametrize("action", ["kill", "restart", "freeze", "thaw"])
 def test_a_place_that_is_none_is_told_with_those_there_are(deployment: Deployment, action: str) -> None:
     for place in ("s4", "192.0.2.1:6379", Address("192.0.2.9", 6379)):
-        with pytest.raises(ValueError, match=r"is not in this deployment: it has s1, s2, s3, 192\.0\.2\.1:6379, "):
+        with pytest.raises(
+            ValueError, match=r"is not in this deployment; its members are s1, s2, s3, 192\.0\.2\.1:6379, "
+        ):
             getattr(deployment, action)(place)
     with pytest.raises(ValueError, match="the client is not a process"):
         getattr(deployment, action)(CLIENT)
@@ -173,7 +175,7 @@ def test_a_place_that_is_none_is_told_with_those_there_are(deployment: Deploymen
 def test_groups_of_a_partition_are_lists_of_places_and_have_none_in_common(deployment: Deployment) -> None:
     master = deployment.master_address()
     for groups in (["s1"], [master]):
-        with pytest.raises(ValueError, match="a group is a list of places"):
+        with pytest.raises(ValueError, match="each group must be a list"):
             deployment.partition(*groups)
     with pytest.raises(ValueError, match="s1 is in two groups"):
         deployment.partition([master, "s1"], ["s1"])
@@ -185,7 +187,7 @@ def test_groups_of_a_partition_are_lists_of_places_and_have_none_in_common(deplo
 
 def test_time_passes_forward_only(deployment: Deployment) -> None:
     for seconds in (-1, float("nan"), float("inf")):
-        with pytest.raises(ValueError, match="time passes forward only"):
+        with pytest.raises(ValueError, match="seconds must be finite and 0 or more"):
             deployment.advance(seconds)
     with pytest.raises(ValueError, match="timeout_s"):
         deployment.advance_until(lambda: False, timeout_s=float("nan"))
@@ -232,7 +234,7 @@ def test_a_mark_without_names_is_refused(tmp_path: Path) -> None:
     command = [sys.executable, "-m", "pytest", "-q", "-p", "no:cacheprovider", "."]
     done = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, check=False)
     assert done.returncode == 1
-    assert "takes options by their names only" in done.stdout
+    assert "marker takes only keyword arguments" in done.stdout
 
 
 def test_what_was_cut_stays_cut_until_it_is_healed(deployment: Deployment) -> None:

@@ -229,7 +229,7 @@ class _Shutdown(Struct, frozen=True, eq=False):
         text = (
             f"Shutdown timed out after {END_LIMIT_S:g} s, possibly on a stalled disk: exiting without the final save."
         )
-        self.job.log(Level.WARNING, f"{text} No state that was announced to others is lost")
+        self.job.log(Level.WARNING, f"{text} All announced state is already on disk")
 
     async def handle_signals(self, task_status: trio.TaskStatus[None]) -> None:
         """SIGTERM and SIGINT stop the service; SIGINT while it stops ends the process at once

@@ -59,7 +59,7 @@ async def _run(options: Options) -> int:
         code = await _show(options)
         nursery.cancel_scope.cancel()
     if interrupted:
-        print("Interrupted. All processes of the demo have ended.")
+        print("Interrupted. All demo processes have stopped.")
         return INTERRUPTED
     return code
 

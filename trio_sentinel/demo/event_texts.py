@@ -72,7 +72,7 @@ def _sdown(describer: EventDescriber, sentinel: str, words: list[str]) -> EventT
     describer.suspects.add(sentinel)
     count = f"{len(describer.suspects)} of {describer.quorum} needed"
     if len(describer.suspects) > describer.quorum:
-        count = "more than needed"
+        count = "quorum already met"
     return EventText(f"marks the master as down ({count})", Importance.MAJOR)
 
 
@@ -84,7 +84,7 @@ def _back(describer: EventDescriber, sentinel: str, words: list[str]) -> EventTe
 
 def _odown(describer: EventDescriber, sentinel: str, words: list[str]) -> EventText:
     have, _, need = words[-1].partition("/")
-    return EventText(f"{have} agree, {need} needed: the master is down", Importance.MAJOR)
+    return EventText(f"quorum reached ({have}/{need}): the master is down", Importance.MAJOR)
 
 
 def _vote(describer: EventDescriber, sentinel: str, words: list[str]) -> EventText:
@@ -95,7 +95,7 @@ def _vote(describer: EventDescriber, sentinel: str, words: list[str]) -> EventTe
 
 def _switch(describer: EventDescriber, sentinel: str, words: list[str]) -> EventText:
     describer.suspects.discard(sentinel)
-    return EventText(f"tells clients: {describer.server(words[4])} is the master", Importance.MAJOR)
+    return EventText(f"announces {describer.server(words[4])} as the master", Importance.MAJOR)
 
 
 def _about(
@@ -120,38 +120,38 @@ EVENT_TEXTS: dict[str, Callable[[EventDescriber, str, list[str]], EventText]] = 
     "+sdown": _sdown,
     "-sdown": _back,
     "+odown": _odown,
-    "-odown": _about("no longer has a quorum that {} is down", Importance.MINOR),
+    "-odown": _about("lost the quorum that {} is down", Importance.MINOR),
     "+new-epoch": _plain("begins epoch {}", Importance.MINOR),
     "+try-failover": _plain("starts an election"),
     "+vote-for-leader": _vote,
-    "+elected-leader": _plain("has a majority: it leads the failover", Importance.MAJOR),
+    "+elected-leader": _plain("is elected to lead the failover", Importance.MAJOR),
     "+detach": _about("detaches {} from the old master"),
     "+attach": _about("attaches {} to the master"),
-    "+selected-slave": _about("selects {} to become the master", Importance.MAJOR),
+    "+selected-slave": _about("selects {} for promotion", Importance.MAJOR),
     "+failover-state-select-slave": _plain("compares the replicas", Importance.MINOR),
     "+failover-state-send-slaveof-noone": _about("is about to promote {}", Importance.MINOR),
     "+failover-state-wait-promotion": _about("promotes {}"),
-    "+promoted-slave": _about("sees that {} is a master now", Importance.MAJOR),
+    "+promoted-slave": _about("confirms that {} is now a master", Importance.MAJOR),
     "+failover-state-reconf-slaves": _plain("reconfigures the other replicas", Importance.MINOR),
-    "+slave-reconf-sent": _about("makes {} follow the new master"),
-    "+slave-reconf-sent-be": _about("makes {} follow (timeout)"),
+    "+slave-reconf-sent": _about("points {} to the new master"),
+    "+slave-reconf-sent-be": _about("reconfigures {} (best effort)"),
     "+slave-reconf-inprog": _about("sees {} connect to the new master", Importance.MINOR),
-    "+slave-reconf-done": _about("sees {} follow the new master"),
-    "-slave-reconf-sent-timeout": _about("waited too long for {}"),
+    "+slave-reconf-done": _about("sees {} replicating again"),
+    "-slave-reconf-sent-timeout": _about("timed out waiting for {}"),
     "+failover-end": _plain("ends the failover"),
-    "+failover-end-for-timeout": _plain("times the failover out"),
-    "+config-update-from": _about("receives the result from {}"),
+    "+failover-end-for-timeout": _plain("ends the failover (timed out)"),
+    "+config-update-from": _about("gets the new configuration from {}"),
     "+switch-master": _switch,
-    "-failover-abort-not-elected": _plain("aborts: it got too few votes", Importance.MAJOR),
-    "-failover-abort-no-good-slave": _plain("aborts: no usable replica", Importance.MAJOR),
-    "-failover-abort-slave-timeout": _plain("aborts: promotion too slow", Importance.MAJOR),
+    "-failover-abort-not-elected": _plain("aborts: not enough votes", Importance.MAJOR),
+    "-failover-abort-no-good-slave": _plain("aborts: no eligible replica", Importance.MAJOR),
+    "-failover-abort-slave-timeout": _plain("aborts: promotion timed out", Importance.MAJOR),
     "+slave": _about("adds {} to the replicas", Importance.MINOR),
     "+sentinel": _about("discovers {}", Importance.MINOR),
     "+role-change": _about("sees {} in the expected role", Importance.MINOR),
     "-role-change": _about("sees {} in an unexpected role", Importance.MINOR),
-    "+convert-to-slave": _about("makes {} follow the new master", Importance.MAJOR),
-    "+fix-slave-config": _about("makes {} follow the master"),
+    "+convert-to-slave": _about("demotes {} to a replica", Importance.MAJOR),
+    "+fix-slave-config": _about("points {} back to the master"),
     "+reboot": _about("notices that {} was restarted"),
-    "+tilt": _plain("its clock jumped: it only observes for a while", Importance.MAJOR),
-    "-tilt": _plain("acts again"),
+    "+tilt": _plain("enters TILT mode: failovers are suspended", Importance.MAJOR),
+    "-tilt": _plain("exits TILT mode"),
 }

@@ -59,9 +59,13 @@ def make_parser() -> argparse.ArgumentParser:
     )
     add = parser.add_argument
     add("--partition", action="store_true", help="partition the master and its clients instead (Redis 7 or later)")
-    add("--durable", action="store_true", help="turn on durable mode: one replica must confirm a write")
+    add("--durable", action="store_true", help="enable durable mode: one replica must confirm a write")
     add("--stay", action="store_true", help="keep all processes running at the end, and show how to connect to them")
-    add("--fast", action="store_true", help="wait less: --down-after 500, and fewer writes before the master is killed")
+    add(
+        "--fast",
+        action="store_true",
+        help="shorter demo: --down-after 500, and fewer writes before the master is killed",
+    )
     add("--plain", action="store_true", help="no colours")
     add("--verbose", action="store_true", help="show every event that the sentinels publish")
     add(

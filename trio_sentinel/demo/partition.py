@@ -66,7 +66,7 @@ def _partition(run: DemoRun) -> None:
     old, sentinel = processes.servers[0], processes.sentinels[0]
     run.title = f"{old.name} is partitioned"
     run.screen.title(f"The network is partitioned: {old.name} and {sentinel.name} are isolated")
-    run.screen.note("Both clients stay on the side of the master. Times are seconds after the partition.")
+    run.screen.note("Both clients are on the master's side. Times are seconds after the partition.")
     minority = frozenset({old.name, sentinel.name})
     run.old_master, run.fault_at = old, time.monotonic()
     processes.network.separate([minority, frozenset(child.name for child in processes.children) - minority])
@@ -76,7 +76,7 @@ async def _tell_fence(run: DemoRun) -> None:
     if await run.wait(lambda: _fenced_ms(run) is not None, LIMIT_S):
         await run.show_events()
         old, seconds = run.processes.servers[0], (_fenced_ms(run) or 0) / 1000
-        run.screen.note(f"The fence: {old.name} has no replica, and refuses writes after {seconds:.1f} s (NOREPLICAS).")
+        run.screen.note(f"Fencing: without a replica, {old.name} refuses writes after {seconds:.1f} s (NOREPLICAS).")
 
 
 def _fenced_ms(run: DemoRun) -> int | None:
@@ -100,14 +100,14 @@ async def _watch_both_sides(run: DemoRun, clients: Clients, new: Child) -> None:
     if not await run.wait(lambda: bool(clients.other.acknowledged), LIMIT_S):
         return
     await run.show_events()
-    run.screen.note(f"A third client, on the side of the majority, writes to {new.name}.")
+    run.screen.note(f"A third client, on the majority side, writes to {new.name}.")
     hold_s = run.options.warm_up_ms / 1000 + 0.5
     if await run.wait(lambda: _overlap_ms(clients, time.monotonic()) is not None, hold_s):
         run.title = "split brain: two writable masters"
         run.screen.note(f"Split brain: {old.name} still acknowledges writes too. There are two writable masters.")
         await trio.sleep(hold_s)
     else:
-        run.screen.note(f"{old.name} acknowledges none. There is one writable master.")
+        run.screen.note(f"{old.name} no longer acknowledges writes. There is only one writable master.")
 
 
 def _overlap_ms(clients: Clients, healed_at: float) -> int | None:
@@ -122,7 +122,7 @@ async def _heal(run: DemoRun) -> bool:
     await run.show_events()
     run.title = "the partition has healed"
     run.screen.title("The partition heals")
-    run.screen.note(f"{old.name} becomes a replica and copies the new master, which overwrites its own writes.")
+    run.screen.note(f"{old.name} becomes a replica and resyncs from the new master, discarding its diverged writes.")
     run.processes.network.heal()
     returned = await run.wait(lambda: run.roles[old.name] == "replica" and len(set(run.views.values())) == 1, LIMIT_S)
     await run.show_events()
@@ -139,7 +139,7 @@ async def _show_summary(run: DemoRun, clients: Clients, new: Child, healed_at: f
     lost, acknowledged = await _count(clients.stranded, new)
     confirmed_lost, confirmed = await _count(clients.confirming, new)
     overlap_ms, fenced_ms = _overlap_ms(clients, healed_at), _fenced_ms(run)
-    run.title = "the end"
+    run.title = "finished"
     run.screen.title("Summary")
     run.screen.facts(
         [
@@ -153,7 +153,7 @@ async def _show_summary(run: DemoRun, clients: Clients, new: Child, healed_at: f
         ]
     )
     if run.options.durable:
-        run.screen.note("Writes without WAIT can be lost until the fence closes. Confirmed writes cannot.")
+        run.screen.note("Writes without WAIT can be lost until the old master is fenced. Confirmed writes cannot.")
     else:
         run.screen.note(
             "Everything that the old master acknowledged during the partition is lost. In this mode, another fault can "

@@ -83,7 +83,7 @@ class Child:
             return None
         last = self.output.read_text(errors="replace").strip().splitlines()[-8:]
         words = "\n".join(f"    {line}" for line in last) or "    (no output)"
-        return f"{self.name} ended by itself with status {self.process.returncode}:\n{words}"
+        return f"{self.name} exited unexpectedly with status {self.process.returncode}:\n{words}"
 
 
 def _environment() -> dict[str, str]:

@@ -68,7 +68,7 @@ async def start_processes(run: DemoRun) -> None:
     for server in processes.servers:
         server.start()
     if not await run.wait(lambda: list(run.roles.values()) == ["master", "replica", "replica"], START_LIMIT_S):
-        raise DemoError(f"the servers do not replicate after {START_LIMIT_S:.0f} s: {run.roles}")
+        raise DemoError(f"replication did not start within {START_LIMIT_S:.0f} s: {run.roles}")
     screen.facts([(s.name, f"{s.address}  {run.roles[s.name]}") for s in processes.servers])
     screen.note("Three sentinels monitor them. Their configuration names only the master; they discover the rest.")
     began_at = time.monotonic()
@@ -78,9 +78,9 @@ async def start_processes(run: DemoRun) -> None:
         for sentinel in processes.sentinels:
             await _knows_everybody(run, sentinel)
     if limit.cancelled_caught:
-        raise DemoError(f"the sentinels have not found each other and the replicas after {START_LIMIT_S:.0f} s")
+        raise DemoError(f"the sentinels did not discover each other and the replicas within {START_LIMIT_S:.0f} s")
     screen.facts([(s.name, f"{s.address}  found 2 other sentinels and 2 replicas") for s in processes.sentinels])
-    screen.note(f"That took {time.monotonic() - began_at:.1f} s.")
+    screen.note(f"Discovery took {time.monotonic() - began_at:.1f} s.")
     if run.options.durable:
         await _wait_for_the_fence(run)
 
@@ -90,9 +90,9 @@ async def _wait_for_the_fence(run: DemoRun) -> None:
         for server in run.processes.servers:
             while not await _has_fence(server):  # noqa: ASYNC110
                 await trio.sleep(POLL_S)
-        run.screen.note("Durable mode is on: the sentinels have set min-replicas-to-write 1 on all servers.")
+        run.screen.note("Durable mode is enabled: the sentinels have set min-replicas-to-write 1 on all servers.")
         return
-    raise DemoError(f"the sentinels have not set min-replicas-to-write after {START_LIMIT_S:.0f} s")
+    raise DemoError(f"the sentinels did not set min-replicas-to-write within {START_LIMIT_S:.0f} s")
 
 
 async def _has_fence(server: Child) -> bool:
@@ -126,7 +126,7 @@ async def warm_up(run: DemoRun) -> None:
     run.title = "writing"
     run.screen.title("A client writes to the master")
     run.screen.note(
-        "It is redis-py. It asks the sentinels for the address of the master and appends numbers to a list there."
+        "The client uses redis-py. It asks the sentinels for the master's address, and appends numbers to a list."
     )
     if not await run.wait(lambda: len(run.writer.acknowledged) > 0, START_LIMIT_S):
         raise DemoError(f"no write succeeded in {START_LIMIT_S:.0f} s: {run.writer.errors}")
@@ -142,7 +142,7 @@ async def kill_the_master(run: DemoRun) -> None:
     run.screen.title(f"The master, {old_master.name}, is killed")
     run.screen.note(
         f"A sentinel marks the master as down after {down_after_s:g} s without a reply. When {QUORUM} sentinels agree, "
-        "they elect one of them, which promotes a replica. Times are seconds after the kill."
+        "they elect a leader, which promotes a replica. Times are seconds after the kill."
     )
     run.old_master = old_master
     run.fault_at = time.monotonic()
@@ -169,7 +169,7 @@ async def watch_the_failover(run: DemoRun) -> None:
     outage = run.writer.outage(run.fault_at or 0)
     assert outage is not None
     seconds = run.after_ms(outage[1]) / 1000
-    run.screen.note(f"The client asked the sentinels again. Its writes succeed again, {seconds:.2f} s after the kill.")
+    run.screen.note(f"The client has found the new master. Writes resumed {seconds:.2f} s after the kill.")
 
 
 async def restart_the_old_master(run: DemoRun) -> None:
@@ -185,7 +185,7 @@ async def restart_the_old_master(run: DemoRun) -> None:
     began_at = time.monotonic()
     if await run.wait(lambda: run.roles[old_master.name] == "replica", RETURN_LIMIT_S):
         await run.show_events()
-        run.screen.note(f"{old_master.name} is a replica {time.monotonic() - began_at:.1f} s after its start.")
+        run.screen.note(f"{old_master.name} rejoined as a replica after {time.monotonic() - began_at:.1f} s.")
     else:
         run.processes.keep = True
         role = run.roles[old_master.name]
@@ -196,7 +196,7 @@ async def restart_the_old_master(run: DemoRun) -> None:
 
 async def stay(run: DemoRun) -> None:
     """Keep everything running until Ctrl-C."""
-    run.title = "Ctrl-C ends everything"
+    run.title = "Press Ctrl-C to stop"
     run.staying = True
     run.screen.title("All processes keep running")
     first = run.processes.sentinels[0]
@@ -212,7 +212,7 @@ async def stay(run: DemoRun) -> None:
             ("files", str(run.processes.directory)),
         ]
     )
-    run.screen.note("Ctrl-C ends everything.")
+    run.screen.note("Press Ctrl-C to stop.")
     with trio.open_signal_receiver(signal.SIGINT, signal.SIGTERM) as signals:
         async for _ in signals:
             return

@@ -91,7 +91,7 @@ def _panel(now: Status) -> RenderableType:
         grid.add_row(server[0], Text(server[1], style="dim"), role, Text(sentinel[0], style=COLOURS[sentinel[0]]), view)
     writes = Text(bars(now.rates), style="red" if now.failing_ms is not None else "green")
     if now.failing_ms is not None:
-        writes.append(f"  no write for {now.failing_ms / 1000:.1f} s", style="bold red")
+        writes.append(f"  writes failing for {now.failing_ms / 1000:.1f} s", style="bold red")
     else:
         writes.append(f"  {now.acknowledged:,} writes acknowledged", style="green")
     outer = Table.grid()

@@ -84,7 +84,7 @@ async def numbers_at(server: Child, key: str = KEY) -> set[int]:
 
 def show_summary(run: DemoRun, outcome: Outcome) -> None:
     """Show the result."""
-    run.title = "the end"
+    run.title = "finished"
     run.screen.title("Summary")
     timeline = [
         ("marked down by one sentinel", outcome.noticed_ms),
@@ -108,8 +108,8 @@ def show_summary(run: DemoRun, outcome: Outcome) -> None:
     run.screen.facts(rows)
     if outcome.lost:
         run.screen.note(
-            "Replication is asynchronous: writes are lost when the master dies after it acknowledged them and "
-            "before it sent them to the replica."
+            "Replication is asynchronous: writes are lost if the master fails after acknowledging them but before "
+            "sending them to a replica."
         )
     if outcome.good:
         text = f"failover from {run.processes.servers[0].name} to {outcome.promoted}, led by {outcome.leader}"

@@ -40,7 +40,7 @@ class Confirmation:
         if type(self.replicas) is not int or self.replicas < 1:
             raise ValueError(f"replicas must be an integer, 1 or more, not {self.replicas!r}")
         if not 0 < self.timeout < math.inf:
-            raise ValueError(f"wait_timeout must be more than 0 seconds, and finite, not {self.timeout!r}")
+            raise ValueError(f"wait_timeout must be a positive, finite number of seconds, not {self.timeout!r}")
 
     @property
     def commands(self) -> tuple[tuple[Any, ...], ...]:

@@ -137,7 +137,7 @@ class Replicas:
         told = [f"replica {where}: {problem}" for where, problem in self._problems.items() if where != self._master]
         if self._withheld:
             told.append(f"a sentinel refused to list the replicas: {self._withheld}")
-        return "; ".join(told) or "the sentinels know no replica"
+        return "; ".join(told) or "the sentinels report no replicas"
 
     async def _probe(self, server: Address) -> None:
         while True:
@@ -182,5 +182,5 @@ class Replicas:
             if not said.is_replica:
                 self._problems[server] = "it is a master"
             elif said.link_down_s is None:
-                self._problems[server] = "it has not finished its first synchronisation"
+                self._problems[server] = "its initial sync has not finished"
         self._changed()

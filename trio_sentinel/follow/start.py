@@ -85,7 +85,7 @@ def settings_of(
         raise ValueError("timeout, ask_every and answer_timeout must be positive")
     if sentinels is None:
         raise ValueError(
-            f"the sentinels are missing: use follow_master({quoted(name)}, ['HOST:PORT', ...]), or a URL: {url.SHAPE}"
+            f"no sentinels given: use follow_master({quoted(name)}, ['HOST:PORT', ...]), or a URL: {url.SHAPE}"
         )
     return Settings(
         name=name,

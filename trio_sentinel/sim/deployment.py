@@ -106,13 +106,15 @@ class Deployment:
             stock: for each sentinel, None for trio-sentinel, ``"redis 7"`` or ``"valkey 9"``.
             seed: determines all random delays and orderings.
         """
-        require(1 <= sentinels <= MOST, f"sentinels: 1 to {MOST}, not {sentinels}")
-        require(0 <= replicas < MOST, f"replicas: 0 to {MOST - 1}, not {replicas}")
-        require(quorum is None or quorum >= 1, f"quorum: 1 or more, not {quorum}")
+        require(1 <= sentinels <= MOST, f"sentinels must be between 1 and {MOST}, not {sentinels}")
+        require(0 <= replicas < MOST, f"replicas must be between 0 and {MOST - 1}, not {replicas}")
+        require(quorum is None or quorum >= 1, f"quorum must be 1 or more, not {quorum}")
         for length, of in (("down_after_s", down_after_s), ("failover_timeout_s", failover_timeout_s)):
-            require(0.001 <= of <= LONGEST_S, f"{length}: at least 0.001 and finite, not {of}")
-        require(0 <= latency_ms[0] <= latency_ms[1], f"latency_ms: at least, and at most, not {latency_ms}")
-        require(min_replicas_to_write >= 0, f"min_replicas_to_write: 0 or more, not {min_replicas_to_write}")
+            require(0.001 <= of <= LONGEST_S, f"{length} must be finite and at least 0.001, not {of}")
+        require(
+            0 <= latency_ms[0] <= latency_ms[1], f"latency_ms must be (min, max) with 0 <= min <= max, not {latency_ms}"
+        )
+        require(min_replicas_to_write >= 0, f"min_replicas_to_write must be 0 or more, not {min_replicas_to_write}")
         flavours = _flavours(stock, sentinels)
         self.name = name
         self.cluster = Cluster(World(seed), latency_ms)
@@ -156,17 +158,17 @@ class Deployment:
 
     def advance(self, seconds: float) -> None:
         """Let time pass."""
-        require(0 <= seconds <= LONGEST_S, f"time passes forward only, not by {seconds} s")
+        require(0 <= seconds <= LONGEST_S, f"seconds must be finite and 0 or more, not {seconds}")
         self.cluster.world.run_for(round(seconds * 1000))
 
     def advance_until(self, condition: Callable[[], object], timeout_s: float = 60.0) -> float:
         """Let time pass until `condition` holds, and return how long that took. Raises ConditionTimeout after
         `timeout_s`."""
-        require(timeout_s >= 0, f"timeout_s: 0 or more, not {timeout_s}")
+        require(timeout_s >= 0, f"timeout_s must be 0 or more, not {timeout_s}")
         began_ms = self.cluster.world.now_ms
         while not condition():
             if self.cluster.world.now_ms - began_ms >= timeout_s * 1000:
-                raise ConditionTimeout(f"the condition did not hold within {timeout_s} s of virtual time")
+                raise ConditionTimeout(f"the condition was not met within {timeout_s} s of virtual time")
             self.cluster.world.run_for(STEP_MS)
         return (self.cluster.world.now_ms - began_ms) / 1000
 
@@ -189,7 +191,7 @@ class Deployment:
             master = process.master(self.name)
             if master is not None and self._answers(process):
                 return master.current_address
-        raise ServerUnreachable("no sentinel answers" if sentinel is None else f"no answer from {sentinel}")
+        raise ServerUnreachable("no sentinel is reachable" if sentinel is None else f"no answer from {sentinel}")
 
     def replica_addresses(self) -> tuple[Address, ...]:
         """The connected replicas of the current master."""
@@ -230,7 +232,7 @@ class Deployment:
 
     def start_writing(self, every_s: float = 0.1) -> None:
         """Start a client that looks up the master and writes every `every_s` seconds."""
-        require(0.001 <= every_s <= LONGEST_S, f"every_s: at least 0.001 and finite, not {every_s}")
+        require(0.001 <= every_s <= LONGEST_S, f"every_s must be finite and at least 0.001, not {every_s}")
         self._writer.period_ms = round(every_s * 1000)
         if not self._writing:
             self._writing = True
@@ -282,7 +284,7 @@ class Deployment:
         """Partition the network; everything not listed forms one more group. Earlier partitions remain."""
         group_of: dict[str, int] = {}
         for n, group in enumerate(groups):
-            require(not isinstance(group, Address | str), f"a group is a list of places: [{group!r}]")
+            require(not isinstance(group, Address | str), f"each group must be a list, such as [{group!r}]")
             for place in group:
                 host = self._host(place)
                 require(group_of.setdefault(host, n) == n, f"{place} is in two groups")
@@ -318,7 +320,7 @@ class Deployment:
         if not isinstance(place, str) and place in self.cluster.servers:
             return self.cluster.servers[place]
         sentinels, servers = ", ".join(self.sentinels), ", ".join(map(str, self.servers))
-        raise ValueError(f"{place!r} is not in this deployment: it has {sentinels}, {servers}")
+        raise ValueError(f"{place!r} is not in this deployment; its members are {sentinels}, {servers}")
 
     def _sentinel(self, name: str) -> SimSentinel:
         require(name in self._sentinels, f"{name!r} is not one of the sentinels {', '.join(self.sentinels)}")
@@ -339,9 +341,9 @@ class Deployment:
 
 def _flavours(stock: Sequence[str | None], sentinels: int) -> list[Flavour | None]:
     kinds = [flavour.value for flavour in Flavour]
-    require(not isinstance(stock, str), f"stock: a kind for each sentinel in turn, such as ({stock!r}, None)")
-    require(len(stock) <= sentinels, f"stock: {len(stock)} kinds for {sentinels} sentinels")
+    require(not isinstance(stock, str), f"stock must have one entry per sentinel, such as ({stock!r}, None)")
+    require(len(stock) <= sentinels, f"stock has {len(stock)} entries for {sentinels} sentinels")
     for kind in stock:
-        require(kind is None or kind in kinds, f"stock: {kind!r} is not one of None, {', '.join(map(repr, kinds))}")
+        require(kind is None or kind in kinds, f"stock entries must be None or one of {kinds}, not {kind!r}")
     chosen = [None if kind is None else Flavour(kind) for kind in stock]
     return [*chosen, *[None] * (sentinels - len(chosen))]

@@ -234,15 +234,15 @@ def _planned(trial: Trial) -> None:
 
 
 INCIDENTS: dict[str, Incident] = {
-    "dies": Incident(title="the master's process dies", begin=_process_dies),
-    "power": Incident(title="the master's machine loses power", begin=_power_fails),
+    "dies": Incident(title="the master crashes", begin=_process_dies),
+    "power": Incident(title="the master's host loses power", begin=_power_fails),
     "hangs": Incident(title="the master hangs", begin=_hangs),
-    "cut off": Incident(title="the master's machine is cut off", begin=_cut_off),
-    "degraded": Incident(title="a sentinel dies, then the master", begin=_degraded),
+    "cut off": Incident(title="the master's host is partitioned", begin=_cut_off),
+    "degraded": Incident(title="a sentinel fails, then the master", begin=_degraded),
     "zone power": Incident(title="the master's zone loses power", begin=_zone_loses_power, many_zones=True),
-    "zone cut off": Incident(title="the master's zone is cut off", begin=_zone_cut_off, many_zones=True),
-    "pause": Incident(title="the master pauses briefly", begin=_short_pause, harmless=True),
-    "sentinel cut off": Incident(title="a sentinel's machine is cut off", begin=_sentinel_cut_off, harmless=True),
+    "zone cut off": Incident(title="the master's zone is partitioned", begin=_zone_cut_off, many_zones=True),
+    "pause": Incident(title="the master stalls briefly", begin=_short_pause, harmless=True),
+    "sentinel cut off": Incident(title="a sentinel's host is partitioned", begin=_sentinel_cut_off, harmless=True),
     "half blind": Incident(title="a sentinel cannot reach the master", begin=_sentinel_half_blind, harmless=True),
     "planned": Incident(title="an operator requests a failover", begin=_planned, planned=True),
 }
@@ -371,8 +371,8 @@ def recommendations(results: IncidentResults) -> Iterator[str]:
         incident, count = INCIDENTS[name], len(samples)
         dead = sum(sample.needs_operator for sample in samples)
         if dead:
-            client = "client outside it" if name == "zone cut off" else "client"
-            yield f"{incident.title}: in {dead} of {count} runs no {client} could write until everything was repaired"
+            client = "client in another zone" if name == "zone cut off" else "client"
+            yield f"{incident.title}: in {dead} of {count} runs no {client} could write until the fault was repaired"
         false = sum(sample.false_failover for sample in samples)
         if false:
             yield f"{incident.title}: in {false} of {count} runs the healthy master was replaced"
@@ -390,17 +390,17 @@ def _about_lost_writes(results: IncidentResults) -> Iterator[str]:
         title, count = INCIDENTS[worst.incident].title, worst.lost - worst.lost_on_return
         cut_off = worst.incident in ("cut off", "zone cut off")
         reducible = cut_off and not is_fenced
-        advice = "; min-replicas-to-write reduces that, try --min-replicas 1" if reducible else ""
+        advice = ". min-replicas-to-write limits this loss: try --min-replicas 1" if reducible else ""
         yield f"{title}: up to {count} of {worst.acknowledged} acknowledged writes were lost{advice}"
     worst = max(every, key=lambda s: s.lost_on_return, default=None)
     if worst is not None and worst.lost_on_return:
         advice = (
             ""
             if results.plan.min_replicas or results.plan.durable
-            else "; min-replicas-to-write helps too, try --min-replicas 1"
+            else ". min-replicas-to-write also helps: try --min-replicas 1"
         )
         yield (
             f"{INCIDENTS[worst.incident].title}: up to {worst.lost_on_return} writes were lost after the repair, "
-            "because a restarted sentinel reports the old master until another sentinel tells it of the new one; start "
-            f"the old master last{advice}"
+            "because a restarted sentinel reports the old master until it learns of the failover. "
+            f"Start the old master last{advice}"
         )

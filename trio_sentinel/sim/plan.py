@@ -35,15 +35,17 @@ class Plan(Layout):
         settings, latency_ms = self.settings, self.latency_ms
         places = {"servers": self.servers, "sentinels": self.sentinels}
         for what, zones in places.items():
-            require(1 <= len(zones) <= MOST, f"{len(zones)} {what}: there must be 1 to {MOST}")
+            require(1 <= len(zones) <= MOST, f"the number of {what} must be between 1 and {MOST}, not {len(zones)}")
             require(all(0 <= zone < MOST for zone in zones), f"zones are numbered from 0 to {MOST - 1}")
-        require(settings.quorum >= 1, f"quorum {settings.quorum}: it must be 1 or more")
+        require(settings.quorum >= 1, f"quorum must be 1 or more, not {settings.quorum}")
         for option in ("down_after_ms", "failover_timeout_ms"):
             length_ms = getattr(settings, option)
-            require(length_ms >= 1, f"{option} {length_ms}: it must be 1 or more")
-        require(0 <= latency_ms[0] <= latency_ms[1], f"latency {latency_ms}: the least, and the most")
-        require(self.zone_latency_ms >= 0, f"zone latency {self.zone_latency_ms}: it must be 0 or more")
-        require(self.min_replicas >= 0, f"min-replicas {self.min_replicas}: it must be 0 or more")
+            require(length_ms >= 1, f"{option} must be 1 or more, not {length_ms}")
+        require(
+            0 <= latency_ms[0] <= latency_ms[1], f"latency must be (min, max) with 0 <= min <= max, not {latency_ms}"
+        )
+        require(self.zone_latency_ms >= 0, f"zone latency must be 0 or more, not {self.zone_latency_ms}")
+        require(self.min_replicas >= 0, f"min-replicas must be 0 or more, not {self.min_replicas}")
 
 
 def require(fact: bool, otherwise: str) -> None:
@@ -55,7 +57,7 @@ def require(fact: bool, otherwise: str) -> None:
 def distribute(zones: int, *, replicas: int, sentinels: int) -> tuple[tuple[int, ...], tuple[int, ...]]:
     """Spread servers and sentinels over the zones round-robin. Raises ValueError without a zone."""
     if zones < 1:
-        raise ValueError(f"{zones} zones: there must be one or more")
+        raise ValueError(f"the number of zones must be 1 or more, not {zones}")
     return tuple(n % zones for n in range(replicas + 1)), tuple(n % zones for n in range(sentinels))
 
 
@@ -68,8 +70,8 @@ def parse_zones(words: str) -> tuple[tuple[int, ...], tuple[int, ...]]:
     for zone, letters in enumerate(words.split(",")):
         for letter in letters.strip().lower():
             if letter not in "mrs":
-                raise ValueError(f"'{letter}' is not one of m (master), r (replica) and s (sentinel)")
+                raise ValueError(f"invalid letter '{letter}' in the zones: use m (master), r (replica) or s (sentinel)")
             {"m": masters, "r": replicas, "s": sentinels}[letter].append(zone)
     if len(masters) != 1 or not sentinels:
-        raise ValueError("there must be one m (the master), and at least one s (a sentinel)")
+        raise ValueError("the zones need exactly one m (master) and at least one s (sentinel)")
     return (*masters, *replicas), tuple(sentinels)

@@ -124,14 +124,14 @@ class LocalDeployment:
             durable: how many replicas must confirm a write in durable mode. Replacing a frozen or partitioned master
                 then takes about five seconds.
         """
-        _require(1 <= sentinels <= MOST, f"sentinels: 1 to {MOST}, not {sentinels}")
-        _require(0 <= replicas < MOST, f"replicas: 0 to {MOST - 1}, not {replicas}")
-        _require(quorum is None or 1 <= quorum <= sentinels, f"quorum: 1 to {sentinels}, not {quorum}")
-        _require(0.05 <= down_after <= 10, f"down_after: 0.05 to 10 seconds, not {down_after}")
-        _require(not isinstance(server, str), f"server: a list of words: [{server!r}]")
+        _require(1 <= sentinels <= MOST, f"sentinels must be between 1 and {MOST}, not {sentinels}")
+        _require(0 <= replicas < MOST, f"replicas must be between 0 and {MOST - 1}, not {replicas}")
+        _require(quorum is None or 1 <= quorum <= sentinels, f"quorum must be between 1 and {sentinels}, not {quorum}")
+        _require(0.05 <= down_after <= 10, f"down_after must be between 0.05 and 10 seconds, not {down_after}")
+        _require(not isinstance(server, str), f"server must be a list of arguments, such as [{server!r}]")
         _require(
             0 <= durable <= min(replicas, MOST_CONFIRMATIONS),
-            f"durable: 0 to {min(replicas, MOST_CONFIRMATIONS)}, not {durable}",
+            f"durable must be between 0 and {min(replicas, MOST_CONFIRMATIONS)}, not {durable}",
         )
         self.name: Final = name
         self._counts = (replicas + 1, sentinels)
@@ -245,7 +245,7 @@ class LocalDeployment:
 
     def _named_master(self) -> Address:
         named = Counter(sentinel.masters[self.name].address for sentinel in self._running())
-        _require(bool(named), "no sentinel runs")
+        _require(bool(named), "no sentinel is running")
         return named.most_common(1)[0][0]
 
     def _running(self) -> list[Sentinel]:
@@ -315,7 +315,7 @@ class LocalDeployment:
 
     async def _freeze(self, place: Place | None) -> Address:
         address = self._address(place)
-        _require(address in self._servers, "a sentinel cannot be frozen: cut it off with partition()")
+        _require(address in self._servers, "a sentinel cannot be frozen: isolate it with partition()")
         await self._expect_failover(address)
         self._servers[address].signal(signal.SIGSTOP)
         return address
@@ -338,9 +338,9 @@ class LocalDeployment:
         everybody = {*self._network.places.values(), CLIENT}
         parts: list[frozenset[str]] = []
         for group in groups:
-            _require(not isinstance(group, Address | str), f"a group is a list of places: [{group!r}]")
+            _require(not isinstance(group, Address | str), f"each group must be a list, such as [{group!r}]")
             part = frozenset([CLIENT if place == CLIENT else self._name(self._address(place)) for place in group])
-            _require(part <= everybody, "a place is in two groups")
+            _require(part <= everybody, "an address is in two groups")
             everybody -= part
             parts.append(part)
         await self._expect_failover(self._named_master())
@@ -446,7 +446,7 @@ class LocalDeployment:
             if address == place:
                 return address
         known = ", ".join(map(str, (*self._servers, *self._sentinels)))
-        raise ValueError(f"{place!r} is not in this deployment: it has {known}")
+        raise ValueError(f"{place!r} is not in this deployment; its members are {known}")
 
     def _name(self, address: Address) -> str:
         return (self._servers.get(address) or self._sentinels[address]).entrance.place

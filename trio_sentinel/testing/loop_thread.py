@@ -16,7 +16,7 @@ import trio
 Arguments = TypeVarTuple("Arguments")
 Result = TypeVar("Result")
 NOT_BEGUN: Final = "the deployment runs only inside its with block"
-ENDED: Final = "the deployment has ended"
+ENDED: Final = "the deployment has stopped"
 END_LIMIT_S: Final = 30.0
 """Sentinels end within some milliseconds, or seconds where the disk hangs."""
 

@@ -22,9 +22,9 @@ if TYPE_CHECKING:
     from trio_sentinel.testing.local import LocalDeployment
 
 MARKS = (
-    "local_deployment(**options): options of the fixture, as trio_sentinel.testing.LocalDeployment takes them",
-    "simulated_deployment(**options): options of the fixture, as trio_sentinel.sim.Deployment takes them",
-    "deployment(**options): the old name of simulated_deployment",
+    "local_deployment(**options): pass trio_sentinel.testing.LocalDeployment options to the fixture",
+    "simulated_deployment(**options): pass trio_sentinel.sim.Deployment options to the fixture",
+    "deployment(**options): deprecated alias of simulated_deployment",
 )
 
 
@@ -76,5 +76,5 @@ def _options(request: pytest.FixtureRequest, name: str) -> dict[str, Any]:
     if mark is None:
         return {}
     if mark.args:
-        raise pytest.UsageError(f"{request.node.nodeid}: the mark {name!r} takes options by their names only")
+        raise pytest.UsageError(f"{request.node.nodeid}: the {name!r} marker takes only keyword arguments")
     return dict(mark.kwargs)

@@ -340,7 +340,7 @@ def test_what_would_bypass_the_confirmation_fails(kind: str, pair: Pair) -> None
     ("options", "text"),
     [
         ({"replicas": 0}, "1 or more"),
-        ({"wait_timeout": 0}, "more than 0"),
+        ({"wait_timeout": 0}, "a positive, finite number"),
         ({"wait_timeout": 2, "socket_timeout": 2}, "must be longer than wait_timeout"),
         ({"retry_on_timeout": True}, "could apply it twice"),
     ],

@@ -41,7 +41,7 @@ def _refusal(words: list[str], capsys: pytest.CaptureFixture[str]) -> str:
 
 @pytest.mark.parametrize("option", ["--zones", "--replicas", "--sentinels", "--master", "--latency", "--min-replicas"])
 def test_a_plan_without_its_file_is_no_search(option: str, capsys: pytest.CaptureFixture[str]) -> None:
-    assert f"argument {option}: only with --config" in _refusal([option, "3"], capsys)
+    assert f"argument {option}: requires --config" in _refusal([option, "3"], capsys)
 
 
 @pytest.mark.parametrize(
@@ -49,9 +49,9 @@ def test_a_plan_without_its_file_is_no_search(option: str, capsys: pytest.Captur
     [
         ("--seed 1 --config x", "argument --seed: not allowed with --config"),
         ("--seed 1 --replay {}", "argument --replay: not allowed with --seed"),
-        ("--last 3", "argument --last: only with --seed or --replay"),
-        ("--details", "argument --details: only with --seed or --replay"),
-        ("--last 0", "argument --last: only with --seed or --replay"),
+        ("--last 3", "argument --last: requires --seed or --replay"),
+        ("--details", "argument --details: requires --seed or --replay"),
+        ("--last 0", "argument --last: requires --seed or --replay"),
         ("--seeds 1..3 --runs 3", "argument --runs: not allowed with --seeds"),
         ("--seed 1 --seeds 1..3", "argument --seeds: not allowed with --seed"),
         ("--seeds 5..4", "argument --seeds: must be A..B, with 0 <= A <= B, not '5..4'"),
@@ -124,7 +124,7 @@ def test_options_that_no_run_can_have_are_refused(changed: str) -> None:
     """Without faults a run ended in an IndexError, which was told as a finding."""
     start = '{"seed":1,"weights":[["cut",1]]'
     assert replayed(start + "}").sentinels == 3
-    with pytest.raises(ValueError, match="no options of a run"):
+    with pytest.raises(ValueError, match="invalid run options"):
         replayed(f"{start},{changed}}}")
 
 
@@ -161,7 +161,7 @@ def test_an_interrupt_shows_the_incidents_so_far(
     assert command.main(["--config", conf, "--runs", "1", "--jobs", "1"]) == INTERRUPTED
     out = capsys.readouterr().out
     assert "! interrupted after 2 of 9 runs" in out
-    assert "the master's machine loses power" in out
+    assert "the master's host loses power" in out
     assert "the master hangs" not in out
 
 

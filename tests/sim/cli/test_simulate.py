@@ -155,7 +155,7 @@ def test_what_is_left_of_a_failure_breaks_the_same_property_with_less(monkeypatc
 
 
 def test_a_run_without_a_finding_cannot_be_made_shorter() -> None:
-    with pytest.raises(ValueError, match="seed 1: nothing is broken"):
+    with pytest.raises(ValueError, match="seed 1: no property is violated"):
         shrink(run_options(draw(1)))
 
 
@@ -241,7 +241,7 @@ def test_what_makes_no_difference_is_not_questioned() -> None:
     ids=str,
 )
 def test_what_no_plan_can_be_is_refused(wrong: dict[str, object]) -> None:
-    with pytest.raises(ValueError, match=r"must be|the least|numbered"):
+    with pytest.raises(ValueError, match=r"must be|numbered"):
         Plan(**{"settings": QUICK, **wrong})  # type: ignore[arg-type]
 
 
@@ -337,13 +337,13 @@ def test_writes_that_are_lost_on_the_return_are_told_with_their_reason() -> None
     assert any(sample.lost for sample in samples)
     assert all(sample.lost == sample.lost_on_return for sample in samples)
     (lesson,) = recommendations(results)
-    assert "start the old master last; min-replicas-to-write helps too, try --min-replicas 1" in lesson
+    assert "Start the old master last. min-replicas-to-write also helps: try --min-replicas 1" in lesson
     assert list(recommendations(heedful)) == []
 
 
 def test_other_lost_writes_are_told_with_the_worst_incident() -> None:
     (first, *_) = recommendations(_results(_plan(zones=3, min_replicas=0), "zone cut off", 1))
-    assert first.endswith("acknowledged writes were lost; min-replicas-to-write reduces that, try --min-replicas 1")
+    assert first.endswith("acknowledged writes were lost. min-replicas-to-write limits this loss: try --min-replicas 1")
 
 
 def test_a_failover_that_needs_an_operator_is_never_in_the_table(capsys: pytest.CaptureFixture[str]) -> None:
@@ -351,7 +351,7 @@ def test_a_failover_that_needs_an_operator_is_never_in_the_table(capsys: pytest.
     show_results(_results(_plan(replicas=0, min_replicas=0), "power", 2), Screen())
     out = capsys.readouterr().out
     assert re.search(r"loses power +never +never +0 / 0\n", out)
-    assert "in 2 of 2 runs no client could write until everything was repaired" in out
+    assert "in 2 of 2 runs no client could write until the fault was repaired" in out
 
 
 def test_an_order_that_nothing_comes_of_is_told() -> None:
@@ -370,7 +370,7 @@ def test_times_that_are_too_long_are_not_simulated(tmp_path: Path, capsys: pytes
     assert main(["--config", str(conf)]) == CANNOT
     shown = capsys.readouterr()
     assert "a failover starts only 86400 s after the master fails" in shown.out
-    assert "not simulated: a run without a failover would take 24 hours" in shown.err
+    assert "cannot simulate: down-after-milliseconds plus twice failover-timeout is 24 hours" in shown.err
 
 
 def test_the_same_task_gives_the_same_sample() -> None:
@@ -392,7 +392,7 @@ def test_a_configuration_is_simulated(tmp_path: Path, capsys: pytest.CaptureFixt
     assert re.search(r"^  quorum +1; a leader needs 3 of 4 votes$", out, re.MULTILINE)
     assert re.search(r"^  down-after-milliseconds +1000$", out, re.MULTILINE)
     assert re.search(r"^  crash_after +0.5 s$", out, re.MULTILINE)
-    assert re.search(r"^  the master's process dies +0\.[5-9] / 0\.", out, re.MULTILINE)
+    assert re.search(r"^  the master crashes +0\.[5-9] / 0\.", out, re.MULTILINE)
     assert re.search(r"^  the master hangs +1\.. / 1\.", out, re.MULTILINE)
     assert re.search(r"^  zone 2 +1 replica, 2 sentinels$", out, re.MULTILINE)
     assert "an even number of sentinels" in out
@@ -428,9 +428,9 @@ def test_counts_beside_places_are_refused(option: str, tmp_path: Path, capsys: p
 @pytest.mark.parametrize(
     ("words", "told"),
     [
-        ("", "assumes 2 replicas and 3 sentinels."),
-        ("--replicas 0", "assumes 3 sentinels."),
-        ("--sentinels 5 --zones 2", "assumes 2 replicas."),
+        ("", "Assuming 2 replicas and 3 sentinels,"),
+        ("--replicas 0", "Assuming 3 sentinels,"),
+        ("--sentinels 5 --zones 2", "Assuming 2 replicas,"),
         ("--zones ms,rs", None),
         ("--replicas 1 --sentinels 3", None),
     ],
@@ -442,7 +442,7 @@ def test_what_the_file_does_not_know_is_told_to_be_assumed(
     conf.write_text("sentinel monitor cache 10.0.0.5 6379 2\n")
     assert main(["--config", str(conf), "--seconds", "0", "--jobs", "1", *words.split()]) == 0
     out = capsys.readouterr().out
-    assert ("assumes" in out) is (told is not None)
+    assert ("Assuming" in out) is (told is not None)
     assert told is None or told in out
 
 
@@ -456,7 +456,7 @@ def test_what_the_file_knows_is_not_assumed(tmp_path: Path, capsys: pytest.Captu
     assert main(["--config", str(conf), "--seconds", "0", "--jobs", "1"]) == 0
     out = capsys.readouterr().out
     assert re.search(r"^  zone 1 +1 master, 1 replica, 5 sentinels$", out, re.MULTILINE)
-    assert "assumes" not in out
+    assert "Assuming" not in out
 
 
 def test_one_master_is_all_and_nothing_is_left_out(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:

@@ -39,7 +39,7 @@ def _in_another_process(seed: int, hash_seed: str) -> str:
         text=True,
         check=False,
     )
-    assert "hash of all events" in done.stdout, done.stderr
+    assert "event hash" in done.stdout, done.stderr
     return done.stdout
 
 

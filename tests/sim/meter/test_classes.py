@@ -250,8 +250,11 @@ def test_a_forced_failover_loses_writes_before_and_after_the_promotion(scene: Sc
     assert scene.lost() == [(AVOIDABLE, 2), (REPLACED, 4)]
     before, after = scene.meter.losses()
     assert after.others == 2
-    assert "(2 more went elsewhere meanwhile), accepted by 10.0.0.1:6379, not held by 10.0.0.2" in after.text()
-    assert "given up at 0.140 s for 10.0.0.2:6379: an operator's forced failover" in list(before.details())[1]
+    assert (
+        "(2 more were accepted by another server meanwhile), accepted by 10.0.0.1:6379, missing from 10.0.0.2"
+        in after.text()
+    )
+    assert "lost at 0.140 s in favour of 10.0.0.2:6379: an operator's forced failover" in list(before.details())[1]
 
 
 def test_a_promotion_that_nobody_used_replaces_no_master(scene: Scene) -> None:

@@ -72,14 +72,14 @@ def test_loss_is_shown_and_does_not_change_the_exit_status(capsys: pytest.Captur
     assert main(["--replay", stock.text]) == 0
     out = capsys.readouterr().out
     assert re.search(r"^    avoidable: a reachable server had it \(held by a\d", out, re.MULTILINE)
-    assert re.search(r"^    given up at \d+\.\d+ s for a\d: overwritten by a resync", out, re.MULTILINE)
+    assert re.search(r"^    lost at \d+\.\d+ s in favour of a\d: overwritten by a resync", out, re.MULTILINE)
 
 
 def test_a_search_against_stock_shows_both_sides(capsys: pytest.CaptureFixture[str]) -> None:
     main(["--against-stock", "--profile", "servers", "--seeds", "1..2", "--jobs", "1"])
     out = capsys.readouterr().out
     assert "Data loss with trio-sentinel, profile servers" in out
-    assert "Data loss with stock, profile servers" in out
+    assert "Data loss with Redis Sentinel, profile servers" in out
     assert "avoidable loss only with trio-sentinel: " in out
     assert "simulate --profile servers --against-stock --seed SEED" in out
     main(["--against-stock", "--profile", "servers", "--seed", "2"])

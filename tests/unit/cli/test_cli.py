@@ -486,7 +486,7 @@ def test_a_disk_that_hangs_does_not_hold_up_the_end(start: Start, conf: Path) ->
     assert process.returncode == 1
     assert texts(out.decode())[-1] == (
         "Shutdown timed out after 0.1 s, possibly on a stalled disk: exiting without the final save. "
-        "No state that was announced to others is lost"
+        "All announced state is already on disk"
     )
     assert not pid_file.exists()
 

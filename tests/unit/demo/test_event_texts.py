@@ -25,15 +25,15 @@ def describe(who: str, channel: str, payload: str, by: EventDescriber | None = N
 @pytest.mark.parametrize(
     ("channel", "payload", "words"),
     [
-        ("+odown", f"{MASTER} #quorum 3/2", "3 agree, 2 needed: the master is down"),
+        ("+odown", f"{MASTER} #quorum 3/2", "quorum reached (3/2): the master is down"),
         ("+vote-for-leader", f"{TWO} 7", "votes for sentinel-2 in epoch 7"),
         ("+vote-for-leader", f"{ONE} 7", "votes for itself in epoch 7"),
-        ("+selected-slave", REPLICA, "selects server-b to become the master"),
-        ("+config-update-from", PEER, "receives the result from sentinel-2"),
+        ("+selected-slave", REPLICA, "selects server-b for promotion"),
+        ("+config-update-from", PEER, "gets the new configuration from sentinel-2"),
         ("+sdown", REPLICA, "marks server-b as down"),
         ("+sdown", PEER, "marks sentinel-2 as down"),
-        ("+switch-master", "mymaster 127.0.0.1 7001 127.0.0.1 7002", "tells clients: server-b is the master"),
-        ("+tilt", "#tilt mode entered", "its clock jumped: it only observes for a while"),
+        ("+switch-master", "mymaster 127.0.0.1 7001 127.0.0.1 7002", "announces server-b as the master"),
+        ("+tilt", "#tilt mode entered", "enters TILT mode: failovers are suspended"),
     ],
 )
 def test_event_is_told_in_words(channel: str, payload: str, words: str) -> None:
@@ -46,7 +46,7 @@ def test_silence_of_the_master_is_counted_against_the_quorum() -> None:
     assert describe("sentinel-1", "-sdown", MASTER, one) == "marks server-a as up again"
     assert describe("sentinel-2", "+sdown", MASTER, one).endswith("(1 of 2 needed)")
     assert describe("sentinel-1", "+sdown", MASTER, one).endswith("(2 of 2 needed)")
-    assert describe("sentinel-3", "+sdown", MASTER, one).endswith("(more than needed)")
+    assert describe("sentinel-3", "+sdown", MASTER, one).endswith("(quorum already met)")
 
 
 @pytest.mark.parametrize("channel", ["+sdown", "+odown", "+vote-for-leader", "+switch-master", "+never-heard-of"])

@@ -66,7 +66,7 @@ def test_a_mistake_is_told_without_the_password(wrong: str, text: str) -> None:
 
 
 def test_without_sentinels_a_name_is_not_enough() -> None:
-    with pytest.raises(ValueError, match="the sentinels are missing"):
+    with pytest.raises(ValueError, match="no sentinels given"):
         follow_master("orders")
 
 

@@ -158,15 +158,15 @@ def test_a_wait_in_vain_says_why(local_deployment: LocalDeployment) -> None:
 
 def test_what_is_no_place_and_no_group_is_refused(deployment: LocalDeployment) -> None:
     master = deployment.master
-    with pytest.raises(ValueError, match="is not in this deployment: it has"):
+    with pytest.raises(ValueError, match="is not in this deployment; its members are"):
         deployment.kill(("127.0.0.1", 1))
-    with pytest.raises(ValueError, match="a group is a list of places"):
+    with pytest.raises(ValueError, match="each group must be a list"):
         deployment.partition("s1")
     with pytest.raises(ValueError, match="in two groups"):
         deployment.partition([master], [master])
     with pytest.raises(RuntimeError, match="with block"):
         LocalDeployment().kill()
-    with pytest.raises(ValueError, match="durable: 0 to 1, not 2"):
+    with pytest.raises(ValueError, match="durable must be between 0 and 1, not 2"):
         LocalDeployment(replicas=1, durable=2)
 
 

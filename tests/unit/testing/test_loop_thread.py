@@ -46,5 +46,5 @@ def test_a_loop_that_cannot_begin_says_why() -> None:
 def test_a_call_after_the_end_is_refused() -> None:
     with LoopThread("a test") as thread:
         thread.call(trio.lowlevel.checkpoint)
-    with pytest.raises(RuntimeError, match="has ended"):
+    with pytest.raises(RuntimeError, match="has stopped"):
         thread.call(trio.lowlevel.checkpoint)

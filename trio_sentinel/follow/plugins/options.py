@@ -21,7 +21,9 @@ SAME_S: Final = 2.0
 LEAST_S: Final = 0.1
 WRAPPED: Final = ("_send_command_parse_response", "_execute_transaction", "_execute_pipeline")
 """The methods of clients and pipelines that send commands and read their replies."""
-FOREIGN_PIPELINE: Final = "This pipeline would not be confirmed: get one from pipeline() of the confirmed client itself"
+FOREIGN_PIPELINE: Final = (
+    "Writes in this pipeline would not be confirmed: call pipeline() on the confirmed client instead"
+)
 
 
 def relied_on(one: Any, *names: str) -> Any:

@@ -95,11 +95,11 @@ def replayed(text: str) -> Options:
     try:
         msgspec.convert(json.loads(text), Options)
     except msgspec.ValidationError as error:
-        raise ValueError(f"no options of a run: {error}") from error
+        raise ValueError(f"invalid run options: {error}") from error
     for name, fits in _LIMITS.items():
         value = getattr(options, name)
         if not fits(value):
-            raise ValueError(f"no options of a run: {name} cannot be {json.dumps(value)}")
+            raise ValueError(f"invalid run options: {name} cannot be {json.dumps(value)}")
     return options
 
 

@@ -89,7 +89,7 @@ def _parsed(argv: Sequence[str]) -> argparse.Namespace:
         parser.error(f"argument --{modes[1]}: not allowed with --{modes[0]}")
     for name, wanted in ONLY_WITH.items():
         if name in given and not set(modes) & set(wanted):
-            parser.error(f"argument {_option(name)}: only with {' or '.join(map(_option, wanted))}")
+            parser.error(f"argument {_option(name)}: requires {' or '.join(map(_option, wanted))}")
     for name, unwanted in NOT_WITH.items():
         if name in given and set(modes) & set(unwanted):
             parser.error(f"argument {_option(name)}: not allowed with {_option(modes[0])}")
@@ -102,7 +102,7 @@ def _parsed(argv: Sequence[str]) -> argparse.Namespace:
         for option in ("replicas", "sentinels"):
             if option in given:
                 parser.error(
-                    f"argument --{option}: not allowed with --zones {args.zones}, which lists all {option} already"
+                    f"argument --{option}: not allowed with --zones {args.zones}, which already lists the {option}"
                 )
     return args
 
@@ -117,13 +117,13 @@ def make_parser() -> argparse.ArgumentParser:
         prog=NAME,
         formatter_class=argparse.RawDescriptionHelpFormatter,
         description=f"""\
-Simulate sentinels and Redis or Valkey servers while machines, disks and
+Simulate sentinels and Redis or Valkey servers while hosts, disks and
 networks fail. Nothing real is started or changed, and hours pass in seconds.
 
   {NAME}                 search for bugs in trio-sentinel
   {NAME} --seed 47       show one simulated run
   {NAME} --config sentinel.conf --zones ms,rs,rs
-      find out how your deployment reacts to incidents""",
+      measure downtime and data loss in your own deployment""",
         epilog="Exit status: 0 no bug found, 1 bug found, 2 invalid arguments or file,\n130 interrupted.",
     )
     parser.add_argument(
@@ -137,7 +137,7 @@ networks fail. Nothing real is started or changed, and hours pass in seconds.
     )
     _add_search(parser.add_argument_group("search for bugs (without --seed, --replay and --config)"))
     _add_run(parser.add_argument_group("show one run"))
-    _add_deployment(parser.add_argument_group("try out your deployment"))
+    _add_deployment(parser.add_argument_group("simulate your own deployment"))
     return parser
 
 
@@ -148,7 +148,7 @@ def _add_search(group: argparse._ArgumentGroup) -> None:
         type=seconds,
         metavar="S",
         help=f"stop after S seconds (default: {DEFAULT_SECONDS:.0f}, or when all runs are done); with --jobs 1, the "
-        "run that has begun is finished first; also with --config",
+        "current run finishes first; also with --config",
     )
     add(
         "--runs",
@@ -162,14 +162,14 @@ def _add_search(group: argparse._ArgumentGroup) -> None:
         "--profile",
         choices=PROFILES,
         help="faults of all kinds, server faults in quick succession, or either in durable mode (default: each seed "
-        "decides between the first two); also with --seed",
+        "picks one of the first two); also with --seed",
     )
     add(
         "--against-stock",
         action="store_true",
         help="run each seed with trio-sentinel and with Redis Sentinel, and compare the data loss; also with --seed",
     )
-    add("--no-shrink", action="store_true", help="do not look for a shorter run that shows the same bug")
+    add("--no-shrink", action="store_true", help="do not shrink a failing run to a shorter one")
     add(
         "--coverage",
         action="store_true",
@@ -180,8 +180,8 @@ def _add_search(group: argparse._ArgumentGroup) -> None:
 
 def _add_run(group: argparse._ArgumentGroup) -> None:
     add = group.add_argument
-    add("--seed", type=whole, metavar="SEED", help="the run of this seed")
-    add("--replay", metavar="OPTIONS", help="the run with these options, as the search prints them for a bug")
+    add("--seed", type=whole, metavar="SEED", help="show the run for this seed")
+    add("--replay", metavar="OPTIONS", help="replay the run with these options, as printed for a bug")
     add("--last", type=count, metavar="N", help="show the last N events only")
     add("--details", action="store_true", help="show every event with all its fields")
 

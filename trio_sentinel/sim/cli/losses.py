@@ -22,8 +22,8 @@ def show_losses(by_profile: Mapping[str, LossTotals], screen: Screen, whose: str
         rows = [
             (kind.value, f"{totals.runs_by_class[kind]:,}", f"{totals.writes_by_class[kind]:,}") for kind in LossClass
         ]
-        everything = "all runs and acknowledged writes", f"{totals.runs:,}", f"{totals.acknowledged:,}"
-        screen.table(("class of a lost write", "runs", "writes"), [*rows, everything])
+        everything = "total runs and acknowledged writes", f"{totals.runs:,}", f"{totals.acknowledged:,}"
+        screen.table(("type of loss", "runs", "writes"), [*rows, everything])
         screen.say("")
         avoidable = len(totals.avoidable_seeds)
         _line(
@@ -35,36 +35,34 @@ def show_losses(by_profile: Mapping[str, LossTotals], screen: Screen, whose: str
         if totals.came_back:
             size = f"{counted(len(totals.came_back), 'run')}, {counted(totals.came_back.total(), 'write')}"
             most = ", ".join(f"{writes:,} in seed {seed}" for seed, writes in totals.came_back.most_common(LARGEST))
-            _line(screen, f"a dead or unreachable server came back with lost writes: {size}; the most: {most}")
+            _line(screen, f"a dead or unreachable server returned with the lost writes: {size}; worst: {most}")
         if totals.foreign_seeds:
             _seeds_line(screen, "a foreign server was changed", totals.foreign_seeds)
         if totals.cut_short_seeds:
             _seeds_line(screen, "an error ended the measurement early", totals.cut_short_seeds)
         length_ms, seed = totals.longest_split_brain
         if length_ms:
-            _line(
-                screen, f"a replaced master was reachable and writable for up to {length_ms / 1000:.1f} s (seed {seed})"
-            )
+            _line(screen, f"longest split brain that clients could reach: {length_ms / 1000:.1f} s (seed {seed})")
 
 
 def show_comparison(comparison: Comparison, screen: Screen) -> None:
     """The totals of both sides, and the seeds in which they differ."""
     show_losses(comparison.ours, screen, " with trio-sentinel")
-    show_losses(comparison.stock, screen, " with stock")
+    show_losses(comparison.stock, screen, " with Redis Sentinel")
     for profile, ours in sorted(comparison.ours.items()):
         stock = comparison.stock[profile]
-        screen.title(f"trio-sentinel against stock, profile {profile}")
+        screen.title(f"trio-sentinel compared with Redis Sentinel, profile {profile}")
         for what, our_seeds, stock_seeds in (
             ("avoidable loss", ours.avoidable_seeds, stock.avoidable_seeds),
             ("a foreign server changed", ours.foreign_seeds, stock.foreign_seeds),
         ):
             _seeds_line(screen, f"{what} only with trio-sentinel", sorted({*our_seeds} - {*stock_seeds}), most=None)
-            _seeds_line(screen, f"{what} only with stock", sorted({*stock_seeds} - {*our_seeds}))
+            _seeds_line(screen, f"{what} only with Redis Sentinel", sorted({*stock_seeds} - {*our_seeds}))
             _seeds_line(screen, f"{what} with both", sorted({*stock_seeds} & {*our_seeds}))
     if comparison.excess:
-        screen.title("Writes of any class lost beyond what stock loses")
+        screen.title("Writes lost in excess of Redis Sentinel (all types of loss)")
         largest = (f"{writes:,} in seed {seed}" for writes, seed in sorted(comparison.excess, reverse=True)[:LARGEST])
-        _line(screen, f"in {counted(len(comparison.excess), 'run')}; the most: {', '.join(largest)}")
+        _line(screen, f"in {counted(len(comparison.excess), 'run')}; worst: {', '.join(largest)}")
     screen.say("")
 
 

@@ -35,7 +35,7 @@ LONGEST_MS = 6 * 3_600_000
 OWN_SETTINGS = "sentinel.toml"
 """Beside the configuration."""
 COMPARED = ("dies", "power", "cut off", "zone power", "zone cut off")
-MODES_HEADER = ("", "no writes", "2 masters", "lost", "confirmed")
+MODES_HEADER = ("", "downtime", "split brain", "lost", "confirmed")
 NEVER = "never"
 NEVER_MS = 10**12
 """Takes the place of the time when there was no failover."""
@@ -54,8 +54,8 @@ def try_deployment(args: argparse.Namespace, screen: Screen) -> int:
     assumed = _assumed(master, args)
     if assumed:
         screen.note(
-            f"The file does not list them, so the simulation assumes {' and '.join(assumed)}. Set other numbers with "
-            "--replicas and --sentinels."
+            f"Assuming {' and '.join(assumed)}, because the file lists none. Use --replicas and --sentinels to change "
+            "that."
         )
     screen.title("Warnings")
     found = list(warnings(evolve(plan, min_replicas=plan.durable or plan.min_replicas)))
@@ -66,8 +66,8 @@ def try_deployment(args: argparse.Namespace, screen: Screen) -> int:
     failover_limit_ms = max(incidents.failover_limit_ms(plan, incident) for incident in INCIDENTS.values())
     if failover_limit_ms > LONGEST_MS:
         raise ValueError(
-            f"not simulated: a run without a failover would take {failover_limit_ms / 3_600_000:,.0f} hours of virtual "
-            f"time (down-after-milliseconds and twice failover-timeout), and {LONGEST_MS // 3_600_000} are the most"
+            f"cannot simulate: down-after-milliseconds plus twice failover-timeout is "
+            f"{failover_limit_ms / 3_600_000:,.0f} hours, and the limit is {LONGEST_MS // 3_600_000}"
         )
     return _simulate(plan, args, screen)
 
@@ -105,7 +105,7 @@ def _compare_modes(results: IncidentResults, args: argparse.Namespace, screen: S
     names = [name for name in results.samples if name in COMPARED]
     tasks = [Task(other.plan, name, one.seed) for name in names for one in results.samples[name]]
     default, durable = (other, results) if plan.durable else (results, other)
-    screen.title(f"Default mode and durable mode (WAIT {durable.plan.durable})")
+    screen.title(f"Default mode compared with durable mode (WAIT {durable.plan.durable})")
     for sample in in_parallel(incidents.sample, iter(tasks), args.jobs, seconds=args.seconds):
         other.add(sample)
         screen.progress(other.count, len(tasks), INCIDENTS[sample.incident].title)
@@ -115,10 +115,10 @@ def _compare_modes(results: IncidentResults, args: argparse.Namespace, screen: S
         rows += [_mode_row("  default", default.samples[name]), _mode_row("  durable", durable.samples[name])]
     screen.table(MODES_HEADER, rows)
     screen.say("")
-    screen.note("Figures: maximum of the runs. Times are in seconds. Confirmed: lost writes that WAIT had confirmed.")
+    screen.note("Worst of all runs; times are in seconds. Confirmed: lost writes that WAIT had confirmed.")
     if len(plan.zones) == 1:
         screen.note(
-            "No client is partitioned together with the master. To see what a split brain loses, add --zones 3."
+            "No client is on the master's side of the partition. Add --zones 3 to see data loss from a split brain."
         )
     if not plan.durable:
         screen.note(f"To enable durable mode, add this to {OWN_SETTINGS}: durable = {{ {json.dumps(plan.name)} = 1 }}")
@@ -230,24 +230,24 @@ def _show_plan(plan: Plan, screen: Screen) -> None:
 
 # ---------------------------------------------------------------- the results
 
-HEADER = ("", "failover", "no writes", "lost writes")
+HEADER = ("", "failover", "downtime", "lost writes")
 
 
 def show_results(results: IncidentResults, screen: Screen) -> None:
     """Show the figures of each incident, what they mean, and recommendations."""
     screen.table(HEADER, [_row(INCIDENTS[name].title, samples) for name, samples in results.samples.items()])
     screen.say("")
-    screen.note("Figures: median / maximum of the runs. Times are in seconds.")
+    screen.note("Median / maximum of all runs; times are in seconds.")
     screen.facts(
         [
-            ("failover", "from the incident to the first write that the new master accepts"),
-            ("no writes", "the longest time without an accepted write, for clients outside a lost zone"),
-            ("lost writes", "accepted writes that the last master does not have, of clients in all zones"),
-            ("never", "no write was accepted until everything was repaired by hand"),
+            ("failover", "time from the incident to the first write on the new master"),
+            ("downtime", "longest write outage for clients outside the failed zone"),
+            ("lost writes", "acknowledged writes missing from the final master, from all zones"),
+            ("never", "writes did not resume until the fault was repaired"),
         ]
     )
     screen.note(
-        f"A client in each zone writes every {incidents.WRITE_MS} ms. Everything is repaired "
+        f"A client in each zone writes every {incidents.WRITE_MS} ms. The fault is repaired "
         f"{incidents.AFTER_FAILOVER_MS // 1000} s after the failover."
     )
     screen.title("Recommendations")

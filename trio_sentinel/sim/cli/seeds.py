@@ -35,7 +35,7 @@ def show_run(simulation: Simulation, options: Options, args: argparse.Namespace,
     with past_findings():
         report = run_catching(simulation.run, options)
     screen.title(f"Seed {options.seed}: a random deployment with random faults")
-    screen.note("Each column shows what one process does. Rows with *** show faults and other changes from outside.")
+    screen.note("Each column is one process. Rows marked *** are injected faults and other external changes.")
     screen.say("")
     for line in timeline(report, width=screen.width, last=args.last, details=args.details):
         screen.say(line, marks={r"\*\*\* .*": "yellow"})
@@ -53,22 +53,22 @@ def show_both_runs(simulation: Simulation, args: argparse.Namespace, screen: Scr
 
 
 def _results(report: Report) -> Iterable[tuple[str, str]]:
-    healthy = f", {report.false_failovers} of them of a healthy master" if report.false_failovers else ""
+    healthy = f", {report.false_failovers} of a healthy master" if report.false_failovers else ""
     yield "virtual time", f"{report.virtual_ms / 1000:.1f} s, {counted(report.events, 'event')}"
     yield "failovers", f"{report.failovers}{healthy}"
-    yield "writes", f"{report.acknowledged:,} acknowledged, {report.lost:,} of them lost"
+    yield "writes", f"{report.acknowledged:,} acknowledged, {report.lost:,} lost"
     for kind, writes in report.lost_by_class.items():
         yield "lost", f"{writes:,}, {kind.value}"
     if report.split_brain_ms:
         yield "longest reachable split brain", f"{report.split_brain_ms / 1000:.1f} s"
-    yield "longest time without writes", f"{report.longest_gap_ms / 1000:.1f} s"
+    yield "longest downtime", f"{report.longest_gap_ms / 1000:.1f} s"
     if report.recovery_ms is not None:
         yield "recovery after the last fault", f"{report.recovery_ms / 1000:.1f} s"
     if report.final_failover_ms is not None:
-        yield "failover at the end", f"{report.final_failover_ms / 1000:.1f} s"
+        yield "final failover", f"{report.final_failover_ms / 1000:.1f} s"
     if report.exemption is not None:
         yield "not recovered", report.exemption
-    yield "hash of all events", report.event_hash
+    yield "event hash", report.event_hash
 
 
 # ---------------------------------------------------------------- many seeds
@@ -81,7 +81,7 @@ def search_seeds(simulation: Simulation, args: argparse.Namespace, screen: Scree
     lasting = "" if limit_s is None else f" for {limit_s:.0f} s"
     screen.note(
         f"Simulating random deployments with random faults{lasting}, in {counted(args.jobs, 'process')}, from seed "
-        f"{first}. After the faults each deployment must recover."
+        f"{first}. Each deployment must recover once the faults end."
     )
 
     def show(totals: Totals, report: Report) -> None:
@@ -116,7 +116,7 @@ def compare_seeds(simulation: Simulation, args: argparse.Namespace, screen: Scre
     """Run each seed with our sentinels and with stock ones, and compare the data loss. Returns the exit status, which
     is that of a search with our sentinels."""
     seeds, first, number = _seeds(args)
-    screen.note(f"Simulating each seed from {first} twice: with trio-sentinel, and with stock Redis Sentinel.")
+    screen.note(f"Simulating each seed from {first} twice: with trio-sentinel, and with Redis Sentinel.")
     comparison, status = Comparison(), 0
     try:
         for ours, stock in in_parallel(partial(run_pair, simulation), seeds, args.jobs, seconds=_limit_s(args, number)):
@@ -124,7 +124,9 @@ def compare_seeds(simulation: Simulation, args: argparse.Namespace, screen: Scre
             if ours.broken is not None:
                 status = FOUND
                 screen.warn(f"seed {ours.options.seed}: {ours.broken}")
-            screen.progress(comparison.runs, number, f"{counted(len(comparison.worse), 'seed')} worse than stock")
+            screen.progress(
+                comparison.runs, number, f"{counted(len(comparison.worse), 'seed')} worse than Redis Sentinel"
+            )
     except KeyboardInterrupt:
         status = INTERRUPTED
         screen.warn(f"interrupted after {counted(comparison.runs, 'seed')}")
@@ -158,7 +160,7 @@ def _seed_command(args: argparse.Namespace) -> str:
 
 
 def _show_shorter_runs(simulation: Simulation, totals: Totals, args: argparse.Namespace, screen: Screen) -> None:
-    screen.title("Shorter runs that show the same bug")
+    screen.title("Shorter runs that reproduce the bug")
     for report, shorter in shorten_findings(simulation, totals.findings):
         screen.say(f"seed {report.options.seed}: {shorter.broken} ({shortened(report, shorter)})")
         screen.say(f"    {_command(args)} --replay {shlex.quote(shorter.options.text)}")
@@ -166,7 +168,7 @@ def _show_shorter_runs(simulation: Simulation, totals: Totals, args: argparse.Na
 
 def _show_coverage(simulation: Simulation, totals: Totals, screen: Screen) -> list[str]:
     """Show how often each state was reached. Returns those that this many runs should have reached and did not."""
-    screen.title("States that the runs reached")
+    screen.title("State coverage")
     for name, times in sorted(totals.coverage.items()):
         screen.say(f"{times:>10,}  {name}")
     for name in totals.not_covered(simulation.wanted):
@@ -177,7 +179,7 @@ def _show_coverage(simulation: Simulation, totals: Totals, screen: Screen) -> li
 def _show_judgements(totals: Totals, screen: Screen) -> None:
     """Show how often each property was judged, and how often and why its check abstained."""
     screen.title("How often each property was checked")
-    screen.say(f"  {'property':<14}{'judged':>12}{'abstained':>12}")
+    screen.say(f"  {'property':<14}{'checked':>12}{'skipped':>12}")
     numbers = {*totals.judged, *(number for number, _ in totals.abstained)}
     for number in sorted(numbers, key=lambda number: number.zfill(3)):
         reasons = [(why, times) for (one, why), times in totals.abstained.most_common() if one == number]
@@ -190,7 +192,7 @@ def show_totals(totals: Totals, screen: Screen, missed: Sequence[str] = ()) -> N
     """Show the sum of all runs, and whether every property held. `missed` are states that had to be reached."""
     faults = sum(times for name, times in totals.coverage.items() if name.startswith("fault "))
     cpu = f" ({totals.virtual_ms / 1000 / totals.cpu_s:,.0f} virtual s per CPU s)" if totals.cpu_s else ""
-    healthy = f", {totals.false_failovers:,} of them of a healthy master" if totals.false_failovers else ""
+    healthy = f", {totals.false_failovers:,} of a healthy master" if totals.false_failovers else ""
     screen.title("Result")
     screen.facts(
         [
@@ -198,21 +200,21 @@ def show_totals(totals: Totals, screen: Screen, missed: Sequence[str] = ()) -> N
             ("virtual time", f"{totals.virtual_ms / 1000:,.0f} s{cpu}"),
             ("faults", f"{faults:,}"),
             ("failovers", f"{totals.failovers:,}{healthy}"),
-            ("writes", f"{totals.acknowledged:,} acknowledged, {totals.lost:,} of them lost"),
-            ("longest time without writes", totals.without_writes),
+            ("writes", f"{totals.acknowledged:,} acknowledged, {totals.lost:,} lost"),
+            ("longest downtime", totals.without_writes),
         ]
     )
     not_recovered = exemptions(totals.coverage)
     if not_recovered:
         screen.say("")
-        screen.note("Runs that did not recover by themselves. No sentinel promises that in these cases:")
+        screen.note("Runs that did not recover automatically. Recovery is not guaranteed in these cases:")
         for reason, runs in not_recovered.items():
             screen.say(f"  {runs:>6,}  {reason}")
     every = counted(totals.runs, "run")
     if totals.findings:
         screen.verdict(False, f"a property was violated in {len(totals.findings):,} of {every}")
     elif missed:
-        screen.verdict(False, f"{every} had to reach these states, and never did: {', '.join(missed)}")
+        screen.verdict(False, f"required states not reached in {every}: {', '.join(missed)}")
     elif not_recovered:
         screen.verdict(True, f"every property held in {every}; {sum(not_recovered.values()):,} did not recover (above)")
     else:

@@ -127,7 +127,7 @@ def _rows(report: Report, names: Names, *, details: bool) -> Iterator[Row]:
     rows = [Row(at_ms, None, f"*** {names.shortened(text)}") for at_ms, text in report.notes]
     for at_ms, server, master in report.moves:
         short = names.server(server)
-        role = "is a master" if master is None else f"follows {names.server(master)}"
+        role = "is a master" if master is None else f"replicates from {names.server(master)}"
         rows.append(Row(at_ms, short, f"{short} {role}"))
     for recorded in report.event_log:
         event, process = recorded.event, names.sentinels[recorded.who]
@@ -199,16 +199,16 @@ EVENT_TEXTS: dict[type[e.Event], Callable[[Names, Any], str]] = {
     e.MasterRemoved: lambda names, event: f"removes {event.subject.master}",
     e.MasterReset: lambda names, event: f"resets {event.subject.master}",
     e.SettingChanged: lambda names, event: f"sets {' '.join(event.words)}",
-    e.DiskFailed: lambda names, event: "cannot save",
-    e.DiskRecovered: lambda names, event: "can save again",
-    e.HostProblemFound: lambda names, event: f"its host lacks: {event.problem.detail}",
-    e.HostProblemOver: lambda names, event: f"its host has again: {event.problem.detail}",
-    e.StandingOrderTaken: lambda names, event: f"is ordered: {names.shortened(str(event.known.order.what))}",
-    e.StandingOrderEnded: lambda names, event: f"no longer ordered: {names.shortened(str(event.known.order.what))}",
-    e.StandingOrderExpired: lambda names, event: f"the time is over: {names.shortened(str(event.order.what))}",
-    e.ReplicaFound: lambda names, event: f"finds {names.server(event.address)}",
-    e.PeerFound: lambda names, event: f"finds {names.sentinel(event.run_id)} for {event.subject.master}",
-    e.PeerEvicted: lambda names, event: f"removes {names.sentinel(event.run_id)}, another has its address",
+    e.DiskFailed: lambda names, event: "cannot save its state",
+    e.DiskRecovered: lambda names, event: "can save its state again",
+    e.HostProblemFound: lambda names, event: f"host problem: {event.problem.detail}",
+    e.HostProblemOver: lambda names, event: f"host problem resolved: {event.problem.detail}",
+    e.StandingOrderTaken: lambda names, event: f"override set: {names.shortened(str(event.known.order.what))}",
+    e.StandingOrderEnded: lambda names, event: f"override ended: {names.shortened(str(event.known.order.what))}",
+    e.StandingOrderExpired: lambda names, event: f"override expired: {names.shortened(str(event.order.what))}",
+    e.ReplicaFound: lambda names, event: f"discovers {names.server(event.address)}",
+    e.PeerFound: lambda names, event: f"discovers {names.sentinel(event.run_id)} for {event.subject.master}",
+    e.PeerEvicted: lambda names, event: f"removes {names.sentinel(event.run_id)}: its address was reused",
     e.ReplicaForgotten: lambda names, event: f"forgets {names.server(event.address)}",
     e.PeerForgotten: lambda names, event: f"forgets {names.sentinel(event.run_id)} for {event.subject.master}",
     e.DataLossAssessed: lambda names, event: (
@@ -216,24 +216,24 @@ EVENT_TEXTS: dict[type[e.Event], Callable[[Names, Any], str]] = {
     ),
     e.RoleReported: lambda names, event: f"{names.server(event.address)} reports role {event.role.name.lower()}",
     e.ServerDetached: lambda names, event: f"detaches {names.server(event.address)}",
-    e.PositionsFrozen: lambda names, event: f"has read {', '.join(map(names.server, event.servers))}",
+    e.PositionsFrozen: lambda names, event: f"has the offsets of {', '.join(map(names.server, event.servers))}",
     e.MasterReinstated: lambda names, event: f"REINSTATES the master, epoch {event.epoch}",
     e.ServerAttached: lambda names, event: f"attaches {names.server(event.address)} to {names.server(event.to)}",
     e.FenceSet: lambda names, event: f"fences {names.server(event.address)}",
-    e.ReplicaConverted: lambda names, event: f"makes {names.server(event.address)} a replica",
-    e.ReplicaRepointed: lambda names, event: f"corrects the master of {names.server(event.address)}",
+    e.ReplicaConverted: lambda names, event: f"demotes {names.server(event.address)} to a replica",
+    e.ReplicaRepointed: lambda names, event: f"points {names.server(event.address)} back to the master",
     e.MasterSwitched: lambda names, event: (
         f"SWITCHES from {names.server(event.old)} to {names.server(event.new)}, epoch {event.config_epoch}"
     ),
     e.ConfigEpochAdopted: lambda names, event: f"configuration epoch {event.epoch}",
     e.WentDown: lambda names, event: f"{_about(names, event)} down",
-    e.CameBack: lambda names, event: f"{_about(names, event)} back",
+    e.CameBack: lambda names, event: f"{_about(names, event)} up",
     e.AgreedDown: lambda names, event: f"AGREED DOWN {event.subject.master} {event.agreed}/{event.quorum}",
     e.NoLongerAgreed: lambda names, event: f"no longer agreed down: {event.subject.master}",
-    e.FailoverHeld: lambda names, event: f"holds the failover of {event.subject.master}",
-    e.FailoverReleased: lambda names, event: f"releases the failover of {event.subject.master}",
-    e.TiltEntered: lambda names, event: "TILT begins",
-    e.TiltExited: lambda names, event: "TILT ends",
+    e.FailoverHeld: lambda names, event: f"failover of {event.subject.master} is paused",
+    e.FailoverReleased: lambda names, event: f"failover of {event.subject.master} is resumed",
+    e.TiltEntered: lambda names, event: "enters TILT",
+    e.TiltExited: lambda names, event: "exits TILT",
     e.VoteCast: lambda names, event: f"votes for {names.sentinel(event.candidate)}, epoch {event.epoch}",
     e.FailoverStarted: lambda names, event: (
         f"STARTS FAILOVER of {event.subject.master} ({event.mode.value}), epoch {event.epoch}"
@@ -242,15 +242,15 @@ EVENT_TEXTS: dict[type[e.Event], Callable[[Names, Any], str]] = {
     e.FailoverAborted: lambda names, event: f"aborts: {event.reason.value}",
     e.ReplicaSelected: lambda names, event: f"selects {names.server(event.address)}",
     e.WritersPaused: lambda names, event: f"pauses writes to {event.subject.master}",
-    e.MasterDemoted: lambda names, event: f"stops the master for {names.server(event.address)}",
+    e.MasterDemoted: lambda names, event: f"demotes the master in favour of {names.server(event.address)}",
     e.PromotionSent: lambda names, event: f"promotes {names.server(event.address)}",
     e.PromotionSeen: lambda names, event: f"sees {names.server(event.address)} promoted",
     e.PromotionPublished: lambda names, event: "publishes the promotion",
     e.ReconfSent: lambda names, event: f"reconfigures {names.server(event.address)}",
-    e.ReconfTimedOut: lambda names, event: f"{names.server(event.address)} does not follow in time",
-    e.ReconfDone: lambda names, event: f"{names.server(event.address)} follows",
+    e.ReconfTimedOut: lambda names, event: f"timed out reconfiguring {names.server(event.address)}",
+    e.ReconfDone: lambda names, event: f"{names.server(event.address)} is reconfigured",
     e.FailoverEnded: lambda names, event: (
-        f"ends failover of {event.subject.master}{', out of time' if event.timed_out else ''}"
+        f"ends failover of {event.subject.master}{' (timed out)' if event.timed_out else ''}"
     ),
 }
 """The text of each event that matters to the reader of a run. The others are shown with all details only: another row

@@ -9,7 +9,7 @@ from attrs import define
 from trio_sentinel.model import effects as fx
 from trio_sentinel.model.events import LeaderElected, PromotionSeen
 
-SAVE_BEGINS, SAVE_HALF, SAVE_DONE = "before a save", "during a save", "after a save, before it is known"
+SAVE_BEGINS, SAVE_HALF, SAVE_DONE = "before a save", "during a save", "after a save, before its completion is reported"
 CRASH_POINTS: Final[tuple[str, ...]] = (
     SAVE_BEGINS,
     SAVE_HALF,

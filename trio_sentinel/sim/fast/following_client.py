@@ -156,7 +156,7 @@ class FollowingClient:
         if self.all_since_ms is None:
             self.all_since_ms = now_ms
         behind_ms = now_ms - max(self.all_since_ms, min(self.misled_since_ms.values()))
-        text = f"a client writes to {server} for {behind_ms} ms, and all sentinels that it can reach name another"
+        text = f"a client writes to {server} for {behind_ms} ms, although its reachable sentinels report another master"
         require(behind_ms <= BEHIND_MS, 34, text)
 
 

@@ -203,7 +203,7 @@ class SimSentinel:
         )
 
     def crash(self, *, with_host: bool = False) -> None:
-        """The process ends. Everything that is not on the disk is lost."""
+        """The process ends. Everything that is not on disk is lost."""
         if not self.up:
             return
         self.checker.ended(self)
@@ -652,7 +652,7 @@ class SimSentinel:
     def settle(self) -> bool:
         """Sync the file at a start, before anything in it is used. Returns False when the disk refuses."""
         if self.disk_fails and not self._is_synced() and self.world.random.random() < LATE_SHARE:
-            self.cluster.coverage["a start is refused by the disk"] += 1
+            self.cluster.coverage["a start fails on a disk error"] += 1
             return False
         self._sync()
         return True
@@ -675,7 +675,7 @@ class SimSentinel:
         self._saver.writing = None
         if with_host and not self.file.is_durable:
             keep = rng.random() < 0.5
-            self.cluster.coverage["a power failure takes a file back"] += not keep
+            self.cluster.coverage["a power failure reverts a file"] += not keep
             self.file.lose_power(keep=keep)
 
 

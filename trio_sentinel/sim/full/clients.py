@@ -277,7 +277,7 @@ class RespWriter(Writer):
         address = Address(host.decode(), int(port))
         if sentinel.life == life:
             known = self._was_shown(sentinel, address, asked_ms)
-            require(known, "reply cache", f"{sentinel.name} names {address} for {self.name} when it is another")
+            require(known, "reply cache", f"{sentinel.name} reports a stale address for {self.name}: {address}")
         self._write(address)
 
     def _was_shown(self, sentinel: DaemonSentinel, address: Address, since_ms: int) -> bool:
@@ -301,7 +301,7 @@ class RespWriter(Writer):
             wanted = range(len(switches)) if places is None else [place + 1 for place in places]
             places = [place for place in wanted if switches[place : place + 1] == [payload]]
             require(bool(places), "notifications", f"{sentinel.name} publishes {payload!r} out of order")
-            self.cluster.coverage["a switch heard by a subscriber"] += 1
+            self.cluster.coverage["a subscriber receives a switch"] += 1
 
         client = self.listening = self._connect(sentinel.address, heard, self._deaf, sentinel.password)
         client.say("SUBSCRIBE", "+switch-master")

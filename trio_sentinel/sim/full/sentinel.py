@@ -155,7 +155,7 @@ class DaemonSentinel(SimSentinel):
             await closed.wait()
         resolving.cancel_scope.cancel()
         if life == self.life:
-            self.cluster.coverage["a shutdown in good order"] += 1
+            self.cluster.coverage["a clean shutdown"] += 1
             self.crash()
             self.cluster.restart_later(self)
 
@@ -255,7 +255,7 @@ class DaemonSentinel(SimSentinel):
             for end in self.network.ends.get(self.address, {}).values():
                 if end.remote == link.address and end.inbox and end.most_unread < MUCH_UNREAD:
                     waited_ms = self.world.now_ms - end.unread_since_ms
-                    text = f"{self.name} calls {link} silent, unread for {waited_ms} ms"
+                    text = f"{self.name} times out {link} although its reply was unread for {waited_ms} ms"
                     require(waited_ms < UNREAD_MS, "unread", text)
 
     def note_switch(self, effect: fx.Announce) -> None:

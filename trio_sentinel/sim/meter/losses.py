@@ -75,10 +75,10 @@ class Loss(OldFields):
         """One line, with `short` names of servers."""
         first, last = _seconds(self.first_ms), _seconds(self.last_ms)
         span = f"at {first} s" if self.count == 1 else f"between {first} and {last} s"
-        others = f" ({self.others} more went elsewhere meanwhile)" if self.others else ""
+        others = f" ({self.others} more were accepted by another server meanwhile)" if self.others else ""
         writes = "1 write" if self.count == 1 else f"{self.count} writes"
         by = "" if self.accepted_by is None else f", accepted by {short(self.accepted_by)}"
-        end = f", not held by {short(self.missed_by)} at the end"
+        end = f", missing from {short(self.missed_by)} at the end"
         if self.accepted_by == self.missed_by:
             end = ", which lost them itself"
         return f"lost: {writes} to {self.name} {span}{others}{by}{end}"
@@ -88,7 +88,7 @@ class Loss(OldFields):
         if (verdict := self.verdict) is not None:
             held = f" (held by {', '.join(map(short, verdict.holders))})" if verdict.holders else ""
             yield f"{verdict.kind.value}{held}"
-            yield f"given up at {_seconds(verdict.at_ms)} s for {short(verdict.winner)}: {verdict.explanation}"
+            yield f"lost at {_seconds(verdict.at_ms)} s in favour of {short(verdict.winner)}: {verdict.explanation}"
 
 
 def _seconds(at_ms: int) -> str:

@@ -75,10 +75,10 @@ class Change(enum.Enum):
 
     COMMAND = "REPLICAOF or FAILOVER from a sentinel"
     REPLICAOF = "REPLICAOF from an operator"
-    SYNC = "a synchronisation with its master"
-    STOP = "the end of its process"
-    START = "the start of its process"
-    RESTORE = "the restore of a backup"
+    SYNC = "a sync with its master"
+    STOP = "its process exiting"
+    START = "its process starting"
+    RESTORE = "a restore from backup"
 
 
 def metered(change: Change) -> Callable[[Method], Method]:

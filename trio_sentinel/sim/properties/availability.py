@@ -73,7 +73,7 @@ class Availability:
             "an operator has paused failover": any(is_paused(one, name) for one in working),
             "some sentinels are stock": cluster.has_stock,
             SHARED_ID: bool(cluster.checker.history.duplicate_ids),
-            "the name service has a fault": not cluster.network.names.is_well,
+            "DNS is faulty": not cluster.network.names.is_well,
         }
         return next((why for why, holds in reasons.items() if holds), None)
 
@@ -88,7 +88,7 @@ class Availability:
             gap = self.gaps[name] = Gap(situation, now_ms)
         down_after_ms = max(one.engine.state.masters[name].settings.down_after_ms for one in deciding)
         waited_ms = now_ms - gap.since_ms
-        text = f"{name} has had no master that takes writes for {waited_ms} ms; usable: {', '.join(map(str, usable))}"
+        text = f"{name} has had no writable master for {waited_ms} ms; usable: {', '.join(map(str, usable))}"
         limit_ms = down_after_ms + REPLACED_MS + (DATA_WAIT_MS if self.may_wait_for_data(name, usable) else 0)
         require(waited_ms <= limit_ms, 35, text)
 

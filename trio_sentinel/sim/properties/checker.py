@@ -73,7 +73,7 @@ class Checker:
     def _compare(self, sentinel: SimSentinel, replayed: ReplayedSentinel) -> None:
         replayed.compared = replayed.events
         same = replayed.state == sentinel.engine.state
-        require(same, "replay", f"{sentinel.name}: its events lead to another state than the engine has")
+        require(same, "replay", f"{sentinel.name}: replaying its events does not reproduce the engine's state")
 
     # ------------------------------------------------------------ events
 

@@ -22,10 +22,10 @@ def interesting(state: SentinelState, event: e.Event, age_ms: int) -> Iterator[s
             if age_ms < YOUNG_MS:
                 yield "an attempt right after a start"
         case e.FailoverEnded(timed_out=True):
-            yield "a failover ends out of time"
+            yield "a failover times out"
         case e.FailoverAborted():
             if event.retry_at_ms is not None:
-                yield "an election that no candidate can win any more"
+                yield "an election that no candidate can still win"
             yield f"aborted: {event.reason.value}"
         case e.PeerEvicted():
             yield "a peer is evicted from its address"

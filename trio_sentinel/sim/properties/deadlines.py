@@ -29,7 +29,7 @@ SLACK_MS: Final = 3000
 """Covers the network's delay, clocks that are 2 % slow, PINGs once a second, and checks once a second."""
 RELEASE_MS: Final = 100
 """How long UNPAUSE takes, besides the network's delay."""
-UNREACHED: Final = "a fault keeps the command from the server"
+UNREACHED: Final = "a fault blocks the command"
 ENDS: Final = frozenset({e.FailoverAborted, e.MasterReset, e.MasterRemoved})
 """Events after which the sentinel has forgotten a coordinated failover."""
 
@@ -116,7 +116,7 @@ class Deadlines:
         for master in sentinel.engine.state.masters.values():
             dead = self._dead_in_synchronisation(master)
             if dead and self.cluster.network.names.addresses:
-                abstain("next replica", "a name may resolve to another server than the dead one")
+                abstain("next replica", "the dead server's name may resolve to another server")
             elif dead and self._has_room(sentinel, master, len(dead)):
                 yield Wait(
                     key=(master.name, master.failover_epoch, dead),
@@ -169,7 +169,7 @@ class Deadlines:
         if server.held_at_ms is None or server.held_at_ms >= paused_at_ms:  # an older pause may hold up the order
             sent_ms = now_ms + self.cluster.network.latency_ms[1]
             late_ms = sent_ms + self.cluster.network.latency_ms[1] + RELEASE_MS
-            self.cluster.coverage["writers are to be released"] += 1
+            self.cluster.coverage["writes are about to be unpaused"] += 1
             self.cluster.world.at(late_ms, self._released, sentinel, sentinel.life, server, server.life, sent_ms)
 
     def _obeys(self, sentinel: SimSentinel, server: FakeServer) -> bool:

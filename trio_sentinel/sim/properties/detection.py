@@ -18,10 +18,10 @@ if TYPE_CHECKING:
 
 def _went_down(history: History, sentinel: SimSentinel, replayed: ReplayedSentinel, event: e.WentDown) -> None:
     """Properties 25 and 26: not in TILT, not twice in a row, and not soon after a PONG."""
-    require(replayed.state.tilt_since_ms is None, 25, f"{sentinel.name} calls {event.subject} down in TILT")
+    require(replayed.state.tilt_since_ms is None, 25, f"{sentinel.name} marks {event.subject} as down in TILT")
     master = replayed.master(event)
     instance = _instance(master, event)
-    require(not instance.s_down, 26, f"{sentinel.name} calls {event.subject} down twice")
+    require(not instance.s_down, 26, f"{sentinel.name} marks {event.subject} as down twice")
     if event.run_id is None and instance is master:
         if event.why.startswith(GONE):
             _is_gone(history, sentinel, master)
@@ -39,7 +39,7 @@ def _went_down(history: History, sentinel: SimSentinel, replayed: ReplayedSentin
     if heard_ms is not None:
         silent_ms = sentinel.clock_ms() - heard_ms
         late = silent_ms >= master.settings.down_after_ms
-        require(late, 26, f"{sentinel.name} calls {event.subject} down {silent_ms} ms after a PONG")
+        require(late, 26, f"{sentinel.name} marks {event.subject} as down {silent_ms} ms after a PONG")
 
 
 def _answers_in_vain(history: History, sentinel: SimSentinel, master: Master) -> str | None:
@@ -97,16 +97,16 @@ def _is_gone(history: History, sentinel: SimSentinel, master: Master) -> None:
     """Property 43. Its clock may be two percent too fast."""
     cluster = history.cluster
     if cluster.network.names.wrong:
-        abstain(43, "a name resolves to a wrong server")  # refusals are counted for each server, not for each name
+        abstain(43, "a name resolves to the wrong server")  # refusals are counted for each server, not for each name
         return
     least_ms = (cluster.extras.detect.crash_after_ms or 0) * 49 // 50
     refusals = cluster.network.refusals.get((sentinel.address.host, sentinel.place_of(master.address)))
     for_ms = 0 if refusals is None else refusals.last_ms - refusals.since_ms
-    who = f"{sentinel.name} calls {master.name} down"
-    require(for_ms >= least_ms > 0, 43, f"{who} because its process is gone, and was refused for {for_ms} ms")
+    who = f"{sentinel.name} marks {master.name} as down"
+    require(for_ms >= least_ms > 0, 43, f"{who} as a crash, after connections were refused for only {for_ms} ms")
     if refusals is not None and refusals.lives:
         linked = [one for one in master.replicas if _is_linked(history, sentinel, master, one, refusals.since_ms)]
-        require(not linked, 43, f"{who} because its process is gone, and {linked} still have a link to it")
+        require(not linked, 43, f"{who} as a crash, although {linked} are still connected to it")
 
 
 def _is_linked(history: History, sentinel: SimSentinel, master: Master, replica: Address, since_ms: int) -> bool:
@@ -131,9 +131,9 @@ def _is_elsewhere(sentinel: SimSentinel, master: Master) -> bool:
 
 
 def _came_back(history: History, sentinel: SimSentinel, replayed: ReplayedSentinel, event: e.CameBack) -> None:
-    require(replayed.state.tilt_since_ms is None, 25, f"{sentinel.name} calls {event.subject} reachable in TILT")
+    require(replayed.state.tilt_since_ms is None, 25, f"{sentinel.name} marks {event.subject} as up in TILT")
     was_down = _instance(replayed.master(event), event).s_down
-    require(was_down, 26, f"{sentinel.name} calls {event.subject} reachable twice")
+    require(was_down, 26, f"{sentinel.name} marks {event.subject} as up twice")
 
 
 def _agreed_down(history: History, sentinel: SimSentinel, replayed: ReplayedSentinel, event: e.AgreedDown) -> None:

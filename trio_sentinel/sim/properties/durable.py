@@ -46,7 +46,7 @@ def why_no_failover(cluster: Cluster, name: str, deciding: Sequence[SimSentinel]
     if not listed <= cluster.servers.keys():
         return "a replica that the master has listed does not exist"
     if len(clear) < len(servers) and len(servers) - sum(map(_is_intact, clear)) > replicas:
-        return "confirmed writes may be only on servers that are away or have restarted"
+        return "confirmed writes may be only on servers that are unreachable or have restarted"
     if sum(not _is_intact(server) for server in clear) > replicas and len({server.replid for server in clear}) > 1:
         return "too many servers have restarted, with different replication IDs"
     if any(server.priority == 0 for server in clear):

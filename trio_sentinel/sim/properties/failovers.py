@@ -47,7 +47,7 @@ def _replica_selected(
     require(leads, 13, f"{sentinel.name} selects a replica without being the leader")
     require(not replica.s_down, 16, f"{sentinel.name} selected a replica that is down")
     if running is not None and running.order is not None and running.order.to is not None:
-        abstain(16, "an operator has named the replica")
+        abstain(16, "an operator chose the replica")
         return  # an operator has named it, and it gets the rest of the data before it is promoted
     observed = sentinel.engine.observations.servers.get((master.name, event.address))
     if observed is not None:
@@ -69,7 +69,7 @@ def _promotion_sent(
     fit = running is not None and isinstance(running.phase, SendingPromotion)
     require(fit, 13, f"{sentinel.name} promotes a replica in the wrong phase")
     assert running is not None
-    require(running.promoted == event.address, 13, f"{sentinel.name} promotes another replica than the selected one")
+    require(running.promoted == event.address, 13, f"{sentinel.name} promotes a replica other than the selected one")
     require(replayed.state.tilt_since_ms is None, 25, f"{sentinel.name} promotes in TILT")
     led = any(leader.run_id == replayed.my_id for leader in history.leaders.get((master.name, running.epoch), []))
     require(led, 13, f"{sentinel.name} promotes without having been elected in epoch {running.epoch}")
@@ -110,7 +110,7 @@ def _promotion_published(
     running, known = master.failover, kept_line(sentinel, master.name)
     assert running is not None
     kept = known is not None and known.address == running.promoted and known.config_epoch >= running.epoch
-    require(kept, 15, f"{sentinel.name} publishes a promotion that is not on the disk")
+    require(kept, 15, f"{sentinel.name} publishes a promotion that is not on disk")
 
 
 def _reconf_sent(history: History, sentinel: SimSentinel, replayed: ReplayedSentinel, event: e.ReconfSent) -> None:
@@ -120,7 +120,7 @@ def _reconf_sent(history: History, sentinel: SimSentinel, replayed: ReplayedSent
     require(seen, 14, f"{sentinel.name} reconfigures replicas before INFO shows the promotion")
     assert master.failover is not None
     other = event.address != master.failover.promoted
-    require(other, 18, f"{sentinel.name} orders the promoted replica to follow itself")
+    require(other, 18, f"{sentinel.name} tells the promoted replica to replicate from itself")
 
 
 def _aborted(history: History, sentinel: SimSentinel, replayed: ReplayedSentinel, event: e.FailoverAborted) -> None:
@@ -142,7 +142,7 @@ def _switched(history: History, sentinel: SimSentinel, replayed: ReplayedSentine
         done = running is not None and isinstance(running.phase, ReconfiguringReplicas | UpdatingConfig)
         require(done, 21, f"{sentinel.name} switches without a failover of its own")
         own = running is not None and (event.new, event.config_epoch) == (running.promoted, running.epoch)
-        require(own, 21, f"{sentinel.name} switches to another address or epoch than that of its promotion")
+        require(own, 21, f"{sentinel.name} switches to an address or epoch that it did not promote")
     else:
         require(event.config_epoch > master.config_epoch, 21, f"{sentinel.name} switches to an old configuration")
         _note_settled(history, sentinel, master, event.config_epoch)
@@ -173,7 +173,7 @@ def _corrected(
     """Property 18."""
     master = replayed.master(event)
     healthy = master.role is Role.MASTER and not master.s_down and not master.o_down
-    require(healthy, 18, f"{sentinel.name} corrects a replica of a master that is down or no master")
+    require(healthy, 18, f"{sentinel.name} reconfigures a replica of a master that is down or is not a master")
     if isinstance(event, e.ReplicaConverted):
         waited_ms = sentinel.clock_ms() - master.replicas[event.address].role_since_ms
         period_ms = replayed.state.timing.publish_period_ms
@@ -185,8 +185,8 @@ def _corrected(
     else:
         _followed_another_for_long(history, sentinel, master, event.address)
     promoted = master.failover is not None and master.failover.promoted == event.address
-    require(not promoted, 18, f"{sentinel.name} corrects the promoted replica")
-    require(replayed.state.tilt_since_ms is None, 25, f"{sentinel.name} corrects a replica in TILT")
+    require(not promoted, 18, f"{sentinel.name} reconfigures the promoted replica")
+    require(replayed.state.tilt_since_ms is None, 25, f"{sentinel.name} reconfigures a replica in TILT")
 
 
 def _known_epoch(history: History, replayed: ReplayedSentinel, address: Address) -> int:
@@ -233,7 +233,7 @@ def _followed_another_for_long(history: History, sentinel: SimSentinel, master: 
     """Property 18: for `failover-timeout` the replica was up, and INFO showed the same wrong master or a handover. If
     it follows another replica, eight seconds are enough, unless the leader of a failover may still come to it."""
     replica, now_ms, patience_ms = master.replicas[address], sentinel.clock_ms(), master.settings.failover_timeout_ms
-    text = f"{sentinel.name} corrects {address} without an INFO from it"
+    text = f"{sentinel.name} reconfigures {address} without an INFO from it"
     shown = required(sentinel.following.get(master.link(address)), 18, text)
     leader = Address(shown.whom[1] or "", shown.whom[2] or 0)
     follows_replica = _was_replica(history, leader) or sentinel.place_of(leader) != leader  # or its name says so
@@ -242,9 +242,9 @@ def _followed_another_for_long(history: History, sentinel: SimSentinel, master: 
     if settled and follows_replica and not shown.hands_over:
         patience_ms = min(patience_ms, CHAINED_MS)
     up = replica.s_down_since_ms is None or now_ms - replica.s_down_since_ms > patience_ms
-    require(up, 18, f"{sentinel.name} corrects {address}, which was down a short time ago")
+    require(up, 18, f"{sentinel.name} reconfigures {address}, which was recently down")
     waited_ms = now_ms - (min(shown.since_ms, shown.state_since_ms) if shown.hands_over else shown.since_ms)
-    require(waited_ms > patience_ms, 18, f"{sentinel.name} corrects {address} after {waited_ms} ms")
+    require(waited_ms > patience_ms, 18, f"{sentinel.name} reconfigures {address} after {waited_ms} ms")
 
 
 def _was_replica(history: History, address: Address) -> bool:
@@ -280,9 +280,9 @@ def _unpause(history: History, sentinel: SimSentinel, replayed: ReplayedSentinel
 
 def _repoint(history: History, sentinel: SimSentinel, replayed: ReplayedSentinel, effect: fx.Repoint) -> None:
     to = Address(effect.host, effect.port)
-    require(to != effect.link.address, 14, f"{sentinel.name} orders {to} to follow itself")
+    require(to != effect.link.address, 14, f"{sentinel.name} tells {to} to replicate from itself")
     usable = (effect.port > 0 and effect.host != "") or (is_mark(to) and bool(replayed.state.extras.durable))
-    require(usable, 14, f"{sentinel.name} orders a replica to follow an unusable address")
+    require(usable, 14, f"{sentinel.name} points a replica to an unusable address")
     _order(history, sentinel, replayed, effect)
 
 

@@ -78,7 +78,7 @@ class OperatorRequests:
         later = {key for other in self.open.values() for key in _overridden(dict(_promised(request)), other)}
         for key, value in _promised(request):
             if key not in later:
-                text = f"{who} replies OK to {request!r} before it is on the disk: {key}"
+                text = f"{who} replies OK to {request!r} before it is on disk: {key}"
                 require(_is_in(kept, key, value), "durable", text)
                 acknowledged[key] = value
         if type(request) is i.ResetAsked:
@@ -92,13 +92,15 @@ class OperatorRequests:
                 continue
             peers = {run_id for run_id, _ in line.peers}
             forgotten = set(line.replicas) <= found.replicas and (found.keeps_peers or peers <= found.peers)
-            require(forgotten, "durable", f"{who} replies OK to a RESET of {name} before it is on the disk")
+            require(forgotten, "durable", f"{who} replies OK to a RESET of {name} before it is on disk")
 
 
 def restarted(who: str, acknowledged: dict[Key, Any], disk: Snapshot) -> None:
     """A process starts. Its file must have everything that operators were promised."""
     for key, value in acknowledged.items():
-        require(_is_in(disk, key, value), "durable", f"{who} restarted without {key} = {value}, which it had promised")
+        require(
+            _is_in(disk, key, value), "durable", f"{who} restarted without {key} = {value}, which it had acknowledged"
+        )
 
 
 def _promised(request: Any) -> Iterator[tuple[Key, Any]]:

@@ -144,7 +144,7 @@ class History:
         """Two leaders are a violation when they have more votes together than there are voters."""
         self.contested.add((name, epoch))
         if FailoverMode.FORCED in (one.mode, other.mode):
-            self.cluster.coverage["a forced leader beside another in one epoch"] += 1
+            self.cluster.coverage["a forced leader and another leader in one epoch"] += 1
             abstain(8, "an operator forced one of two leaders")
             return
         if not (one.votes_are_real and other.votes_are_real):

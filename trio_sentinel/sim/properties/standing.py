@@ -39,30 +39,32 @@ class Orders:
         match event:
             case e.FailoverStarted(mode=FailoverMode.AUTOMATIC):
                 paused = _pause_of(state, event.subject.master, now_ms)
-                require(paused is None, 39, f"{sentinel.name} stands during this order: {paused and paused.what}")
+                require(
+                    paused is None, 39, f"{sentinel.name} starts an election despite a pause: {paused and paused.what}"
+                )
             case e.LeaderElected():
                 running = state.masters[event.subject.master].failover
                 automatic = running is not None and running.mode is FailoverMode.AUTOMATIC
                 paused = _pause_of(state, event.subject.master, now_ms) if automatic else None
-                require(paused is None, 39, f"{sentinel.name} is elected during this order: {paused and paused.what}")
+                require(paused is None, 39, f"{sentinel.name} is elected despite a pause: {paused and paused.what}")
             case e.VoteCast() if event.candidate != state.my_id and isinstance(heard, i.OpinionAsked):
                 pauses = _pauses_of(state, event.subject.master, now_ms)
                 knows = not pauses or not self.told.get(event.candidate, set()).isdisjoint(pauses)
-                require(knows, 39, f"{sentinel.name} votes for {event.candidate}, who does not know of it")
+                require(knows, 39, f"{sentinel.name} votes for {event.candidate}, which is unaware of the pause")
             case e.ReplicaSelected():
                 drained = is_drained(state, event.address, now_ms)
-                require(not drained, 41, f"{sentinel.name} chooses {event.address}, which is about to stop")
+                require(not drained, 41, f"{sentinel.name} selects {event.address}, which is being drained")
             case e.ReplicaFound():
                 for what in _forgotten(state, event.subject.master, now_ms):
-                    require(what.replica != event.address, 40, f"{sentinel.name} finds {event.address}: {what}")
+                    require(what.replica != event.address, 40, f"{sentinel.name} rediscovers {event.address}: {what}")
             case e.PeerFound():
                 for what in _forgotten(state, event.subject.master, now_ms):
-                    require(what.sentinel != event.run_id, 40, f"{sentinel.name} finds {event.run_id}: {what}")
+                    require(what.sentinel != event.run_id, 40, f"{sentinel.name} rediscovers {event.run_id}: {what}")
             case e.StandingOrderEnded() if not _is_told(heard, event.known.order):
                 ended = event.known.order.what
                 life = self._life(ended) if isinstance(ended, Forget) else None
                 alive = life is None or self.dead.get(ended) != life
-                require(alive, 40, f"{sentinel.name} takes somebody for alive: {ended}")
+                require(alive, 40, f"{sentinel.name} treats a dead member as alive: {ended}")
             case _:
                 pass
 

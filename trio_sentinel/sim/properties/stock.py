@@ -268,7 +268,7 @@ class StockChecker:
             self._hello(sentinel, effect)
         elif isinstance(effect, fx.Repoint):
             there = Address(effect.host, effect.port)
-            require(there != effect.link.address, 14, f"{sentinel.name} orders {there} to follow itself")
+            require(there != effect.link.address, 14, f"{sentinel.name} tells {there} to replicate from itself")
 
     def _note_wrong_epochs(self, sentinel: StockSentinel) -> None:
         for key in sentinel.stock_engine.wrong_epochs - self.history.contested:

@@ -67,7 +67,7 @@ def _vote_saved(history: History, sentinel: SimSentinel, replayed: ReplayedSenti
     epoch = master.failover.epoch
     known = kept_line(sentinel, name)
     kept = known is not None and known.leader_epoch >= epoch
-    require(kept, 4, f"{sentinel.name} counts its vote before it is on the disk")
+    require(kept, 4, f"{sentinel.name} counts its vote before it is on disk")
     used = history.identities[replayed.my_id].attempts
     fresh = (name, epoch) not in used
     require_unless(

@@ -37,7 +37,7 @@ COVERAGE_GOALS: tuple[str, ...] = (
     "abort in WaitingForVotes",
     "crash before a save",
     "crash during a save",
-    "crash after a save, before it is known",
+    "crash after a save, before its completion is reported",
     "crash before AnswerOpinion",
     "crash after AnswerOpinion",
     "crash before Promote",
@@ -46,8 +46,8 @@ COVERAGE_GOALS: tuple[str, ...] = (
     "crash after the event PromotionSeen",
     "SIMULATE-FAILURE",
     "a save that failed after its rename",
-    "a shutdown in good order",
-    "a switch heard by a subscriber",
+    "a clean shutdown",
+    "a subscriber receives a switch",
     *(f"attacker {attack}" for attack in ATTACKS),
 )
 """Interesting states that a long search should reach."""

@@ -243,7 +243,7 @@ def parse(text: str) -> Options:
         known = {one.name: one for one in fields(Options)}
         return Options(**{known[name].name: _frozen(value) for name, value in given.items()})
     except (KeyError, TypeError, AttributeError) as error:
-        raise ValueError(f"no options of a run: {error}") from error
+        raise ValueError(f"invalid run options: {error}") from error
 
 
 def _frozen(value: Any) -> Any:

@@ -106,4 +106,6 @@ def _awaited(result: AsyncResult[Result], workers: set[BaseProcess], until_s: fl
             if left_s <= 0:
                 raise _TimeOver from None
             if not all(worker.is_alive() for worker in workers):
-                raise ChildProcessError("a process that ran simulations has died: killed, or out of memory?") from None
+                raise ChildProcessError(
+                    "a simulation worker died; it may have been killed or run out of memory"
+                ) from None

@@ -98,7 +98,7 @@ class Report(OldFields):
         return (
             f"seed {self.options.seed}: {verdict} | {self.virtual_ms // 1000} s, {self.events} events, "
             f"{self.failovers} failovers ({self.false_failovers} false), "
-            f"{self.lost} of {self.acknowledged} writes lost, {self.longest_gap_ms} ms at most without writes, "
+            f"{self.lost} of {self.acknowledged} writes lost, longest downtime {self.longest_gap_ms} ms, "
             f"{self._end}, hash {self.event_hash}"
         )
 

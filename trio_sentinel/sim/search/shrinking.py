@@ -47,7 +47,7 @@ def shrink(report: Report, *, runs: int = 200, seconds: float = 60.0, run: Run =
     """A shorter run that violates the same property, or `report` if none is found within `runs` and `seconds`. For the
     full simulation, pass ``run=run_full_options``. Raises ValueError if nothing is violated."""
     if report.broken is None:
-        raise ValueError(f"seed {report.options.seed}: nothing is broken, so there is no failure to shorten")
+        raise ValueError(f"seed {report.options.seed}: no property is violated, so there is nothing to shrink")
     shrinking = Shrinking(report, run, runs, time.monotonic() + seconds)
     while not shrinking.over:
         before = shrinking.report.options

@@ -46,8 +46,8 @@ def isolate(faults: Faults) -> str:
             pairs.add((alone, other))
         if other != alone and way != "out":
             pairs.add((other, alone))
-    blocked = {"both": "sends and receives", "out": "sends", "in": "receives"}[way]
-    return f"{alone} {blocked} nothing {cut_pairs(faults, pairs)}"
+    blocked = {"both": "all", "out": "outgoing", "in": "incoming"}[way]
+    return f"{alone} drops {blocked} traffic {cut_pairs(faults, pairs)}"
 
 
 def partition(faults: Faults) -> str:
@@ -120,7 +120,7 @@ def lossy_link(faults: Faults) -> str:
     part = faults.rng.choice((0.05, 0.3, 0.7))
     lossy = faults.cluster.network.lossy
     lossy[one, other] = part
-    return f"{part:.0%} of {one} to {other} {faults.undo_later(lossy.pop, (one, other), None)}"
+    return f"{part:.0%} packet loss from {one} to {other} {faults.undo_later(lossy.pop, (one, other), None)}"
 
 
 def hang_attempts(faults: Faults) -> str:
@@ -150,7 +150,7 @@ def refuse_connections(faults: Faults) -> str:
     ends_old = faults.rng.random() < 0.7
     for here in sources if ends_old else ():
         network.disconnect(here, there)
-    what = f"{', '.join(sources)} to {there}" + (", and ends the old ones" if ends_old else "")
+    what = f"{', '.join(sources)} to {there}" + (", existing connections reset," if ends_old else "")
     return f"{what} {faults.undo_later(network.rejecting.difference_update, pairs)}"
 
 
@@ -173,7 +173,7 @@ def slow_names(faults: Faults) -> str:
     """The name service answers late."""
     names = faults.cluster.network.names
     names.delay_ms = low, high = faults.rng.choice(((50, 300), (500, 3000), (3000, 9000)))
-    return f"answers take {low} to {high} ms, {faults.undo_later(setattr, names, 'delay_ms', SOON_MS)}"
+    return f"DNS lookups take {low} to {high} ms, {faults.undo_later(setattr, names, 'delay_ms', SOON_MS)}"
 
 
 def fail_names(faults: Faults) -> str:

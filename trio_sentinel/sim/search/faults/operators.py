@@ -162,7 +162,7 @@ def set_crash_points(faults: Faults) -> str:
     sentinel = faults.sentinel()
     election = faults.rng.random() < 0.5
     sentinel.ask(lambda n: i.CrashPointsSetAsked(n, election, not election))
-    return f"{sentinel.name} will die after {'an election' if election else 'a promotion'}"
+    return f"{sentinel.name} will crash after {'an election' if election else 'a promotion'}"
 
 
 def _address(sentinel: SimSentinel, name: str) -> Address:

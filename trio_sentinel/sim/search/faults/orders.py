@@ -62,9 +62,9 @@ def drain(faults: Faults) -> str:
     stops_ms = faults.length_ms()
     if faults.rng.random() < 0.3:
         faults.world.after(stops_ms, take_back, sentinel, what)
-        return f"{what} at {sentinel.name}, and return after {stops_ms} ms"
+        return f"{what} at {sentinel.name}, ended after {stops_ms} ms"
     faults.world.after(stops_ms, _reboot, faults, server, server.life, faults.rng.choice((100, 5000)))
-    return f"{what} at {sentinel.name}, which stops after {stops_ms} ms"
+    return f"{what} at {sentinel.name}; the server stops after {stops_ms} ms"
 
 
 def stop(faults: Faults) -> str:
@@ -144,7 +144,7 @@ def rescue(faults: Faults) -> str:
     if faults.rng.random() < 0.6:
         for server in faults.cluster.servers.values():
             server.priority = 0
-        text += ", where nobody may be promoted"
+        text += ", with no eligible replica"
         faults.undo_later(_allow_everybody, faults)
     for after_ms in (0, faults.options.down_after_ms + 500):
         faults.world.after(after_ms, _rescue, faults, sentinel, name)

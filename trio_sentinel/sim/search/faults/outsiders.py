@@ -78,5 +78,5 @@ def cut_over(cluster: Cluster, server: FakeServer) -> None:
 
 def _is_not_adopted(cluster: Cluster, sentinel: SimSentinel, event: Event) -> None:
     if isinstance(event, MasterSwitched):
-        text = f"{sentinel.name} adopts the server of somebody else at {event.new} as its master"
+        text = f"{sentinel.name} adopts the foreign server at {event.new} as its master"
         require(event.new not in cluster.outsiders, 37, text)

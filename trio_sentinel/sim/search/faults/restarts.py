@@ -56,7 +56,7 @@ def restore_backup(faults: Faults) -> str:
     age_ms, length_ms = faults.rng.choice((1000, 4000, 12_000)), faults.rng.choice((100, 1000, 5000))
     name = faults.cluster.master_names[source.address]
     faults.world.after(age_ms, _restore, faults, name, source.copy().dump, length_ms)
-    return f"{source.address} is backed up now, for its master in {age_ms} ms"
+    return f"{source.address} is backed up; its master is restored from that in {age_ms} ms"
 
 
 def _restore(faults: Faults, name: str, backup: Dump, length_ms: int) -> None:

@@ -47,7 +47,7 @@ def _planned(sentinel: SimSentinel) -> str:
     crash = sentinel.planned_crash
     assert crash is not None
     which = {2: ", the second time", 3: ", the third time"}.get(crash.left, "")
-    return f"{sentinel.name} will die {crash.point}{which}"
+    return f"{sentinel.name} will crash {crash.point}{which}"
 
 
 def freeze_sentinel(faults: Faults) -> str:
@@ -77,7 +77,7 @@ def slow_disk(faults: Faults) -> str:
     sentinel = faults.sentinel()
     sentinel.save_ms = low, high = faults.rng.choice(((50, 200), (500, 3000), (3000, 9000)))
     ends = faults.undo_later(setattr, sentinel, "save_ms", faults.options.save_ms)
-    return f"{sentinel.name} needs {low} to {high} ms for a save, {ends}"
+    return f"{sentinel.name} needs {low} to {high} ms per save, {ends}"
 
 
 def step_wall_clock(faults: Faults) -> str:
@@ -122,7 +122,7 @@ def write_first_file(faults: Faults) -> str:
     first = {name: address for address, name in reversed(cluster.master_names.items())}
     for n, sentinel in enumerate(chosen):
         faults.world.after(1 + n * pause_ms, _write_first_file, faults, sentinel, first)
-    return f"{', '.join(one.name for one in chosen)}, {pause_ms} ms after each other"
+    return f"{', '.join(one.name for one in chosen)}, {pause_ms} ms apart"
 
 
 def _write_first_file(faults: Faults, sentinel: SimSentinel, first: dict[str, Address]) -> None:

@@ -26,7 +26,7 @@ def lose_last_writes(faults: Faults) -> str:
     server.kill()
     unsaved, length_ms = faults.rng.choice((1, 5, 50)), faults.rng.randrange(10, 2000)
     faults.restart_later(server, length_ms, unsaved=unsaved)
-    return f"{server.address} for {length_ms} ms, then without its last writes, at most {unsaved}"
+    return f"{server.address} for {length_ms} ms, losing up to {unsaved} writes"
 
 
 def restart_soon(faults: Faults) -> str:
@@ -51,7 +51,7 @@ def restore_old_copy(faults: Faults) -> str:
     server = faults.server()
     age_ms, length_ms = faults.rng.choice((2000, 10_000, 30_000)), faults.rng.choice((300, 5000))
     faults.world.after(age_ms, _restore, faults, server, server.copy(), length_ms)
-    return f"{server.address} in {age_ms} ms, as it is now"
+    return f"{server.address} reverts to its current data in {age_ms} ms"
 
 
 def _restore(faults: Faults, server: FakeServer, copy: Copy, length_ms: int) -> None:
@@ -142,14 +142,14 @@ def follow_another(faults: Faults) -> str:
         return ""  # REPLICAOF is refused during a FAILOVER
     server.follow(target)
     server.touched_at_ms = faults.world.now_ms
-    return f"{server.address} " + ("becomes a master" if target is None else f"follows {target}")
+    return f"{server.address} " + ("becomes a master" if target is None else f"replicates from {target}")
 
 
 def delay_info(faults: Faults) -> str:
     """INFO shows old offsets and replicas."""
     server = faults.any_server()
     server.info_lag_ms = faults.length_ms()
-    return f"{server.address} shows values that are up to {server.info_lag_ms} ms old"
+    return f"{server.address} reports INFO that is up to {server.info_lag_ms} ms stale"
 
 
 def refuse_orders(faults: Faults) -> str:

@@ -95,4 +95,4 @@ def arrive(faults: Faults) -> str:
     if not faults.cluster.network.proven:
         return ""
     Stranger(faults.cluster, random.Random(faults.rng.random())).speak()
-    return "one more speaks until the end"
+    return "an unauthenticated peer sends forged messages until the end"

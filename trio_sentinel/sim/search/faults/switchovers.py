@@ -41,7 +41,7 @@ def switchover(faults: Faults) -> str:
             faults.world.after(delay_ms, _strike, faults, sentinel, known, worst)
 
         when(faults.cluster, paused, strike)
-    return f"{name} to {to} at {sentinel.name}" + (f", and then the worst for the {worst}" if worst else "")
+    return f"{name} to {to} at {sentinel.name}" + (f", then a fault during the write pause: {worst}" if worst else "")
 
 
 def _strike(faults: Faults, leader: SimSentinel, master: Master, worst: str) -> None:
