@@ -1,6 +1,6 @@
-"""Every exception of the package. This module imports nothing.
+"""The package's exceptions. This module imports nothing.
 
-The class says who has to act: the operator, the caller or the other side of a connection.
+The class shows who must act: the operator, the caller, or the other end of a connection.
 """
 
 from __future__ import annotations
@@ -11,10 +11,10 @@ class SentinelError(Exception):
 
 
 class ConfigError(SentinelError):
-    """The configuration is invalid. The message is Redis Sentinel's.
+    """The configuration is invalid. The message matches Redis Sentinel's.
 
-    ``line`` counts from 1, and is None if no single line is at fault. ``source`` is that line, and ``hint`` may suggest
-    a fix.
+    ``line`` is the 1-based number of the offending line, if any, ``source`` is its text, and ``hint`` may suggest a
+    fix.
     """
 
     def __init__(self, problem: str, *, line: int | None = None, source: str | None = None, hint: str = "") -> None:
@@ -34,7 +34,7 @@ class StartupError(SentinelError):
 
 
 class ProtocolError(SentinelError):
-    """The other side broke the rules of RESP; its connection is closed after this text is sent."""
+    """The other end violated RESP. Its connection is closed after this message is sent."""
 
     def __init__(self, text: str, *, silent: bool = False) -> None:
         self.text = text

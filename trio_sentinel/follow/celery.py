@@ -1,4 +1,4 @@
-"""Celery and kombu with a broker, and results, that follow a master. In the settings of Celery::
+"""A Celery or kombu broker and result backend that follow a master. In Celery's settings::
 
 broker_url = "sentinel://user:password@10.0.0.1,10.0.0.2/mymaster"
 broker_transport = "trio_sentinel.follow.celery:Transport"
@@ -25,11 +25,11 @@ POOL_OPTIONS: Final = (
     "retry_on_timeout",
     "client_name",
 )
-"""Options of the transport that kombu gives to redis-py."""
+"""Transport options that kombu passes to redis-py."""
 
 
 class Channel(broker.Channel):
-    """kombu connects again on its own, so its pools have no retries."""
+    """A channel whose pools do not retry, because kombu reconnects by itself."""
 
     def _get_pool(self, asynchronous: bool = False) -> RedisPool:
         options = {name: getattr(self, name) for name in POOL_OPTIONS}
@@ -53,7 +53,7 @@ class Channel(broker.Channel):
 
 
 class Transport(broker.Transport):
-    """The setting ``broker_transport``."""
+    """The transport to name in ``broker_transport``."""
 
     Channel = Channel
     can_parse_url = True
@@ -65,12 +65,12 @@ class Transport(broker.Transport):
         return not client.transport_options.get("retry_on_timeout")
 
     def as_uri(self, uri: str, include_password: bool = False, mask: str = "**") -> str:
-        """For the log."""
+        """The URL to show in logs."""
         return uri if include_password else url.without_password(uri, mask)
 
 
 class Backend(RedisBackend):  # type: ignore[misc]
-    """Where results are kept: before the URL in ``result_backend``."""
+    """The result backend. Put its name before the URL in ``result_backend``."""
 
     def _params_from_url(self, address: str, defaults: dict[str, Any]) -> dict[str, Any]:
         url.read(address)  # a mistake is reported at the start
@@ -81,5 +81,5 @@ class Backend(RedisBackend):  # type: ignore[misc]
         return RedisPool.from_url(**options)
 
     def as_uri(self, include_password: bool = False) -> str:
-        """For the log."""
+        """The URL to show in logs."""
         return str(self.url) if include_password else url.without_password(str(self.url))

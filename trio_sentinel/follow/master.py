@@ -1,4 +1,4 @@
-"""Where the master is, for programs on Trio or asyncio."""
+"""Following a master on Trio or asyncio."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ class FollowedMaster(Followed):
         return found
 
     async def changes(self) -> AsyncIterator[MasterAddress]:
-        """Yield the current address and then each new one, until `close`. The first step raises like `address`."""
+        """Yield the current address and then each new one, until `close`. The first iteration raises like `address`."""
         known = self._known
         shown = await self.address()
         while True:
@@ -85,14 +85,14 @@ class FollowedMaster(Followed):
         wait_timeout: float = 1.0,
         **options: Any,
     ) -> Any:
-        """A client that follows each call with ``WAIT``, and raises `OutcomeUnknown` or `WriteRefused` unless it is
-        confirmed. Nothing is retried. Close it as usual.
+        """A client that sends ``WAIT`` after each call, and raises `OutcomeUnknown` or `WriteRefused` unless the write
+        is confirmed. Nothing is retried. Close it as usual.
 
         Args:
             replicas: how many must confirm. In durable mode, use the number in ``[durable]``.
             wait_timeout: seconds to wait for them.
-            options: as for `redis_pool`, without retries. The socket timeout must exceed `wait_timeout`, by default by
-                five seconds.
+            options: as for `redis_pool`, without retries. The socket timeout must exceed `wait_timeout`; by default it
+                is five seconds longer.
         """
         confirmation = Confirmation(replicas, wait_timeout)
         if library == "coredis":

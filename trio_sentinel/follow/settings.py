@@ -1,4 +1,4 @@
-"""What `follow_master` is told, and the error when there is no master."""
+"""The settings and errors of `follow_master`."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""`follow_master`."""
+"""The entry point, `follow_master`."""
 
 from __future__ import annotations
 
@@ -34,10 +34,10 @@ def follow_master(
 ) -> Following:
     """Follow the master `name` through trio-sentinel or Redis Sentinel::
 
-        async with follow_master("orders", ["10.0.0.1:26379", "10.0.0.2:26379"]) as master:  # on Trio or asyncio
+        async with follow_master("orders", ["10.0.0.1:26379", "10.0.0.2:26379"]) as master:  # Trio or asyncio
             client = coredis.Redis(connection_pool=master.coredis_pool())
 
-        with follow_master("orders", ["10.0.0.1:26379", "10.0.0.2:26379"]) as master:  # with neither: uses a thread
+        with follow_master("orders", ["10.0.0.1:26379", "10.0.0.2:26379"]) as master:  # synchronous: uses a thread
             client = redis.Redis(connection_pool=master.redis_pool())
 
     Args:

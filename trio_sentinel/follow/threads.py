@@ -1,4 +1,4 @@
-"""Where the master is, for programs without Trio and asyncio."""
+"""Following a master from synchronous code."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ class BlockingMaster(Followed):
 
     def changes(self) -> Iterator[MasterAddress]:
         """Yield the current address and then each new one, until `close`. This blocks, so use a separate thread. The
-        first step raises like `address`."""
+        first iteration raises like `address`."""
         known = self._known
         shown = self.address()
         while True:
@@ -76,14 +76,14 @@ class BlockingMaster(Followed):
         wait_timeout: float = 1.0,
         **options: Any,
     ) -> Any:
-        """A client that follows each call with ``WAIT``, and raises `OutcomeUnknown` or `WriteRefused` unless it is
-        confirmed. Nothing is retried. Close it as usual.
+        """A client that sends ``WAIT`` after each call, and raises `OutcomeUnknown` or `WriteRefused` unless the write
+        is confirmed. Nothing is retried. Close it as usual.
 
         Args:
             replicas: how many must confirm. In durable mode, use the number in ``[durable]``.
             wait_timeout: seconds to wait for them.
-            options: as for `redis_pool`, without retries. The socket timeout must exceed `wait_timeout`, by default by
-                five seconds.
+            options: as for `redis_pool`, without retries. The socket timeout must exceed `wait_timeout`; by default it
+                is five seconds longer.
         """
         from trio_sentinel.follow.plugins.blocking_confirmed import open_client
 

@@ -1,8 +1,8 @@
-"""What a sentinel in a program watches and how: all that ``sentinel.conf`` can say, except what is for a process of its
-own (``daemonize``, ``pidfile``, ``logfile`` and the like).
+"""The configuration of an embedded sentinel: every ``sentinel.conf`` directive except those for a daemon
+(``daemonize``, ``pidfile``, ``logfile`` and so on).
 
-Fields have the names of the directives, with underscores; docs/run.md and the comments in a ``sentinel.conf`` explain
-them, too. Times are in seconds. A value that is refused raises ConfigError at the start, with the name of its field.
+Fields are named after the directives, with underscores; see docs/configuration.md. Times are in seconds. An invalid
+value raises ConfigError at startup, with the name of the field.
 """
 
 from __future__ import annotations
@@ -35,7 +35,7 @@ from trio_sentinel.wire.conf.peers import PeerProofs
 StrPath: TypeAlias = str | os.PathLike[str]
 
 ANY_PORT: Final = 0
-"""Any free port; `Sentinel.ports` has its number. After a restart it is the same one if it is still free."""
+"""Picks a free port; see `Sentinel.ports`. After a restart, the same port is reused if it is still free."""
 
 
 @frozen
@@ -49,13 +49,13 @@ class Monitor:
     quorum: int = field(kw_only=True)
     """How many sentinels must agree that the master is down."""
     down_after: float = field(default=DEFAULT_DOWN_AFTER_MS / 1000, kw_only=True)
-    """Seconds without a reply before a server is marked as down."""
+    """How long a server may be unresponsive before it is marked as down."""
     failover_timeout: float = field(default=DEFAULT_FAILOVER_TIMEOUT_MS / 1000, kw_only=True)
-    """Seconds allowed for each phase of a failover. A failed attempt is retried after twice this time."""
+    """The time limit for each phase of a failover. A failed attempt is retried after twice this time."""
     parallel_syncs: int = field(default=1, kw_only=True)
-    """How many replicas are reconfigured at a time."""
+    """How many replicas are reconfigured concurrently."""
     reboot_down_after: float = field(default=0.0, kw_only=True)
-    """Seconds that a restarted master may spend loading; 0 for no separate limit."""
+    """How long a restarted master may spend loading; 0 for no separate limit."""
     auth_user: str | None = field(default=None, kw_only=True)
     """The ACL user on the servers."""
     auth_pass: str | None = field(default=None, kw_only=True, repr=False)
@@ -64,7 +64,7 @@ class Monitor:
     client_reconfig_script: StrPath | None = field(default=None, kw_only=True)
     """Run after a failover, with both addresses."""
     rename_commands: Mapping[str, str] = field(factory=dict, kw_only=True)
-    """Commands that are renamed on the servers: ``{"CONFIG": "CONFIG-7e1f"}``."""
+    """Commands renamed on the servers: ``{"CONFIG": "CONFIG-7e1f"}``."""
 
 
 @frozen(kw_only=True)
@@ -72,9 +72,9 @@ class Tls:
     """TLS settings, named after the ``tls-*`` directives."""
 
     port: int | None = None
-    """The TLS port for clients."""
+    """For clients."""
     replication: bool = False
-    """Use TLS to servers and other sentinels."""
+    """Use TLS for outgoing connections."""
     cert_file: StrPath | None = None
     key_file: StrPath | None = None
     key_file_pass: str | None = field(default=None, repr=False)
@@ -91,7 +91,7 @@ class Tls:
     auto_reload_interval: float = 0
     """How often to check the files for changes, in whole seconds; 0 for never."""
     protocols: str | None = None
-    """Such as ``"TLSv1.2 TLSv1.3"``; None for OpenSSL's default."""
+    """For example ``"TLSv1.2 TLSv1.3"``; None for OpenSSL's default."""
     ciphers: str | None = None
     ciphersuites: str | None = None
     prefer_server_ciphers: bool = False
@@ -106,9 +106,9 @@ class BufferLimit:
     """Output buffer limits for slow clients; 0 means unlimited."""
 
     hard: int = 0
-    """Unread bytes at which the client is disconnected."""
+    """Disconnect at this many unread bytes."""
     soft: int = 0
-    """Unread bytes allowed for up to `soft_seconds`."""
+    """Disconnect after `soft_seconds` above this many."""
     soft_seconds: float = 0
 
 
@@ -119,20 +119,20 @@ class SentinelConfig:
     masters: Sequence[Monitor] = ()
     """`Sentinel.monitor` adds more at runtime."""
     state: StrPath
-    """This sentinel's own directory for its ID, votes and topology. It is created if its parent exists. A setting
-    changed at runtime is kept there until you change it here."""
+    """A private directory for the sentinel's ID, votes and topology; created if its parent exists. Settings changed at
+    runtime persist there until you change them here."""
 
     port: int | None = 26379
     """The plaintext port; `ANY_PORT` picks a free one, None disables it."""
     bind: Sequence[str] = DEFAULT_BIND
     """Addresses to listen on; a leading ``-`` makes one optional."""
     bind_source_addr: str | None = None
-    """The source address of outgoing connections."""
+    """For outgoing connections."""
     protected_mode: bool = False
     """Without a password, accept only local clients."""
     unixsocket: StrPath | None = None
     unixsocketperm: int = 0
-    """Such as ``0o770``; 0 uses the umask."""
+    """For example ``0o770``; 0 uses the umask."""
     unixsocketgroup: str | None = None
     tls: Tls | None = None
 
@@ -148,7 +148,7 @@ class SentinelConfig:
     """Renames this sentinel's commands; an empty name disables one."""
 
     announce_ip: str | None = None
-    """The address to advertise to other sentinels."""
+    """The address advertised to other sentinels."""
     announce_port: int = 0
     resolve_hostnames: bool = False
     """Allow host names for servers."""
@@ -157,43 +157,35 @@ class SentinelConfig:
     """The ACL user on other sentinels."""
     sentinel_pass: str | None = field(default=None, repr=False)
     deny_scripts_reconfig: bool = True
-    """Forbid clients to change scripts."""
+    """Prevent clients from changing scripts."""
 
     maxclients: int = 10000
     timeout: float = 0
-    """Disconnect idle clients after this many whole seconds; 0 for never."""
+    """The idle client timeout in whole seconds; 0 disables it."""
     tcp_keepalive: float = 300
-    """The keepalive interval in whole seconds; 0 disables it."""
+    """In whole seconds; 0 disables it."""
     tcp_backlog: int = 511
     client_output_buffer_limit: Mapping[Literal["normal", "pubsub"], BufferLimit] = field(factory=dict)
     client_query_buffer_limit: int = 1024 * MEGABYTE
-    """Bytes for the incomplete requests of all clients."""
+    """Total bytes of incomplete requests from all clients."""
     proto_max_bulk_len: int = 512 * MEGABYTE
     availability_zone: str | None = None
     """Reported by HELLO and INFO."""
     extended_redis_compatibility: bool = False
-    """Report as Redis in HELLO and INFO."""
+    """Identify as Redis in HELLO and INFO."""
 
     http: Http | None = None
-    """The HTTP port; needs the ``web`` extra."""
+    """Requires the ``web`` extra."""
     peers: Peers | PeerProofs | None = None
-    """Authentication between sentinels."""
     journal: Journal = DEFAULT_JOURNAL
-    """How much history to keep."""
     notify: Notify | None = None
-    """Notifications."""
     kubernetes: Kubernetes | None = None
-    """Services that point to the masters."""
     detect: Detect = field(factory=Detect)
-    """Fast crash detection."""
     durable: Mapping[str, int] = field(factory=dict)
-    """Durable mode: how many replicas must confirm a write, by master name or ``"*"``."""
+    """How many replicas must confirm a write (durable mode), by master name or ``"*"``."""
     zones: Zones = field(factory=Zones)
-    """The zones of servers and sentinels, and those that are excluded from automatic failover."""
     expected: Expected = field(factory=Expected)
-    """How many sentinels and servers there are, so that those removed by scaling down are forgotten."""
     salvage: Salvage | None = None
-    """Save diverged writes before a server is overwritten."""
 
 
 LONG_S: Final = {"down_after": 600, "failover_timeout": 7200}

@@ -43,17 +43,18 @@ async def open_sentinel(
     log: Callable[[Level, str], None] | None = None,
     listeners: network.Listeners | None = None,
 ) -> AsyncIterator[Sentinel]:
-    """Run a complete sentinel until the block ends::
+    """Run a sentinel until the block ends::
 
-        async with open_sentinel(SentinelConfig(masters=[Monitor("orders", "10.0.0.5", quorum=2)], state=path)) as it:
+        config = SentinelConfig(masters=[Monitor("orders", "10.0.0.5", quorum=2)], state=path)
+        async with open_sentinel(config) as sentinel:
             ...
 
     Exceptions from the block propagate unchanged. Clients cannot stop the application: SHUTDOWN is refused unless a
     task is in `Sentinel.wait_shutdown`, and ``SENTINEL SIMULATE-FAILURE`` is always refused.
 
     Args:
-        configuration: a `SentinelConfig`, or the path of a ``sentinel.conf``. That file is rewritten, and a
-            ``sentinel.toml`` next to it is read too.
+        configuration: a `SentinelConfig`, or the path of a ``sentinel.conf``. That file is rewritten, and an
+            adjacent ``sentinel.toml`` is read too.
         logger: defaults to the logger ``trio_sentinel``.
         options: with a path, extra directives such as ``("--port", "26380")``.
         state_dir: with a path, save the state here instead of rewriting the file.

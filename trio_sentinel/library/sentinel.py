@@ -1,4 +1,4 @@
-"""A running sentinel, as a program that uses the library has it."""
+"""The public API of a running sentinel."""
 
 from __future__ import annotations
 
@@ -45,11 +45,11 @@ from trio_sentinel.wire.operator.value_types import drain_of
 from trio_sentinel.wire.resp import encode
 
 SPREAD_S = 3.0
-"""How long `pause` waits for the other sentinels. Stock ones never say that they know an order."""
+"""How long `pause` waits for the other sentinels. Stock sentinels never acknowledge an override."""
 LOOK_AGAIN_S = 0.05
-"""How often `wait_ready` looks, because not all that it needs to know comes as an event."""
+"""The polling interval of `wait_ready`, since not everything it depends on produces an event."""
 DRAIN_AGAIN_MS = 60_000
-"""The order to drain a machine is renewed after this time, so that nobody waits for a caller who is gone."""
+"""A drain request is renewed at this interval, so that it does not keep waiting for a caller that has gone."""
 
 A = TypeVar("A", bound=Event)
 B = TypeVar("B", bound=Event)
@@ -73,7 +73,7 @@ class MasterChanges(TypedDict, total=False):
 
 
 class GlobalChanges(TypedDict, total=False):
-    """The arguments of `Sentinel.configure`; see `SentinelConfig`. None removes a string."""
+    """The arguments of `Sentinel.configure`; see `SentinelConfig`. None clears a string."""
 
     resolve_hostnames: bool
     announce_hostnames: bool
@@ -87,9 +87,9 @@ class GlobalChanges(TypedDict, total=False):
 class Sentinel:
     """A running sentinel, from `open_sentinel`.
 
-    Results are read-only snapshots. Queries raise KeyError for an unknown master. Commands return once the change is on
-    disk, or raise CommandRefused. After the block ends, the last state is still readable; all other calls, including
-    those that are waiting, raise `trio.ClosedResourceError`.
+    Results are read-only snapshots. Queries and waits raise KeyError for an unknown or removed master. Commands return
+    once the change is on disk, or raise CommandRefused. After the block ends, the last state is still readable; all
+    other calls, including pending ones, raise `trio.ClosedResourceError`.
     """
 
     def __init__(self, running: Running) -> None:
@@ -99,22 +99,22 @@ class Sentinel:
 
     @property
     def id(self) -> str:
-        """40 hexadecimal characters, unchanged by restarts."""
+        """The 40-character hexadecimal ID, stable across restarts."""
         return self._running.id
 
     @property
     def ports(self) -> tuple[int, ...]:
-        """Its TCP ports, plaintext first."""
+        """The listening TCP ports, plaintext first."""
         return self._running.ports
 
     @property
     def http_port(self) -> int | None:
-        """None without `Http`."""
+        """The HTTP port; None without `Http`."""
         return self._running.http_port
 
     @property
     def masters(self) -> Mapping[str, MasterView]:
-        """The masters by name. ``masters["orders"].address`` is where clients write."""
+        """The masters by name. Clients write to ``masters["orders"].address``."""
         return self._running.masters
 
     @property
@@ -138,18 +138,18 @@ class Sentinel:
         return views.ckquorum(bridge.state, bridge.state.masters[name], bridge.observations)
 
     def status(self, name: str | None = None) -> StatusReport:
-        """The status of one or all masters, including whether a failover would work now, and why not."""
+        """The status of one or all masters, including anything that would block a failover."""
         return self._running.status(name)
 
     async def history(self, name: str | None = None, *, after: int | None = None, limit: int = 100) -> HistoryReport:
-        """The last `limit` failovers and journal entries of one or all masters, including those before a restart. With
-        `after`, the first entries with a greater ID."""
+        """The last `limit` failovers and journal entries of one or all masters, across restarts. With `after`, the
+        first entries with a greater ID."""
         return await self._running.journal.history(name, after=after, limit=limit)
 
     # ------------------------------------------------------------ waiting
 
     def address(self, name: str) -> AddressValue:
-        """The master's address as a trio-util `AsyncValue`. It changes as soon as a promotion is on disk::
+        """The master's address as a trio-util `AsyncValue`. It changes once a promotion is on disk::
 
             address = sentinel.address("orders")
             address.value
@@ -183,13 +183,12 @@ class Sentinel:
         return self._running.publisher.open_stream(kinds=kinds)
 
     async def wait_entries(self, after: int | None = None) -> tuple[JournalEntry, ...]:
-        """Wait for journal entries with an ID above `after`, by default for new ones. Pass the last ID to keep
+        """Wait for journal entries with an ID above `after`, by default new ones. Pass the last ID to keep
         following."""
         return await self._running.until_over(lambda: self._running.journal.wait_entries(after))
 
     async def wait_ready(self, name: str | None = None) -> None:
-        """Wait until a failover of one or all masters would work. There is no timeout; `status` shows what is missing.
-        Raises KeyError if the master is unknown or removed."""
+        """Wait until a failover of one or all masters would work. There is no timeout; `status` shows the blockers."""
         while True:
             self._running.must_run()
             if all(master.failover.possible for master in self.status(name).masters):
@@ -197,8 +196,7 @@ class Sentinel:
             await self._running.until_over(partial(trio.sleep, LOOK_AGAIN_S))
 
     async def wait_master(self, name: str, *, other_than: Address | None = None) -> Address:
-        """Wait until the master's address differs from `other_than`, and return it. Raises KeyError if the master is
-        unknown or removed."""
+        """Wait until the master's address differs from `other_than`, and return it."""
         await trio.lowlevel.checkpoint()
         while True:
             self._running.must_run()
@@ -218,8 +216,8 @@ class Sentinel:
         """Force a failover (``SENTINEL FAILOVER``).
 
         Args:
-            coordinated: let the master hand over, without data loss. Needs Redis 6.2 or Valkey.
-            wait: return only when the other replicas have been reconfigured.
+            coordinated: perform a switchover, without data loss. Requires Redis 6.2 or Valkey.
+            wait: wait until the other replicas are reconfigured.
 
         Raises:
             CommandRefused: it cannot start.
@@ -258,14 +256,14 @@ class Sentinel:
         reason: str = "",
         force: bool = False,
     ) -> SwitchoverReport:
-        """Make a replica the master without data loss, and wait for the result (``SENTINEL SWITCHOVER``).
+        """Promote a replica without data loss, and wait for the result (``SENTINEL SWITCHOVER``).
 
         Args:
             to: the target; by default the best replica.
             zone: instead of `to`, the zone whose best replica takes over.
             within: abort and roll back after this many seconds.
             reason: shown in the history and in notifications.
-            force: switch over although the replica lags, or differs from the master in a way that can lose data.
+            force: proceed even if the replica lags, or differs from the master in a way that can lose data.
 
         Raises:
             CommandRefused: it cannot start; `plan_switchover` lists all reasons.
@@ -302,8 +300,8 @@ class Sentinel:
         return plan_of(bridge.state, bridge.observations, master, bridge.now_ms(), to, checked["zone"])
 
     async def rescue(self, name: str, *, reason: str = "") -> SwitchoverReport:
-        """Promote the best replica although none is eligible (``SENTINEL RESCUE``). This can lose data. Raises like
-        `switchover`."""
+        """Promote the best replica even if none is eligible (``SENTINEL RESCUE``). This can lose data. Raises the same
+        errors as `switchover`."""
         return await self._promote(commands.RESCUE, name=name, reason=reason)
 
     def plan_rescue(self, name: str) -> SwitchoverReport:
@@ -312,10 +310,10 @@ class Sentinel:
         return plan_of_rescue(bridge.state, bridge.observations, bridge.state.masters[name], bridge.now_ms())
 
     async def pause(self, name: str | None, seconds: float, *, reason: str = "") -> OrderReport | None:
-        """Pause automatic failover of one master, or of all with None. Monitoring and `failover` still work. Returns
-        when all live sentinels know, or after three seconds; see `OrderReport.others`. Returns None if the pause was
-        ended meanwhile. A longer active pause stays, and is returned. In a minority, this and the other operator
-        commands raise CommandRefused with the code ``NOQUORUM``."""
+        """Pause automatic failover of one master, or all if `name` is None. Monitoring and `failover` still work.
+        Returns the pause once all live sentinels have it, or after three seconds; None if it has already ended. A
+        longer active pause is kept and returned. In a minority partition, this and the other operator commands raise
+        CommandRefused (``NOQUORUM``)."""
         return await self._set_override(commands.PAUSE, name=name, length_ms=to_ms(seconds), reason=reason)
 
     async def resume(self, name: str | None, *, reason: str = "") -> None:
@@ -323,15 +321,14 @@ class Sentinel:
         await self._run(commands.RESUME, name=name, reason=reason)
 
     async def forget(self, name: str, member: str, *, reason: str = "", fenced: bool = False) -> OrderReport | None:
-        """Make all sentinels forget a replica or sentinel that is down, by ``host:port`` or sentinel ID. It is
-        rediscovered if it returns. Returns like `pause`; None if another sentinel still reaches it. With `fenced`,
-        you guarantee that the member cannot act, and no majority is needed."""
+        """Make all sentinels forget a replica or sentinel that is down, given as ``host:port`` or sentinel ID. It is
+        rediscovered if it comes back. Returns like `pause`; None if another sentinel still reaches it. `fenced` asserts
+        that the member cannot act, so no majority is needed."""
         return await self._set_override(commands.FORGET, name=name, member=member, reason=reason, fenced=fenced)
 
     async def drain(self, machine: str, *, reason: str = "") -> None:
-        """Move all masters off a host, or off one ``host:port``, and return when it is safe to stop. Nothing there is
-        promoted until it restarts or `end_drain` is called. There is no timeout; `OrderReport.awaits` shows what is
-        missing."""
+        """Move all masters off a host or ``host:port``, and return when it is safe to stop. Nothing there is promoted
+        until it restarts or `end_drain` is called. There is no timeout; `OrderReport.awaits` shows the blockers."""
         while True:
             try:
                 await self._run(commands.DRAIN, machine=machine, reason=reason, timeout_ms=DRAIN_AGAIN_MS)
@@ -381,8 +378,8 @@ class Sentinel:
         await self._running.ask(lambda number: ResetAsked(number, (name,)))
 
     async def set(self, name: str, *old: str, **settings: Unpack[MasterChanges]) -> None:
-        """Change a master's settings, all or none (``SENTINEL SET``): ``set("orders", quorum=3, down_after=5.0)``.
-        `deny_scripts_reconfig` does not apply. Positional words are deprecated."""
+        """Change a master's settings atomically (``SENTINEL SET``): ``set("orders", quorum=3, down_after=5.0)``.
+        `deny_scripts_reconfig` does not apply. `old` is deprecated."""
         scripts = requests.ScriptRules(locked=False, is_executable=disk.is_executable)
         if old:
             from trio_sentinel import deprecated
@@ -394,8 +391,7 @@ class Sentinel:
         await self._running.ask(lambda number: SetAsked(number, name, options))
 
     async def configure(self, *old: str, **settings: Unpack[GlobalChanges]) -> None:
-        """Change global settings (``SENTINEL CONFIG SET``): ``configure(announce_port=7000)``. Positional words are
-        deprecated."""
+        """Change global settings (``SENTINEL CONFIG SET``): ``configure(announce_port=7000)``. `old` is deprecated."""
         change = requests.globals_of(cast("dict[str, GlobalValue]", settings), self.settings)
         if old:
             from trio_sentinel import deprecated
@@ -406,12 +402,12 @@ class Sentinel:
         await self._running.ask(lambda number: GlobalsSetAsked(number, change.settings))
 
     async def flush(self) -> None:
-        """Save the state again (``SENTINEL FLUSHCONFIG``)."""
+        """Rewrite the saved state (``SENTINEL FLUSHCONFIG``)."""
         await self._running.ask(FlushAsked)
 
     async def reload_certificates(self) -> bool:
-        """Reload the TLS files for new connections. Returns False without TLS, or if the files are invalid; the old
-        ones then stay in use, and the log says why."""
+        """Reload the TLS files for new connections. Returns False without TLS, or if the files are invalid; the error
+        is then logged and the old ones stay in use."""
         certificates = self._running.certificates
         return certificates is not None and await certificates.reload()
 

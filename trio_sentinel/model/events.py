@@ -1,7 +1,7 @@
-"""What was decided, as past facts. Folding them with ``evolve.py`` gives the state.
+"""Events: everything that the model has decided. Applying them in order (``evolve.py``) gives the state.
 
-An event carries all it needs: the time, the drawn number, the chosen replica, and its subject as it was called then.
-``durable`` marks the facts that must be on disk before anybody hears of them (protocol/failover.md 7).
+An event is self-contained: it carries its time, any random draw, the chosen replica, and its subject as it was named
+then. ``durable`` marks events that must be on disk before they are announced (protocol/failover.md 7).
 """
 
 from __future__ import annotations
@@ -44,7 +44,7 @@ class MasterMonitored(Struct, frozen=True, kw_only=True):
     snapshot: MasterSnapshot
     at_ms: Millis
     same_address_as: str | None = None
-    """Another master at the same address: questions about it are answered for one of them (defect Q19)."""
+    """Another master at the same address. Queries by address are answered for only one of them (defect Q19)."""
     origin: Origin = Origin()
 
 
@@ -64,8 +64,8 @@ class MasterReset(Struct, frozen=True, kw_only=True):
     subject: Subject
     at_ms: Millis
     keeps_peers: bool = False
-    """Where sentinels prove themselves, the peers stay: only they could come back, and until then fewer votes would be
-    a majority."""
+    """With peer authentication the peers are kept: no others could join, and until they were rediscovered, too few
+    votes would form a majority."""
     kept_replicas: tuple[Address, ...] = ()
     """In durable mode a replica stays while it may be the only one with a confirmed write."""
     origin: Origin = Origin()
@@ -79,7 +79,7 @@ class SettingChanged(Struct, frozen=True, kw_only=True):
     words: tuple[str, ...]
     settings: MasterSettings
     before: str = ""
-    """The old value, if it is no secret."""
+    """The old value, unless it is a secret."""
     origin: Origin = Origin()
 
 
@@ -94,7 +94,7 @@ class GlobalsChanged(Struct, frozen=True, kw_only=True):
 
 
 class CommandRun(Struct, frozen=True, kw_only=True):
-    """A client changed something outside the model, such as ACL users. The port publishes this itself."""
+    """A client changed something else, such as ACL users. The client port publishes this event, not the model."""
 
     durable: ClassVar[bool] = False
     what: str
@@ -132,27 +132,27 @@ class NameLearnt(Struct, frozen=True, kw_only=True):
 
 
 class DiskFailed(Struct, frozen=True, kw_only=True):
-    """Saving the state failed. Nothing new may be promised until a save succeeds (defect Q3)."""
+    """Saving the state failed. Nothing new may be announced until a save succeeds (defect Q3)."""
 
     durable: ClassVar[bool] = False
     reason: str
 
 
 class DiskRecovered(Struct, frozen=True, kw_only=True):
-    """A save succeeded again."""
+    """Saving works again."""
 
     durable: ClassVar[bool] = False
 
 
 class HostProblemFound(Struct, frozen=True, kw_only=True):
-    """The host lacks a resource that this sentinel needs."""
+    """The host lacks a required resource."""
 
     durable: ClassVar[bool] = False
     problem: HostProblem
 
 
 class HostProblemOver(Struct, frozen=True, kw_only=True):
-    """That problem is resolved."""
+    """A host problem was resolved."""
 
     durable: ClassVar[bool] = False
     problem: HostProblem
@@ -169,7 +169,7 @@ class StandingOrdersRestored(Struct, frozen=True, kw_only=True):
 
 
 class StandingOrderTaken(Struct, frozen=True, kw_only=True):
-    """An override was set. The request came here or to another sentinel."""
+    """An override was set. The request may have gone to another sentinel."""
 
     durable: ClassVar[bool] = True
     known: Known
@@ -181,11 +181,11 @@ class StandingOrderEnded(Struct, frozen=True, kw_only=True):
 
     durable: ClassVar[bool] = True
     known: Known
-    """The order that is over."""
+    """The override that ended."""
 
 
 class StandingOrderExpired(Struct, frozen=True, kw_only=True):
-    """An override expired. Also when the record of an ended one is no longer needed."""
+    """An override expired. Also emitted when the record of an ended override is discarded."""
 
     durable: ClassVar[bool] = False
     order: StandingOrder
@@ -226,7 +226,7 @@ class PeerMoved(Struct, frozen=True, kw_only=True):
 
 
 class PeerAddressSpread(Struct, frozen=True, kw_only=True):
-    """Its new address was applied to `count` other masters."""
+    """A peer's new address was applied to `count` other masters."""
 
     durable: ClassVar[bool] = False
     subject: Subject
@@ -236,7 +236,7 @@ class PeerAddressSpread(Struct, frozen=True, kw_only=True):
 
 
 class PeerEvicted(Struct, frozen=True, kw_only=True):
-    """Another sentinel took over a peer's address. The old ID leaves every master."""
+    """Another sentinel took over a peer's address. The old ID is removed from every master."""
 
     durable: ClassVar[bool] = False
     subject: Subject
@@ -244,8 +244,8 @@ class PeerEvicted(Struct, frozen=True, kw_only=True):
 
 
 class PeerForgotten(Struct, frozen=True, kw_only=True):
-    """A sentinel was forgotten. If that was not on request, `why` says how it is known to be gone, and `successor` may
-    have replaced it."""
+    """A sentinel was forgotten. Unless an operator requested it, `why` gives the evidence that it is gone, and
+    `successor` is its replacement, if any."""
 
     durable: ClassVar[bool] = True
     subject: Subject
@@ -265,7 +265,7 @@ class ReplicaForgotten(Struct, frozen=True, kw_only=True):
 
 
 class ServerRebooted(Struct, frozen=True, kw_only=True):
-    """A server restarted. ``waiting`` when the master must still say PONG (protocol/monitoring.md 5.4)."""
+    """A server restarted. ``waiting`` is true if the master has yet to answer PING (protocol/monitoring.md 5.4)."""
 
     durable: ClassVar[bool] = False
     subject: Subject
@@ -285,7 +285,7 @@ class ServerIdentified(Struct, frozen=True, kw_only=True):
 
 
 class HistoryFound(Struct, frozen=True, kw_only=True):
-    """The master has a new replication ID. ``histories`` are the last ones."""
+    """The master has a new replication ID. ``histories`` are the most recent IDs."""
 
     durable: ClassVar[bool] = False
     subject: Subject
@@ -306,7 +306,7 @@ class InSyncChanged(Struct, frozen=True, kw_only=True):
 
 
 class DataLossAssessed(Struct, frozen=True, kw_only=True):
-    """A resynchronised, restarted or replaced server was checked for data loss."""
+    """A resynced, restarted or replaced server was checked for data loss."""
 
     durable: ClassVar[bool] = False
     subject: Subject
@@ -340,7 +340,7 @@ class ReplicaConverted(Struct, frozen=True, kw_only=True):
 
 
 class ReplicaRepointed(Struct, frozen=True, kw_only=True):
-    """A replica was pointed back to its master. It followed another server, or was stuck in a handover
+    """A replica was pointed back to its master. It replicated from another server, or was stuck in a switchover
     (protocol/monitoring.md 5.3 D, E)."""
 
     durable: ClassVar[bool] = False
@@ -361,13 +361,13 @@ class MasterSwitched(Struct, frozen=True, kw_only=True):
     by: Subject | None
     replicas: tuple[Address, ...]
     replica_subjects: tuple[Subject, ...]
-    """The same replicas as they are called after the switch."""
+    """The same replicas, as named after the switch."""
     config_epoch: Epoch
     at_ms: Millis
     follows: bool = False
-    """The configured master was a replica, and `new` is the one that it follows. Nobody was promoted."""
+    """The configured master was a replica of `new`. No server was promoted."""
     only_in_file: bool = False
-    """Only the file of this sentinel has named `old`, so somebody else may be there."""
+    """`old` is known only from this sentinel's file, so an unrelated server may have that address."""
 
 
 class ConfigEpochAdopted(Struct, frozen=True, kw_only=True):
@@ -393,16 +393,16 @@ class WentDown(Struct, frozen=True, kw_only=True):
     address: Address | None
     run_id: RunId | None
     why: str = ""
-    """Of a master that answers, and yet counts as down."""
+    """Why a master that responds is marked as down anyway."""
     failing_ms: Millis | None = None
-    """For how long a master had given no good answer by then."""
+    """How long the master had gone without a valid reply."""
     hint: str = ""
-    """What an operator must know if this was not meant to happen."""
+    """Advice for an operator, in case this was unintended."""
     at_ms: Millis
 
 
 class CameBack(Struct, frozen=True, kw_only=True):
-    """It is no longer subjectively down."""
+    """A server or sentinel is up again."""
 
     durable: ClassVar[bool] = False
     subject: Subject
@@ -411,7 +411,8 @@ class CameBack(Struct, frozen=True, kw_only=True):
 
 
 class AgreedDown(Struct, frozen=True, kw_only=True):
-    """The master is objectively down. `agreed` of `quorum` say so; ``stand_at_ms`` is when I may start an election."""
+    """The master is objectively down. `agreed` sentinels report it; ``stand_at_ms`` is when this one may start an
+    election."""
 
     durable: ClassVar[bool] = False
     subject: Subject
@@ -429,17 +430,17 @@ class NoLongerAgreed(Struct, frozen=True, kw_only=True):
 
 
 class FailoverHeld(Struct, frozen=True, kw_only=True):
-    """A pause prevents the failover of a master that is down."""
+    """A pause blocks the failover of a master that is down."""
 
     durable: ClassVar[bool] = False
     subject: Subject
     order: StandingOrder
     left_ms: Millis
-    """For how long."""
+    """The remaining length of the pause."""
 
 
 class FailoverReleased(Struct, frozen=True, kw_only=True):
-    """The pause ended, and the master is still down. ``stand_at_ms`` is when I may start an election."""
+    """The pause ended, and the master is still down. ``stand_at_ms`` is when this sentinel may start an election."""
 
     durable: ClassVar[bool] = False
     subject: Subject
@@ -470,11 +471,11 @@ class EpochRaised(Struct, frozen=True, kw_only=True):
     subject: Subject | None
     """The master whose notification script is run for it."""
     stepped_at_ms: Millis | None = None
-    """When it is a large step above the highest epoch that a deployment reaches by itself (``trust.py``)."""
+    """Set if this is a large step beyond any epoch that a deployment reaches by itself (``trust.py``)."""
 
 
 class VoteCast(Struct, frozen=True, kw_only=True):
-    """This sentinel voted. After a vote for another, `attempt_at_ms` delays my own next attempt."""
+    """This sentinel voted. After a vote for another candidate, `attempt_at_ms` delays its own next attempt."""
 
     durable: ClassVar[bool] = True
     subject: Subject
@@ -493,19 +494,19 @@ class FailoverStarted(Struct, frozen=True, kw_only=True):
     attempt_at_ms: Millis
     order: Switchover | None = None
     origin: Origin = Origin()
-    """Of an order that asks for no more than a failover."""
+    """Who sent ``SENTINEL FAILOVER``, if that started the attempt."""
     at_ms: Millis
 
 
 class VoteSaved(Struct, frozen=True, kw_only=True):
-    """Its vote for itself is on disk. It may now be announced and counted."""
+    """The candidate's own vote is on disk. It may now be announced and counted."""
 
     durable: ClassVar[bool] = False
     subject: Subject
 
 
 class LeaderElected(Struct, frozen=True, kw_only=True):
-    """It won the election, or the failover is forced."""
+    """This sentinel won the election, or the failover is forced."""
 
     durable: ClassVar[bool] = False
     subject: Subject
@@ -522,7 +523,7 @@ class SelectionBegun(Struct, frozen=True, kw_only=True):
 
 
 class Abort(enum.Enum):
-    """Why an attempt was given up; the value is the end of the event's name on the wire, where stock has one."""
+    """Why an attempt was aborted. The value is the suffix of the Pub/Sub channel, where Redis Sentinel has one."""
 
     NOT_ELECTED = "not-elected"
     NO_GOOD_REPLICA = "no-good-slave"
@@ -532,7 +533,7 @@ class Abort(enum.Enum):
 
 
 class Unpause(enum.Enum):
-    """How a master goes on as before when a coordinated failover is given up."""
+    """How the master is restored when a coordinated failover is aborted."""
 
     UNPAUSE = "unpause"
     ABORT_HANDOVER = "abort the handover and unpause"
@@ -540,17 +541,17 @@ class Unpause(enum.Enum):
 
 
 class FailoverAborted(Struct, frozen=True, kw_only=True):
-    """The attempt was aborted. ``retry_at_ms`` is my next turn after an automatic attempt, or after a request that met
-    another candidate."""
+    """The attempt was aborted. ``retry_at_ms`` is when this sentinel may retry after an automatic attempt, or after a
+    request that collided with another candidate."""
 
     durable: ClassVar[bool] = False
     subject: Subject
     reason: Abort
     unpause: Unpause | None = None
-    """How the writers that are paused at the master can go on; None when none are, or when it would not be safe."""
+    """How to resume writes on the master; None if they are not paused, or if resuming would be unsafe."""
     retry_at_ms: Millis | None = None
     why: str = ""
-    """What was missing, where the reason does not say it."""
+    """Details that `reason` does not give."""
     at_ms: Millis
 
 
@@ -580,7 +581,7 @@ class MasterReinstated(Struct, frozen=True, kw_only=True):
     subject: Subject
     epoch: Epoch
     retry_at_ms: Millis
-    """When I may stand again if it is still down."""
+    """When this sentinel may start another election if the master is still down."""
 
 
 class ServerAttached(Struct, frozen=True, kw_only=True):
@@ -614,9 +615,9 @@ class ReplicaSelected(Struct, frozen=True, kw_only=True):
     address: Address
     not_chosen: tuple[tuple[Address, str], ...]
     lag_bytes: int | None = None
-    """How much of what the master had written at its last INFO this replica had not read."""
+    """The replica's replication lag, relative to the master's last INFO."""
     preferred: Address | None = None
-    """A replica with a better priority and less data. The master is handed over to it when it has caught up."""
+    """A replica with a better priority but less data. A switchover to it follows once it has caught up."""
     at_ms: Millis
 
 
@@ -628,7 +629,7 @@ class WritersPaused(Struct, frozen=True, kw_only=True):
     subject: Subject
     pause_ms: Millis
     everybody: bool = False
-    """Servers without FAILOVER can only pause all clients."""
+    """True for servers without FAILOVER, which can only pause all clients."""
     at_ms: Millis
 
 
@@ -656,7 +657,7 @@ class PromotionSent(Struct, frozen=True, kw_only=True):
 
 
 class PromotionSeen(Struct, frozen=True, kw_only=True):
-    """The chosen replica reports that it is a master. Address and epoch are saved before they are announced."""
+    """The chosen replica reports the master role. Address and epoch are saved before they are announced."""
 
     durable: ClassVar[bool] = True
     subject: Subject
@@ -692,7 +693,7 @@ class ReconfSent(Struct, frozen=True, kw_only=True):
 
 
 class ReconfInProgress(Struct, frozen=True, kw_only=True):
-    """It reports the new master."""
+    """That replica reports the new master."""
 
     durable: ClassVar[bool] = False
     subject: Subject
@@ -714,11 +715,11 @@ class ReconfTimedOut(Struct, frozen=True, kw_only=True):
     subject: Subject
     address: Address
     repeated: bool = True
-    """False where it is not known who has its address by now, or that of the promoted one."""
+    """False if it is uncertain which server now has the replica's address, or the new master's."""
 
 
 class FailoverEnded(Struct, frozen=True, kw_only=True):
-    """All reachable replicas are reconfigured, or the time is up. The switch is the next event."""
+    """All reachable replicas are reconfigured, or the failover timed out. The switch is the next event."""
 
     durable: ClassVar[bool] = False
     subject: Subject
@@ -727,7 +728,7 @@ class FailoverEnded(Struct, frozen=True, kw_only=True):
 
 
 Ordered: TypeAlias = MasterMonitored | MasterRemoved | MasterReset | SettingChanged | FailoverStarted
-"""What people order in a few words. `origin` says who, if it was a client."""
+"""An event that an operator can request. `origin` identifies the client, if any."""
 Event: TypeAlias = (
     SentinelRestored
     | MasterMonitored
@@ -813,5 +814,4 @@ SAVED_SOON: frozenset[type[Event]] = frozenset(
         StandingOrderExpired,
     }
 )
-"""These belong in the file, too, but others may hear of them before they are there: after a crash they are found
-again."""
+"""These events are saved too, but may be announced first, because they are rediscovered after a crash."""

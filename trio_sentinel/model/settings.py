@@ -143,16 +143,16 @@ class Zones(Struct, frozen=True, kw_only=True):
                 raise ValueError(f"'exclude' has the zone {zone!r}, but the hosts are in {', '.join(known)}")
 
     def of(self, address: Address, ip: str = "") -> str | None:
-        """The zone of a server or sentinel. `ip`: what its host name resolves to."""
+        """The zone of a server or sentinel. `ip` is the address that its host name resolves to."""
         hosts = filter(None, (address.host.lower(), ip))
         keys = (key for host in hosts for key in (str(Address(host, address.port)), host))
         return next((self.hosts[key] for key in keys if key in self.hosts), None)
 
 
 class Expected(Struct, frozen=True, kw_only=True):
-    """The table ``[expected]``: the size of each master's deployment, where an orchestrator such as Kubernetes sets
-    it. While that many members are up, any others that are down count as scaled away and are forgotten. Never state
-    fewer than there are: both sides of a partition could then take themselves for the majority."""
+    """The table ``[expected]``: the size of each master's deployment, as set by an orchestrator such as Kubernetes.
+    While that many members are up, any others that are down are considered scaled away and forgotten. Never set it too
+    low: both sides of a partition could then claim a majority."""
 
     sentinels: int | None = None
     """The number of sentinels, including this one."""

@@ -94,7 +94,7 @@ def is_loopback(ip: str) -> bool:
 
 
 class Address(NamedTuple):
-    """A host name or IP address, and a port. Port 0 is never connected to."""
+    """A host name or IP address, and a port. Port 0 is never dialled."""
 
     host: str
     port: int
@@ -104,7 +104,7 @@ class Address(NamedTuple):
 
     @classmethod
     def read(cls, text: str, port: int | None = None) -> Address | None:
-        """Parse ``host:port`` or ``[ipv6]:port``, with `port` as the default. None if invalid."""
+        """Parse ``host:port`` or ``[ipv6]:port``; `port` is the default. Returns None if invalid."""
         host, colon, digits = text.rpartition(":")
         if not colon or text.endswith("]"):
             host, digits = text, "" if port is None else str(port)

@@ -19,7 +19,7 @@ from trio_sentinel.model.values import Address, Epoch, Millis
 
 
 class LinkView(Struct, frozen=True, kw_only=True):
-    """The probing of one process. ``ping_pending_ms`` is 0 when no PING is unanswered."""
+    """The state of the connection to one process. ``ping_pending_ms`` is 0 when no PING is outstanding."""
 
     pending_commands: int
     refcount: int
@@ -29,7 +29,7 @@ class LinkView(Struct, frozen=True, kw_only=True):
 
 
 class MasterView(Struct, frozen=True, kw_only=True):
-    """A master. `host` and `current_host` are both the advertised host."""
+    """A master, as in ``SENTINEL MASTER``. `host` and `current_host` are both the advertised host."""
 
     name: str
     host: str
@@ -55,16 +55,16 @@ class MasterView(Struct, frozen=True, kw_only=True):
     notification_script: str | None
     client_reconfig_script: str | None
     problems: tuple[Reason, ...]
-    """What is wrong with this sentinel."""
+    """This sentinel's own problems."""
 
     @property
     def address(self) -> Address:
-        """Where clients write; changes as soon as a promotion is on disk."""
+        """Where clients write; changes once a promotion is on disk."""
         return Address(self.current_host, self.current_port)
 
 
 class ReplicaView(Struct, frozen=True, kw_only=True):
-    """A replica. `master_host` is what it reports itself, and None before its first INFO."""
+    """A replica, as in ``SENTINEL REPLICAS``. `master_host` comes from its INFO; None before the first."""
 
     name: str
     host: str
@@ -87,7 +87,7 @@ class ReplicaView(Struct, frozen=True, kw_only=True):
 
 
 class PeerView(Struct, frozen=True, kw_only=True):
-    """Another sentinel of a master."""
+    """Another sentinel, as in ``SENTINEL SENTINELS``."""
 
     run_id: str
     host: str
@@ -109,7 +109,7 @@ class QuorumView(Struct, frozen=True, kw_only=True):
     quorum_reached: bool
     majority_reached: bool
     problems: tuple[Reason, ...] = ()
-    """What is wrong with this sentinel."""
+    """This sentinel's own problems."""
 
 
 def _words(*pairs: tuple[bool, str]) -> tuple[str, ...]:

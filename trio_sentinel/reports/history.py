@@ -59,13 +59,14 @@ class FailoverRecord(Struct, frozen=True, kw_only=True):
     """``automatic``, ``forced`` or ``coordinated``; ``unknown`` if another sentinel led it and this one saw no
     outage."""
     cause: str = ""
-    """Why it started, as text."""
+    """Why it started."""
     origin: Origin | None = None
     """Who requested a switchover."""
     failing_ms: int | None = None
     """How long the master had been failing when it was marked as down, if known."""
     leader: str | None = None
-    """The leader's ID. For another leader: whoever got this sentinel's vote, or else announced the new master."""
+    """The leader's ID. Other sentinels report the candidate they voted for, or else whoever announced the new
+    master."""
     old_address: str | None = None
     new_address: str | None = None
     result: FailoverResult
@@ -77,8 +78,8 @@ class FailoverRecord(Struct, frozen=True, kw_only=True):
     """The new master's replication lag when it was chosen. Writes after the old master's last INFO are not counted."""
 
     def gap(self) -> tuple[PhaseTime, ...]:
-        """The downtime by phase, from ``detection`` until the new address was published. Sentinels other than the
-        leader report the rest as ``failover``. Empty unless the master was replaced."""
+        """The downtime by phase, from ``detection`` until the new address was published. Non-leaders report the phases
+        they did not see as ``failover``. Empty unless the master was replaced."""
         if self.result != "switched" or self.ended_at is None or self.mode == "unknown":
             return ()
         silence = () if self.failing_ms is None else (PhaseTime(name="detection", ms=self.failing_ms),)
@@ -91,35 +92,35 @@ class FailoverRecord(Struct, frozen=True, kw_only=True):
 
 
 class DataLoss(Struct, frozen=True, kw_only=True):
-    """What one server had that the master does not have."""
+    """Writes that one server had and the master lacks."""
 
     master: str
     server: str
     at: Moment
-    """When the sentinel found out."""
+    """When the sentinel detected it."""
     verdict: Verdict
     """``lost``; ``none``; ``possible`` if the amount is small enough to be only hellos and PINGs; or ``unknown``."""
     summary: str
-    """The verdict and the amount, for people."""
+    """The verdict and the amount, as text."""
     replid: str
     """The replication ID under which it was written. Servers that lost part of the same ID lost the same writes."""
     epoch: int | None = None
     """The last configuration epoch in which the master wrote that ID."""
     bytes: int | None = None
-    """Of the replication stream, including hellos and PINGs; None: not known."""
+    """Bytes of the replication stream, including hellos and PINGs; None if unknown."""
     exact: bool = False
-    """False: `bytes` is a lower bound."""
+    """If False, `bytes` is a lower bound."""
     commands: int | None = None
-    """How many write commands; known only if they were salvaged."""
+    """The number of write commands; known only if they were salvaged."""
     since: Moment | None = None
     until: Moment | None = None
-    """The writes were accepted between these times; None: not known."""
+    """The writes were accepted between `since` and `until`; None if unknown."""
     pending: bool = False
     """The server is down. Another report replaces this one if it is resynchronised."""
     salvaged: str | None = None
     """Where the writes were saved."""
     salvaged_by: str | None = None
-    """The sentinel on whose host that is. Set where the reports of several sentinels are merged."""
+    """The sentinel whose host has the salvaged writes. Set only in merged reports."""
     not_salvaged: str | None = None
     """Why they could not be saved."""
 
@@ -130,7 +131,7 @@ class HistoryReport(Struct, frozen=True, kw_only=True):
     failovers: tuple[FailoverRecord, ...] = ()
     entries: tuple[JournalEntry, ...] = ()
     problem: str | None = None
-    """Why the journal cannot be saved. The history then begins at the last start."""
+    """Why the journal cannot be saved. The history then begins at the last restart."""
     lost: int = 0
-    """Entries that could not be written since the start."""
+    """Entries that could not be written since startup."""
     data_losses: tuple[DataLoss, ...] = ()

@@ -28,30 +28,30 @@ from trio_sentinel.reports.history import Moment
 
 
 class Hearer(Struct, frozen=True, kw_only=True):
-    """Another sentinel that should know an override."""
+    """Another sentinel that should receive an override."""
 
     address: str
     knows: bool
-    """Whether it has confirmed that."""
+    """Whether it has acknowledged it."""
     down: bool = False
-    """It gets the override when it returns."""
+    """If so, it receives the override on its return."""
 
 
 class OrderReport(Struct, frozen=True, kw_only=True):
     """One override, such as a pause or a drain."""
 
     order: str
-    """Such as ``pause mymaster``."""
+    """For example ``pause mymaster``."""
     kind: str
-    """Its first word."""
+    """The first word of `order`."""
     master: str | None = None
-    """None if it applies to no single master."""
+    """None unless it applies to one master."""
     given_at: Moment
     until: Moment
     origin: Origin
     """Who requested it, from where, and why."""
     others: tuple[Hearer, ...] = ()
-    """The other sentinels concerned."""
+    """The other affected sentinels."""
     binding: bool = True
     """True if the sentinels unaware of it cannot elect a leader."""
     awaits: tuple[Reason, ...] = ()
@@ -59,12 +59,12 @@ class OrderReport(Struct, frozen=True, kw_only=True):
 
     @property
     def is_known(self) -> bool:
-        """Whether all live sentinels know it."""
+        """Whether all live sentinels have acknowledged it."""
         return all(one.knows or one.down for one in self.others)
 
 
 class OrdersReport(Struct, frozen=True, kw_only=True):
-    """All that hold now."""
+    """All active overrides."""
 
     orders: tuple[OrderReport, ...] = ()
 

@@ -39,23 +39,22 @@ class ReplicaReport(Struct, frozen=True, kw_only=True):
     state: InstanceState
     """``ok``, ``disconnected`` or ``down``, as seen by this sentinel."""
     link: Literal["up", "down"]
-    """Whether it is connected to its master."""
     lag_bytes: int | None = None
-    """Replication lag, from the last INFO of both servers; None if unknown."""
+    """Replication lag as of both servers' last INFO; None if unknown."""
     priority: int | None = None
     zone: str | None = None
     promotable: bool
-    """Whether it could be the next master."""
+    """Whether it is eligible for promotion."""
     reasons: tuple[Reason, ...] = ()
-    """Why not."""
+    """Why it is not."""
     behind: Reason | None = None
     """Why another replica ranks higher; None for the best."""
     problems: tuple[Reason, ...] = ()
     """Problems that do not prevent its promotion."""
     version: str | None = None
-    """Such as ``Valkey 9.1.2``; None: not known."""
+    """For example ``Valkey 9.1.2``; None if unknown."""
     differences: tuple[Difference, ...] = ()
-    """How it differs from the master, the worst first. All but the minor ones are also in `reasons` or `problems`."""
+    """How it differs from the master, worst first. All but minor differences are also in `reasons` or `problems`."""
 
 
 class SentinelReport(Struct, frozen=True, kw_only=True):
@@ -67,11 +66,11 @@ class SentinelReport(Struct, frozen=True, kw_only=True):
     agrees: bool | None = None
     """Whether it reports the same master; None if unknown."""
     master_address: str | None = None
-    """The master that it reports."""
+    """The master it reports."""
     finds_master_down: bool = False
     """Whether it marks the master as down."""
     voted_for: str | None = None
-    """The ID that it voted for in `vote_epoch`, if known."""
+    """The candidate it voted for in `vote_epoch`, if known."""
     vote_epoch: int = 0
     proven: bool | None = None
     """Whether it has authenticated; None without a shared secret."""
@@ -92,7 +91,7 @@ class FailoverReport(Struct, frozen=True, kw_only=True):
 
     possible: bool
     reasons: tuple[Reason, ...] = ()
-    """Why not."""
+    """Why it would not."""
     successor: str | None = None
     """The replica that would be, or is being, promoted."""
     phase: str | None = None
@@ -100,7 +99,7 @@ class FailoverReport(Struct, frozen=True, kw_only=True):
     awaits: Reason | None = None
     """What that failover is waiting for."""
     led_elsewhere: bool = False
-    """Whether only other sentinels could lead it, because this one cannot vote."""
+    """True if this sentinel cannot vote, so only another could lead."""
 
 
 class MasterReport(Struct, frozen=True, kw_only=True):
@@ -114,56 +113,54 @@ class MasterReport(Struct, frozen=True, kw_only=True):
     quorum: int
     config_epoch: int = 0
     durable: int = 0
-    """How many replicas must confirm a write in durable mode; 0 without it."""
+    """The confirmations per write in durable mode; otherwise 0."""
     failover: FailoverReport
     replicas: tuple[ReplicaReport, ...] = ()
     sentinels: tuple[SentinelReport, ...] = ()
-    """The one that was asked comes first."""
+    """The reporting sentinel comes first."""
     down_ms: int | None = None
-    """If it is marked as down here, the time since its last valid reply."""
+    """Time since its last valid reply, if this sentinel marks it as down."""
     problems: tuple[Reason, ...] = ()
     """Problems that do not prevent a failover."""
     degraded: bool = False
     """Whether it, a replica or a sentinel has a problem."""
     last_failover: FailoverRecord | None = None
-    """The last one since this sentinel started."""
+    """The latest since this sentinel started."""
     data_losses: tuple[DataLoss, ...] = ()
-    """The last reports of data loss, oldest first."""
+    """Recent data loss, oldest first."""
     zone: str | None = None
     zone_risks: tuple[Reason, ...] = ()
-    """What the loss of the master's zone would take with it. This does not make the master `degraded`."""
+    """The consequences of losing the master's zone. They do not make it `degraded`."""
     version: str | None = None
-    """Of the master server, such as ``Valkey 9.1.2``; None: not known."""
+    """For example ``Valkey 9.1.2``; None if unknown."""
     not_compared: tuple[Reason, ...] = ()
-    """What is left out of the comparison of its replicas, and why."""
+    """What could not be compared with the replicas, and why."""
     next_step: str = ""
-    """While clients cannot write: what ends the outage. Empty otherwise."""
+    """How to end a write outage; empty if there is none."""
     next_command: str = ""
-    """The shell command for `next_step`; empty if no command is needed, or none would help."""
+    """The shell command for `next_step`, if any."""
 
 
 class OwnReport(Struct, frozen=True, kw_only=True):
-    """The sentinel that was asked."""
+    """The reporting sentinel."""
 
     id: str
     address: str = ""
     version: str = ""
     epoch: int = 0
     problems: tuple[Reason, ...] = ()
-    """What is wrong with it."""
     certificates: tuple[CertificateReport, ...] = ()
-    """The TLS certificates that it has loaded."""
 
 
 class StatusReport(Struct, frozen=True, kw_only=True):
-    """Everything that one sentinel knows."""
+    """One sentinel's view of the deployment."""
 
     sentinel: OwnReport
     masters: tuple[MasterReport, ...] = ()
     strangers: tuple[StrangerReport, ...] = ()
     """Unauthenticated peers; the list is capped."""
     standing_orders: tuple[OrderReport, ...] = ()
-    """The active overrides."""
+    """Active overrides."""
 
 
 LastFailover: TypeAlias = Callable[[str], FailoverRecord | None]

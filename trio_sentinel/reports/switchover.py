@@ -23,12 +23,12 @@ from trio_sentinel.model.state import Master, SentinelState
 from trio_sentinel.model.values import Address, Millis
 
 SwitchoverResult: TypeAlias = Literal["moved", "unchanged", "possible", "refused", "given-up"]
-"""``unchanged``: the wanted server was the master already. ``possible`` and ``refused`` answer the question for a plan;
-a real order can be refused, too. After ``given-up`` the old master goes on as before."""
+"""``unchanged``: the target was already the master. A plan is ``possible`` or ``refused``; a real request can be
+refused too. After ``given-up``, the old master stays in place."""
 
 
 class SwitchoverReport(Struct, frozen=True, kw_only=True):
-    """One switchover."""
+    """The result or plan of a switchover."""
 
     master: str
     result: SwitchoverResult
@@ -37,17 +37,17 @@ class SwitchoverReport(Struct, frozen=True, kw_only=True):
     paused_ms: int | None = None
     """How long writes were paused."""
     took_ms: int | None = None
-    """From the request until the new address was published."""
+    """Time from the request until the new address was published."""
     replicas_follow: bool | None = None
     """Whether all other servers were already replicating from the new master."""
     reasons: tuple[Reason, ...] = ()
     """Why it is refused."""
     steps: tuple[str, ...] = ()
-    """The steps of a plan."""
+    """The planned steps."""
     warnings: tuple[Reason, ...] = ()
-    """Of a plan: how the new master differs from the old one, and which servers could not follow it."""
+    """In a plan: how the new master differs from the old one, and which servers could not replicate from it."""
     risks: tuple[Reason, ...] = ()
-    """Of a forced switchover or its plan: why data may be lost. Without any, no acknowledged write is lost."""
+    """Why a forced switchover may lose data. If empty, no acknowledged write is lost."""
 
 
 def report_of_move(master: str, moved: Moved) -> SwitchoverReport:

@@ -33,7 +33,7 @@ from trio_sentinel.sim.stock.state import Flavour
 __all__ = ["CLIENT", "ConditionTimeout", "Deployment", "Place", "SentinelEvent", "ServerUnreachable", "Writes"]
 
 CLIENT = "client"
-"""The place of the application."""
+"""Stands for your application in `partition`."""
 Place: TypeAlias = Address | str
 """A server by its address, a sentinel by its name (``s1``, ``s2`` ...), or the ``CLIENT``."""
 
@@ -57,14 +57,14 @@ class ConditionTimeout(SentinelError, TimeoutError):
 
 @frozen
 class Writes:
-    """The results of the client that writes."""
+    """The results of the simulated client."""
 
     acknowledged: int
     failed: int
     lost: int
-    """Acknowledged writes that the current master does not have."""
+    """Acknowledged writes missing from the current master."""
     longest_gap_s: float
-    """The longest time between two acknowledged writes, or since the last one."""
+    """The longest time without an acknowledged write."""
 
 
 @frozen
@@ -153,17 +153,16 @@ class Deployment:
 
     @property
     def now_s(self) -> float:
-        """Virtual time since the start, in seconds."""
+        """Elapsed virtual time, in seconds."""
         return (self.cluster.world.now_ms - self._began_ms) / 1000
 
     def advance(self, seconds: float) -> None:
-        """Let time pass."""
+        """Advance virtual time."""
         require(0 <= seconds <= LONGEST_S, f"seconds must be finite and 0 or more, not {seconds}")
         self.cluster.world.run_for(round(seconds * 1000))
 
     def advance_until(self, condition: Callable[[], object], timeout_s: float = 60.0) -> float:
-        """Let time pass until `condition` holds, and return how long that took. Raises ConditionTimeout after
-        `timeout_s`."""
+        """Advance until `condition` holds, and return the elapsed time. Raises ConditionTimeout after `timeout_s`."""
         require(timeout_s >= 0, f"timeout_s must be 0 or more, not {timeout_s}")
         began_ms = self.cluster.world.now_ms
         while not condition():
@@ -181,7 +180,7 @@ class Deployment:
 
     @property
     def sentinels(self) -> tuple[str, ...]:
-        """The names of all sentinels."""
+        """The sentinels' names."""
         return tuple(self._sentinels)
 
     def master_address(self, sentinel: str | None = None) -> Address:
@@ -194,7 +193,7 @@ class Deployment:
         raise ServerUnreachable("no sentinel is reachable" if sentinel is None else f"no answer from {sentinel}")
 
     def replica_addresses(self) -> tuple[Address, ...]:
-        """The connected replicas of the current master."""
+        """The current master's connected replicas."""
         master = self.master_address()
         return tuple(a for a, server in self.cluster.servers.items() if server.master == master and server.link_up)
 
@@ -204,7 +203,7 @@ class Deployment:
 
     @property
     def events(self) -> tuple[SentinelEvent, ...]:
-        """The events of all sentinels, in order."""
+        """All sentinels' events, in order."""
         names = {process.name: name for name, process in self._sentinels.items()}
         began_ms = self._began_ms
         return tuple(SentinelEvent((t.at_ms - began_ms) / 1000, names[t.who], t.event) for t in self.cluster.event_log)
@@ -212,8 +211,8 @@ class Deployment:
     # ------------------------------------------------------------ writing
 
     def write(self, server: Address) -> Write:
-        """Make an acknowledged write. Raises ServerUnreachable, or CommandRefused with a code such as READONLY, LOADING
-        or NOREPLICAS."""
+        """Perform an acknowledged write. Raises ServerUnreachable, or CommandRefused with a code such as READONLY,
+        LOADING or NOREPLICAS."""
         target = self._connected(server)
         if target.condition is not Condition.WELL:
             raise CommandRefused(*target.condition.value.split(" ", 1))
@@ -227,7 +226,7 @@ class Deployment:
         return write
 
     def is_lost(self, write: Write) -> bool:
-        """Whether the current master does not have an acknowledged write."""
+        """Whether an acknowledged write is missing from the current master."""
         return not self.cluster.servers[self.master_address()].has(write)
 
     def start_writing(self, every_s: float = 0.1) -> None:
@@ -241,7 +240,7 @@ class Deployment:
 
     @property
     def writes(self) -> Writes:
-        """The results of the writes since ``start_writing``."""
+        """The results since `start_writing`."""
         holder = self.cluster.servers[self.master_address()]
         return Writes(
             acknowledged=len(self._writer.writes),
@@ -281,7 +280,7 @@ class Deployment:
         self._process(place).thaw()
 
     def partition(self, *groups: Iterable[Place]) -> None:
-        """Partition the network; everything not listed forms one more group. Earlier partitions remain."""
+        """Partition the network; unlisted members form one more group. Earlier partitions remain."""
         group_of: dict[str, int] = {}
         for n, group in enumerate(groups):
             require(not isinstance(group, Address | str), f"each group must be a list, such as [{group!r}]")

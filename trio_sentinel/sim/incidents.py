@@ -36,9 +36,8 @@ class Sample(OldFields):
     incident: str
     seed: int
     replaced: bool
-    """Whether the master was replaced."""
     recovered_ms: int | None
-    """From the incident to the new master's first write from an unaffected client, if any."""
+    """Time from the incident to the new master's first write from an unaffected client, if any."""
     unavailable_ms: int
     """The longest write outage for clients that were not partitioned."""
     acknowledged: int
@@ -48,11 +47,11 @@ class Sample(OldFields):
     lost_confirmed: int = 0
     """Lost writes that WAIT had confirmed, for one replica or as durable mode requires."""
     split_brain_ms: int = 0
-    """The longest time for which two masters accepted writes."""
+    """The longest period with two writable masters."""
     false_failover: bool
     """A healthy master was replaced."""
     needs_operator: bool
-    """No server accepted writes until everything was repaired."""
+    """No server accepted writes until the repair."""
 
 
 @define(eq=False)
@@ -258,7 +257,7 @@ def incidents_of(plan: Plan) -> tuple[str, ...]:
 
 @frozen
 class Task:
-    """One run to do."""
+    """The parameters of one run."""
 
     plan: Plan
     incident: str
@@ -266,14 +265,14 @@ class Task:
 
 
 def tasks(plan: Plan, *, runs: int, first_seed: int = 0) -> Iterator[Task]:
-    """`runs` runs of each incident, interleaved."""
+    """Yield `runs` tasks for each incident, interleaved."""
     for seed in range(first_seed, first_seed + runs):
         for incident in incidents_of(plan):
             yield Task(plan, incident, seed)
 
 
 def sample(task: Task) -> Sample:
-    """Do one run and measure it."""
+    """Run a task and measure it."""
     if task.incident not in INCIDENTS:
         raise KeyError(f"{task.incident!r} is not one of {', '.join(INCIDENTS)}")
     place = list(INCIDENTS).index(task.incident)

@@ -15,7 +15,7 @@ MOST = 250
 
 @frozen(kw_only=True)
 class Plan(Layout):
-    """A master, its replicas and sentinels, and their zones. Durations are in ms."""
+    """A master, its replicas and sentinels, and their zones."""
 
     name: str = "mymaster"
     extras: ExtraSettings = field(factory=ExtraSettings)
@@ -23,7 +23,7 @@ class Plan(Layout):
 
     @property
     def durable(self) -> int:
-        """How many replicas must confirm a write in durable mode; 0 without it."""
+        """The confirmations per write in durable mode; otherwise 0."""
         return self.extras.confirmations(self.name)
 
     def with_durable(self, replicas: int) -> Plan:
@@ -55,7 +55,7 @@ def require(fact: bool, otherwise: str) -> None:
 
 
 def distribute(zones: int, *, replicas: int, sentinels: int) -> tuple[tuple[int, ...], tuple[int, ...]]:
-    """Spread servers and sentinels over the zones round-robin. Raises ValueError without a zone."""
+    """Spread servers and sentinels over the zones round-robin. Raises ValueError if `zones` is below 1."""
     if zones < 1:
         raise ValueError(f"the number of zones must be 1 or more, not {zones}")
     return tuple(n % zones for n in range(replicas + 1)), tuple(n % zones for n in range(sentinels))

@@ -1,11 +1,11 @@
-"""Real servers and sentinels for the tests of applications.
+"""Real servers and sentinels for testing applications.
 
     with trio_sentinel.testing.LocalDeployment() as deployment:
         old = deployment.kill()
         deployment.wait_master(other_than=old)
 
-The fixture ``local_deployment`` is the same. A name is imported when it is used for the first time, because pytest
-loads a plugin from this package in every run.
+The ``local_deployment`` fixture provides the same. Names are imported lazily, because pytest loads this package's
+plugin in every run.
 """
 
 from __future__ import annotations

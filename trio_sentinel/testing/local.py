@@ -222,7 +222,7 @@ class LocalDeployment:
 
     @property
     def sentinels(self) -> list[Address]:
-        """The sentinels' addresses, as client libraries take them."""
+        """The sentinels' addresses, for client libraries."""
         return list(self._sentinels)
 
     @property
@@ -252,8 +252,8 @@ class LocalDeployment:
         return [task.sentinel for task in self._sentinels.values() if task.sentinel is not None]
 
     def wait_master(self, *, other_than: Place, timeout: float = 30.0) -> Address:
-        """Wait until a majority of the sentinels, and all that they reach, report another master. Raises MasterTimeout
-        with their reasons. In async code, call it in a thread."""
+        """Wait until a majority of the sentinels, and all sentinels they can reach, report a new master. Raises
+        MasterTimeout with their reasons. In async code, call it in a thread."""
         return self._loop.call(self._wait_master, other_than, timeout)
 
     async def _wait_master(self, old: Place, limit_s: float) -> Address:
@@ -330,8 +330,8 @@ class LocalDeployment:
         await self._be_patient()
 
     def partition(self, *groups: Iterable[Place]) -> None:
-        """Partition the network; everything not listed forms one more group. Traffic is silently held until `heal`.
-        Earlier partitions remain."""
+        """Partition the network; unlisted members form one more group. Traffic is silently held until `heal`. Earlier
+        partitions remain."""
         self._loop.call(self._partition, groups)
 
     async def _partition(self, groups: tuple[Iterable[Place], ...]) -> None:

@@ -29,14 +29,14 @@ MARKS = (
 
 
 def pytest_configure(config: pytest.Config) -> None:
-    """Register the marks."""
+    """Register the markers."""
     for mark in MARKS:
         config.addinivalue_line("markers", mark)
 
 
 @pytest.fixture
 def local_deployment(request: pytest.FixtureRequest) -> Iterator[LocalDeployment]:
-    """Real servers and sentinels on this machine: a master, two replicas and three sentinels, or what the mark says."""
+    """A running `LocalDeployment`: a master, two replicas and three sentinels, unless the marker sets other options."""
     from trio_sentinel.testing.local import LocalDeployment
 
     with LocalDeployment(**_options(request, "local_deployment")) as deployment:
@@ -45,7 +45,8 @@ def local_deployment(request: pytest.FixtureRequest) -> Iterator[LocalDeployment
 
 @pytest.fixture
 def simulated_deployment(request: pytest.FixtureRequest) -> Deployment:
-    """A simulated deployment on virtual time: three sentinels, a master and two replicas, or what the mark says."""
+    """A `Deployment` in virtual time: a master, two replicas and three sentinels, unless the marker sets other
+    options."""
     from trio_sentinel.sim.deployment import Deployment
 
     return Deployment(**_options(request, "simulated_deployment"))
@@ -53,7 +54,7 @@ def simulated_deployment(request: pytest.FixtureRequest) -> Deployment:
 
 @pytest.fixture
 def make_deployment() -> Callable[..., Deployment]:
-    """An old name: use `trio_sentinel.sim.Deployment`."""
+    """Deprecated: use `trio_sentinel.sim.Deployment`."""
     from trio_sentinel import deprecated
     from trio_sentinel.sim.deployment import Deployment
 
@@ -63,7 +64,7 @@ def make_deployment() -> Callable[..., Deployment]:
 
 @pytest.fixture
 def deployment(request: pytest.FixtureRequest) -> Deployment:
-    """An old name: use `simulated_deployment`."""
+    """Deprecated: use `simulated_deployment`."""
     from trio_sentinel import deprecated
     from trio_sentinel.sim.deployment import Deployment
 

@@ -28,7 +28,7 @@ class Layout:
     """The zone of each sentinel."""
     latency_ms: tuple[int, int] = (0, 2)
     zone_latency_ms: int = 0
-    """Additional latency between two zones, one way."""
+    """Additional one-way latency between zones."""
     min_replicas: int = 0
     """``min-replicas-to-write`` of the servers."""
 
@@ -44,12 +44,12 @@ class Layout:
 
     @property
     def votes_needed(self) -> int:
-        """How many votes a leader needs: a majority, and at least the quorum."""
+        """The votes a leader needs: a majority, and at least the quorum."""
         return votes_needed(len(self.sentinels), self.settings.quorum)
 
 
 def warnings(plan: Layout) -> Iterator[str]:
-    """Warnings about a plan, the worst first."""
+    """Warnings about a plan, worst first."""
     yield from _about_votes(plan)
     yield from _about_servers(plan)
     yield from _about_zones(plan)

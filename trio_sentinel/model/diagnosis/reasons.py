@@ -30,9 +30,9 @@ class Reason(Struct, frozen=True, kw_only=True, eq=False):
     """A problem, or the reason why an action is not possible."""
 
     code: str
-    """For programs; it never changes its meaning."""
+    """A stable identifier for programs."""
     text: str
-    """What is so, with its values, for people."""
+    """A human-readable description."""
     hint: str = ""
     """What to do next."""
     fields: dict[str, str] = {}

@@ -94,8 +94,8 @@ class Columns:
 
 
 def timeline(report: Report, *, width: int = 120, last: int | None = None, details: bool = False) -> Iterator[str]:
-    """A run's processes, events and lost writes as lines of text. `last` keeps only the last events, or those before a
-    finding. `details` shows every event with all its fields."""
+    """Render a run's processes, events and lost writes as lines of text. `last` keeps only the last events, or those
+    before a finding. `details` shows all events and fields."""
     names = Names(report)
     columns = Columns(names, width)
     if details:

@@ -151,7 +151,7 @@ SPARE_SHARE = 0.8
 
 @frozen(kw_only=True)
 class Options:
-    """Everything that is decided before a run begins. Times are in ms."""
+    """The parameters of a run. Times are in ms."""
 
     seed: int
     profile: Profile = field(default="mixed", validator=validators.in_(PROFILES))
@@ -251,8 +251,7 @@ def _frozen(value: Any) -> Any:
 
 
 def draw(seed: int, profile: Profile | None = None) -> Options:
-    """The options of a seed. Most runs are short: sixty seconds of the same faults seldom find more than ten seconds,
-    and more seeds have more combinations of faults. `profile` replaces the profile that the seed would draw."""
+    """The options for a seed. `profile` overrides the seed's own choice."""
     if profile == "durable":
         return _in_durable_mode(draw(seed))
     rng = random.Random(f"options {seed}")
@@ -278,6 +277,7 @@ def draw(seed: int, profile: Profile | None = None) -> Options:
         repl_timeout_ms=rng.choice((3000, 10_000, 60_000)),
         weights=weights,
         pause_ms=rng.choice((300, 700, 1500, 1500, 4000)),
+        # Most runs are short: more seeds find more than longer runs with the same faults.
         faults_ms=rng.choice((5000, 5000, 8000, 8000, 8000, 15_000, 15_000, 45_000)),
         stable_ms=rng.choice((*[2000] * 7, STABLE_MS)),
         pings_a_second=PINGS_A_SECOND if rng.random() < QUICK_PINGS_SHARE else 0,

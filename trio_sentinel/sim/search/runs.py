@@ -93,12 +93,12 @@ def server_host(options: Options, group: int, number: int) -> str:
 
 
 def run(seed: int) -> Report:
-    """Run the options of a seed."""
+    """Run a seed in the fast simulation."""
     return run_options(draw(seed))
 
 
 def run_options(options: Options) -> Report:
-    """Run one deployment through its faults, the repair and a final failover. Any exception is a finding."""
+    """Run one deployment through faults, repair and a final failover. Any exception is a finding."""
     report = Report(options=options)
     cluster = Cluster(World(options.seed), options.latency_ms)
     try:

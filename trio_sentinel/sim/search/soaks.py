@@ -84,7 +84,7 @@ _RUNS = itertools.count(1)
 
 @define(eq=False)
 class Totals(OldFields):
-    """The sum of many reports."""
+    """The aggregate of many reports."""
 
     runs: int = 0
     virtual_ms: int = 0
@@ -225,7 +225,7 @@ def soak(
     on_report: OnReport | None = None,
     totals: Totals | None = None,
 ) -> Totals:
-    """Run `seeds` in `jobs` processes for at most `seconds`, and return the totals of the finished runs.
+    """Run `seeds` in `jobs` processes for at most `seconds`, and total the finished runs.
 
     Args:
         on_report: called after each run; by default it prints findings and progress.
