@@ -1,10 +1,10 @@
-"""trio-sentinel: Redis and Valkey Sentinel on Trio, as a daemon and as a library.
+"""trio-sentinel: high availability for Redis and Valkey, as a daemon and as a Trio library.
 
     config = SentinelConfig(masters=[Monitor("orders", "10.0.0.5", 6379, quorum=2)], state="/var/lib/orders/sentinel")
     async with open_sentinel(config) as sentinel:
         address = await sentinel.wait_master("orders")
 
-The names are imported when they are first used, so that ``trio-sentinel --version`` need not load Trio.
+Names are imported lazily, so that ``trio-sentinel --version`` does not load Trio.
 """
 
 from __future__ import annotations

@@ -1,6 +1,6 @@
-"""Old names, which still work and warn. This module imports nothing of the package, so every layer may use it.
+"""Deprecated names, which still work but warn. This module imports nothing from the package, so any layer can use it.
 
-A name that is replaced moves here, with a test in tests/real/compatibility/test_old_names.py.
+When a name is replaced, the old one moves here, with a test in tests/real/compatibility/test_old_names.py.
 """
 
 from __future__ import annotations

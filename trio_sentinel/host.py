@@ -1,4 +1,4 @@
-"""The `Host` of a real process: gives the adapters to the runtime."""
+"""The `Host` of a real process: supplies the runtime with its adapters."""
 
 from __future__ import annotations
 

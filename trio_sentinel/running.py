@@ -1,5 +1,5 @@
-"""A running sentinel, as our own code uses it: the daemon, the HTTP port, messages to people, and the `Sentinel` that
-programs get (`library/sentinel.py`).
+"""The internal interface of a running sentinel, used by the daemon, the HTTP port, notifications and the public
+`Sentinel` (`library/sentinel.py`).
 
 There is no global state: several sentinels can run in one process.
 """
@@ -103,7 +103,7 @@ class AddressValue(AsyncValue[Address]):  # type: ignore[misc]
 
 
 class Running:
-    """One running sentinel. Made by `run_sentinel`."""
+    """One running sentinel, created by `run_sentinel`."""
 
     def __init__(self, parts: Assembly, ports: tuple[int, ...], *, owns_process: bool) -> None:
         self.bridge: Final[Bridge] = parts.bridge
@@ -111,7 +111,7 @@ class Running:
         self.journal: Final = parts.journal
         self.optional_services: Final = parts.service.optional
         self.port: Final = parts.context
-        """What the sessions of its clients share: users, rights, limits."""
+        """State shared by all client sessions: users, permissions, limits."""
         self.masters: Final = Masters(parts.bridge)
         self.ports: Final = ports
         """The TCP ports on which it listens."""
@@ -120,7 +120,7 @@ class Running:
         """What its listeners use for new connections now."""
         self.http_port: int | None = None
         self.report_problem: Final = parts.host_checks.report
-        """For what this sentinel lacks, and only we here notice."""
+        """Reports a problem of this sentinel that the model cannot see."""
         self._log = parts.log
         self._config_writer = parts.config_writer
         self._owns_process = owns_process
@@ -137,7 +137,7 @@ class Running:
 
     @property
     def id(self) -> RunId:
-        """What ``SENTINEL MYID`` answers."""
+        """The result of ``SENTINEL MYID``."""
         return self.bridge.state.my_id
 
     def status(self, name: str | None = None) -> StatusReport:
@@ -154,14 +154,14 @@ class Running:
         return report_on(state, observations, state.masters[name], now_ms, **known)
 
     def own_report(self) -> OwnReport:
-        """The part of the status on this sentinel itself."""
+        """The status of this sentinel itself."""
         bridge, port = self.bridge, self.port
         return own_report(
             bridge.state, bridge.observations, version=port.identity.version, certificates=port.certificates
         )
 
     def report(self, name: str) -> MasterReport | None:
-        """The part of the status on one master; None for an unknown one."""
+        """The status of one master; None if it is unknown."""
         bridge = self.bridge
         master = bridge.state.masters.get(name)
         if master is None:
@@ -170,21 +170,21 @@ class Running:
         return report_of_master(bridge.state, bridge.observations, master, bridge.now_ms(), last, losses)
 
     def strangers(self) -> tuple[StrangerReport, ...]:
-        """The part of the status on sentinels that did not prove themselves."""
+        """The unauthenticated peers."""
         return strangers_of(self.bridge.observations)
 
     def standing_orders(self) -> tuple[OrderReport, ...]:
-        """The part of the status on what operators want."""
+        """The active overrides."""
         return orders_of(self.bridge.state, self.bridge.observations, self.bridge.now_ms())
 
     def figures(self, name: str) -> MasterFigures | None:
-        """The numbers of one master for monitoring systems; None for an unknown one."""
+        """The metrics of one master; None if it is unknown."""
         bridge = self.bridge
         master = bridge.state.masters.get(name)
         return None if master is None else figures_of_master(bridge.state, bridge.observations, master, bridge.now_ms())
 
     def process_figures(self) -> ProcessFigures:
-        """The numbers that are not of one master."""
+        """The process-wide metrics."""
         state, port, saving = self.bridge.state, self.port, self._config_writer
         return ProcessFigures(
             uptime_s=(self.bridge.now_ms() - port.identity.started_at_ms) / 1000,
@@ -217,7 +217,7 @@ class Running:
         return None if master is None else locate(bridge.state, bridge.observations, master, bridge.now_ms())
 
     def support(self, name: str) -> Support | None:
-        """How many sentinels name the same master as this one now; None for an unknown master."""
+        """How many sentinels report the same master as this one; None if the master is unknown."""
         bridge = self.bridge
         master = bridge.state.masters.get(name)
         s = situation_at(bridge.state, bridge.observations, bridge.now_ms())
@@ -260,7 +260,7 @@ class Running:
         return answer
 
     async def is_found(self, host: str) -> bool:
-        """Whether the resolver knows `host`."""
+        """Whether `host` resolves."""
         self.must_run()
         answers, answered = trio.open_memory_channel[str | None](1)
         self.bridge.resolve(host, answers.send_nowait)
@@ -290,7 +290,7 @@ class Running:
                 address.value = self.address(name)
 
     async def wait_change(self) -> None:
-        """Wait until something was decided."""
+        """Wait for the next decision."""
         await self.until_over(self._version.wait_transition)
 
     # ------------------------------------------------------------ the end
@@ -304,14 +304,14 @@ class Running:
             self._awaiting_shutdown -= 1
 
     def shut_down(self, reason: str) -> None:
-        """For the command SHUTDOWN. A program with a sentinel inside hears of it if it waits for it."""
+        """Handle SHUTDOWN. An embedding application is notified if it is waiting for that."""
         if not (self._owns_process or self._awaiting_shutdown):
             raise refuse(NOT_OURS)
         self._log(Level.NOTICE, reason)
         self._closed.set()
 
     def end(self) -> None:
-        """Wake all waiting tasks, because nothing more will come."""
+        """Wake all waiting tasks, because the sentinel has stopped."""
         self._is_over = True
         for scope in self._waits:
             scope.cancel()
@@ -333,9 +333,9 @@ async def run_sentinel(
         configuration: its `path` is the file that keeps the votes.
         log: gets every log line with its level.
         extras: the settings of sentinel.toml.
-        listeners: sockets that listen already, as the configuration says; the sentinel closes them.
-        proofs: how this sentinel and its peers prove themselves to each other.
-        owns_process: whether clients with the right for it may end the process.
+        listeners: sockets that are already listening as configured; the sentinel closes them.
+        proofs: how this sentinel and its peers authenticate each other.
+        owns_process: whether authorised clients may stop the process.
 
     Raises:
         StartupError: it cannot listen, or the state cannot be saved.

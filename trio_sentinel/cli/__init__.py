@@ -1,7 +1,6 @@
-"""``trio-sentinel``: finds the command in the first word. Any other first word belongs to the command line of a
-sentinel.
+"""The ``trio-sentinel`` command: dispatches on the first argument. Anything that is not a subcommand starts the daemon.
 
-Each command is imported when it is needed: ``--version`` and ``--help`` need no Trio.
+Subcommands are imported lazily, so ``--version`` and ``--help`` do not load Trio.
 """
 
 from __future__ import annotations

@@ -1,1 +1,1 @@
-"""The client of sentinels and servers on Trio, for the command line, ``serve`` and the demo."""
+"""A Trio client for sentinels and servers, used by the command line, ``serve`` and the demo."""

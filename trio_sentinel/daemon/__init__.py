@@ -1,1 +1,1 @@
-"""The daemon: its command line, its process, its service."""
+"""The daemon: command-line parsing, process setup and the service."""

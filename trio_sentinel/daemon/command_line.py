@@ -1,6 +1,6 @@
-"""The command line of a sentinel -> its configuration.
+"""Turns the daemon's command line into its configuration.
 
-The words are those of redis-sentinel (protocol/configuration.md 1.1), except ``--extras`` and ``--state-dir``.
+The arguments are those of redis-sentinel (protocol/configuration.md 1.1), plus ``--extras`` and ``--state-dir``.
 """
 
 from __future__ import annotations

@@ -1,8 +1,8 @@
-"""The process of a daemon, from its start to its exit status.
+"""The daemon's process, from startup to exit status.
 
-1. Order of the start: parse, load, checks, supervision, background, banner, descriptors, pid file, title, service.
-2. Statuses: 0 clean, 1 refused start or second SIGINT, 99 simulated crash, 130 interrupted before the service ran.
-3. Modules that are slow to import are imported late, so that the port is open early.
+1. Startup order: parse, load, checks, supervision, daemonize, banner, descriptors, pid file, title, service.
+2. Exit status: 0 clean, 1 failed start or second SIGINT, 99 simulated crash, 130 interrupted during startup.
+3. Slow imports are deferred, so that the port opens early.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""The sentinel of a daemon, and what only a process of its own needs: SIGHUP and the garbage collector."""
+"""Runs the daemon's sentinel, and handles the process-wide concerns: SIGHUP and garbage collection."""
 
 from __future__ import annotations
 

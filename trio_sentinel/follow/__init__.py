@@ -1,1 +1,2 @@
-"""A client that follows a master, as sentinels name it: `follow_master`. Needs nothing of a running sentinel."""
+"""`follow_master`: a client that tracks the current master through sentinels. It does not depend on the daemon's
+code."""

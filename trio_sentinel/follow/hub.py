@@ -1,7 +1,7 @@
-"""The thread of this process that talks with sentinels and servers for all followers.
+"""The background thread that talks to sentinels and servers for all followers in this process.
 
-Followers with the same settings share what is heard of their master, and all share one connection to each sentinel. So
-a program with hundreds of them asks no more than one with a few.
+Followers with the same settings share their view of a master, and all share one connection per sentinel. Hundreds of
+followers therefore cause no more traffic than a few.
 """
 
 from __future__ import annotations

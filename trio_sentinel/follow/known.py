@@ -1,6 +1,6 @@
-"""What one follower knows of its master, and its open connections, which are closed when they lead to the wrong server.
+"""One follower's view of its master, and its open connections, which are closed once they point to the wrong server.
 
-The thread that talks with the sentinels updates it; any thread may read it.
+The background thread updates it; any thread may read it.
 """
 
 from __future__ import annotations

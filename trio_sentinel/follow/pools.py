@@ -1,7 +1,7 @@
-"""redis-py for programs whose settings name a class and a URL: `RedisPool` and `Redis`::
+"""`RedisPool` and `Redis`, for redis-py applications that are configured with a class name and a URL::
 
 sentinel://user:password@10.0.0.1,10.0.0.2/mymaster
-sentinel://user:password@10.0.0.1,10.0.0.2/mymaster?replicas=yes    to read only
+sentinel://user:password@10.0.0.1,10.0.0.2/mymaster?replicas=yes    read-only
 """
 
 from __future__ import annotations

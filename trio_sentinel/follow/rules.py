@@ -1,12 +1,12 @@
-"""Which server is the master, from what sentinels and the server itself say. Pure: no I/O, and time is an argument.
+"""Decides which server is the master, from the replies of sentinels and of the server. Pure: no I/O, and time is an
+argument.
 
-1. The newest configuration is right: an address with a higher config epoch wins. A sentinel that was cut off has an
-   older one, and cannot lead back.
-2. Nobody is believed alone at the start, unless all others are silent.
-3. An address is handed out only while a reachable sentinel names it, and after the server has said that it is a master.
-4. When all sentinels that can be reached name another server, nothing may be written to the old one.
+1. The address with the highest configuration epoch wins, so a partitioned sentinel cannot bring back an old master.
+2. At startup, a single sentinel's answer is accepted only if no other responds.
+3. An address is used only while a reachable sentinel reports it, and after the server has confirmed its role.
+4. Once all reachable sentinels report another server, writes to the old one are blocked.
 
-Times are seconds of a clock that never jumps back.
+Times are seconds on a monotonic clock.
 """
 
 from __future__ import annotations

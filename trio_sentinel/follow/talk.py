@@ -1,4 +1,4 @@
-"""What a follower says to sentinels and servers, as bytes, and what it makes of their replies. Pure."""
+"""Encodes a follower's requests to sentinels and servers, and parses their replies. Pure."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Where the connections of a pool lead: to the master, or to its replicas. Any thread may use it."""
+"""Where a pool's connections go: to the master, or to its replicas. Thread-safe."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""All that `follow_master` is told, as one URL, for programs that are configured from outside::
+"""The arguments of `follow_master` as one URL, for externally configured applications::
 
 sentinel://user:password@10.0.0.1,10.0.0.2:26380/mymaster
 """

@@ -1,4 +1,4 @@
-"""Waiting for news on Trio or asyncio, while another thread hears them."""
+"""Waiting on Trio or asyncio for updates from the background thread."""
 
 from __future__ import annotations
 

@@ -1,1 +1,2 @@
-"""Services of Kubernetes that lead to a master: `slices` knows what is written, `publishing` when."""
+"""Kubernetes Services that point to a master: `slices` builds the objects, and `publishing` decides when to write
+them."""

@@ -1,5 +1,5 @@
-"""The library: a full voting sentinel inside any Trio program. `trio_sentinel` has its names.
+"""The library: a full voting sentinel inside any Trio application. Its public names are exported by `trio_sentinel`.
 
-`config` is what a program can say, `text` makes the lines of a sentinel.conf of it, `opening` starts the sentinel, and
-`sentinel` is what the program gets.
+`config` defines the configuration, `text` renders it as sentinel.conf lines, `opening` starts the sentinel, and
+`sentinel` is the object that the application gets.
 """

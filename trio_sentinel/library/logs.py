@@ -1,4 +1,4 @@
-"""The log of a sentinel in a program: an ordinary logger."""
+"""Sends an embedded sentinel's log to a standard logger."""
 
 from __future__ import annotations
 

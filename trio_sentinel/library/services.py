@@ -1,5 +1,4 @@
-"""What runs beside a sentinel when its settings say so: the HTTP port, messages to people, Services of Kubernetes,
-and the removal of old salvages."""
+"""Starts the optional services: the HTTP port, notifications, Kubernetes Services and the cleanup of old salvages."""
 
 from __future__ import annotations
 

@@ -1,5 +1,5 @@
-"""`SentinelConfig` -> the lines of a ``sentinel.conf``, so that files and programs have the same reader; and from a
-line back to the field, for errors."""
+"""Renders a `SentinelConfig` as ``sentinel.conf`` lines, so that code and files share one parser, and maps an error's
+line back to its field."""
 
 from __future__ import annotations
 

@@ -1,2 +1,1 @@
-"""The model: what a sentinel knows and decides. It is pure: no I/O, no clock, no random source of its own, no
-logging."""
+"""The model: a sentinel's state and decisions. It is pure: no I/O, clock, logging or random source of its own."""

@@ -1,9 +1,9 @@
-"""A master whose process has ended, known long before `down-after-milliseconds` is over.
+"""Detects a crashed master long before `down-after-milliseconds` expires.
 
 When a process ends, its machine ends the connections to it and refuses new ones. A master that is refused for as long
 as ``crash_after`` says counts as down. Without that setting nothing here has an effect. Some things look alike:
 
-- The process was started again sooner: a connection is accepted meanwhile.
+- The process restarted sooner: a connection is accepted meanwhile.
 - The listen queue is full, the machine is gone, or the network drops packets: nobody answers, and nobody refuses.
 - A firewall, a load balancer or another port keeps only new connections out: one that was open before stays open, or a
   replica still has its link to the master.

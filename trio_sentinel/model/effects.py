@@ -1,7 +1,8 @@
-"""What must now be done. Orders are safe to repeat: the process may crash after a decision and before its effects.
+"""Effects: what the runtime must do next. Commands are idempotent, because the process may crash between a decision and
+its effects.
 
-An ``audible`` effect tells somebody what was decided, so it waits until the durable events before it are on disk. The
-others (probes, connections) reveal nothing and are carried out at once.
+An ``audible`` effect reveals a decision, so it waits until the preceding durable events are on disk. The others
+(probes, connections) reveal nothing and run immediately.
 """
 
 from __future__ import annotations
@@ -64,21 +65,21 @@ class PollInfo(Struct, frozen=True):
 
 
 class TryLogin(Struct, frozen=True):
-    """Log in once more over a connection that is open, with what a new one would use; answered by LoginTried."""
+    """Authenticate again on an open connection, with the credentials of a new one; answered by LoginTried."""
 
     audible: ClassVar[bool] = False
     link: ServerLink
 
 
 class ReadUsers(Struct, frozen=True):
-    """Send ACL LIST over a connection of its own; answered by UsersHeard."""
+    """Send ACL LIST on a separate connection; answered by UsersHeard."""
 
     audible: ClassVar[bool] = False
     link: ServerLink
 
 
 class TryOrders(Struct, frozen=True):
-    """Ask over a connection of its own whether the server would carry out a promotion; answered by OrdersTried."""
+    """Check on a separate connection whether the server would accept a promotion; answered by OrdersTried."""
 
     audible: ClassVar[bool] = False
     link: ServerLink
@@ -111,16 +112,15 @@ class DropReplicas(Struct, frozen=True):
 
 
 class KillScript(Struct, frozen=True):
-    """SCRIPT KILL to a server that is down and says BUSY."""
+    """SCRIPT KILL to a server that is down and replies BUSY."""
 
     audible: ClassVar[bool] = False
     link: ServerLink
 
 
 class UnpauseWriters(Struct, frozen=True):
-    """CLIENT UNPAUSE to a master whose coordinated failover was given up; ``abort_handover`` puts FAILOVER ABORT first.
-
-    It reveals nothing that must be on disk, and writers must not wait for our disk. The link may be closed right after
+    """CLIENT UNPAUSE to a master whose coordinated failover was aborted; ``abort_handover`` sends FAILOVER ABORT first.
+    It reveals nothing that must be on disk, and clients must not wait for our disk. The link may be closed right after
     it."""
 
     audible: ClassVar[bool] = False
@@ -158,8 +158,8 @@ class SayHello(Struct, frozen=True):
 
 
 class Introduce(Struct, frozen=True):
-    """Say `hello` once to the sentinel `run_id` at `address`, over a connection of its own, if that sentinel proves
-    itself there. It is no peer yet, and learns of me in this way; then it says hello to me."""
+    """Send `hello` once to the sentinel `run_id` at `address`, on a separate connection, if it authenticates there. It
+    is not a peer yet: this is how it discovers us, and it then sends its own hello."""
 
     audible: ClassVar[bool] = True
     run_id: RunId
@@ -180,7 +180,7 @@ class AskPeer(Struct, frozen=True):
 
 
 class TellOrders(Struct, frozen=True):
-    """Tell another sentinel all standing orders. Stock sentinels take the message and ignore it."""
+    """Send all overrides to another sentinel. Stock sentinels accept the message and ignore it."""
 
     audible: ClassVar[bool] = True
     link: PeerLink
@@ -191,7 +191,8 @@ class TellOrders(Struct, frozen=True):
 
 
 class TellMembers(Struct, frozen=True):
-    """Tell another sentinel the servers of a master in durable mode. Stock sentinels take the message and ignore it."""
+    """Send a master's server list to another sentinel, in durable mode. Stock sentinels accept the message and ignore
+    it."""
 
     audible: ClassVar[bool] = True
     link: PeerLink
@@ -265,7 +266,7 @@ class KillClients(Struct, frozen=True):
 
 
 class Announce(Struct, frozen=True):
-    """Tell subscribers, log and library watchers of `event`; ``script`` is the master's notification script."""
+    """Publish `event` to subscribers, the log and library readers; ``script`` is the master's notification script."""
 
     audible: ClassVar[bool] = True
     event: Event
@@ -281,7 +282,7 @@ class RunReconfigScript(Struct, frozen=True):
 
 
 class Moved(Struct, frozen=True, kw_only=True):
-    """What came of a switchover."""
+    """The result of a switchover."""
 
     old: Address
     new: Address

@@ -1,6 +1,6 @@
-"""Event -> change of state: the only writer of ``state.py``'s objects.
+"""Applies events to the state. This is the only module that modifies the objects of ``state.py``.
 
-Nothing here decides, refuses or needs a random number: an event carries all it needs.
+Nothing here decides, refuses or draws a random number: events are self-contained.
 """
 
 from __future__ import annotations

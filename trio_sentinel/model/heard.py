@@ -1,8 +1,8 @@
-"""What was heard: each input overwrites an observation. `PERCEIVE` names the function for each kind.
+"""Updates the observations from each input. `PERCEIVE` maps input types to their handlers.
 
-Each function returns the masters whose rules must run; None if there is nothing more to do for that input. What was
-heard may also make a probe due sooner: then the timer is added to ``Situation.due_sooner``. Changes of a connection are
-noted in ``links.py`` and the answers to probes in ``probes/``; this file has the rest, above all the hellos of others.
+A handler returns the masters whose rules must run, or None if the input needs no further work. It may also bring a
+probe forward, by adding its timer to ``Situation.due_sooner``. Connection changes are handled in ``links.py`` and probe
+replies in ``probes/``; this module has the rest, mainly hellos from other sentinels.
 """
 
 from __future__ import annotations

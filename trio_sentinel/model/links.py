@@ -1,5 +1,5 @@
-"""Links to servers and peers: when a connection is opened and given up, and what its beginning, its loss and a refused
-login mean. What is sent over it again and again is in ``probes/``, and orders are in ``react.py``."""
+"""Links to servers and peers: when to connect and disconnect, and how to handle a new connection, a lost one, and
+failed authentication. Periodic probes are in ``probes/``, and commands in ``react.py``."""
 
 from __future__ import annotations
 

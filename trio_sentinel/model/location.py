@@ -1,4 +1,4 @@
-"""Where the master of a name is now, for those who lead clients there: a Service has no client that would ask again."""
+"""The current master's address for components that route clients to it. Unlike a client, a Service never asks again."""
 
 from __future__ import annotations
 

@@ -1,7 +1,7 @@
-"""Whether this sentinel can speak for the majority, for those who route clients by its word (decisions/0022).
+"""Whether a majority backs this sentinel's view of the master, for load balancers that rely on it (decisions/0022).
 
-Each sentinel announces a new master to all others immediately. So a peer that answers PING, and has named no other
-master, still names ours. The rule needs no additional message, and works with Redis Sentinel as a peer.
+Each sentinel announces a new master to all others immediately. So a peer that answers PING, and has announced no other
+master, still agrees with us. The rule needs no extra messages, and works with Redis Sentinel as a peer.
 """
 
 from __future__ import annotations

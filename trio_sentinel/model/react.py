@@ -1,7 +1,7 @@
-"""Event -> effects. Everything that is sent has its row here, or a due time in ``schedule.py``.
+"""Turns events into effects. Everything that is sent comes from here, or from a timer in ``schedule.py``.
 
-``REACT`` has a row for each event that needs more than an announcement; every event is announced. Called after the
-event was applied.
+Every event is published; ``REACT`` has an entry for each event that needs more than that. It runs after the event has
+been applied.
 """
 
 from __future__ import annotations

@@ -1,11 +1,11 @@
-"""Save before send: which saves were asked for, what waits for them, and what their failure takes back.
+"""Save before send: tracks pending saves, the effects that wait for them, and the rollback if they fail.
 
-An outcome with a durable event asks for a save first, and its audible effects wait for that save in ``held``. Audible
-effects of later inputs wait as well, so that the order stays the same.
+An outcome with a durable event requests a save first, and its audible effects wait for that save in ``held``. Audible
+effects of later inputs wait too, which preserves their order.
 
-When the save succeeds, the effects are released, and facts that depended on it become true: my own vote counts, a
-promotion may be told. When it fails, the promises are taken back: a vote is answered ``*``, a command gets an error
-(defect Q3). Announcements of votes and epochs wait for a save that succeeds.
+When the save succeeds, the effects are released, this sentinel's own vote counts, and a promotion may be announced.
+When it fails, the changes are rolled back: a vote request is answered with ``*``, and a command gets an error (defect
+Q3). Announcements of votes and epochs wait for a successful save.
 """
 
 from __future__ import annotations

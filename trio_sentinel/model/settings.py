@@ -1,4 +1,4 @@
-"""Everything an operator can choose and a rule reads, frozen. The defaults are stock's (protocol/monitoring.md 1.2 and
+"""The immutable settings that rules read. The defaults match Redis Sentinel's (protocol/monitoring.md 1.2 and
 protocol/failover.md 9)."""
 
 from __future__ import annotations

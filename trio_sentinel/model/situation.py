@@ -1,5 +1,5 @@
-"""What a rule may look at: state, observations, the time and random numbers. The rules in ``decide/`` read it and write
-nothing; the engine and what sends probes also keep here what is due sooner."""
+"""The context of a rule: state, observations, time and random numbers. The rules in ``decide/`` only read it; the
+engine and the probes also use it to record timers that were brought forward."""
 
 from __future__ import annotations
 
@@ -45,7 +45,7 @@ NO_MASTERS: Final[tuple[str, ...]] = ()
 
 
 class RandomSource(Protocol):
-    """Where random numbers come from; a drawn number is stored in the event it decides."""
+    """The source of random numbers. A drawn number is stored in the event that depends on it."""
 
     def below(self, limit: int) -> int:
         """A uniform integer in 0..limit-1."""

@@ -1,10 +1,8 @@
 """The state: masters, replicas, peers, votes and failover phases.
 
-Rules of this file:
-
-1. State is the fold of events; ``evolve.py`` is its only writer.
-2. What was only heard (last replies, offsets, opinions) is in ``observations.py``.
-3. Methods of these objects compute answers and change nothing.
+1. The state is the fold of all events; only ``evolve.py`` modifies it.
+2. Transient data (last replies, offsets, peers' opinions) is in ``observations.py``.
+3. The methods of these objects have no side effects.
 """
 
 from __future__ import annotations
@@ -36,8 +34,7 @@ from trio_sentinel.model.values import (
 
 
 class FailoverMode(enum.Enum):
-    """Why a failover runs: the master is down, an operator forces it, or an operator asks for one in which no write is
-    lost."""
+    """Why a failover runs: the master is down, an operator forced it, or an operator requested a switchover."""
 
     AUTOMATIC = "automatic"
     FORCED = "forced"
@@ -45,7 +42,7 @@ class FailoverMode(enum.Enum):
 
 
 class Switchover(Struct, frozen=True, kw_only=True):
-    """What an operator wants of a coordinated failover (``SENTINEL SWITCHOVER``)."""
+    """The parameters of a requested switchover (``SENTINEL SWITCHOVER``)."""
 
     until_ms: Millis
     """Without a new master by then, everything stays as it was."""
@@ -63,7 +60,7 @@ class Switchover(Struct, frozen=True, kw_only=True):
 
 
 class Reconf(enum.Enum):
-    """How far a replica is on its way to the promoted master (protocol/failover.md 3.5)."""
+    """A replica's progress in being reconfigured for the new master (protocol/failover.md 3.5)."""
 
     NONE = "none"
     SENT = "sent"
@@ -73,20 +70,20 @@ class Reconf(enum.Enum):
 
 
 class WaitingForVotes(Struct, frozen=True):
-    """`wait_start`: asking the peers for their votes. ``vote_saved`` once our own vote is on disk and may be heard."""
+    """`wait_start`: asking the peers for votes. ``vote_saved`` is true once our own vote is on disk."""
 
     vote_saved: bool
 
 
 class SelectingReplica(Struct, frozen=True):
-    """`select_slave`: elected; choosing whom to promote. Passed through at once, except in durable mode."""
+    """`select_slave`: elected, and choosing a replica. This phase is instant, except in durable mode."""
 
     frozen: tuple[Address, ...] = ()
     """Durable mode: the detached servers whose positions were read. The voters are asked again from then on."""
 
 
 class SendingPromotion(Struct, frozen=True):
-    """`send_slaveof_noone`: the chosen replica (or, coordinated, the master) must be reachable to get the order."""
+    """`send_slaveof_noone`: waiting for a connection to the chosen replica, or in a switchover to the master."""
 
     candidate: Address
     paused_at_ms: Millis | None = None
@@ -96,7 +93,7 @@ class SendingPromotion(Struct, frozen=True):
 
 
 class WaitingForPromotion(Struct, frozen=True):
-    """`wait_promotion`: the order is out; INFO of the candidate must say role:master."""
+    """`wait_promotion`: the command was sent; waiting for the replica's INFO to report role:master."""
 
     candidate: Address
     demoted: bool = False
@@ -104,14 +101,15 @@ class WaitingForPromotion(Struct, frozen=True):
 
 
 class ReconfiguringReplicas(Struct, frozen=True):
-    """`reconf_slaves`: the candidate is master. ``published`` once that is on disk and may be said (property 15)."""
+    """`reconf_slaves`: the replica is promoted. ``published`` is true once that is on disk and announced (property
+    15)."""
 
     promoted: Address
     published: bool
 
 
 class UpdatingConfig(Struct, frozen=True):
-    """`update_config`: all replicas follow or the time is up; the switch is the next event."""
+    """`update_config`: all replicas are reconfigured, or the failover timed out; the switch is the next event."""
 
     promoted: Address
 
@@ -216,7 +214,7 @@ def votes_needed(voters: int, quorum: int) -> int:
 
 
 class Master(Struct, kw_only=True):
-    """One monitored master with everything decided about it."""
+    """The state of one monitored master."""
 
     name: str
     address: Address
@@ -282,7 +280,7 @@ class Master(Struct, kw_only=True):
 
 
 class SentinelState(Struct, kw_only=True):
-    """Everything one sentinel process has decided."""
+    """The complete state of one sentinel."""
 
     my_id: RunId
     own_port: int = 0

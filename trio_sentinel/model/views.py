@@ -1,7 +1,7 @@
-"""Read-only snapshots of masters, replicas and peers: for replies, INFO, metrics and users of the library.
+"""Read-only snapshots of masters, replicas and peers, for replies, INFO, metrics and the library.
 
-Made from the state and the observations at one moment; nothing here changes when they do. Times are in ms.
-Where nothing was observed yet (the master is new), the value is that of an instance that never answered.
+Each is a copy of the state and the observations at one moment. Times are in ms. An instance without observations yet
+looks like one that has never replied.
 """
 
 from __future__ import annotations

@@ -1,6 +1,6 @@
-"""What is watched: the observations that each event adds, moves, removes or makes due sooner.
+"""Keeps the observations in step with the state: each event may add, move or remove some, or bring a probe forward.
 
-Called right after the event was applied, so that the observations stay in step with the state.
+It runs right after the event has been applied.
 """
 
 from __future__ import annotations

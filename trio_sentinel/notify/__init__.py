@@ -1,2 +1,2 @@
-"""Messages to people: `notices` decides which, `delivery` brings them, `send` is the child process that talks to a
-receiver."""
+"""Notifications: `notices` decides what to send, `delivery` manages the sending, and `send` is the child process that
+contacts a receiver."""

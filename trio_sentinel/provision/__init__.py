@@ -1,1 +1,1 @@
-"""``trio-sentinel init``: from an inventory to a folder for each host, and the installer for such a folder."""
+"""``trio-sentinel init``: generates a directory for each host from an inventory, and installs it there."""

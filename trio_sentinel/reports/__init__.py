@@ -1,1 +1,1 @@
-"""What a sentinel knows, as documents for people and programs: the same in the terminal, over RESP and over HTTP."""
+"""Status and history documents, shared by the command line, RESP, HTTP and the library."""

@@ -1,7 +1,7 @@
-"""Saves sentinel.conf, one save at a time, in a thread, so that a slow disk does not stop the probes.
+"""Saves sentinel.conf, one save at a time, in a thread, so that a slow disk does not block the probes.
 
-Saves that are requested during a save become one, of the newest state. The model holds back the effects that must wait
-for a save (`model/saves.py`).
+Requests that arrive during a save are coalesced into one save of the latest state. The model holds back the effects
+that must wait for it (`model/saves.py`).
 """
 
 from __future__ import annotations

@@ -1,6 +1,6 @@
-"""Says in the log what keeps a failover from working, usually before one is needed: each reason once, while it lasts.
+"""Logs whatever would block a failover, usually before one is needed. Each reason is logged once while it lasts.
 
-What the log has from an event or an answer already (a dead sentinel, a refused login, a full disk) is not said again.
+Problems that the log already shows (a dead sentinel, failed authentication, a full disk) are not repeated.
 """
 
 from __future__ import annotations

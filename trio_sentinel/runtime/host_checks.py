@@ -1,6 +1,6 @@
-"""Looks now and then whether this host lets the sentinel do its part: save, open connections, run its scripts.
+"""Periodically checks that the sentinel can save its state, open connections and run its scripts.
 
-Otherwise a directory that is no longer writable, for example, would be noticed only when the master dies.
+Otherwise a problem such as a read-only directory would go unnoticed until the master fails.
 """
 
 from __future__ import annotations

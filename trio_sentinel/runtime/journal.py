@@ -1,8 +1,8 @@
-"""The journal: every decision of this sentinel with its time, for people and programs that ask later.
+"""The journal: a timestamped record of this sentinel's decisions.
 
 1. `hear` only puts an entry into memory, so nothing here delays a decision.
-2. One task gives the entries to the store, many at a time, in a thread. While the store fails, the newest `RECENT`
-   entries wait in memory; what is lost beyond that is counted and told.
+2. One task writes the entries to the store, in batches, in a thread. While the store fails, the newest `RECENT`
+   entries wait in memory; what is lost beyond that is counted and reported.
 3. The first id after a start is the time in milliseconds. So ids grow, even when the file was deleted.
 """
 

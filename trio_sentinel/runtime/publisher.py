@@ -1,6 +1,6 @@
 """The event publisher: sends events to the log, to subscribers, to scripts and to readers in the same program.
 
-1. `publish` and `tell` are synchronous and never block: a subscriber or reader that is too slow is cut off.
+1. `publish` and `tell` are synchronous and never block: a subscriber or reader that is too slow is disconnected.
 2. `wire/notifications.py` decides the texts and levels.
 3. Subscribers come last: `publish` only notes what they will get, and `flush` sends it, after the servers and other
    sentinels were told. There may be thousands of subscribers and patterns, so it stops after `SLICE_S` and goes on when

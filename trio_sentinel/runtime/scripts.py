@@ -1,11 +1,10 @@
-"""The scripts of the operator: queue, limits, timeouts and retries as in redis-sentinel (protocol/process.md 1).
+"""Runs the operator's scripts, with the queue, limits, timeouts and retries of redis-sentinel (protocol/process.md 1).
 
-1. One queue for all masters and both kinds of scripts: MAX_QUEUED jobs, MAX_RUNNING at once, started in order.
-2. When the queue is full, the oldest job that does not run yet is dropped: the sentinel never waits for a script.
-3. A script that exits with 1 or is killed by a signal runs again, each time after twice the delay. Any other failure is
-   final.
-4. When the service stops, running scripts go on and queued ones are dropped, as in redis-sentinel: a script that moves
-   a virtual address must not be killed half-way.
+1. All masters and both kinds of script share one FIFO queue of MAX_QUEUED jobs; MAX_RUNNING run concurrently.
+2. When the queue is full, the oldest waiting job is dropped: the sentinel never waits for a script.
+3. A script that exits with 1 or is killed by a signal is retried, with a doubling delay. Any other failure is final.
+4. On shutdown, running scripts continue and queued ones are dropped, as in redis-sentinel: a script that moves a
+   virtual IP must not be killed halfway.
 """
 
 from __future__ import annotations

@@ -1,6 +1,6 @@
-"""The service: its tasks, in nested nurseries. An outer one starts earlier and stops later than those inside it.
+"""The service's tasks, in nested nurseries. Outer nurseries start earlier and stop later than inner ones.
 
-config writer, scripts, journal       all others need them until they stop
+config writer, scripts, journal       needed by all others until they stop
   └ client reactor, sweeper           clients get events until everything inside has stopped
       └ link reactor                  links are closed before the clients
           └ masters, timer, checks    no decisions are made after this

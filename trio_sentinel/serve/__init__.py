@@ -1,1 +1,1 @@
-"""``trio-sentinel serve``: starts a server as what it should be now, and hands its role over before it stops."""
+"""``trio-sentinel serve``: starts a server in its current role, and switches over before stopping a master."""

@@ -1,23 +1,23 @@
-"""The simulator: sentinels, servers and networks on virtual time. The same seed gives the same run.
+"""The simulator: sentinels, servers and networks in virtual time. The same seed gives the same run.
 
-A deployment for the tests of an application:
+A deployment for testing an application:
 
     deployment = trio_sentinel.sim.Deployment(sentinels=3, replicas=2)
 
-Random deployments with random faults, in search of mistakes:
+Random deployments with random faults, to search for bugs:
 
-    report = trio_sentinel.sim.run(47)          # report.broken names the broken property, or is None
+    report = trio_sentinel.sim.run(47)          # report.broken is the violated property, or None
     report = trio_sentinel.sim.run_full(47)     # the same with whole daemons
     totals = trio_sentinel.sim.soak(range(1000), jobs=2)
 
-Incidents in a deployment of your own:
+Incidents in your own deployment:
 
     results = trio_sentinel.sim.IncidentResults(plan)
     for task in trio_sentinel.sim.tasks(plan, runs=10):
         results.add(trio_sentinel.sim.sample(task))
-    print(*trio_sentinel.sim.recommendations(results), sep="\n")
+    print(*trio_sentinel.sim.recommendations(results))
 
-A name is imported when it is used for the first time, because pytest loads a plugin from this package in every run.
+Names are imported lazily, so that importing the package is cheap.
 """
 
 from __future__ import annotations

@@ -1,13 +1,14 @@
-"""The HTTP port, for browsers, probes and Prometheus: it uses the `Running` sentinel of its process. Switched on by
-``[http]`` in sentinel.toml (docs/http.md). It needs the extra ``web``.
+"""The HTTP port, for browsers, health checks and Prometheus. It serves the `Running` sentinel of its process, is
+enabled by ``[http]`` in sentinel.toml (docs/http.md), and requires the ``web`` extra.
 
-Parts: `server` has the connections and their limits; `app` what holds for every request; `access` decides who may ask
-what; `reports` and `entries` bring what the sentinel knows from its event loop to that of the server; `metrics`,
-`roles` and `openapi` make answers of it; `threads` has the server's thread, `start` the beginning and the end.
+- `server`: connections and their limits.
+- `app`: handling common to all requests; `access`: authorisation.
+- `reports`, `entries`: pass data from the sentinel's event loop to the server's.
+- `metrics`, `roles`, `openapi`: build the responses.
+- `threads`: the server's thread; `start`: startup and shutdown.
 
-A test starts it inside a program with ``async with run_sentinel(...) as it, serving(it, Http(listen="127.0.0.1:0")) as
-where``, and finds its port in ``where.port``. Or it starts a daemon with ``[http]`` in the sentinel.toml beside its
-sentinel.conf; the log names the port.
+A test can embed it with ``async with run_sentinel(...) as it, serving(it, Http(listen="127.0.0.1:0")) as where``, and
+read ``where.port``. Or it can start a daemon with ``[http]`` in its sentinel.toml; the log shows the port.
 """
 
 from trio_sentinel.web.start import serving as serving

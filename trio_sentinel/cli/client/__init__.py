@@ -1,1 +1,1 @@
-"""Asking running sentinels: where they are, how to log in, and what they answer."""
+"""Querying running sentinels: addresses, credentials and replies."""

@@ -1,1 +1,1 @@
-"""``trio-sentinel doctor FILE``: tries a configuration on its servers and sentinels, and changes nothing there."""
+"""``trio-sentinel doctor FILE``: read-only pre-flight checks of a configuration against its servers and sentinels."""

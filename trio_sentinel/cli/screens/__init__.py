@@ -1,1 +1,1 @@
-"""What the commands that ask sentinels show to people. Everything that came from outside goes through `page.safe`."""
+"""Terminal output of the commands that query sentinels. All untrusted text goes through `page.safe`."""

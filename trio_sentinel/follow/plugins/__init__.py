@@ -1,1 +1,1 @@
-"""Client libraries that get their connections from a followed master."""
+"""Adapters that give client libraries their connections from a followed master."""

@@ -1,1 +1,1 @@
-"""Would a replica do its master's job? The one comparison of the two (docs/preflight.md)."""
+"""Compares a replica with its master, to find out whether it could take over (docs/preflight.md)."""

@@ -1,1 +1,1 @@
-"""Why something does not work, or would not: reasons, refusals and the next step."""
+"""Diagnosis: why a failover fails or would fail, why a command is refused, and what to do next."""

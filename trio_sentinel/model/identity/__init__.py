@@ -1,1 +1,1 @@
-"""Who is at an address: which servers belong to a master, host names, and which sentinels are authenticated."""
+"""Identity: which servers belong to a master, host name resolution, and which sentinels are authenticated."""

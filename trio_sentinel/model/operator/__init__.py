@@ -1,1 +1,1 @@
-"""What operators ask for: overrides (pause, drain, forget), and the switchovers and drains they wait for."""
+"""Operator requests: overrides (pause, drain, forget), and pending switchovers and drains."""

@@ -1,5 +1,5 @@
-"""What is sent over a link again and again: each file says when its probe is due, sends it, and notes the answer.
+"""Periodic probes. Each module decides when its probe is due, sends it, and records the reply.
 
-A function that sends returns when to look again (``schedule.py``). One that notes an answer returns the masters whose
-rules must run (``heard.py``). Neither writes the state.
+A sending function returns when it is next due (``schedule.py``). A reply handler returns the masters whose rules must
+run (``heard.py``). Neither modifies the state.
 """

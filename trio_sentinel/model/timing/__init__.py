@@ -1,1 +1,1 @@
-"""When things are due: probes, connections and elections, and how the pace drops under overload."""
+"""Scheduling of probes, connections and elections, and slowing down under overload."""

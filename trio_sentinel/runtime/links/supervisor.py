@@ -1,12 +1,12 @@
-"""One supervisor for each master: the task that owns what is done for it, from the moment it is monitored until it is
-removed. It has three kinds of child scopes:
+"""One supervisor per master: the task that owns all work for that master until it is removed. It has three kinds of
+child scope:
 
     probing     the links to the master and its replicas; permission checks; user lists; salvages
-    gossip      the links to the other sentinels, which masters share; introductions
-    failover    one for each attempt, cancelled when the attempt ends: the legacy handover; the log of slow phases
+    gossip      the links to the other sentinels, shared between masters; introductions
+    failover    one per attempt, cancelled when the attempt ends: the legacy handover; logging of slow phases
 
-Links need no tasks: the link reactor serves them. A short conversation (`conversation.py`) is a task in one of these
-scopes. The model decides when one starts, and is told its result.
+Links need no tasks, because the link reactor serves them. A short conversation (`conversation.py`) is a task in one of
+these scopes. The model starts it, and receives its result as an input.
 """
 
 from __future__ import annotations

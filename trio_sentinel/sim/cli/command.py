@@ -1,4 +1,4 @@
-"""``trio-sentinel simulate``: search for mistakes with many seeds, show one run, or try out a deployment."""
+"""``trio-sentinel simulate``: search many seeds for bugs, show one run, or simulate incidents in a deployment."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Runs of random deployments: many of them in search of a mistake, or one of them with all its events."""
+"""Runs of random deployments: many to search for bugs, or one with all its events."""
 
 from __future__ import annotations
 

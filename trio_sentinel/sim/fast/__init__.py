@@ -1,1 +1,1 @@
-"""The fast simulation: the engines of sentinels on virtual time, without bytes."""
+"""The fast simulation: sentinel engines in virtual time, exchanging objects instead of bytes."""

@@ -1,1 +1,1 @@
-"""What must hold in every run, and the interesting states that runs reach."""
+"""The properties that must hold in every run, and state coverage."""

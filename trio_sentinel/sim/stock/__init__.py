@@ -1,1 +1,1 @@
-"""A model of the stock sentinels, pure like the model of ours."""
+"""A pure model of Redis Sentinel and Valkey Sentinel."""

@@ -1,1 +1,1 @@
-"""The faults that happen in a run: one function for each."""
+"""Fault injection: one function for each fault."""
