@@ -66,7 +66,7 @@ def make_parser() -> argparse.ArgumentParser:
         action="store_true",
         help="shorter demo: --down-after 500, and fewer writes before the master is killed",
     )
-    add("--plain", action="store_true", help="no colours")
+    add("--plain", action="store_true", help="disable colours")
     add("--verbose", action="store_true", help="show every event that the sentinels publish")
     add(
         "--down-after",

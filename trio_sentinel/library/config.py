@@ -51,7 +51,8 @@ class Monitor:
     down_after: float = field(default=DEFAULT_DOWN_AFTER_MS / 1000, kw_only=True)
     """How long a server may be unresponsive before it is marked as down."""
     failover_timeout: float = field(default=DEFAULT_FAILOVER_TIMEOUT_MS / 1000, kw_only=True)
-    """The time limit for each phase of a failover. A failed attempt is retried after twice this time."""
+    """The time limit for each phase of a failover. A failed attempt is retried as soon as it could succeed, at the
+    latest after twice this time."""
     parallel_syncs: int = field(default=1, kw_only=True)
     """How many replicas are reconfigured concurrently."""
     reboot_down_after: float = field(default=0.0, kw_only=True)

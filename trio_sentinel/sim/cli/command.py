@@ -129,7 +129,7 @@ networks fail. Nothing real is started or changed, and hours pass in seconds.
     parser.add_argument(
         "--jobs", type=jobs, default=os.cpu_count() or 1, metavar="N", help="processes to use (default: one per CPU)"
     )
-    parser.add_argument("--plain", action="store_true", help="no colours and no progress bar")
+    parser.add_argument("--plain", action="store_true", help="disable colours and the progress bar")
     parser.add_argument(
         "--full",
         action="store_true",
