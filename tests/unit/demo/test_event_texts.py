@@ -29,7 +29,7 @@ def describe(who: str, channel: str, payload: str, by: EventDescriber | None = N
         ("+vote-for-leader", f"{TWO} 7", "votes for sentinel-2 in epoch 7"),
         ("+vote-for-leader", f"{ONE} 7", "votes for itself in epoch 7"),
         ("+selected-slave", REPLICA, "selects server-b for promotion"),
-        ("+config-update-from", PEER, "gets the new configuration from sentinel-2"),
+        ("+config-update-from", PEER, "gets the update from sentinel-2"),
         ("+sdown", REPLICA, "marks server-b as down"),
         ("+sdown", PEER, "marks sentinel-2 as down"),
         ("+switch-master", "mymaster 127.0.0.1 7001 127.0.0.1 7002", "announces server-b as the master"),
