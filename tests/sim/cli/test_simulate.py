@@ -176,7 +176,7 @@ def _placed(words: str) -> Plan:
 def test_places_are_written_as_letters() -> None:
     assert parse_zones("ms, rs,rss") == ((0, 1, 2), (0, 1, 2, 2))
     for wrong in ("rs,rs", "mms", "m,r", "mx,s"):
-        with pytest.raises(ValueError, match=r"must be|is not one of"):
+        with pytest.raises(ValueError, match=r"exactly one m|invalid letter"):
             parse_zones(wrong)
 
 
@@ -533,7 +533,7 @@ def test_details_show_every_event_with_its_fields(capsys: pytest.CaptureFixture[
 
 def test_events_of_one_moment_share_a_row() -> None:
     rows = list(timeline(run_options(Options(seed=1, weights=(("kill server", 1),), faults_ms=1000)), width=500))
-    assert any(row.endswith("finds a2, a3") for row in rows)
+    assert any(row.endswith("discovers a2, a3") for row in rows)
 
 
 def test_the_head_of_a_run_fits_and_breaks_between_names() -> None:
