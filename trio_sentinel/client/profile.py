@@ -5,7 +5,6 @@ Needs no Trio.
 
 from __future__ import annotations
 
-import codecs
 import json
 import os
 import re
@@ -20,6 +19,7 @@ from trio_sentinel.client.access import Unusable, Where, parse_where
 from trio_sentinel.files import read_small
 from trio_sentinel.model.structs import hiding
 from trio_sentinel.model.values import is_ip
+from trio_sentinel.wire.toml_files import Invalid, parse_toml
 
 VARIABLE: Final = "TRIO_SENTINEL_PROFILE"
 SYSTEM_PATH: Final = "/etc/trio-sentinel/profile.toml"
@@ -118,21 +118,11 @@ def load_profile(path: str) -> Profile:
 
 def parse_profile(data: bytes, path: str) -> tuple[Group, ...]:
     """The groups in the content of `path`. Raises Unusable; no message contains a password."""
-    import tomllib  # slow to import
-
-    if data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):
-        raise Unusable(f"{path}: the file is UTF-16. Save it as UTF-8")
     try:
-        table = tomllib.loads(data.decode("utf-8-sig"))
-    except UnicodeDecodeError as error:
-        line = data.count(b"\n", 0, error.start) + 1
-        raise Unusable(f"{path}: line {line} is not UTF-8. Save the file as UTF-8") from None
-    except tomllib.TOMLDecodeError as error:
-        raise Unusable(f'{path}: invalid TOML: {error}. Write lines like: sentinels = ["10.0.0.1:26379"]') from None
-    try:
+        table = parse_toml(data, example='sentinels = ["10.0.0.1:26379"]')
         groups = _groups(table, Path(path).absolute().parent)
         _refuse_shared_sentinels(groups)
-    except Unusable as error:
+    except (Invalid, Unusable) as error:
         raise Unusable(f"{path}: {error}") from None
     return groups
 

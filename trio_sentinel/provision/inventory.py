@@ -4,12 +4,10 @@ from __future__ import annotations
 
 import json
 import re
-import tomllib
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from typing import Annotated, Final
 
-import msgspec
 from msgspec import Meta, Struct
 
 from trio_sentinel.haproxy import CHECK_PORT, HTTP_PORT
@@ -17,9 +15,9 @@ from trio_sentinel.model.diagnosis.hosts import fault_of
 from trio_sentinel.model.values import Address, canonical_ip, is_loopback
 from trio_sentinel.provision import permissions
 from trio_sentinel.provision.deployment import Deployment, Group, Master, Refused
-from trio_sentinel.wire.conf.extras import Notify, UnknownKey, refuse_unknown
+from trio_sentinel.wire.conf.extras import Notify
 from trio_sentinel.wire.lexer import Unbalanced, split_line
-from trio_sentinel.wire.signs import is_utf_16, without_mark
+from trio_sentinel.wire.toml_files import Invalid, as_struct, parse_toml
 
 Port = Annotated[int, Meta(ge=1024, le=65535)]
 """The services do not run as root."""
@@ -61,8 +59,8 @@ class MasterEntry(Struct, kw_only=True):
 class Inventory(Struct, kw_only=True):
     """The file."""
 
-    hosts: tuple[str | HostEntry, ...]
-    masters: dict[str, MasterEntry]
+    hosts: tuple[str | HostEntry, ...] = ()
+    masters: dict[str, MasterEntry] = {}
     sentinel_port: Port = 26379
     http_port: Port = HTTP_PORT
     exclude_zones: tuple[str, ...] = ()
@@ -84,22 +82,10 @@ def simple_inventory(name: str, hosts: Sequence[str]) -> bytes:
 def read_inventory(content: bytes, path: str) -> Deployment:
     """The deployment in `content`, which is the file `path`. Raises Refused."""
     try:
-        return deployment_of(_parse(content))
-    except Refused as error:
+        table = parse_toml(content, example='hosts = ["10.0.0.1", "10.0.0.2", "10.0.0.3"]')
+        return deployment_of(as_struct(table, Inventory))
+    except (Invalid, Refused) as error:
         raise Refused(f"{path}: {error}") from None
-
-
-def _parse(content: bytes) -> Inventory:
-    if is_utf_16(content):
-        raise Refused("The file is UTF-16 text. Save it as UTF-8")
-    try:
-        table = tomllib.loads(without_mark(content).decode())
-        refuse_unknown(table, Inventory, "")
-        return msgspec.convert(table, Inventory)
-    except (UnicodeDecodeError, tomllib.TOMLDecodeError, UnknownKey) as error:
-        raise Refused(str(error)) from None
-    except msgspec.ValidationError as error:
-        raise Refused(str(error).replace("`$.", "`").replace("[...]", ".NAME")) from None
 
 
 def deployment_of(inventory: Inventory) -> Deployment:

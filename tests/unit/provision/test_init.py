@@ -66,9 +66,15 @@ def test_bad_arguments_write_nothing(init, words: tuple[str, ...], message: str)
 @pytest.mark.parametrize(
     ("inventory", "message"),
     [
-        (THREE, "missing required field `masters`"),
+        (THREE, "at least one table [masters.NAME]"),
         (THREE + "[masters.a]\nprot = 1", "unknown key 'masters.a.prot'"),
-        (THREE + "[masters.a]\nport = '1'", "Expected `int`"),
+        (THREE + "[masters.a]\nport = '1'", "'masters.a.port' must be an integer"),
+        (THREE + "[masters.a]\n[masters.b]\nport = 80", "'masters.b.port' must be >= 1024: 80"),
+        ("[masters.a]\n" + THREE, "Move 'hosts' above the first [table] line"),
+        ("hosts = [1]", "'hosts[0]' must be a string in quotes or a table"),
+        ("#\r\nhosts = [\u201ca\u201d]", "column 10). That character is a left double quotation mark"),
+        ("hosts =\u00a0[]", "That character is a no-break space"),
+        ("[redis]\n10.0.0.1\n", "line 2, column 9). Write lines like: hosts = ["),
         (THREE + "[masters.a]\n[masters.b]", "masters.a.port and masters.b.port are both 6379"),
         (THREE + "[masters.a]\nport = 7080", "http_port and masters.a.write_port"),
         (THREE + "[masters.'a b']", "cannot be the name"),

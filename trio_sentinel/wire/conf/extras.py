@@ -7,7 +7,7 @@ in its type and its `__post_init__`. The tables that rules read are in ``model/s
 from __future__ import annotations
 
 import re
-from typing import Any, Final, Literal, TypeAlias, get_args, get_origin, get_type_hints
+from typing import Final, Literal, TypeAlias
 
 from msgspec import Struct
 
@@ -15,6 +15,7 @@ from trio_sentinel.errors import ConfigError
 from trio_sentinel.model.settings import ExtraSettings
 from trio_sentinel.model.structs import hiding
 from trio_sentinel.model.values import Address
+from trio_sentinel.wire.toml_files import Invalid, as_struct, parse_toml
 
 LogFormat: TypeAlias = Literal["stock", "json"]
 
@@ -157,57 +158,7 @@ def load_extras(text: bytes, *, path: str) -> Extras:
     Raises:
         ConfigError: no TOML, an unknown key, or a value of the wrong kind; the text names file and key.
     """
-    import tomllib  # imported only when there is such a file, because it makes the start slower
-
-    import msgspec
-
     try:
-        table = tomllib.loads(text.decode("utf-8"))
-        refuse_unknown(table, Extras, "")
-        return msgspec.convert(table, Extras)
-    except (UnicodeDecodeError, tomllib.TOMLDecodeError, UnknownKey) as error:
-        raise ConfigError(f"{path}: {error}") from None
-    except msgspec.ValidationError as error:
-        problem, _, key = str(error).partition(" - at `$.")
-        key = key.rstrip("`")
-        where = f" (at '{key}')" if key else ""
-        words = _allowed(key)
-        hint = f"Use one of these values: {', '.join(words)}" if words else ""
-        if "got `object`" in problem and key.endswith("[...]"):
-            hint = 'A key with a dot in it must be in quotes, as in "10.0.0.1"'
-        raise ConfigError(f"{path}: {problem}{where}", hint=hint) from None
-
-
-def _allowed(key: str) -> tuple[str, ...]:
-    """The words that the value at `key` may have, such as ``notify.events[0]``; empty where it is free."""
-    kind: Any = Extras
-    for name in key.partition("[")[0].split("."):
-        classes = [one for one in (kind, *get_args(kind)) if isinstance(one, type) and issubclass(one, Struct)]
-        kind = get_type_hints(classes[0]).get(name) if classes else None
-    choices = [kind, *get_args(kind)]
-    return next((get_args(one) for one in choices if get_origin(one) is Literal), ())
-
-
-class UnknownKey(Exception):
-    """The text names it, and the keys that there are."""
-
-
-def refuse_unknown(table: dict[str, Any], shape: type[Struct], prefix: str) -> None:
-    """Raises UnknownKey for a key that `shape` has no field for: usually it is misspelt, and would have no effect."""
-    types = get_type_hints(shape)
-    for key, value in table.items():
-        if key not in shape.__struct_fields__:
-            raise UnknownKey(f"unknown key '{prefix}{key}'; known: {', '.join(shape.__struct_fields__)}")
-        _refuse_unknown_in(value, types[key], f"{prefix}{key}.")
-
-
-def _refuse_unknown_in(value: Any, kind: Any, prefix: str) -> None:
-    if get_origin(kind) is dict:
-        for name, item in value.items() if isinstance(value, dict) else ():
-            _refuse_unknown_in(item, get_args(kind)[1], f"{prefix}{name}.")
-    elif get_origin(kind) is None and isinstance(kind, type) and issubclass(kind, Struct) and isinstance(value, dict):
-        refuse_unknown(value, kind, prefix)
-    else:  # a union, or a tuple
-        for inner in get_args(kind):
-            for item in value if isinstance(value, list) else (value,):
-                _refuse_unknown_in(item, inner, prefix)
+        return as_struct(parse_toml(text, example='state_dir = "/var/lib/trio-sentinel"'), Extras)
+    except Invalid as error:
+        raise ConfigError(f"{path}: {error.problem}", hint=error.hint) from None

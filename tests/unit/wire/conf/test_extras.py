@@ -19,16 +19,16 @@ def test_settings_and_defaults() -> None:
     [
         (b"log_formt = 'json'", f"unknown key 'log_formt'; known: {', '.join(Extras.__struct_fields__)}"),
         (b"[http]\nlisen = ':1'", "unknown key 'http.lisen'; known: listen, hosts, tls"),
-        (b"[http]", "Object missing required field `listen` (at 'http')"),
+        (b"[http]", "'http.listen' is missing"),
         (b"[http]\nlisten = '8080'", "'listen' must be HOST:PORT, such as \"127.0.0.1:8080\" (at 'http')"),
-        (b"http = 1", "Expected `object | null`, got `int` (at 'http')"),
-        (b"state_dir = 1", "Expected `str | null`, got `int` (at 'state_dir')"),
+        (b"http = 1", "'http' must be a table"),
+        (b"state_dir = 1", "'state_dir' must be a string in quotes"),
         (b"state_dir = ''", "'state_dir' must not be empty"),
         (b"[kubernetes]\nservices = {a = 'x', b = 'x'}", "each master needs a Service of its own (at 'kubernetes')"),
         (b"[kubernetes]\nservices = {a = 'X/y'}", "'X/y' is not a valid Kubernetes name (at 'kubernetes')"),
         (b"[kubernetes]\napi = '10.96.0.1'", "'api' must be HOST:PORT, such as \"10.96.0.1:443\" (at 'kubernetes')"),
         (b"[detect]\ncrash_after = 250", "'crash_after' must be 0.05 to 60 seconds: 250 (at 'detect')"),
-        (b"log_format = 'xml'", "Invalid enum value 'xml' (at 'log_format')"),
+        (b"log_format = 'xml'", "'log_format' cannot be 'xml'"),
     ],
 )
 def test_what_is_wrong_is_named(text: bytes, problem: str) -> None:

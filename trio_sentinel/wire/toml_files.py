@@ -1,0 +1,116 @@
+"""Reads the TOML files that people write: sentinel.toml, the client profile and the inventory of ``init``.
+
+An error names the line or the key. It never quotes a line, which may contain a password.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+from types import UnionType
+from typing import Any, Final, Literal, TypeVar, Union, get_args, get_origin, get_type_hints
+
+import msgspec
+from msgspec import Struct
+
+from trio_sentinel.wire.signs import is_utf_16, odd_sign, without_mark
+
+S = TypeVar("S", bound=Struct)
+
+_TYPES: Final = {
+    "str": "a string in quotes",
+    "int": "an integer",
+    "float": "a number",
+    "bool": "true or false",
+    "array": "a list in [brackets]",
+    "object": "a table",
+}
+_QUOTE_DOTS: Final = 'A key with a dot in it must be in quotes, as in "10.0.0.1"'
+
+
+class Invalid(Exception):
+    """The file cannot be used. ``hint`` may suggest a fix."""
+
+    def __init__(self, problem: str, hint: str = "") -> None:
+        self.problem, self.hint = problem, hint
+        super().__init__(f"{problem}. {hint}" if hint else problem)
+
+
+def parse_toml(content: bytes, *, example: str) -> dict[str, Any]:
+    """The table in `content`. `example` is a valid line, for the hint after a syntax error. Raises Invalid."""
+    import tomllib  # slow to import, and most sentinels have no such file
+
+    if is_utf_16(content):
+        raise Invalid("the file is UTF-16", "Save it as UTF-8")
+    try:
+        text = without_mark(content).decode()
+    except UnicodeDecodeError as error:
+        line = error.object.count(b"\n", 0, error.start) + 1
+        raise Invalid(f"line {line} is not UTF-8", "Save the file as UTF-8") from None
+    try:
+        return tomllib.loads(text)
+    except tomllib.TOMLDecodeError as error:
+        odd = odd_sign(_character_at(str(error), text))
+        hint = f"That character {odd}" if odd else f"Write lines like: {example}"
+        raise Invalid(f"invalid TOML: {error}", hint) from None
+
+
+def _character_at(error: str, text: str) -> str:
+    """Before Python 3.14, the position of an error is only in its message."""
+    found = re.search(r"\(at line (\d+), column (\d+)\)$", error)
+    if found is None:
+        return ""
+    return text.replace("\r\n", "\n").split("\n")[int(found[1]) - 1][int(found[2]) - 1 :][:1].strip("\t")
+
+
+def as_struct(table: dict[str, Any], shape: type[S]) -> S:
+    """Convert a parsed file. An unknown key is refused, because it is usually a typo. Raises Invalid."""
+    _check(table, shape, "", shape)
+    return msgspec.convert(table, shape)
+
+
+def _check(value: Any, kind: Any, key: str, root: type[Struct]) -> None:
+    """Inner values come first, so the error has the full key. msgspec would leave out the keys of a dict."""
+    for choice in _choices(kind):
+        for inner in _inner_values(value, choice, key, root):
+            _check(*inner, root)
+    try:
+        msgspec.convert(value, kind)
+    except msgspec.ValidationError as error:
+        raise _explained(str(error), value, kind, key) from None
+
+
+def _choices(kind: Any) -> tuple[Any, ...]:
+    return get_args(kind) if get_origin(kind) in (Union, UnionType) else (kind,)
+
+
+def _inner_values(value: Any, kind: Any, key: str, root: type[Struct]) -> Iterator[tuple[Any, Any, str]]:
+    """Each with its type and its key."""
+    prefix = f"{key}." if key else ""
+    if isinstance(value, list) and get_origin(kind) is tuple:
+        yield from ((item, get_args(kind)[0], f"{key}[{index}]") for index, item in enumerate(value))
+    elif isinstance(value, dict) and get_origin(kind) is dict:
+        yield from ((item, get_args(kind)[1], prefix + name) for name, item in value.items())
+    elif isinstance(value, dict) and get_origin(kind) is None and issubclass(kind, Struct):
+        types = get_type_hints(kind, include_extras=True)
+        for name, item in value.items():
+            if name in kind.__struct_fields__:
+                yield item, types[name], prefix + name
+            elif name in root.__struct_fields__:
+                raise Invalid(f"unknown key '{prefix}{name}'", f"Move '{name}' above the first [table] line")
+            else:
+                raise Invalid(f"unknown key '{prefix}{name}'; known: {', '.join(kind.__struct_fields__)}")
+
+
+def _explained(error: str, value: Any, kind: Any, key: str) -> Invalid:
+    """An error of msgspec, in the terms of TOML."""
+    if found := re.fullmatch(r"Expected `(.+)`, got `\w+`", error):
+        wanted = " or ".join(_TYPES.get(name, name) for name in found[1].split(" | ") if name != "null")
+        return Invalid(f"'{key}' must be {wanted}", _QUOTE_DOTS if isinstance(value, dict) else "")
+    if found := re.fullmatch(r"Expected `\w+` ([<>].+)", error):
+        return Invalid(f"'{key}' must be {found[1]}: {value}")
+    if found := re.fullmatch(r"Object missing required field `(\w+)`", error):
+        return Invalid(f"'{f'{key}.' if key else ''}{found[1]}' is missing")
+    if get_origin(kind) is Literal:
+        return Invalid(f"'{key}' cannot be {value!r}", f"Use one of these values: {', '.join(get_args(kind))}")
+    return Invalid(f"{error} (at '{key}')" if key else error)
