@@ -538,6 +538,17 @@ def test_a_machine_whose_order_was_taken_back_has_no_permission_to_stop() -> Non
     assert "The drain has ended" in (kit.wait(100).one(fx.Answer).error or "")
 
 
+def test_a_drain_ends_under_any_name_of_its_host() -> None:
+    kit = given(replicas=0)
+    kit.wait(11_000)
+    kit.engine.state.names["db2"] = R1.host
+    drains = [Drain(host=R1.host), Drain(host="DB2"), Drain(host=R1.host, port=R1.port), Drain(host=MASTER.host)]
+    told(kit, *(order(kit, what=what) for what in drains))
+    asked = i.StandingOrderEndAsked(request=0, what=Drain(host="db2"), origin=OPS, wall_ms=kit.wall_ms)
+    assert kit.ask(lambda n: replace(asked, request=n)).one(fx.Answer).error is None
+    assert [what for what in drains if in_force(kit.engine._s, what)] == drains[2:]
+
+
 def test_who_waits_is_told_why_the_machine_must_not_stop() -> None:
     kit = given(replicas=0)
     kit.wait(11_000)

@@ -23,7 +23,7 @@ from trio_sentinel.model.operator.override_kinds import (
     StandingOrder,
     What,
 )
-from trio_sentinel.model.operator.overrides import in_force
+from trio_sentinel.model.operator.overrides import active_as, in_force
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master, Peer, Replica
 from trio_sentinel.model.values import Millis, Origin
@@ -91,12 +91,12 @@ def _nobody_there(s: Situation, what: Drain) -> Refused | None:
 
 def take_back(s: Situation, asked: StandingOrderEndAsked) -> tuple[Event, ...] | Refusal:
     """An operator takes an order back. That is known until nobody can have the old order any more."""
-    known = in_force(s, asked.what)
-    if known is None:
-        return Refusal.NOT_ORDERED
-    length_ms = max(REMEMBERED_MS, known.order.until_ms - asked.wall_ms, known.order.length_ms)
-    order = _new(s, asked.what, asked.origin, asked.wall_ms, min(length_ms, MAX_LENGTH_MS), over=True)
-    return tuple(_taken(s, order, s.now_ms + order.length_ms))
+    events: list[Event] = []
+    for known in active_as(s, asked.what):
+        length_ms = max(REMEMBERED_MS, known.order.until_ms - asked.wall_ms, known.order.length_ms)
+        order = _new(s, known.order.what, asked.origin, asked.wall_ms, min(length_ms, MAX_LENGTH_MS), over=True)
+        events += _taken(s, order, s.now_ms + order.length_ms)
+    return tuple(events) or Refusal.NOT_ORDERED
 
 
 def _new(

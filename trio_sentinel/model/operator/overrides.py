@@ -19,6 +19,15 @@ def in_force(s: Situation, what: What) -> Known | None:
     return None if known is None or known.order.over or known.ends_at_ms <= s.now_ms else known
 
 
+def active_as(s: Situation, what: What) -> list[Known]:
+    """The active overrides that `what` means. A host can be drained under each of its names."""
+    same: list[What] = [what]
+    if isinstance(what, Drain):
+        drains = (one for one in s.state.standing if isinstance(one, Drain))
+        same = [one for one in drains if one.port == what.port and s.state.same_host(one.host, what.host)]
+    return [known for one in same if (known := in_force(s, one)) is not None]
+
+
 def over(s: Situation, known: Known, why: str) -> StandingOrderEnded:
     """What an order was for has come: it is over for all sentinels."""
     order, left_ms = known.order, known.ends_at_ms - s.now_ms
