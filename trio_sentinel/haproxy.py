@@ -151,9 +151,8 @@ backend sentinels
 def _common(services: Sequence[Service]) -> str:
     """Everything up to the end of ``defaults``."""
     hosts = {one.host for service in services for one in (*service.servers, *service.sentinels)}
-    by_name = not all(map(is_ip, hosts))
-    resolvers = "resolvers system\n    parse-resolv-conf\n\n" if by_name else ""
-    lookup = "    default-server resolvers system init-addr libc,none\n" if by_name else ""
+    # HAProxy's own resolver would ignore /etc/hosts and search domains, and close all connections when DNS is down.
+    lookup = "" if all(map(is_ip, hosts)) else "    default-server init-addr libc,none\n"
     return f"""\
 global
     maxconn 4000
@@ -162,7 +161,7 @@ global
     max-spread-checks 1
     set-var proc.started date(0,ms)
 
-{resolvers}defaults
+defaults
     mode tcp
     timeout connect 1s
     option redispatch 1

@@ -110,9 +110,7 @@ def test_haproxy_understands_several_masters_with_names_ipv6_and_tls(tmp_path: P
     files = Certificates(folder)
     (both := folder / "both.pem").write_text(Path(files.certificate).read_text() + Path(files.key).read_text())
     other = service("b.c-d", write_port=1, read_port=2, bind="::1", ca_file=files.authority, cert_file=str(both))
-    (tmp_path / "haproxy.cfg").write_text(
-        render_haproxy([service(), other]).replace("parse-resolv-conf", "nameserver local 127.0.0.1:53")
-    )
+    (tmp_path / "haproxy.cfg").write_text(render_haproxy([service(), other]))
     status, output = said(program("haproxy"), "-c", "-f", str(tmp_path / "haproxy.cfg"))
     assert (status, "WARNING" in output) == (0, False), output
 

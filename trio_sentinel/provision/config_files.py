@@ -60,7 +60,7 @@ def sentinel_toml(deployment: Deployment, group: Group, host: str) -> str:
         "durable": {master.name: master.durable for master in group.masters},  # 0 removes an earlier fence
         "detect": {"crash_after": CRASH_AFTER_S},
         "salvage": {"dir": f"{SENTINEL_STATE}/salvage", "max_mb": SALVAGE_MB},
-        "http": {"listen": str(Address(host if is_ip(host) else "0.0.0.0", group.http_port)), "tls": True},
+        "http": {"listen": str(Address(host if is_ip(host) else "::", group.http_port)), "tls": True},
         "zones": {"exclude": group.exclude_zones} if group.exclude_zones else {},
         "zones.hosts": group.zones,
     }
@@ -100,9 +100,11 @@ def server_users(group: Group, master: Master, vault: Vault) -> str:
     return _text(lines)
 
 
-def haproxy_conf(group: Group, host: str, vault: Vault) -> str:
+def haproxy_conf(deployment: Deployment, group: Group, host: str, vault: Vault) -> str:
     """Each proxy asks its own host's sentinel first, which spreads the health checks."""
     nearest_first = sorted(group.hosts, key=lambda one: one != host)
+    addresses = (*group.hosts, *deployment.certificate_names)
+    may_use_ipv6 = any(":" in one for one in addresses) or not all(map(is_ip, group.hosts))
     services = [
         haproxy.Service(
             name=master.name,
@@ -110,7 +112,7 @@ def haproxy_conf(group: Group, host: str, vault: Vault) -> str:
             sentinels=[Address(one, group.http_port) for one in nearest_first],
             write_port=master.write_port,
             read_port=master.read_port,
-            bind="::" if any(":" in one for one in group.hosts) else "",
+            bind="::" if may_use_ipv6 else "",
             user=HAPROXY,
             password=vault.secret(group, HAPROXY).current,
             ca_file=f"{ETC}/{CA_FILE}",

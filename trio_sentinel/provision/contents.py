@@ -89,7 +89,7 @@ def _host_files(deployment: Deployment, group: Group, host: str, vault: Vault) -
     if _has_webhook(deployment):
         yield WEBHOOK_SECRET, f"{vault.webhook_secret}\n", SENTINEL_ACCOUNT
     yield PROFILE, config_files.operator_profile([group], vault, CA_FILE), "root"
-    yield HAPROXY_CONF, config_files.haproxy_conf(group, host, vault), manifest.PROXY_ACCOUNT
+    yield HAPROXY_CONF, config_files.haproxy_conf(deployment, group, host, vault), manifest.PROXY_ACCOUNT
     for master in group.masters:
         if master.runs_on(host):
             yield manifest.server_conf(master.name), config_files.server_conf(master, host, vault), SERVER_ACCOUNT

@@ -129,6 +129,7 @@ def check_name(kind: str, name: str) -> None:
 def checked_host(text: str) -> str:
     """The canonical form of an IP address or host name. Raises Refused."""
     ip = canonical_ip(text.removeprefix("[").removesuffix("]"))
+    ip = ip.removeprefix("::ffff:") if "." in ip else ip
     host = ip or text.lower().removesuffix(".")
     if host == "localhost" or is_loopback(ip):
         raise Refused(f"{text} is a loopback address. Use the address at which the other hosts reach this one")

@@ -162,7 +162,8 @@ def _install(screen: Screen, plan: Plan, hosts: Sequence[str], losing_members: C
     hosts = sorted(hosts, key=lambda host: (host in known, host not in losing_members))
     first, folder = hosts[0], Path(host_folder(hosts[0]))
     _heading(screen, f"Install on {first}")
-    screen.say(f"  scp -r {_quoted(plan.folder / folder)} root@{f'[{first}]' if ':' in first else first}:")
+    target = shlex.quote(f"root@[{first}]:" if ":" in first else f"root@{first}:")
+    screen.say(f"  scp -r {_quoted(plan.folder / folder)} {target}")
     if new or not plan.writes:  # the output of the first run may be gone
         screen.say(f"  ssh root@{first} apt-get install -y python3-venv haproxy redis-server")
     screen.say(f"  ssh root@{first} sh {folder.name}/install.sh")

@@ -16,6 +16,7 @@ import pytest
 
 from trio_sentinel.client.profile import load_profile
 from trio_sentinel.provision import release, workspace
+from trio_sentinel.provision.install.installer import ipv4_only
 from trio_sentinel.wire.conf.extras import load_extras
 
 HOSTS = ("10.0.0.1", "10.0.0.2", "10.0.0.3")
@@ -47,6 +48,7 @@ def accepts(acl: str, user: str, password: str) -> bool:
         (("shop", *HOSTS, "10.0.0.1"), "10.0.0.1 is listed more than once"),
         (("shop", "fd00::1", "[FD00:0::1]", "fd00::2"), "fd00::1 is listed more than once"),
         (("shop", "a.example", "A.example.", "b.example"), "a.example is listed more than once"),
+        (("shop", *HOSTS, "::ffff:10.0.0.1"), "10.0.0.1 is listed more than once"),
         (("shop", *HOSTS[:2], "127.0.0.1"), "loopback"),
         (("shop", *HOSTS[:2], "10.0.0.3:6379"), "has a port"),
         *((("shop", *HOSTS[:2], host), "not the IP address") for host in ("10.0.0.256", "0.0.0.0", "a;b", "root@c")),
@@ -174,6 +176,23 @@ def test_the_documented_inventory_gives_each_host_its_own_part(init) -> None:
     password = Path("shop/passwords/cache/app").read_text().strip()
     assert accepts(eu["sentinel.conf"], "app", password)
     assert not accepts(eu["servers/orders/users.acl"], "app", password)
+
+
+@pytest.mark.parametrize(
+    ("inventory", "http", "proxy"),
+    [
+        (THREE, "10.0.0.1:8080", ":7379"),
+        (THREE + 'certificate_names = ["fd00::9"]', "10.0.0.1:8080", "[::]:7379"),
+        ('hosts = ["a", "b", "c"]', "[::]:8080", "[::]:7379"),
+    ],
+)
+def test_ports_are_open_in_each_ip_family_that_may_be_used(init, inventory: str, http: str, proxy: str) -> None:
+    Path("shop.toml").write_text(f"{inventory}\n[masters.shop]")
+    init("shop")
+    first = host_files(min(Path("shop/hosts").iterdir()).name)
+    assert f'listen = "{http}"' in first["sentinel.toml"] and f"bind {proxy}\n" in first["haproxy.cfg"]
+    assert "bind :7379\n" in ipv4_only(first["haproxy.cfg"])
+    assert "resolvers" not in first["haproxy.cfg"], "they ignore /etc/hosts and search domains"
 
 
 def test_hosts_one_step_apart_in_a_rotation_accept_each_other(init) -> None:

@@ -170,6 +170,8 @@ async def _install_files(folder: Path, plan: Manifest, record: Installed, live: 
         content = (folder / path).read_bytes()
         if path == SENTINEL_CONF:
             content = (await with_known_masters(content.decode(), live)).encode()
+        elif path == manifest.HAPROXY_CONF and not system.can_bind("::"):
+            content = ipv4_only(content.decode()).encode()
         target = Path(file.target)
         target.parent.mkdir(parents=True, exist_ok=True)
         group = grp.getgrnam(file.group or "root").gr_gid
@@ -183,6 +185,11 @@ async def _install_files(folder: Path, plan: Manifest, record: Installed, live: 
     if program:
         system.link(manifest.SERVER_PROGRAM, program)
     system.systemctl("daemon-reload")
+
+
+def ipv4_only(haproxy_conf: str) -> str:
+    """The same for a kernel without IPv6, where HAProxy would not start. ``init`` cannot know that of a named host."""
+    return haproxy_conf.replace("bind [::]:", "bind :")
 
 
 async def with_known_masters(conf: str, live: Live) -> str:
