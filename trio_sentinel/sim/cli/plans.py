@@ -115,7 +115,13 @@ def _compare_modes(results: IncidentResults, args: argparse.Namespace, screen: S
         rows += [_mode_row("  default", default.samples[name]), _mode_row("  durable", durable.samples[name])]
     screen.table(MODES_HEADER, rows)
     screen.say("")
-    screen.note("Worst of all runs; times are in seconds. Confirmed: lost writes that WAIT had confirmed.")
+    screen.note("Worst of all runs; times are in seconds.")
+    screen.facts(
+        [
+            ("split brain", "time with two writable masters, such as after the old one restarts"),
+            ("confirmed", "lost writes that WAIT had confirmed"),
+        ]
+    )
     if len(plan.zones) == 1:
         screen.note(
             "No client is on the master's side of the partition. Add --zones 3 to see data loss from a split brain."

@@ -6,6 +6,7 @@ from trio_sentinel.model.state import Reconf
 from trio_sentinel.sim.fast.cluster import Cluster, FakeServer
 from trio_sentinel.sim.fast.server import Condition, Copy
 from trio_sentinel.sim.search.faults.context import Faults, when
+from trio_sentinel.terminal import counted
 
 
 def kill_server(faults: Faults, *, with_host: bool = False, empty: bool = False) -> str:
@@ -34,7 +35,7 @@ def restart_soon(faults: Faults) -> str:
     server, times = faults.server(), faults.rng.choice((1, 1, 3, 10))
     limit_ms, pause_ms = faults.options.crash_after_ms or 250, faults.rng.choice((100, 1000))
     faults.world.after(0, _die_again, faults, server, server.life, times, limit_ms, pause_ms)
-    return f"{server.address}, {times} times, each for less than {limit_ms} ms"
+    return f"{server.address}, {counted(times, 'time')}, each for less than {limit_ms} ms"
 
 
 def _die_again(faults: Faults, server: FakeServer, life: int, times: int, limit_ms: int, pause_ms: int) -> None:
