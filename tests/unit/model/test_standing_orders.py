@@ -539,9 +539,9 @@ def test_a_machine_whose_order_was_taken_back_has_no_permission_to_stop() -> Non
 
 
 def test_a_drain_ends_under_any_name_of_its_host() -> None:
-    kit = given(replicas=0)
-    kit.wait(11_000)
-    kit.engine.state.names["db2"] = R1.host
+    kit = given(replicas=0, globals_=GlobalSettings(resolve_hostnames=True))
+    kit.info(MASTER, master_info(replicas=(Address("db2", R1.port),)))
+    kit.hear(i.NameResolved("db2", R1.host))
     drains = [Drain(host=R1.host), Drain(host="DB2"), Drain(host=R1.host, port=R1.port), Drain(host=MASTER.host)]
     told(kit, *(order(kit, what=what) for what in drains))
     asked = i.StandingOrderEndAsked(request=0, what=Drain(host="db2"), origin=OPS, wall_ms=kit.wall_ms)
