@@ -5,8 +5,8 @@
 #       - job_name: sentinel
 #         static_configs: [{targets: ["10.0.0.2:8080", "10.0.0.3:8080", "10.0.0.4:8080"]}]
 #
-# Scrape every sentinel: each one says what it sees. Names that begin with redis_ are those of redis_exporter, so these
-# rules also hold for stock sentinels behind that exporter.
+# Scrape every sentinel: each one reports its own view. Names that begin with redis_ match redis_exporter, so these
+# rules also work for Redis Sentinel behind that exporter.
 #
 # The address and the state of a master are labels, and a failover changes them. So every rule first joins the series of
 # one master: an alert on changes of one series would never fire.
@@ -30,14 +30,14 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "If {{ $labels.master_name }} fails now, the sentinels cannot replace it"
-          description: "`trio-sentinel explain {{ $labels.master_name }}` names what stands in the way."
+          description: "`trio-sentinel explain {{ $labels.master_name }}` shows what blocks a failover."
 
       - alert: NoReplica
         expr: max by (master_name) (redis_sentinel_master_ok_slaves) == 0
         for: 5m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.master_name }} has no replica that answers: nothing could replace it"
+          summary: "{{ $labels.master_name }} has no reachable replica, so it cannot fail over"
 
       - alert: FailoverHappened
         expr: changes((max by (master_name) (redis_sentinel_master_config_epoch))[10m:15s]) > 0
@@ -50,7 +50,7 @@ groups:
         expr: sum by (master_name) (increase(trio_sentinel_failovers_total{result="given-up"}[10m])) > 0
         labels: {severity: warning}
         annotations:
-          summary: "A failover of {{ $labels.master_name }} was given up"
+          summary: "A failover of {{ $labels.master_name }} was aborted"
           description: "`trio-sentinel history {{ $labels.master_name }}` shows why."
 
       - alert: DataLoss
@@ -61,7 +61,7 @@ groups:
           description: "`trio-sentinel history {{ $labels.master_name }}` shows how much, and when it was written."
 
       - alert: WritesAtRisk
-        expr: min by (master_name) (trio_sentinel_failover_lag_bytes) > 16e6  # choose what you can bear to lose
+        expr: min by (master_name) (trio_sentinel_failover_lag_bytes) > 16e6  # set this to the data loss you can accept
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -72,7 +72,7 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.replica_address }} is not fit to replace {{ $labels.master_name }}: {{ $labels.code }}"
+          summary: "{{ $labels.replica_address }} cannot safely replace {{ $labels.master_name }}: {{ $labels.code }}"
           description: "`trio-sentinel explain {{ $labels.master_name }}` shows how it differs from the master."
 
       - alert: SentinelsDisagree
@@ -80,7 +80,7 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "The sentinels name different servers as the master of {{ $labels.master_name }}"
+          summary: "The sentinels disagree about the master of {{ $labels.master_name }}"
 
       - alert: SentinelMissing
         expr: >
@@ -89,21 +89,21 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $value }} of the sentinels of {{ $labels.master_name }} do not answer"
+          summary: "{{ $value }} of the sentinels of {{ $labels.master_name }} are not responding"
 
       - alert: SentinelInTilt
         expr: redis_sentinel_tilt == 1
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "The sentinel {{ $labels.instance }} takes part in no decision: its clock jumped or it was held up"
+          summary: "The sentinel {{ $labels.instance }} is in TILT mode: its clock jumped or the process stalled"
 
       - alert: SentinelHasProblem
         expr: trio_sentinel_problem == 1
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "The sentinel {{ $labels.instance }} cannot do its part: {{ $labels.code }}"
+          summary: "The sentinel {{ $labels.instance }} is degraded: {{ $labels.code }}"
 
       - alert: SentinelCertificateExpiring
         expr: >
@@ -118,4 +118,4 @@ groups:
         for: 2m
         labels: {severity: warning}
         annotations:
-          summary: "The sentinel {{ $labels.instance }} does not answer Prometheus"
+          summary: "The sentinel {{ $labels.instance }} cannot be scraped"

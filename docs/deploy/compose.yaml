@@ -1,4 +1,4 @@
-# One sentinel. Start it on each of three machines, beside a sentinel.conf that is the same on all of them:
+# One sentinel. Start it on each of three hosts, with the same sentinel.conf next to this file:
 #   docker compose up --detach
 
 services:
@@ -7,8 +7,8 @@ services:
     build:
       context: ../..
       dockerfile: docs/deploy/Containerfile
-    # The network of the machine: the other sentinels connect to the address that this one has.
-    # Without this line, add "sentinel announce-ip" with the address of the machine, and publish port 26379.
+    # Host networking, so that the other sentinels can reach the address that this one announces.
+    # Without this line, add "sentinel announce-ip" with the host's address, and publish port 26379.
     network_mode: host
     restart: unless-stopped
     read_only: true
@@ -24,5 +24,5 @@ services:
       timeout: 5s
 
 volumes:
-  # The identity and the votes of this sentinel. Do not copy it to another one.
+  # This sentinel's ID and votes. Do not copy the volume to another sentinel.
   state:

@@ -1,11 +1,10 @@
 # Three sentinels. Change the image and the line "sentinel monitor", then:
 #   kubectl apply --filename kubernetes.yaml
-# Clients use the name trio-sentinel, port 26379: it has the addresses of all sentinels that answer.
+# Clients use the name trio-sentinel, port 26379: it resolves to all sentinels that are ready.
 #
-# Before a pod with one of your servers stops, its master can move to another pod, without losing a write. Add this to
-# the container of the servers. Where no sentinel answers, it gives up after 24 s: of the usual 30, 6 are left for the
-# server to stop. If yours needs longer, raise terminationGracePeriodSeconds. If the sentinels have a password, put it into
-# the variable REDISCLI_AUTH there.
+# To switch over without data loss before a master's pod stops, add this hook to the server container. If no sentinel
+# responds, it times out after 24 s, which leaves the server 6 s of the default grace period. If yours needs longer, raise
+# terminationGracePeriodSeconds. If the sentinels require a password, set REDISCLI_AUTH in that container.
 #   lifecycle:
 #     preStop:
 #       exec:
@@ -22,11 +21,11 @@ metadata:
   name: trio-sentinel
   labels: {app.kubernetes.io/name: trio-sentinel}
 data:
-  # What the sentinels learn and promise is kept on their volumes, so this stays as you wrote it. After a change:
+  # The sentinels save their state on their volumes, and never rewrite this file. After a change:
   #   kubectl rollout restart statefulset/trio-sentinel
   sentinel.conf: |
     port 26379
-    # Pods get new addresses, and keep their names. So the servers must announce their names as well, each with
+    # A pod's address changes, but its DNS name is stable. The servers must announce their names too, each with
     # "replica-announce-ip <pod>.<service>.<namespace>.svc.cluster.local".
     sentinel resolve-hostnames yes
     sentinel announce-hostnames yes
@@ -76,7 +75,7 @@ spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
       terminationGracePeriodSeconds: 10
-      # On machines that do not fail together.
+      # Spread the sentinels over different nodes.
       topologySpreadConstraints:
         - maxSkew: 1
           topologyKey: kubernetes.io/hostname
@@ -101,7 +100,7 @@ spec:
           readinessProbe:
             tcpSocket: {port: sentinel}
             periodSeconds: 5
-          # Five minutes for a start under a low CPU limit.
+          # Allows five minutes for startup under a low CPU limit.
           startupProbe:
             exec: {command: [trio-sentinel, ping]}
             periodSeconds: 2

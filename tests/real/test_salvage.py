@@ -276,7 +276,7 @@ def test_the_new_master_serves_during_a_salvage_which_ends_at_its_deadline(lab: 
     master, replica, sentinel = slow_salvage(lab, flavour, 4)
     assert sentinel.address() == replica.address
     assert replica.ask("SET", "new", "1")
-    assert report(lab, sentinel, master)["not_salvaged"] == "it took longer than the timeout of 4 s"
+    assert report(lab, sentinel, master)["not_salvaged"] == "timed out after 4 s"
     assert not any(sentinel.conf_path.with_name("salvage").iterdir())
 
 

@@ -67,7 +67,7 @@ def test_who_ordered_it_and_why_is_remembered(lab: Lab) -> None:
     words = [sys.executable, "-m", "trio_sentinel", "history", f"127.0.0.1:{sentinels[1].port}", "--plain"]
     told = subprocess.run(words, capture_output=True, text=True, timeout=60, check=True).stdout
     assert "new kernel" in told
-    assert "ordered by" in told
+    assert "requested by" in told
 
 
 def test_a_switchover_without_a_majority_is_refused(lab: Lab) -> None:

@@ -56,8 +56,8 @@ NO_NAMELESS_FILES: Final = frozenset({errno.EOPNOTSUPP, errno.EISDIR, errno.EINV
 class SaveMethod(enum.Enum):
     """How a file is saved."""
 
-    RENAME = "a new file replaces it"
-    IN_PLACE = "it is written in place"
+    RENAME = "replaced atomically"
+    IN_PLACE = "rewritten in place"
 
 
 class SaveError(SentinelError, OSError):
@@ -332,7 +332,7 @@ def sync_file(path: str) -> None:
         return  # the first save writes it
     except OSError as error:
         if error.errno not in NOTHING_TO_SYNC:
-            what = f"Fatal error, can't bring config file '{path}' to the disk: {error.strerror}"
+            what = f"Fatal error, can't sync config file '{path}' to disk: {error.strerror}"
             raise StartupError(what) from error
 
 

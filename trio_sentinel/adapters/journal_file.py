@@ -118,7 +118,7 @@ class JournalFile:
         with suppress(FileNotFoundError):
             Path(self.path).replace(aside)
         self._damaged = False
-        return f"The journal {self.path} was damaged. It is kept as {aside}, and a new one was created"
+        return f"The journal {self.path} was corrupt. It was moved to {aside}, and a new one was created"
 
     def _look(self, damage: str | None) -> OpenedJournal:
         """Connect, make the tables if there are none, and read where the journal ends."""
@@ -133,7 +133,7 @@ class JournalFile:
         (version,) = connection.execute("PRAGMA user_version").fetchone()
         (tables,) = connection.execute("SELECT count(*) FROM sqlite_master").fetchone()
         if version > TABLES_VERSION:
-            raise OSError(errno.EINVAL, f"{self.path} was written by a newer version of this program")
+            raise OSError(errno.EINVAL, f"{self.path} was written by a newer version of trio-sentinel")
         if version == 0 and tables:
             raise OSError(errno.EINVAL, f"{self.path} is not a journal")
         if not tables:

@@ -140,6 +140,6 @@ def _in_this_cluster() -> str:
     host, port = os.environ.get("KUBERNETES_SERVICE_HOST"), os.environ.get("KUBERNETES_SERVICE_PORT", "443")
     if not host:
         raise ApiError(
-            "This Sentinel is not running in a pod, so 'api' in [kubernetes] must be set to the API server's address"
+            "This sentinel is not running in a pod, so 'api' in [kubernetes] must be set to the API server's address"
         )
     return f"{host}:{port}"

@@ -221,7 +221,7 @@ def _refusal(host: str, port: int, kind: str, error: OSError) -> tuple[str, ...]
     elif error.errno == errno.EADDRINUSE:
         hint = (
             (
-                "The port is in use, possibly by another instance of this Sentinel. To find the process: ss -ltnp "
+                "The port is in use, possibly by another instance of this sentinel. To find the process: ss -ltnp "
                 f"'sport = :{port}'"
             ),
         )

@@ -104,7 +104,7 @@ class SalvageDirectory:
         """Begin a salvage of `size` bytes, if the limits allow it."""
         limit = self.settings.max_mb * 1024 * 1024
         if size + sum(map(_size, self.path.glob(f"{DRAFT}*"))) > limit:
-            raise OSError(errno.EFBIG, f"its {size:,} bytes do not fit into the limit of {self.settings.max_mb} MB")
+            raise OSError(errno.EFBIG, f"its {size:,} bytes would exceed the limit of {self.settings.max_mb} MB")
         self.require_space(size)
         return Draft(self, record, Path(tempfile.mkdtemp(prefix=DRAFT, dir=self.path)))
 

@@ -50,7 +50,7 @@ def claim(state_dir: str) -> int:
     except BlockingIOError as error:
         os.close(descriptor)
         raise StartupError(
-            f"Another sentinel uses the state directory {state_dir}; each needs its own. Exiting..."
+            f"Another sentinel is using the state directory {state_dir}; each needs its own. Exiting..."
         ) from error
     except OSError:  # some network file systems have no locks
         pass

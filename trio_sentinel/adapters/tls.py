@@ -63,7 +63,7 @@ def make_contexts(directives: Directives) -> TlsContexts | None:
     server.verify_mode = _CLIENT_CHECKS[directives.tls_auth_clients]
     _load_certificate(server, directives.tls_cert_file, directives.tls_key_file, directives.tls_key_file_pass)
     odd = _configure(server, directives)
-    odd += [f"Peers will reject this Sentinel: {problem}" for problem in _out_of_date(directives)]
+    odd += [f"Peers will reject this sentinel: {problem}" for problem in _out_of_date(directives)]
     client = replication_context(directives) if directives.tls_replication else None
     chains = directives.tls_cert_file, None if client is None else _client_pair(directives)[0]
     certificates = read_expiry(chains, directives.tls_ca_cert_file)

@@ -208,7 +208,7 @@ def _services_of_nobody(configuration: Configuration, extras: Extras) -> Iterato
     known = {master.name for master in configuration.snapshot.masters}
     for master, service in () if extras.kubernetes is None else extras.kubernetes.services.items():
         if master not in known:
-            yield f"the Service {service} leads nowhere: no master {master} is monitored"
+            yield f"the Service {service} will not be updated: the master {master} is not monitored"
 
 
 def _try_listeners(directives: Directives) -> tuple[tuple[int, ...], tuple[str, ...], tuple[str, ...]]:
@@ -277,7 +277,7 @@ def _summary(configuration: Configuration) -> Iterator[str]:
         yield f"listens on {directives.unixsocket}"
     with suppress(disk.SaveError):
         assert configuration.path is not None
-        yield f"keeps its state in {configuration.path}; when it saves, {disk.try_save(configuration.path).value}"
+        yield f"keeps its state in {configuration.path} ({disk.try_save(configuration.path).value} on each save)"
     yield f"id {snapshot.my_id or 'not assigned until the first start'}; epoch {snapshot.current_epoch}"
     for master in snapshot.masters:
         settings = master.settings

@@ -40,7 +40,7 @@ async def drain(given: argparse.Namespace, wheres: Sequence[Where], login: Acces
             raise
         return await drain(given, others, login)
     if known is None:
-        text = f"{given.machine} is no longer drained: someone ended the drain, or a server there restarted"
+        text = f"{given.machine} is no longer drained: the drain was cancelled, or a server on it restarted"
         return max(overrides.show(given, overrides.Ordered(text=text)), access.WARNING)
     if known.awaits:
         text = f"{given.machine} must not stop yet. {back}"
@@ -96,7 +96,7 @@ async def return_(given: argparse.Namespace, wheres: Sequence[Where], login: Acc
                 raise
             orders = await overrides.ask_orders(connection)
             drained = ", ".join(one.order.partition(" ")[2] for one in orders if one.kind == "drain")
-            text = f"{machine} is not drained" + (f". Drained are: {drained}" if drained else "")
+            text = f"{machine} is not drained" + (f". Active drains: {drained}" if drained else "")
             return overrides.show(given, overrides.Ordered(plan=given.plan, text=text))
     text = f"{order.partition(' ')[2]} {'would be' if given.plan else 'is'} back: its servers can be promoted again"
     return overrides.show(given, overrides.Ordered(plan=given.plan, text=text))

@@ -86,7 +86,7 @@ async def _events(given: argparse.Namespace, targets: Sequence[Target]) -> int:
     if not given.follow:
         silent = [str(where) for where, history in remembered if history is None]
         if silent:
-            print(f"{', '.join(silent)}: it has no recorded events. Use --follow to see new ones.", file=sys.stderr)
+            print(f"{', '.join(silent)}: no recorded events. Use --follow to see new ones.", file=sys.stderr)
         return UNKNOWN if len(silent) == len(wheres) or len(wheres) < len(targets) else GOOD
     async with trio.open_nursery() as nursery:
         for where, login in wheres.items():

@@ -78,9 +78,9 @@ def for_stock(content: bytes, note: Callable[[str], None]) -> bytes:
         if line.startswith(b"user ") and (dropped := _RULE.findall(line)):
             lines[number] = _RULE.sub(b"", line)
             rules = ", ".join(sorted({rule.decode().strip() for rule in dropped}))
-            note(f"the user {name} loses these rules, because redis-sentinel has no such commands: {rules}")
+            note(f"the user {name} loses these rules, because redis-sentinel lacks the commands: {rules}")
         elif line.startswith(b"aclfile ") and name.strip('"'):
-            note(f"the ACL file {name} is not changed; redis-sentinel refuses rules there about: {', '.join(OURS)}")
+            note(f"the ACL file {name} is not changed; redis-sentinel rejects rules in it for: {', '.join(OURS)}")
     users = b" ".join(line for line in lines if line.startswith(b"user "))
     if rules_of_valkey := sorted({rule.decode() for rule in _RULE_OF_VALKEY.findall(users)}):
         note(f"for redis-sentinel 7.0, remove these ACL rules, which it rejects: {', '.join(rules_of_valkey)}")

@@ -16,7 +16,7 @@ from trio_sentinel.reports.status import StatusReport
 class _Forget(overrides.Wording):
     def __init__(self, given: argparse.Namespace, where: Where, before: Sequence[OrderReport]) -> None:
         super().__init__(given, where, before)
-        self.of_stock = f"They keep it in their lists. Send them SENTINEL RESET {given.name}"
+        self.of_stock = f"They still list it. Send them SENTINEL RESET {given.name}"
 
     def check_plan(self, report: StatusReport) -> None:
         (master,) = report.masters

@@ -58,7 +58,7 @@ def history(words: Sequence[str]) -> int:
     given.where = [word for word in given.words if access.is_where(word) or is_ip(word)]
     names = [word for word in given.words if word not in given.where]
     if len(names) > 1:
-        parser.error(f"Name one master, not {' and '.join(names)}. An address is written as HOST:PORT")
+        parser.error(f"Specify one master, not {' and '.join(names)}. An address is written as HOST:PORT")
     given.master = names[0] if names else None
     return access.ask(_history, given)
 

@@ -50,7 +50,9 @@ def notify_test(words: Sequence[str]) -> int:
     if not receivers:
         print("No receiver: sentinel.toml has no [notify] with a webhook or urls", file=sys.stderr)
         return 1
-    notice = Notice(level="info", title="Test of trio-sentinel", text="Failover notifications will be sent here.")
+    notice = Notice(
+        level="info", title="trio-sentinel test notification", text="Failover notifications will be sent here."
+    )
     message = message_of([notice], my_id="test", at=datetime.now(UTC))
     return trio.run(_send, receivers, message)
 

@@ -117,7 +117,7 @@ def read(name: str, words: Sequence[str]) -> argparse.Namespace:
 def _name_or_all(parser: access.Parser, given: argparse.Namespace, kind: NameOrAll) -> Any:
     """With ``--all``, the word in the place of the name is a sentinel."""
     if given.name is None and not given.all:
-        parser.error(f"Name the master: {parser.prog} mymaster, or write --all")
+        parser.error(f"Specify a master ({parser.prog} mymaster), or --all")
     if given.all and given.name is not None and access.is_where(given.name):
         given.where = [given.name, *given.where]
         return None
@@ -126,7 +126,7 @@ def _name_or_all(parser: access.Parser, given: argparse.Namespace, kind: NameOrA
     except CommandRefused as refused:
         parser.error(refused.text)
     if given.all and name is not None:
-        parser.error(f"Either {name} or --all")
+        parser.error(f"Specify either {name} or --all, not both")
     return name
 
 

@@ -40,7 +40,7 @@ class _Pause(overrides.Wording):
 
     def _stays(self, earlier: OrderReport) -> str:
         return (
-            f"{_masters(self.given)} already paused for longer, so nothing changes. It keeps "
+            f"{_masters(self.given)} already paused for longer, so nothing changes. Keeping "
             f"{_described(earlier)}. To shorten it, first run: {NAME} resume {self.given.name or '--all'}"
         )
 

@@ -60,7 +60,7 @@ def ping(words: Sequence[str]) -> int:
     line, end, _ = answer.partition(b"\r\n")
     text = line.decode("ascii", "backslashreplace")
     if text[:1] not in ("+", "-") or not end or not text.isprintable():  # a terminal obeys control characters
-        print(f"{where}: this is no answer of a sentinel: {text!r}", file=sys.stderr)
+        print(f"{where}: unexpected reply for a sentinel: {text!r}", file=sys.stderr)
         if given.tls is False and not answer:
             print("If this is a tls-port, add --tls", file=sys.stderr)
         return 1

@@ -87,7 +87,9 @@ def _run(path: Path, given: argparse.Namespace) -> None:
     one = Salvaged.read(path)
     if given.keys or given.commands or given.pipe:
         if one is None:
-            raise _Unusable(f"{path} has no valid {RECORD}. Name one salvage; without options, this command lists them")
+            raise _Unusable(
+                f"{path} has no valid {RECORD}. Specify one salvage; without options, this command lists them"
+            )
         _export(one, given)
         return
     found = _all(path) if one is None else [one]
@@ -161,7 +163,7 @@ def _export(one: Salvaged, given: argparse.Namespace) -> None:
             return
         if unplaced and database is None:
             had = ", ".join(map(str, one.record.databases))
-            text = f"The stream does not say in which database it begins ({counted(unplaced, 'write')})"
+            text = f"The stream's initial database is unknown ({counted(unplaced, 'write')})"
             raise _Unusable(f"{text}. The server had keys in {had}: see --keys, and choose one with --db N")
         for command in replay(transactions(stream), database or 0):
             if given.pipe:

@@ -37,7 +37,7 @@ Example:
   {NAME} serve mymaster --sentinels 10.0.0.1,10.0.0.2,10.0.0.3 -- \\
       valkey-server /etc/valkey/valkey.conf
 
-The login and connection options are for the sentinels. Credentials and TLS
+The authentication and TLS options apply to the sentinels. Credentials and TLS
 settings for the servers come from the server's own configuration.
 
 A second SIGTERM or SIGINT skips the switchover. The exit status is the
@@ -98,7 +98,7 @@ def serve(words: Sequence[str]) -> int:
     parser = make_parser()
     given = parser.parse_args(words[:at])
     if given.command or not command:
-        parser.error(f"Write the server and its options after --: {NAME} serve {given.name} -- valkey-server FILE")
+        parser.error(f"Put the server command after --: {NAME} serve {given.name} -- valkey-server FILE")
     if server_conf.INFORMS & set(server_conf.arguments(command)[:1]):
         os.execvp(command[0], command)
     conf = server_conf.read(command, read_files)

@@ -93,7 +93,7 @@ def _frame(views: Sequence[_View]) -> tuple[RenderableType, RenderableType]:
         elif view.report is not None:
             parts.append(status_page(view.report, everything=view.given.all))
         parts.append(Text())
-    return Text.assemble((time.strftime("%H:%M:%S"), "bold"), ("  Ctrl-C ends this", page.QUIET)), page.pages(parts)
+    return Text.assemble((time.strftime("%H:%M:%S"), "bold"), ("  Ctrl-C to quit", page.QUIET)), page.pages(parts)
 
 
 def _ignore(head: RenderableType, body: RenderableType) -> None:
@@ -118,7 +118,7 @@ def _head(report: ClusterReport, refused: Exception | None) -> RenderableType:
     now = time.strftime("%H:%M:%S")
     if refused is None:
         head = Text.assemble((now, "bold"), f"  reported by {page.safe(report.sentinel.address)}")
-        return head.append("  Ctrl-C ends this", style=page.QUIET)
+        return head.append("  Ctrl-C to quit", style=page.QUIET)
     first = str(refused).partition("\n")[0]
     head = Text.assemble((f"{now}  NO ANSWER", page.BAD), f"  {page.safe(first)}")
     return head.append("\nThe status below is stale. Retrying.", style=page.POOR)

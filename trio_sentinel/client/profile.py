@@ -87,7 +87,7 @@ def _expanded(path: str) -> str:
 
 def render_profile(groups: Sequence[Group]) -> str:
     """The text of a profile. Raises Unusable if it could not be read back."""
-    lines = ["# The client profile of trio-sentinel: where the sentinels are, and how to log in."]
+    lines = ["# The client profile of trio-sentinel: sentinel addresses and credentials."]
     for group in groups:
         if len(groups) > 1 or group.name != DEFAULT_GROUP:
             lines += ["", f"[groups.{group.name if re.fullmatch('[A-Za-z0-9_-]+', group.name) else _toml(group.name)}]"]

@@ -64,7 +64,7 @@ class _Api:
             except ApiError as error:
                 self._not_before_s = max(self._not_before_s, trio.current_time() + error.retry_after_s)
                 raise
-        raise ApiError(f"The API server has not answered within {ATTEMPT_S:g} s")
+        raise ApiError(f"The API server did not respond within {ATTEMPT_S:g} s")
 
 
 @define(eq=False)
@@ -89,7 +89,7 @@ async def lead_clients(sentinel: Running, settings: Kubernetes, log: Log) -> Non
     async with trio.open_nursery() as nursery:
         for master, service in settings.services.items():
             if master not in sentinel.masters:  # it may be added later
-                log(Level.WARNING, f"The Service {service} leads nowhere: no master {master} is monitored")
+                log(Level.WARNING, f"The Service {service} is not updated: the master {master} is not monitored")
             leader = _Leader(sentinel, settings, log, master, service, problems, api)
             nursery.start_soon(leader.run, name=f"Service {service}")
 
@@ -146,7 +146,7 @@ class _Leader:
         elif isinstance(found, Location):
             await self._publish(found)
         elif await self._api.run(partial(withdraw, self._settings, self._service, found)):
-            self._log(Level.WARNING, f"The Service {self._service} is closed: the master {found.address} is down")
+            self._log(Level.WARNING, f"Closed the Service {self._service}: the master {found.address} is down")
 
     async def _publish(self, location: Location) -> None:
         self._is_missed = True
@@ -176,8 +176,8 @@ class _Leader:
             unanswered = await self._api.run(step)
             self._problems.note(self._service, None)
             if unanswered == CLOSED:
-                why = f"{support.missing} of {support.voters} sentinels reach neither this one nor the API server"
-                self._log(Level.WARNING, f"The Service {self._service} is closed: {why}")
+                why = f"{support.missing} of {support.voters} sentinels can reach neither this one nor the API server"
+                self._log(Level.WARNING, f"Closed the Service {self._service}: {why}")
             look_s = self._watch_s if self._is_missed else max(self._watch_s, LOOK_S)
             self._is_missed = False
             await self._while_isolated(CHALLENGE_LOOKS * look_s)

@@ -188,9 +188,9 @@ def _replace(session: Session, name: str, before: Document | None, wanted: dict[
 def _outvoted(known: Document, verdict: Verdict, location: Location) -> Outvoted:
     name = known["metadata"]["name"]
     if verdict is Verdict.OLDER:
-        why = "has a higher epoch than this Sentinel knows"
+        why = "has a higher epoch than this sentinel knows"
     else:
-        why = "names another master under the same epoch"
+        why = "points to another master with the same epoch"
     error = Outvoted(
         f"The EndpointSlice {name} {why}, and was not changed to {location.address}, config-epoch "
         f"{location.config_epoch}. If that is the right master, run: kubectl delete endpointslice {name}"

@@ -19,8 +19,6 @@ from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master
 from trio_sentinel.model.values import Millis
 
-GONE: Final = "its process is gone"
-"""How the reason begins for which such a master is down."""
 GRID_MS: Final = 50
 """Where many masters are watched, the attempts that decide are made together, at multiples of this."""
 ASK_AGAIN_MS: Final = 20

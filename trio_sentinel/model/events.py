@@ -394,6 +394,8 @@ class WentDown(Struct, frozen=True, kw_only=True):
     run_id: RunId | None
     why: str = ""
     """Why a master that responds is marked as down anyway."""
+    crashed: bool = False
+    """True if crash detection marked the master as down, because it refuses connections."""
     failing_ms: Millis | None = None
     """How long the master had gone without a valid reply."""
     hint: str = ""

@@ -38,6 +38,8 @@ from trio_sentinel.model.values import (
     is_ip,
 )
 
+PUBSUB_SILENT = "no Pub/Sub messages received"
+"""The reason for closing a Pub/Sub connection that has stopped delivering hellos."""
 MIN_REDIAL_MS = 100
 """A lost connection is tried again after this long, then ever more slowly up to the PING period, so that a server
 that restarts is seen as back before it is called down."""
@@ -248,7 +250,7 @@ def close_blocked_command(s: Situation, master: Master, observed: ServerObservat
         return due_ms
     observed.greeting.held_since_ms = observed.greeting.held_since_ms or sent_at_ms
     observed.lose(Channel.COMMAND, s.now_ms)
-    effects.append(CloseLink(observed.link, Channel.COMMAND, "a hello is blocked there"))
+    effects.append(CloseLink(observed.link, Channel.COMMAND, "PING is blocked behind a PUBLISH"))
     return NEVER_MS
 
 
@@ -266,7 +268,7 @@ def close_silent_pubsub(s: Situation, observed: ServerObservation, effects: list
     if s.now_ms < due_ms:
         return due_ms
     observed.lose(Channel.PUBSUB, s.now_ms)
-    effects.append(CloseLink(observed.link, Channel.PUBSUB, "nothing heard on pub/sub"))
+    effects.append(CloseLink(observed.link, Channel.PUBSUB, PUBSUB_SILENT))
     return NEVER_MS
 
 

@@ -86,7 +86,7 @@ class Detect(Struct, frozen=True, kw_only=True):
     def __post_init__(self) -> None:
         least_s, most_s = CRASH_AFTER_S
         if self.crash_after is not None and not least_s <= self.crash_after <= most_s:
-            raise ValueError(f"'crash_after' must be {least_s} to {most_s} seconds: {self.crash_after:g}")
+            raise ValueError(f"'crash_after' must be {least_s} to {most_s} seconds, not {self.crash_after:g}")
 
     @property
     def crash_after_ms(self) -> Millis | None:
@@ -111,9 +111,9 @@ class Salvage(Struct, frozen=True, kw_only=True):
             raise ValueError("'dir' must be the path of a directory")
         for name, value in (("max_mb", self.max_mb), ("max_days", self.max_days)):
             if value < 1:
-                raise ValueError(f"'{name}' must be >= 1: {value}")
+                raise ValueError(f"'{name}' must be at least 1, not {value}")
         if not 1 <= self.timeout <= 600:
-            raise ValueError(f"'timeout' must be 1 to 600 seconds: {self.timeout:g}")
+            raise ValueError(f"'timeout' must be 1 to 600 seconds, not {self.timeout:g}")
 
 
 def _host_key(text: str) -> str:
@@ -140,7 +140,7 @@ class Zones(Struct, frozen=True, kw_only=True):
         known = sorted(set(self.hosts.values()))
         for zone in self.exclude:
             if known and zone not in known:
-                raise ValueError(f"'exclude' has the zone {zone!r}, but the hosts are in {', '.join(known)}")
+                raise ValueError(f"'exclude' lists the zone {zone!r}, but the hosts are in {', '.join(known)}")
 
     def of(self, address: Address, ip: str = "") -> str | None:
         """The zone of a server or sentinel. `ip` is the address that its host name resolves to."""
@@ -162,7 +162,7 @@ class Expected(Struct, frozen=True, kw_only=True):
     def __post_init__(self) -> None:
         for name, value in (("sentinels", self.sentinels), ("servers", self.servers)):
             if value is not None and value < 1:
-                raise ValueError(f"'{name}' must be >= 1: {value}")
+                raise ValueError(f"'{name}' must be at least 1, not {value}")
 
 
 class ExtraSettings(Struct, frozen=True, kw_only=True):
@@ -181,7 +181,7 @@ class ExtraSettings(Struct, frozen=True, kw_only=True):
     def __post_init__(self) -> None:
         for name, replicas in self.durable.items():
             if not 0 <= replicas <= MOST_CONFIRMATIONS:
-                raise ValueError(f"'durable.{name}' must be 0 to {MOST_CONFIRMATIONS} replicas: {replicas}")
+                raise ValueError(f"'durable.{name}' must be 0 to {MOST_CONFIRMATIONS} replicas, not {replicas}")
 
     def confirmations(self, master: str) -> int:
         """How many replicas must confirm a write to this master; 0 without durable mode."""

@@ -66,8 +66,8 @@ class Receiver:
             )
             if done.returncode == 0:
                 return False, None
-            return done.returncode != 2, done.stdout.decode("utf-8", "replace").strip() or "the sender ended early"
-        return True, f"no answer within {SEND_S:g} s"
+            return done.returncode != 2, done.stdout.decode("utf-8", "replace").strip() or "the sender failed"
+        return True, f"no response within {SEND_S:g} s"
 
 
 def receivers_of(settings: Notify) -> Iterator[Receiver]:
@@ -124,7 +124,7 @@ async def _deliver(receiver: Receiver, messages: trio.MemoryReceiveChannel[Messa
             except OSError as error:  # no process can be made now
                 may_retry, problem = True, error.strerror or str(error)
             if problem is None:
-                log(Level.NOTICE, f"Told {receiver.name}: {message.title}")
+                log(Level.NOTICE, f"Notified {receiver.name}: {message.title}")
                 break
             if delay_s is None or not may_retry:
                 log(Level.WARNING, f"Could not notify {receiver.name}: {problem}. Not sent: {message.title}")

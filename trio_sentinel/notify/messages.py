@@ -8,6 +8,7 @@ from typing import Final, Literal, TypeAlias
 
 from attrs import asdict, evolve, frozen
 
+from trio_sentinel.model.data.loss import written
 from trio_sentinel.model.diagnosis.reasons import Code, length
 from trio_sentinel.reports.history import DataLoss, FailoverRecord, JournalEntry
 from trio_sentinel.reports.status import MasterReport
@@ -74,7 +75,7 @@ def told_failover(record: FailoverRecord, leader: str, now: MasterReport | None 
     is_harmless = now is not None and now.down_ms is None and now.address == record.old_address
     cause = record.given_up_because or "its sentinel stopped"
     if record.result == "switched":
-        title = f"{record.master}: the master is {record.new_address} now, instead of {record.old_address}"
+        title = f"{record.master}: the master changed from {record.old_address} to {record.new_address}"
     else:
         what = "switchover" if record.mode == "coordinated" else "failover"
         outcome = f"; {record.old_address} is still the master" if is_harmless else f": {cause}"
@@ -91,7 +92,7 @@ def told_failover(record: FailoverRecord, leader: str, now: MasterReport | None 
     if record.result == "switched" and record.mode != "coordinated":
         lines.append(f"Data loss: unknown until {record.old_address} is resynchronised")
     lines += [f"Not chosen: {address}. {reason}" for address, reason in list(record.not_chosen.items())[:MAX_LINES]]
-    lines.append(f"Led by the sentinel {leader}")
+    lines.append(f"Led by sentinel {leader}")
     level: MessageLevel = "warning" if record.result == "switched" or is_harmless else "failure"
     return Notice(level=level, title=title, text="\n".join(lines), master=record.master, failover=record)
 
@@ -99,11 +100,10 @@ def told_failover(record: FailoverRecord, leader: str, now: MasterReport | None 
 def told_loss(loss: DataLoss, sentinel: str) -> Notice:
     """What a server lost; `sentinel` is the address of this one."""
     lines = [f"Data loss: {loss.summary}"]
-    if loss.since or loss.until:
-        since, until = (_clock(one) if one else "an unknown time" for one in (loss.since, loss.until))
-        lines.append(f"Written between {since} and {until}")
+    if period := written(loss.since, loss.until, _clock):
+        lines.append(f"Written {period}")
     if loss.salvaged:
-        lines.append(f"Salvaged to {loss.salvaged} at the sentinel {sentinel}: trio-sentinel salvage")
+        lines.append(f"Salvaged to {loss.salvaged} on sentinel {sentinel}. Inspect it there with trio-sentinel salvage")
     if loss.not_salvaged:
         lines.append(f"Not salvaged: {loss.not_salvaged}")
     level, what = LOSS_TITLES[loss.verdict]
@@ -141,7 +141,7 @@ def told_back(name: str) -> Notice:
 
 def told_change(entry: JournalEntry, where: str) -> Notice:
     """What a person changed at the sentinel `where`."""
-    return Notice(level="info", title=f"The sentinel {where}: {entry.text}", text=entry.text, master=entry.master)
+    return Notice(level="info", title=f"Sentinel {where}: {entry.text}", text=entry.text, master=entry.master)
 
 
 def _clock(at: datetime) -> str:

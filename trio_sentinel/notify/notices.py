@@ -81,7 +81,7 @@ class Notices:
         """Take one entry."""
         if entry.event in PROBLEMS and "problem" in self.events:
             level = PROBLEMS[entry.event]
-            title = f"The sentinel {self.where() or self.my_id[:12]}: {entry.text}"
+            title = f"Sentinel {self.where() or self.my_id[:12]}: {entry.text}"
             self._ready.append(Notice(level=level, title=title, text=entry.text))  # type: ignore[arg-type]
         if entry.event in CHANGES and "origin" in entry.fields and "change" in self.events:
             self._ready.append(told_change(entry, self.where() or self.my_id[:12]))

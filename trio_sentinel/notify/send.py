@@ -54,7 +54,7 @@ def post(url: str, secret_file: str | None, message: dict[str, Any]) -> None:
         except OSError as error:
             fail(AGAIN, f"secret_file cannot be read: {error.strerror}")
         if len(secret) > MAX_SECRET:
-            fail(NEVER, f"secret_file has more than {MAX_SECRET:,} bytes")
+            fail(NEVER, f"secret_file is larger than {MAX_SECRET:,} bytes")
         headers["webhook-signature"] = signature(secret.strip(), message["id"], at_s, body)
     if not url.startswith(("http://", "https://")):
         fail(NEVER, "webhook must begin with http:// or https://")
@@ -68,7 +68,7 @@ def post(url: str, secret_file: str | None, message: dict[str, Any]) -> None:
         with urllib.request.build_opener(_NoRedirect).open(request, timeout=20):
             pass
     except urllib.error.HTTPError as error:
-        fail(AGAIN, f"it answered {error.code}")
+        fail(AGAIN, f"HTTP status {error.code}")
     except urllib.error.URLError as error:
         reason = error.reason
         fail(AGAIN, reason.strerror or type(reason).__name__ if isinstance(reason, OSError) else "no connection")
@@ -79,7 +79,7 @@ def by_apprise(url: str, message: dict[str, Any]) -> None:
     try:
         import apprise
     except ImportError:
-        fail(NEVER, "urls need the package apprise: pip install 'trio-sentinel[notify]'")
+        fail(NEVER, "'urls' needs the apprise package: pip install 'trio-sentinel[notify]'")
     receiver = apprise.Apprise()
     if not receiver.add(url):
         fail(NEVER, "Apprise does not support this URL")

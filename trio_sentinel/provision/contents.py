@@ -40,7 +40,7 @@ def host_folder(host: str) -> str:
 def render(deployment: Deployment, vault: Vault) -> dict[str, bytes]:
     """All files except the vault itself, by path. Records in `vault` which hosts' folders have changed."""
     texts = {
-        ".gitignore": "# This folder has passwords and private keys.\n*\n",
+        ".gitignore": "# This folder contains passwords and private keys.\n*\n",
         CA_CERTIFICATE: vault.authority.bundle,
         PROFILE: config_files.operator_profile(deployment.groups, vault, CA_CERTIFICATE),
     }

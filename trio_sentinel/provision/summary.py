@@ -49,12 +49,12 @@ def show(screen: Screen, plan: Plan, now: datetime, *, dry_run: bool) -> None:
         screen.say("\nNo file was changed. To apply this plan, run the command without --plan.")
         return
     if plan.before is None:
-        _heading(screen, "What is enabled, and what it costs")
+        _heading(screen, "Enabled features and their trade-offs")
         screen.facts(list(_costs(plan)))
     for group in plan.deployment.groups:
         for master in group.masters:
             if plan.before is None or not changed or _clients_affected(plan, group, master):
-                _heading(screen, f"Settings for the applications of {master.name}")
+                _heading(screen, f"Client settings for {master.name}")
                 screen.facts(list(_application(plan.folder, group, master)))
     for host in () if plan.before is None else sorted(plan.before.hosts.keys() - plan.vault.hosts.keys()):
         _heading(screen, f"First stop {host}")
@@ -62,7 +62,7 @@ def show(screen: Screen, plan: Plan, now: datetime, *, dry_run: bool) -> None:
     departures = list(_departures(plan))
     _install(screen, plan, changed or plan.deployment.hosts, {address.host for _, address in departures})
     if departures:
-        _heading(screen, "Tell the sentinels what is gone")
+        _heading(screen, "Forget the removed servers and sentinels")
     for name, address in departures:
         screen.say(f"  trio-sentinel forget {name} {address} {_profile_option(plan)}")
     _heading(screen, "Check the result")

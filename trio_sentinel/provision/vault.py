@@ -165,7 +165,7 @@ def _refuse_moves(vault: Vault, deployment: Deployment) -> None:
             if known is not None and (known.group, known.sentinel_port) != (group.name, group.sentinel_port):
                 raise Refused(
                     f"The sentinel on {host} is in the group {known.group}, on port {known.sentinel_port}. Keep both: "
-                    "the other sentinels count on its vote"
+                    "the other sentinels need its vote"
                 )
         for master in group.masters:
             hosts = {server.host for server in master.servers}

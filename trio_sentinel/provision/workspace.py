@@ -163,7 +163,9 @@ def _read_vault(folder: Path) -> Vault | None:
     content = _content(folder / VAULT)
     if content is None:
         if (folder / contents.HOSTS).is_dir() and (folder / contents.CA_CERTIFICATE).exists():
-            raise Refused(f"{folder / VAULT} is missing. Restore it from a backup: new secrets would not fit the hosts")
+            raise Refused(
+                f"{folder / VAULT} is missing. Restore it from a backup: new secrets would not match those on the hosts"
+            )
         if folder.exists() and any(folder.iterdir()):
             raise Refused(
                 f"The folder {folder} is in use: it has files that init did not write. "

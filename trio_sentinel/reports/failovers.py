@@ -16,17 +16,18 @@ from trio_sentinel.reports.history import FailoverRecord, JournalEntry, PhaseTim
 
 CAUSES: Final = {
     "forced": "requested by an operator",
-    "coordinated": "requested by an operator, without losing a write",
+    "coordinated": "switchover requested by an operator",
 }
 TURN_MS: Final = 1000
 """The wait for a sentinel's turn belongs to the election. A sentinel that begins later had a reason to wait."""
 TOO_FEW_VOTES: Final = "too few sentinels voted for it"
+"""Do not reword it: journals store it, and `merged` recognises a lost election by it."""
 ABORTS: Final = {
     "-failover-abort-not-elected": TOO_FEW_VOTES,
     "-failover-abort-no-good-slave": "no replica could be promoted",
     "-failover-abort-slave-timeout": "the chosen replica did not become a master in time",
     "-failover-abort-master-timeout": "the master did not hand over in time",
-    "failover-aborted-by-operator": "ended by SENTINEL RESET or REMOVE",
+    "failover-aborted-by-operator": "it was cancelled by SENTINEL RESET or REMOVE",
 }
 """The events that end an attempt, and why."""
 
@@ -142,7 +143,7 @@ def _started(progress: _Progress, entry: JournalEntry, my_id: RunId) -> Failover
     if (known := entry.fields.get("origin")) is not None:
         origin = Origin(**known)
         drained = entry.fields.get("drained")
-        cause = f"because {drained} is drained, {origin}" if drained else f"ordered {origin}"
+        cause = f"{drained} was drained {origin}" if drained else f"requested {origin}"
     progress.running = FailoverRecord(
         id=entry.id,
         master=entry.master or "",

@@ -52,9 +52,9 @@ def entry_of(
 
 
 def _who(fields: Mapping[str, Any]) -> str:
-    """Who ordered it, and the old value. The log has that in a line of its own."""
+    """Who requested it, and the old value. The log has that in a line of its own."""
     was = f" (was {fields['was']})" if "was" in fields else ""
-    return f"{was}, ordered {Origin(**fields['origin'])}" if "origin" in fields else was
+    return f"{was}, requested {Origin(**fields['origin'])}" if "origin" in fields else was
 
 
 def _name(kind: type[e.Event]) -> str:

@@ -67,9 +67,9 @@ class MergedHistory:
 def gaps_of(address: str, report: HistoryReport) -> Iterator[str]:
     """What a sentinel cannot tell."""
     if report.problem is not None:
-        yield f"{address} only has history since its last start. Its journal: {report.problem}"
+        yield f"{address} has no history from before its last start. Its journal is unavailable: {report.problem}"
     if report.lost:
-        yield f"{address} has lost {report.lost:,} entries, because they could not be written"
+        yield f"{address} has lost {report.lost:,} journal entries that could not be written"
 
 
 def merged(histories: Sequence[SentinelHistory], *, since: datetime | None = None) -> MergedHistory:

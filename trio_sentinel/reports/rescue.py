@@ -39,7 +39,7 @@ def _steps(s: Situation, master: Master, best: Address) -> Iterator[str]:
     yield f"{master.votes_needed} of {master.voters} sentinels vote for it"
     keys = "an unknown number of" if observed.keys is None else f"{observed.keys:,}"
     refused = rank(s, master).refused.get(best)
-    why = "" if refused is None else f". Against it: {refused.text}"
+    why = "" if refused is None else f". Normally it would be rejected: {refused.text}"
     yield f"{name} becomes the master, with {keys} keys{why}"
     if replicas := s.confirmations(master):
         if (refusal := choice.expected(s, master).refusal) is not None:
@@ -47,13 +47,13 @@ def _steps(s: Situation, master: Master, best: Address) -> Iterator[str]:
         yield f"It refuses writes until it has {counted(replicas, 'replica')}"
     lag, same = lag_bytes(s.server(master), observed), observed.replid in (s.server(master).replid, None)
     if lag is None or not same or best == master.address:
-        yield "The data loss is unknown: it cannot be compared with the last master"
+        yield "Data loss: unknown, as its data cannot be compared with the last master's"
     elif lag:
-        yield f"Lost: at least the last {lag:,} bytes that the master had written"
+        yield f"Data loss: at least the last {lag:,} bytes written to the master"
     elif not replicas:
-        yield "No data loss is known"
+        yield "Data loss: none known"
     for address in (master.address, *master.replicas):
         other = s.server(master, address)
         more = other.repl_offset - observed.repl_offset
         if address != best and other.command.open and other.replid == observed.replid and more > 0:
-            yield f"Lost as well: {more:,} bytes that only {shown(s.state, address)} has"
+            yield f"Further data loss: {more:,} bytes that only {shown(s.state, address)} has"

@@ -99,7 +99,7 @@ def plan_of(
             *((f"{names} may take over instead, if ready within {length(SETTLING_MS)}",) if names else ()),
             f"{old} pauses writes until {new} has caught up, and hands over to it",
             f"Clients of both servers are disconnected, and the sentinels advertise {new}",
-            f"These then replicate from {new}: {', '.join([old, *rest])}",
+            f"The other servers replicate from {new}: {', '.join([old, *rest])}",
         )
     return SwitchoverReport(
         master=master.name,

@@ -11,7 +11,6 @@ from collections.abc import Callable
 from typing import Any, Final
 
 from trio_sentinel.interfaces import Clock, Log
-from trio_sentinel.model.crash import GONE
 from trio_sentinel.model.decide.topology import MAX_REPLICAS
 from trio_sentinel.model.diagnosis.explain import next_attempt_at_ms
 from trio_sentinel.model.diagnosis.hosts import fault_of
@@ -73,7 +72,7 @@ class Diagnostics:
         """Log when a failover must wait although the master is down, and when a master is down although it was not
         silent for long."""
         for event in events:
-            if isinstance(event, WentDown) and event.why.startswith(GONE):
+            if isinstance(event, WentDown) and event.crashed:
                 self._log(Level.WARNING, f"{event.subject} is down: {event.why}")
             elif isinstance(event, AgreedDown | VoteCast | FailoverAborted):
                 self._delay(event.subject.master)
@@ -108,7 +107,7 @@ class Diagnostics:
         hello, state = heard.hello, self._state
         if state.peer_rules.required and self._is_new_stranger(heard):
             where = Address(hello.host, hello.port)
-            text = f"{where} says that it is a sentinel of {hello.master}, and does not prove it: ignored"
+            text = f"Ignoring unauthenticated peer {where}, which claims to be a sentinel of {hello.master}"
             self._log(Level.WARNING, text)
             return
         if not (state.settings.resolve_hostnames or is_ip(hello.host)) and hello.master in state.masters:

@@ -47,9 +47,9 @@ READ_S: Final = 2.0
 """If the disk takes longer for an answer, the answer has only what is in memory."""
 LAST_WRITE_S: Final = 1.0
 """How long the last write may take when the sentinel is stopped."""
-OFF: Final = "it is turned off"
-SILENT: Final = "the disk does not answer"
-REMEDY: Final = "Failovers do not need it. [journal] in sentinel.toml can set another path, or disable it"
+OFF: Final = "it is disabled"
+SILENT: Final = "the disk is not responding"
+REMEDY: Final = "Failovers are not affected. To move or disable the journal, set [journal] in sentinel.toml"
 T = TypeVar("T")
 
 
@@ -258,7 +258,7 @@ class Journal:
             self._keep(map(interrupted, found.running))
             if found.is_new:
                 self._log(
-                    Level.NOTICE, f"The journal is in {path}: it records this Sentinel's decisions for SENTINEL HISTORY"
+                    Level.NOTICE, f"The journal is in {path}: it records this sentinel's decisions for SENTINEL HISTORY"
                 )
         if found.damage is not None:
             self._tell("journal-damaged", found.damage)
@@ -346,7 +346,7 @@ class Journal:
                     self._unsaved.value = True
                 except Exception as error:
                     self._services.fail(JOURNAL, error)
-                    problem = f"reading it raised {type(error).__name__}"
+                    problem = f"reading it failed with {type(error).__name__}"
             problem = self._problem or problem
         await trio.lowlevel.checkpoint()
         return compose(None, problem)

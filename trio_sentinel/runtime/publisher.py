@@ -149,7 +149,7 @@ class EventStream(Generic[E_co]):
             return event
         except trio.EndOfChannel:
             if self._too_slow:
-                raise EventReaderTooSlow("events came faster than they were read") from None
+                raise EventReaderTooSlow("events arrived faster than they were read") from None
             raise StopAsyncIteration from None
 
     def _hear(self, event: Event) -> bool:

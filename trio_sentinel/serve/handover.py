@@ -43,7 +43,7 @@ async def hand_over(sentinels: Sentinels, conf: ServerConf, log: Log) -> None:
     said = ""
     while sentinels.told.named in (None, named):
         standing = await _wait_standing(sentinels)
-        reason = "no sentinel answers" if standing is None else _reason_against(standing)
+        reason = "no sentinel is responding" if standing is None else _reason_against(standing)
         if standing is None or reason:
             log(Level.WARNING, f"Stopping without a switchover: {reason}")
             if standing is not None and standing.durable and standing.paused and standing.replicas:
@@ -86,7 +86,7 @@ async def _wait_standing(sentinels: Sentinels) -> Standing | None:
 async def _order(sentinels: Sentinels, conf: ServerConf, standing: Standing) -> str:
     """Request a switchover by the best method that these sentinels support. Returns their error, if any."""
     for words in (
-        ("SWITCHOVER", sentinels.name, "TIMEOUT", str(int(SWITCH_S * 1000)), "REASON", "its server was told to stop"),
+        ("SWITCHOVER", sentinels.name, "TIMEOUT", str(int(SWITCH_S * 1000)), "REASON", "the server is shutting down"),
         ("FAILOVER", sentinels.name, "COORDINATED"),
     ):
         problem = await sentinels.order(*words, within_s=2 * SWITCH_S)

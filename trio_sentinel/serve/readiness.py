@@ -69,5 +69,5 @@ class Readiness:
             async with open_connection(self._server, self._access, resp3=False, longest=FOUND_SERVER) as connection:
                 reply = await connection.ask("INFO")
         except NoAnswer:
-            return "The server has not started, does not answer, or refuses the login"
-        return why_not_ready(info_fields(reply)) if isinstance(reply, str) else "The server refuses INFO"
+            return "The server has not started, is not responding, or rejects the credentials"
+        return why_not_ready(info_fields(reply)) if isinstance(reply, str) else "The server rejects INFO"

@@ -33,7 +33,7 @@ async def keep_files(sentinels: Sentinels, master: Address, conf: ServerConf, se
         offset=saved.offset if saved.history else None,
     )
     drafts: list[Draft] = []
-    problem = f"it took longer than the timeout of {settings.timeout:g} s"
+    problem = f"timed out after {settings.timeout:g} s"
     try:
         with trio.move_on_after(settings.timeout):
             directory = SalvageDirectory(settings)

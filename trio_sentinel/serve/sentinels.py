@@ -141,7 +141,7 @@ class Sentinels:
     async def order(self, *words: str, within_s: float = 5.0) -> str:
         """Send ``SENTINEL words...`` to one sentinel after another, until one accepts it or is busy with a failover.
         Returns the last error, or an empty string on success."""
-        problem = "no sentinel answers"
+        problem = "no sentinel is responding"
         for sentinel in tuple(self._places):
             try:
                 async with open_connection(sentinel, self._sentinels, endless=True) as connection:

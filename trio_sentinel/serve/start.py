@@ -47,7 +47,7 @@ async def find_master(
         leads = {one: lead for one in standing.replicas if (lead := lead_of(standing, one, saved))}
         if not leads:
             if starting and not saved.any and standing.config_epoch and not standing.replicas:
-                log(Level.WARNING, "This master has no data, and the sentinels know of no replica: it starts empty")
+                log(Level.WARNING, "This master has no data and no known replicas. Starting it empty")
             return None
         better = max(leads, key=lambda one: (leads[one], bool(one.has_keys)))
         if began is None or leads[better] is Lead.CERTAIN:
@@ -78,8 +78,8 @@ def _why_it_waits(name: str, conf: ServerConf, standing: Standing, better: Repli
     if better.loading:
         text += f"replica {better.address} is still loading. Waiting for it to finish"
     elif empty and better.has_keys is None:
-        text += f"replica {better.address}, which may have some, does not answer. Waiting for it"
-        text += f". If it is gone for good: trio-sentinel forget {name} {better.address}"
+        text += f"replica {better.address}, which may have data, is not responding. Waiting for it"
+        text += f". If it is permanently lost: trio-sentinel forget {name} {better.address}"
     else:
         has = "has" if lead is Lead.CERTAIN else "may have"
         text += f"replica {better.address} {has} newer data. Waiting for a failover"

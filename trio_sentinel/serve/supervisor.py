@@ -92,7 +92,7 @@ class Supervisor:
         plan, master = self._plan, None
         if plan.conf.here.port and await is_taken(plan.conf.here):
             # Without this, a live master would be replaced as if it had crashed.
-            self._log(Level.WARNING, f"A server listens on {plan.conf.here} already: stop it first")
+            self._log(Level.WARNING, f"A server is already listening on {plan.conf.here}. Stop it first")
             return REFUSED
         async with open_sentinels(plan.settings, plan.sentinels, plan.servers) as sentinels:
             try:

@@ -23,7 +23,7 @@ from trio_sentinel.wire.resp import Argv, encode
 
 LOCAL_NAMES: Final = frozenset({"localhost"})
 NO_PASSWORD: Final = (
-    "From other machines only with a password: set requirepass or a user in sentinel.conf (docs/http.md#authentication)"
+    "Remote access needs a password: set requirepass or a user in sentinel.conf (docs/http.md#authentication)"
 )
 
 
@@ -54,13 +54,13 @@ class Access:
         """Raises Refused for a request that the page of another origin makes."""
         origin = headers.get("origin")
         if origin is not None and origin.partition("://")[2] != headers.get("host"):
-            raise Refused(403, "Requests of other web pages are not answered")
+            raise Refused(403, "Cross-origin requests are not allowed")
 
     def _check_host(self, headers: Mapping[str, str]) -> None:
         """Raises Refused for a name that may be somebody else's. Addresses are not."""
         name = _name(headers.get("host", "")).lower()
         if name and name not in LOCAL_NAMES and name not in self.hosts and _ip(name) is None:
-            raise Refused(421, f"Without a password, add this name to http.hosts in sentinel.toml: {name!r}")
+            raise Refused(421, f"Unknown host {name!r}. Add it to http.hosts in sentinel.toml, or use a password")
 
     def user_of(self, headers: Mapping[str, str], client: str, certificate: Mapping[str, Any] | None) -> Account:
         """The user of a request. Raises Refused, with 401 if a password would help."""
@@ -69,14 +69,14 @@ class Access:
             name, found = self._logged_in(authorization)
             if found is None:
                 self.note_failed_login(name, client)
-                raise Refused(401, "Wrong user name or password")
+                raise Refused(401, "Invalid username or password")
             return found
         if certificate and (found := self.users.by_certificate(names_in(certificate, self.certificate_field))):
             self._check_host(headers)
             return found
         anonymous = self.users.initial_account()
         if anonymous is None:
-            raise Refused(401, "A password is needed")
+            raise Refused(401, "Authentication required")
         ip = _ip(client)
         if ip is None or not (getattr(ip, "ipv4_mapped", None) or ip).is_loopback:
             raise Refused(403, NO_PASSWORD)

@@ -102,4 +102,4 @@ async def _refused(request: Request, error: Exception) -> Response:
 
 
 async def _no_report(request: Request, error: Exception) -> Response:
-    return JSONResponse({"error": "The sentinel is too busy to say what it knows"}, 503)
+    return JSONResponse({"error": "The sentinel is overloaded. Try again later"}, 503)

@@ -61,10 +61,10 @@ FAMILIES: Final = {
     "redis_sentinel_master_ckquorum_status": Family("1 if SENTINEL CKQUORUM returns OK", (*_NAME, "message")),
     "redis_sentinel_master_config_epoch": Family("Configuration epoch, which grows with each failover", _MASTER),
     "redis_sentinel_master_last_ok_ping_reply_seconds": Family("Time since the master's last valid reply", _MASTER),
-    "redis_sentinel_master_setting_ckquorum": Family("The quorum", _MASTER),
-    "redis_sentinel_master_setting_down_after_milliseconds": Family("down-after-milliseconds", _MASTER),
-    "redis_sentinel_master_setting_failover_timeout": Family("failover-timeout, in milliseconds", _MASTER),
-    "redis_sentinel_master_setting_parallel_syncs": Family("parallel-syncs", _MASTER),
+    "redis_sentinel_master_setting_ckquorum": Family("Configured quorum", _MASTER),
+    "redis_sentinel_master_setting_down_after_milliseconds": Family("Configured down-after-milliseconds", _MASTER),
+    "redis_sentinel_master_setting_failover_timeout": Family("Configured failover-timeout, in ms", _MASTER),
+    "redis_sentinel_master_setting_parallel_syncs": Family("Configured parallel-syncs", _MASTER),
     "trio_sentinel_failover_possible": Family("1 if a failover would work now", _NAME),
     "trio_sentinel_failover_obstacle": Family("1 for each reason that blocks a failover", (*_NAME, "code")),
     "trio_sentinel_failover_lag_bytes": Family("Replication lag of the replica that would be promoted", _NAME),
@@ -80,12 +80,12 @@ FAMILIES: Final = {
         "1 for each difference between a replica and its master", (*_NAME, "replica_address", "code", "severity")
     ),
     "trio_sentinel_master_ping_seconds": Family("Round-trip time of the last PING", _MASTER),
-    "trio_sentinel_problem": Family("1 for each problem of this sentinel itself", ("code",)),
+    "trio_sentinel_problem": Family("1 for each problem with this sentinel itself", ("code",)),
     "trio_sentinel_certificate_expiry_timestamp_seconds": Family("When a TLS certificate in use expires", ("file",)),
     "trio_sentinel_certificate_renew_by_timestamp_seconds": Family(
-        "When its renewal is due: 30 days before it expires, or a fifth of a shorter lifetime", ("file",)
+        "When a certificate is due for renewal: 30 days before expiry, or a fifth of a shorter lifetime", ("file",)
     ),
-    "trio_sentinel_saves_total": Family("Saves of the state: ok or failed", ("result",), "counter"),
+    "trio_sentinel_saves_total": Family("State saves, by result: ok or failed", ("result",), "counter"),
     "trio_sentinel_save_seconds": Family("Duration of the last save"),
     "trio_sentinel_loop_lag_seconds": Family("Event loop lag, sampled every second", kind="histogram"),
 }

@@ -23,13 +23,13 @@ _LAG: Final = {
     "name": "lag",
     "in": "query",
     "schema": {"type": "string", "examples": ["1048576", "10MB"]},
-    "description": "How far behind its master a replica may be",
+    "description": "Maximum replication lag",
 }
 _WAIT: Final = {
     "name": "wait",
     "in": "query",
     "schema": {"type": "number", "minimum": 0, "maximum": 60},
-    "description": "Long poll: hold the answer for up to this many seconds while it equals state",
+    "description": "Long poll: wait up to this many seconds for the result to differ from state",
 }
 _STATE: Final = {
     "name": "state",
@@ -42,24 +42,24 @@ _ONE_MASTER: Final = {"name": "master", "in": "query", "schema": {"type": "strin
 _LIMIT: Final = {"name": "limit", "in": "query", "schema": {"type": "integer", "maximum": 1000, "default": 100}}
 
 _DOCUMENTS: Final[dict[str, tuple[str, type, list[dict[str, Any]]]]] = {
-    "/api/v1/status": ("All that this sentinel knows", StatusReport, []),
+    "/api/v1/status": ("Status of this sentinel and all its masters", StatusReport, []),
     "/api/v1/masters/{name}": ("One master, and whether a failover would work now", MasterReport, [_NAME]),
-    "/api/v1/masters/{name}/explain": ("The status with only this master", StatusReport, [_NAME]),
-    "/api/v1/history": ("Failovers, and what else happened", HistoryReport, [_ONE_MASTER, _AFTER, _LIMIT]),
+    "/api/v1/masters/{name}/explain": ("Status, limited to one master", StatusReport, [_NAME]),
+    "/api/v1/history": ("Past failovers and other events", HistoryReport, [_ONE_MASTER, _AFTER, _LIMIT]),
     "/api/v1/events": (
-        "New entries of the journal as server-sent events; Last-Event-ID or after begins earlier",
+        "New journal entries as server-sent events; resume with Last-Event-ID or after",
         JournalEntry,
         [_AFTER],
     ),
 }
 _CHECKS: Final[dict[str, tuple[str, list[dict[str, Any]]]]] = {
     "/masters/{name}/primary": ("Whether clients should write to this server", _ROLE),
-    "/masters/{name}/replica": ("Whether it is a replica that clients can read from", [*_ROLE, _LAG]),
-    "/masters/{name}/read-only": ("Whether clients can read from it", [*_ROLE, _LAG]),
-    "/masters/{name}/majority": ("Whether this sentinel speaks for the majority; if not, role checks fail", [_NAME]),
-    "/health": ("Whether this sentinel could do its part in a failover", []),
-    "/liveness": ("Whether it runs; if not, only a restart helps", []),
-    "/readiness": ("Whether it answers clients now", []),
+    "/masters/{name}/replica": ("Whether this server is a readable replica", [*_ROLE, _LAG]),
+    "/masters/{name}/read-only": ("Whether clients can read from this server", [*_ROLE, _LAG]),
+    "/masters/{name}/majority": ("Whether this sentinel is in the majority; if not, role checks fail", [_NAME]),
+    "/health": ("Whether this sentinel can take part in a failover", []),
+    "/liveness": ("Whether this sentinel is alive; if not, restart it", []),
+    "/readiness": ("Whether this sentinel is serving clients", []),
 }
 
 
@@ -76,7 +76,7 @@ def description() -> dict[str, Any]:
     for path, (about, parameters) in _CHECKS.items():
         responses = {"200": {"description": "Yes"}, "503": {"description": "No"}}
         if _WAIT in parameters:
-            responses["409"] = {"description": "No, with wait; 503 then means that this sentinel has no majority"}
+            responses["409"] = {"description": "No (with wait, where 503 means a sentinel in a minority)"}
         paths[path] = _get(about, parameters, responses)
     return {
         "openapi": "3.1.0",

@@ -40,7 +40,7 @@ def address_of(query: Mapping[str, str], headers: Mapping[str, str]) -> str:
         return query["address"] if address is None else str(address)
     told = dict(_STATE_FIELD.findall(headers.get("x-haproxy-server-state", "")))
     if "address" not in told or "port" not in told:
-        raise Refused(400, "Add the address of the server: ?address=HOST:PORT")
+        raise Refused(400, "Missing server address: add ?address=HOST:PORT")
     host = told["address"].strip()
     return f"[{host}]:{told['port'].strip()}" if ":" in host else f"{host}:{told['port'].strip()}"
 
@@ -72,7 +72,7 @@ def why_no_majority(name: str, support: Support | None) -> str | None:
         return None
     return (
         f"This sentinel is in a minority: {support.missing} of {support.voters} sentinels of {name} are unreachable, "
-        "have not been heard yet, or name another master"
+        "have not reported yet, or report a different master"
     )
 
 
@@ -92,9 +92,9 @@ def _why_no_replica(master: MasterReport, address: str, lag: int | None = None) 
     """Why clients should not read from that replica; None if they may."""
     replica = next((one for one in master.replicas if one.address == address), None)
     if replica is None or master.address == address:
-        return f"{address} is no replica of {master.name}"
+        return f"{address} is not a replica of {master.name}"
     if replica.state != "ok":
-        return f"{address} does not answer this sentinel"
+        return f"{address} is not responding to this sentinel"
     if replica.link != "up":
         return f"{address} is not connected to its master"
     if lag is not None and (replica.lag_bytes is None or replica.lag_bytes > lag):

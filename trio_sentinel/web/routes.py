@@ -100,7 +100,7 @@ class Routes:
 
     def _silent(self, limit_s: float) -> str | None:
         silent_s = time.monotonic() - self._beat_at_s
-        return None if silent_s < limit_s else f"The loop has not reacted for {silent_s:.0f} s"
+        return None if silent_s < limit_s else f"The event loop has been stalled for {silent_s:.0f} s"
 
     async def liveness(self, request: Request) -> Response:
         """Whether the loop that monitors runs."""
@@ -193,7 +193,7 @@ class Routes:
             return Response(media_type="text/event-stream")
         last = request.headers.get("last-event-id") or request.query_params.get("after")
         if self._streams >= MAX_STREAMS:
-            raise Refused(503, f"{MAX_STREAMS} clients read events already")
+            raise Refused(503, f"Too many event streams: the limit is {MAX_STREAMS}")
         return StreamingResponse(self._stream(_number(last, "after")), media_type="text/event-stream")
 
     async def _stream(self, after: int | None) -> AsyncIterator[bytes]:

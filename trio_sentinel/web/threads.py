@@ -52,8 +52,8 @@ def server_class() -> type[Server]:
     try:
         from trio_sentinel.web.server import Server
     except ImportError as error:
-        found = f"anycorn {version('anycorn')} is too new, or too old: {error}"
-        raise StartupError(f"The HTTP port does not answer. {found}. Install another version") from error
+        found = f"anycorn {version('anycorn')} is not compatible: {error}"
+        raise StartupError(f"Cannot start the HTTP server. {found}. Install another version") from error
     return Server
 
 
@@ -86,7 +86,7 @@ class ServerThread:
                 nursery.start_soon(follow, self._sentinel, lambda entries: self._deliver(entries))  # noqa: PLW0108
                 nursery.start_soon(self._switches.watch, self._sentinel, lambda news: self._announce(news))  # noqa: PLW0108
                 await self._ended.wait()
-                raise self._error or RuntimeError("the thread of the HTTP server has ended")
+                raise self._error or RuntimeError("the HTTP server thread has exited")
         finally:
             with self._lock:
                 self._stopping = True
@@ -107,7 +107,7 @@ class ServerThread:
 
     def _report_bug(self, error: Exception) -> None:
         """Log an exception that a request has raised, once."""
-        text = f"A bug in the HTTP port, which goes on: {error!r}"
+        text = f"Internal error in an HTTP request (please report this bug): {error!r}"
         if text not in self._reported and len(self._reported) < MAX_REPORTED:
             self._reported.add(text)
             self._monitoring.call(self._log, Level.WARNING, text)

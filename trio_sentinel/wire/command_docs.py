@@ -41,7 +41,7 @@ _NOT_TOLD: Final = frozenset(
 """Commands for which valkey-sentinel shows no complexity."""
 _SIMPLE: Final = "O(1)"
 _COMPLEXITY: Final = {
-    **dict.fromkeys(("acl", "client", "sentinel"), "That of the subcommand."),
+    **dict.fromkeys(("acl", "client", "sentinel"), "Depends on subcommand."),
     **dict.fromkeys(("acl|list", "acl|load", "acl|save", "acl|users"), "O(N), N: users"),
     "acl|getuser": "O(N), N: passwords and rules of the user",
     "acl|log": "O(N), N: entries shown",
@@ -65,17 +65,17 @@ _COMPLEXITY: Final = {
 _MANY_FILTERS: Final = "More filters, and NOT- before most of them."
 _HISTORY: Final[dict[str, tuple[tuple[str, str], ...]]] = {
     "acl|getuser": (("6.2.0", "Shows channels."), ("7.0.0", "Shows selectors."), ("9.1.0", "Shows databases.")),
-    "acl|log": (("7.2.0", "Entries have an id and two times."),),
+    "acl|log": (("7.2.0", "Entries have an ID and two timestamps."),),
     "acl|setuser": (("6.2.0", "Rules for channels."), ("7.0.0", "Selectors."), ("9.1.0", "Rules for databases.")),
-    "auth": (("6.0.0", "A user may be named."),),
+    "auth": (("6.0.0", "Accepts a username."),),
     "client|kill": (
         ("2.8.12", "Takes filters."),
         ("2.8.12", "`ID` filter."),
-        ("3.2.0", "`TYPE` knows `master`."),
-        ("5.0.0", "`TYPE` knows `replica`; `slave` still works."),
+        ("3.2.0", "`TYPE` accepts `master`."),
+        ("5.0.0", "`TYPE` accepts `replica`; `slave` still works."),
         ("6.2.0", "`LADDR` filter."),
         ("8.0.0", "`MAXAGE` filter."),
-        ("8.0.0", "`TYPE` knows `primary`; `master` still works."),
+        ("8.0.0", "`TYPE` accepts `primary`; `master` still works."),
         ("8.1.0", "`ID` takes several numbers."),
         ("9.0.0", _MANY_FILTERS),
     ),
@@ -86,13 +86,13 @@ _HISTORY: Final[dict[str, tuple[tuple[str, str], ...]]] = {
         ("6.2.0", "`ID` filter; `argv-mem`, `tot-mem`, `laddr` and `redir` fields."),
         ("7.0.0", "`resp`, `multi-mem`, `rbs` and `rbp` fields."),
         ("7.0.3", "`ssub` field."),
-        ("8.0.0", "`TYPE` knows `primary`; `master` still works."),
+        ("8.0.0", "`TYPE` accepts `primary`; `master` still works."),
         ("8.1.0", "The filters of CLIENT KILL."),
         ("9.0.0", _MANY_FILTERS),
     ),
     "client|pause": (("6.2.0", "`WRITE` mode."),),
     "command|info": (("7.0.0", "Without names, all commands are described."),),
-    "hello": (("8.1.0", "Tells the availability zone."), ("6.2.0", "The version may be left out.")),
+    "hello": (("8.1.0", "Returns the availability zone."), ("6.2.0", "The version is optional.")),
     "info": (("7.0.0", "Takes several sections."),),
     "sentinel|config": (("7.2.0", "Takes several parameters."),),
     "sentinel|failover": (("9.0.0", "`COORDINATED` option."),),

@@ -85,85 +85,85 @@ _TIPS: Final = {
 # name | arity | shape | since | summary; a name with | belongs to the container before it. The rows of the
 # operator commands come from their declarations.
 _ROWS: Final = """
-acl -2 container 6.0.0 Groups the commands for users and their permissions.
+acl -2 container 6.0.0 A container for access control commands.
 acl|cat -2 acl 6.0.0 Lists the categories, or the commands of one category.
 acl|deluser -3 acl-admin 6.0.0 Removes users and closes their connections.
 acl|dryrun -4 acl-admin 7.0.0 Checks whether a user may run a command, without running it.
-acl|genpass -2 acl 6.0.0 Generates a random password of 256 bits, or of this many.
+acl|genpass -2 acl 6.0.0 Generates a random password of 256 bits, or of the given length.
 acl|getuser 3 acl-admin 6.0.0 Shows the rules of one user.
-acl|help 2 help 6.0.0 Explains the subcommands.
+acl|help 2 help 6.0.0 Describes the subcommands.
 acl|list 2 acl-admin 6.0.0 Shows the rules of all users as configuration lines.
-acl|load 2 acl-admin 6.0.0 Reads the users from the ACL file again.
+acl|load 2 acl-admin 6.0.0 Reloads the users from the ACL file.
 acl|log -2 acl-admin 6.0.0 Shows or clears recent denials.
 acl|save 2 acl-admin 6.0.0 Writes the users to the ACL file.
 acl|setuser -3 acl-admin 6.0.0 Creates a user, or changes the rules of one.
 acl|users 2 acl-admin 6.0.0 Lists the names of all users.
 acl|whoami 2 acl 6.0.0 Returns the user of this connection.
 auth -2 greeting 1.0.0 Authenticates this connection.
-client -2 container 2.4.0 Groups the commands about connections.
+client -2 container 2.4.0 A container for client connection commands.
 client|caching 3 client-busy 6.0.0 Chooses whether the keys of the next request are tracked.
 client|getname 2 client-busy 2.6.9 Returns the name of this connection.
 client|getredir 2 client-busy 6.0.0 Returns the connection that gets this one's tracking messages.
-client|help 2 client-help 5.0.0 Explains the subcommands.
+client|help 2 client-help 5.0.0 Describes the subcommands.
 client|id 2 client-busy 5.0.0 Returns the ID of this connection.
 client|info 2 client 6.2.0 Describes this connection.
 client|kill -3 client-admin 2.4.0 Closes the connection from an address, or all that match.
 client|list -2 client-admin 2.4.0 Describes all connections, or those that match.
 client|no-evict 3 client-evict 7.0.0 Protects this connection from eviction.
-client|pause -3 client-admin 3.0.0 Delays the commands of all clients for this many milliseconds.
+client|pause -3 client-admin 3.0.0 Suspends the commands of all clients for the given milliseconds.
 client|reply 3 client-reply 3.2.0 Chooses whether commands are answered.
 client|setinfo 4 client-busy 7.2.0 Sets the name or version of the client library.
 client|setname 3 client-busy 2.6.9 Names this connection.
-client|tracking -3 client 6.0.0 Turns the tracking of keys on or off.
-client|trackinginfo 2 client 6.2.0 Describes the tracking of keys for this connection.
-client|unblock -3 client-admin 5.0.0 Wakes a client that waits in a command.
+client|tracking -3 client 6.0.0 Enables or disables key tracking.
+client|trackinginfo 2 client 6.2.0 Describes key tracking for this connection.
+client|unblock -3 client-admin 5.0.0 Unblocks a blocked client.
 client|unpause 2 client-admin 6.2.0 Ends CLIENT PAUSE.
-command -1 command 2.8.13 Describes the commands of this port.
+command -1 command 2.8.13 Describes all commands.
 command|count 2 command 2.8.13 Counts the commands.
 command|docs -2 command 7.0.0 Documents the named commands, or all.
 command|getkeys -3 command 2.8.13 Finds the keys in a request; no command here has any.
 command|getkeysandflags -3 command 7.0.0 Finds the keys in a request and what they are used for.
-command|help 2 command 5.0.0 Explains the subcommands.
+command|help 2 command 5.0.0 Describes the subcommands.
 command|info -2 command 2.8.13 Describes the named commands, or all.
 command|list -2 command 7.0.0 Lists the names of commands.
 hello -1 greeting 6.0.0 Chooses the protocol, authenticates and names the connection.
-info -1 info 1.0.0 Reports on this sentinel.
+info -1 info 1.0.0 Returns information and statistics about this sentinel.
 ping -1 ping 1.0.0 Checks that the sentinel responds.
 psubscribe -2 pubsub 2.0.0 Subscribes to events whose names match patterns.
-publish 3 publish 2.0.0 Delivers a hello of another sentinel.
-punsubscribe -1 pubsub 2.0.0 Ends PSUBSCRIBE.
+publish 3 publish 2.0.0 Delivers a hello message from another sentinel.
+punsubscribe -1 pubsub 2.0.0 Unsubscribes from patterns.
 role 1 role 2.8.12 Returns the sentinel role and the monitored masters.
-sentinel -2 sentinel 2.8.4 Groups the commands of a sentinel.
+sentinel -2 sentinel 2.8.4 A container for Sentinel commands.
 sentinel|ckquorum 3 sentinel 2.8.4 Checks whether enough sentinels are up to fail over.
 sentinel|config -4 sentinel 6.2.0 Shows or changes settings of this sentinel.
 sentinel|debug -2 sentinel 7.0.0 Shows internal timers in milliseconds, or changes them until the next start.
-sentinel|failover -3 sentinel 2.8.4 Replaces a master by a replica, without asking other sentinels unless COORDINATED.
+sentinel|failover -3 sentinel 2.8.4 Starts a failover, without a vote of the other sentinels unless COORDINATED.
 sentinel|flushconfig 2 sentinel 2.8.4 Writes the configuration file now.
 sentinel|get-master-addr-by-name 3 sentinel 2.8.4 Returns the address of a master.
 sentinel|get-primary-addr-by-name 3 sentinel 8.0.0 Returns the address of a master.
-sentinel|help 2 help 6.2.0 Explains the subcommands.
+sentinel|help 2 help 6.2.0 Describes the subcommands.
 sentinel|info-cache -3 sentinel 3.2.0 Shows the last INFO of a master and its replicas.
 sentinel|is-master-down-by-addr 6 sentinel 2.8.4 Asks whether a master is down, and requests a vote.
 sentinel|is-primary-down-by-addr 6 sentinel 8.0.0 Asks whether a master is down, and requests a vote.
 sentinel|master 3 sentinel 2.8.4 Describes one master.
 sentinel|masters 2 sentinel 2.8.4 Describes all masters.
-sentinel|monitor 6 sentinel 2.8.4 Adds a master.
+sentinel|monitor 6 sentinel 2.8.4 Starts monitoring a master.
 sentinel|myid 2 sentinel 6.2.0 Returns the id of this sentinel.
-sentinel|pending-scripts 2 sentinel 2.8.4 Shows the scripts that run or wait.
+sentinel|pending-scripts 2 sentinel 2.8.4 Lists running and queued scripts.
 sentinel|primaries 2 sentinel 8.0.0 Describes all masters.
 sentinel|primary 3 sentinel 8.0.0 Describes one master.
-sentinel|prove -8 proof 7.0.0 Proves to another sentinel that both have the same secret.
-sentinel|remove 3 sentinel 2.8.4 Forgets a master.
+sentinel|prove -8 proof 7.0.0 Authenticates another sentinel with the shared secret.
+sentinel|remove 3 sentinel 2.8.4 Stops monitoring a master.
 sentinel|replicas 3 sentinel 5.0.0 Describes the replicas of a master.
 sentinel|reset 3 sentinel 2.8.4 Forgets the replicas and sentinels of masters whose names match.
 sentinel|sentinels 3 sentinel 2.8.4 Describes the other sentinels of a master.
 sentinel|set -5 sentinel 2.8.4 Changes the settings of a master.
-sentinel|signed -4 proof 7.0.0 Runs what another sentinel has signed.
+sentinel|signed -4 proof 7.0.0 Runs a command signed by another sentinel.
 sentinel|simulate-failure -3 sentinel 3.2.0 Makes this sentinel crash at that point of its next failover.
 sentinel|slaves 3 sentinel 2.8.0 Describes the replicas of a master.
 shutdown -1 shutdown 1.0.0 Shuts down this sentinel.
 subscribe -2 pubsub 2.0.0 Subscribes to events by name.
-unsubscribe -1 pubsub 2.0.0 Ends SUBSCRIBE.
+unsubscribe -1 pubsub 2.0.0 Unsubscribes from events.
 """
 _GROUPS: Final = {
     **dict.fromkeys(("acl", "command", "info", "role", "shutdown"), "server"),

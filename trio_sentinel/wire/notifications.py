@@ -16,6 +16,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from trio_sentinel.model import events as e
+from trio_sentinel.model.data.loss import written
 from trio_sentinel.model.diagnosis.problems import disk_problem, host_problem
 from trio_sentinel.model.diagnosis.reasons import length
 from trio_sentinel.model.state import FailoverMode
@@ -105,23 +106,23 @@ def _master_monitored(event: e.MasterMonitored) -> Notifications:
     if event.same_address_as is None:
         return (told, *_who(event))
     first, second = sorted((event.subject.name, event.same_address_as))
-    warning = f"WARNING: {first} and {second} have the same address. Other sentinels get answers about {first} only"
+    warning = f"WARNING: {first} and {second} have the same address. Queries from other sentinels only match {first}"
     return (told, *_who(event), log_line(WARNING, warning))
 
 
 def _who(event: e.Ordered) -> Notifications:
-    """Stock does not say who gave an order."""
+    """Stock does not log who sent a command."""
     if not event.origin.address:
         return ()
     was = f"; {event.words[0]} was {event.before}" if isinstance(event, e.SettingChanged) and event.before else ""
-    return (log_line(NOTICE, f"{event.subject.name}: ordered {event.origin}{was}"),)
+    return (log_line(NOTICE, f"{event.subject.name}: requested {event.origin}{was}"),)
 
 
 def _changed(command: str) -> _Row:
     """Stock says nothing."""
 
     def tell(event: e.GlobalsChanged | e.CommandRun) -> Notifications:
-        return (log_line(NOTICE, f"{command}{event.what}, ordered {event.origin}"),) if event.what else ()
+        return (log_line(NOTICE, f"{command}{event.what}, requested {event.origin}"),) if event.what else ()
 
     return tell
 
@@ -208,10 +209,8 @@ def _history_found(event: e.HistoryFound) -> Notifications:
 def _data_loss(event: e.DataLossAssessed) -> Notifications:
     loss, subject = event.loss, event.subject
     text = f"Data loss on {Address(subject.host, subject.port)} of {subject.master}: {loss.summary}"
-    if loss.since_ms is not None or loss.until_ms is not None:
-        moments = (loss.since_ms, loss.until_ms)
-        since, until = ("an unknown time" if at is None else f"{length(event.at_ms - at)} ago" for at in moments)
-        text += f". Written between {since} and {until}"
+    if period := written(loss.since_ms, loss.until_ms, lambda at: f"{length(event.at_ms - at)} ago"):
+        text += f". Written {period}"
     if loss.salvaged or loss.not_salvaged:
         text += f". Salvaged to {loss.salvaged}" if loss.salvaged else f". Not salvaged: {loss.not_salvaged}"
     return (log_line(WARNING if loss.verdict == "lost" else NOTICE, text),)
@@ -235,7 +234,7 @@ def _peer_address_spread(event: e.PeerAddressSpread) -> Notifications:
 
 
 def _forgotten(event: e.PeerForgotten | e.ReplicaForgotten) -> Notifications:
-    return (log_line(NOTICE, f"Forgotten, because {event.why}: {event.subject}"),)
+    return (log_line(NOTICE, f"Forgot {event.subject}: {event.why}"),)
 
 
 def _role_reported(event: e.RoleReported) -> Notifications:
@@ -276,7 +275,7 @@ def _failover_started(event: e.FailoverStarted) -> Notifications:
         return (told,)
     if event.order is not None:
         to = "the best replica" if event.order.to is None else event.order.to
-        cause = f"because {event.order.drained} is drained," if event.order.drained else "ordered"
+        cause = f"because {event.order.drained} was drained" if event.order.drained else "requested"
         text = f"Switchover of '{event.subject.name}' to {to}, {cause} {event.order.origin}"
         return (log_line(NOTICE, text), told)
     return (log_line(NOTICE, f"Executing user requested FAILOVER of '{event.subject.name}'"), *_who(event), told)

@@ -73,13 +73,13 @@ def _commands(stream: bytes | mmap) -> Iterator[Words]:
     at = 0
     while at < len(stream):
         if (array := _ARRAY.match(stream, at)) is None:
-            raise ProtocolError(f"no command at byte {at}")
+            raise ProtocolError(f"expected a command at byte {at}")
         at, words = array.end(), []
         for _ in range(int(array[1])):
             bulk = _BULK.match(stream, at)
             end = at if bulk is None else bulk.end() + int(bulk[1])
             if bulk is None or stream[end : end + 2] != b"\r\n":
-                raise ProtocolError(f"a damaged argument at byte {at}")
+                raise ProtocolError(f"malformed argument at byte {at}")
             words.append(stream[bulk.end() : end])
             at = end + 2
         yield tuple(words)

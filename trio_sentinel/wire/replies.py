@@ -169,7 +169,7 @@ class ReplyReader:
                     self._rest = data[at:]
                     break
                 if data[at : at + 2] != b"\r\n":
-                    raise ProtocolError("a string without its end")
+                    raise ProtocolError("unterminated bulk string")
                 at += 2
                 value = self._end_string()
             while self._arrays:
@@ -178,7 +178,7 @@ class ReplyReader:
                 if len(items) < length:
                     break
                 if self._size + at > self._limits.array:
-                    raise ProtocolError("too big an array")
+                    raise ProtocolError("array too large")
                 self._arrays.pop()
                 value = as_map(items) if kind == 0x25 else items  # %
             else:
@@ -186,7 +186,7 @@ class ReplyReader:
         if self._arrays:
             self._size += at
             if self._size > self._limits.array:
-                raise ProtocolError("too big an array")
+                raise ProtocolError("array too large")
         self.idle = not (self._rest or self._arrays) and self._length < 0
         return replies
 
@@ -194,9 +194,9 @@ class ReplyReader:
         """Whether an unfinished line may still become one."""
         self.idle = False
         if line[0] not in self._limits.kinds:
-            raise ProtocolError("not a reply")
+            raise ProtocolError("invalid reply type")
         if len(line) >= MAX_LINE:
-            raise ProtocolError("too long a line")
+            raise ProtocolError("line too long")
 
     def _line(self, kind: int, text: bytes, at: int) -> Any:
         """The value in the line that starts at `at`; `_BEGUN` when it only begins an array or a string."""
@@ -207,7 +207,7 @@ class ReplyReader:
         if kind == 0x2D:  # -
             return self._error(text)
         if kind not in self._limits.kinds:
-            raise ProtocolError("not a reply")
+            raise ProtocolError("invalid reply type")
         if kind in b"*%~>":  # array, map, set, push
             return None if text == b"-1" else self._begin_array(kind, _integer(text), at)
         if kind in b"$=!":  # bulk string, verbatim string, bulk error
@@ -226,7 +226,7 @@ class ReplyReader:
         self._values += length
         limits = self._limits
         if not 0 <= length <= limits.elements or len(self._arrays) >= limits.depth or self._values > MAX_VALUES:
-            raise ProtocolError("too big an array")
+            raise ProtocolError("array too large")
         if not length:
             return {} if kind == 0x25 else []
         self._arrays.append(([], length, kind))
@@ -234,7 +234,7 @@ class ReplyReader:
 
     def _begin_string(self, kind: int, length: int) -> object:
         if not 0 <= length <= self._limits.string:
-            raise ProtocolError("too long a string")
+            raise ProtocolError("bulk string too long")
         self._kind = kind
         self._length = self._missing = length
         return _BEGUN
@@ -280,17 +280,17 @@ def as_map(value: object) -> dict[str, Any]:
     if isinstance(value, dict):
         return value
     if not isinstance(value, list) or len(value) % 2:
-        raise ProtocolError("not a map")
+        raise ProtocolError("invalid map")
     try:
         return dict(zip(value[::2], value[1::2], strict=True))
     except TypeError:
-        raise ProtocolError("a map without names") from None
+        raise ProtocolError("invalid map key") from None
 
 
 def _integer(digits: bytes) -> int:
     magnitude = digits[1:] if digits[:1] == b"-" else digits
     if not magnitude.isdigit() or len(magnitude) > 19:
-        raise ProtocolError("not a number")
+        raise ProtocolError("invalid integer")
     return int(digits)
 
 
@@ -301,4 +301,4 @@ def _resp3_scalar(kind: int, text: bytes) -> bool | int | float | None:
     try:
         return _TRUTH[text] if kind == 0x23 else int(text[:100]) if kind == 0x28 else float(text[:100])  # #, (
     except (KeyError, ValueError):
-        raise ProtocolError("not a reply") from None
+        raise ProtocolError("invalid reply type") from None

@@ -86,7 +86,7 @@ def test_a_stranger_changes_nothing_and_learns_no_password(lab: Lab) -> None:
     with closing(Recorder(lab.ports)) as stranger:
         attack(stranger, master.port, sentinels)
         for sentinel in sentinels:
-            lab.wait_until(lambda log=sentinel.log: "does not prove it: ignored" in log(), "a stranger is named")
+            lab.wait_until(lambda log=sentinel.log: "Ignoring unauthenticated peer" in log(), "a stranger is named")
             assert sentinel.master()["num-other-sentinels"] == "2"
         master.kill()
         _, epoch = lab.wait_agreement(sentinels, [master, *replicas])

@@ -72,7 +72,7 @@ tests:
           - exp_labels: {severity: critical, master_name: m}
             exp_annotations:
               summary: If m fails now, the sentinels cannot replace it
-              description: "`trio-sentinel explain m` names what stands in the way."
+              description: "`trio-sentinel explain m` shows what blocks a failover."
       - alertname: FailoverGivenUp
         eval_time: 3m
         exp_alerts:
@@ -128,5 +128,5 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, master_name: m, replica_address: "r:1", code: low-maxmemory}
             exp_annotations:
-              summary: "r:1 is not fit to replace m: low-maxmemory"
+              summary: "r:1 cannot safely replace m: low-maxmemory"
               description: "`trio-sentinel explain m` shows how it differs from the master."

@@ -60,7 +60,7 @@ def test_an_acl_file_is_saved_and_loaded(lab: Lab) -> None:
     for told in (history, sentinel.log()):
         assert f"ACL SAVE to {path} created the user carl" in told
         assert f"ACL LOAD from {path} changed the user bob: passwords 1 new (was 1)" in told
-        assert "ACL SETUSER created the user carl, with passwords 1, ordered by the user bob" in told
+        assert "ACL SETUSER created the user carl: passwords 1, requested by the user bob" in told
         assert "secret" not in told
     sentinel.terminate()
     sentinel.become(Kind.VALKEY)

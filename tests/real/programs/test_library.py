@@ -265,7 +265,7 @@ async def test_nothing_is_told_from_a_file_that_is_not_on_the_disk(
 
     path = conf("one")
     monkeypatch.setattr(os, "fsync", fail)
-    with pytest.raises(StartupError, match="to the disk: Input/output error"):
+    with pytest.raises(StartupError, match="to disk: Input/output error"):
         async with open_sentinel(path):
             pass
 
@@ -305,7 +305,7 @@ async def test_a_state_dir_leaves_the_file_alone(conf: Callable[..., Path], tmp_
     for _ in range(2):
         async with open_sentinel(path, state_dir=state) as sentinel:
             ids.append(sentinel.id)
-            with pytest.raises(StartupError, match="Another sentinel uses the state directory"):
+            with pytest.raises(StartupError, match="Another sentinel is using the state directory"):
                 async with open_sentinel(path, state_dir=state):
                     pass
     with pytest.raises(ZeroDivisionError):

@@ -123,7 +123,7 @@ def test_a_second_one_does_not_replace_a_master_that_runs(lab: Lab) -> None:
     second.environment = servers[0].environment
     second.spawn()
     assert second.wait_exit() == 1
-    assert f"A server listens on 127.0.0.1:{servers[0].port} already" in second.output()
+    assert f"A server is already listening on 127.0.0.1:{servers[0].port}." in second.output()
     assert sentinels[0].address() == servers[0].address
 
 

@@ -161,7 +161,7 @@ def test_a_start_is_refused_when_its_file_cannot_be_synced(tmp_path: Path, monke
     path = tmp_path / "s.conf"
     path.write_bytes(OLD)
     monkeypatch.setattr(os, "fsync", _failing(errno.EIO))
-    with pytest.raises(StartupError, match=r"can't bring config file '.*s\.conf' to the disk: Input/output error"):
+    with pytest.raises(StartupError, match=r"can't sync config file '.*s\.conf' to disk: Input/output error"):
         disk.sync_file(str(path))
 
 

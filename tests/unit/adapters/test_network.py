@@ -101,7 +101,7 @@ def test_a_port_in_use(taken: int, port: int, option: str, kind: str) -> None:
     assert caught.value.lines == (
         f"Warning: Could not create server TCP listening socket 127.0.0.1:{taken}: bind: Address already in use",
         (
-            "The port is in use, possibly by another instance of this Sentinel. "
+            "The port is in use, possibly by another instance of this sentinel. "
             f"To find the process: ss -ltnp 'sport = :{taken}'"
         ),
         f"Failed listening on port {taken} ({kind}), aborting.",

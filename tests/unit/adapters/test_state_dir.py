@@ -126,7 +126,7 @@ def test_a_script_that_is_gone_prevents_no_start(conf: Path, tmp_path: Path) -> 
 
 def test_a_directory_belongs_to_one_sentinel(conf: Path) -> None:
     first = state_dir.claim(str(state(conf)))
-    with pytest.raises(StartupError, match="Another sentinel uses the state directory"):
+    with pytest.raises(StartupError, match="Another sentinel is using the state directory"):
         state_dir.claim(str(state(conf)))
     os.close(first)
     os.close(state_dir.claim(str(state(conf))))

@@ -102,4 +102,4 @@ def test_a_service_for_a_master_that_nobody_knows_is_a_warning(conf: Path) -> No
     conf.with_name("sentinel.toml").write_text('[kubernetes]\nservices = {x = "redis-master"}\n')
     status, out, err = run("check", str(conf))
     assert (status, "points the Service redis-master to x" in out) == (0, True)
-    assert "the Service redis-master leads nowhere: no master x is monitored" in err
+    assert "the Service redis-master will not be updated: the master x is not monitored" in err

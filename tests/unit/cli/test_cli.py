@@ -362,12 +362,12 @@ def test_check_tells_what_is_wrong(conf: Path) -> None:
 
 
 def test_check_tries_a_save_and_says_how_it_is_done(conf: Path, tmp_path: Path) -> None:
-    assert f"  keeps its state in {conf}; when it saves, a new file replaces it\n" in run("check", str(conf))[1]
+    assert f"  keeps its state in {conf} (replaced atomically on each save)\n" in run("check", str(conf))[1]
     state = tmp_path / "state"
     state.mkdir()
     status, out, _ = run("check", str(conf), "--state-dir", str(state))
     assert (status, os.listdir(state)) == (0, [])
-    assert f"  keeps its state in {state}/sentinel.conf; when it saves, a new file replaces it\n" in out
+    assert f"  keeps its state in {state}/sentinel.conf (replaced atomically on each save)\n" in out
     status, out, err = run("check", str(conf), "--state-dir", str(tmp_path / "none"))
     assert (status, out.partition("\n")[0]) == (1, f"{conf}: cannot be used")
     assert err == (

@@ -190,7 +190,7 @@ def test_a_machine_is_ready_again_however_its_address_is_written(
 ) -> None:
     where, server = at(deployment, 0), next(one for one in deployment.servers if one != deployment.master)
     assert run(capsys, "drain", str(server), where)[0] == 0
-    assert f"Drained are: {server}" in run(capsys, "return", str(deployment.master), where)[1]["text"]
+    assert f"Active drains: {server}" in run(capsys, "return", str(deployment.master), where)[1]["text"]
     assert "is back" in run(capsys, "return", f"[{server.host}]:{server.port}", where)[1]["text"]
 
 

@@ -34,7 +34,7 @@ CASES: list[tuple[str, str, Callable[[Sentinel], Awaitable[object]], str]] = [
     ("pause orders --for 1h30m", "PAUSE orders '1.5 hours'", lambda s: s.pause("orders", 5400), ACCEPTED),
     ("pause orders --for 10min", "PAUSE orders 600000ms", lambda s: s.pause("orders", 600), ACCEPTED),
     ("pause * --for 90s", "PAUSE * 90s", lambda s: s.pause("*", 90), ACCEPTED),
-    ("pause '' --for 1h", "PAUSE '' 1h", lambda s: s.pause("", 3600), "The name of the master is empty"),
+    ("pause '' --for 1h", "PAUSE '' 1h", lambda s: s.pause("", 3600), "The master name is empty"),
     ("pause a\x07 --for 1h", "PAUSE a\x07 1h", lambda s: s.pause("a\x07", 3600), "control characters"),
     (
         f"pause orders --for 1h --reason {WIDE}",
@@ -49,7 +49,7 @@ CASES: list[tuple[str, str, Callable[[Sentinel], Awaitable[object]], str]] = [
         "No replica and no other sentinel",
     ),
     ("forget orders ''", "FORGET orders '' EVERYWHERE", lambda s: s.forget("orders", ""), "sentinel is empty"),
-    ("resume ''", "RESUME ''", lambda s: s.resume(""), "The name of the master is empty"),
+    ("resume ''", "RESUME ''", lambda s: s.resume(""), "The master name is empty"),
     ("drain 127.0.0.1:9 --timeout 60", "DRAIN 127.0.0.1:9 TIMEOUT 60000", lambda s: s.drain("127.0.0.1:9"), ACCEPTED),
     ("drain ${HOST}", "DRAIN ${HOST}", lambda s: s.drain("${HOST}"), "Not a valid host"),
     ("drain ''", "DRAIN ''", lambda s: s.drain(""), "The host is empty"),
@@ -81,7 +81,7 @@ CASES: list[tuple[str, str, Callable[[Sentinel], Awaitable[object]], str]] = [
         "control characters",
     ),
     ("rescue orders --reason why", "RESCUE orders REASON why", lambda s: s.rescue("orders", reason="why"), ACCEPTED),
-    ("rescue ''", "RESCUE ''", lambda s: s.rescue(""), "The name of the master is empty"),
+    ("rescue ''", "RESCUE ''", lambda s: s.rescue(""), "The master name is empty"),
     (
         f"rescue orders --reason {LONG}",
         f"RESCUE orders REASON {LONG}",

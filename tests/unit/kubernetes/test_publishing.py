@@ -89,7 +89,7 @@ def test_a_sentinel_that_is_overtaken_while_it_writes_looks_again(api: MockApi, 
 
 def test_under_one_epoch_only_a_majority_puts_another_master_in_its_place(api: MockApi) -> None:
     lead(api, FIRST)
-    with pytest.raises(Outvoted, match="another master under the same epoch"):
+    with pytest.raises(Outvoted, match="another master with the same epoch"):
         lead(api, SECOND)
     assert lead(api, replace(SECOND, agreed=True)) is not None
 
@@ -323,7 +323,7 @@ async def test_the_log_names_a_service_for_a_master_that_nobody_knows(api: MockA
     sentinel = FakeSentinel(masters=())
     nursery.start_soon(lead_clients, sentinel, api.settings, lambda level, text: said.append(text))
     await until(lambda: said)
-    assert said == ["The Service redis-master leads nowhere: no master orders is monitored"]
+    assert said == ["The Service redis-master is not updated: the master orders is not monitored"]
 
 
 async def test_an_api_server_that_hangs_delays_nobody_and_gets_the_newest_master(
@@ -334,7 +334,7 @@ async def test_an_api_server_that_hangs_delays_nobody_and_gets_the_newest_master
     sentinel = FakeSentinel(location=FIRST)
     nursery.start_soon(lead_clients, sentinel, api.settings, lambda level, text: None)
     await until(lambda: sentinel.problems)
-    assert "has not answered within 0.2 s" in str(sentinel.problems)
+    assert "did not respond within 0.2 s" in str(sentinel.problems)
     monkeypatch.setattr(publishing, "ATTEMPT_S", 60)
     sentinel.move(replace(SECOND, config_epoch=4))
     api.hangs.set()
@@ -442,7 +442,7 @@ async def test_an_isolated_sentinel_closes_the_service_until_it_is_back(api: Moc
     await until(lambda: said)
     sentinel.isolate()
     await until(lambda: len(said) == 2)
-    assert "is closed: 2 of 3 sentinels reach neither" in said[1]
+    assert "Closed the Service redis-master: 2 of 3 sentinels can reach neither" in said[1]
     assert api.leads_to() == []
     sentinel.backing = ALL
     sentinel.move(FIRST)

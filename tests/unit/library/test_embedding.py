@@ -73,7 +73,7 @@ async def test_where_the_state_cannot_be_saved_it_does_not_start(tmp_path: Path)
             async with open_sentinel(config(tmp_path, state=state)):
                 pass
     async with open_sentinel(config(tmp_path)):
-        with pytest.raises(StartupError, match="Another sentinel uses the state directory"):
+        with pytest.raises(StartupError, match="Another sentinel is using the state directory"):
             async with open_sentinel(config(tmp_path)):
                 pass
 

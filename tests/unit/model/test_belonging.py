@@ -63,15 +63,15 @@ STRANGERS = {
     ),
     "a replica of others": (
         replica_info(THEIR_MASTER, run_id="5" * 40, replid=OTHERS, keys=1, uptime_ms=HOUR_MS),
-        "it follows 10.7.0.1:6379, and has 1 key that did not come from this master",
+        "it replicates from 10.7.0.1:6379, and has 1 key that did not come from this master",
     ),
     "an empty replica of others": (
         replica_info(THEIR_MASTER, run_id="5" * 40, replid=OTHERS, keys=0, uptime_ms=1000),
-        "it follows 10.7.0.1:6379",
+        "it replicates from 10.7.0.1:6379",
     ),
     "a replica of the server that had our master's address": (
         replica_info(run_id="5" * 40, replid=OTHERS, keys=1, uptime_ms=HOUR_MS, master_link_up=False),
-        "it follows 10.0.0.1:6379, and has 1 key that did not come from this master",
+        "it replicates from 10.0.0.1:6379, and has 1 key that did not come from this master",
     ),
 }
 
@@ -291,7 +291,7 @@ def test_sentinel_that_was_off_calls_a_server_foreign_that_only_a_foreign_sentin
     for _ in range(7):
         kit.hear(theirs("other", MASTER, on=MASTER))
         kit.wait(2000)
-    why = 'it has other data, and the sentinel 10.7.0.3:26379 monitors it for the master "other"'
+    why = 'it has different data, and the sentinel 10.7.0.3:26379 monitors it for the master "other"'
     assert kit.engine.observations.servers[NAME, MASTER].foreign == why
     kit.ask(lambda n: i.ResetAsked(n, (NAME,)))
     kit.wait(3000)
@@ -535,7 +535,7 @@ def test_another_master_at_the_address_of_the_chosen_replica_is_no_promotion(rea
     assert kit.elected().one(e.PromotionSent).address == R1
     heard = kit.info(R1, reading)
     assert not heard.has(e.PromotionSeen)
-    assert "another process" in heard.one(e.FailoverAborted).why
+    assert "has a new run ID" in heard.one(e.FailoverAborted).why
     heard.events += kit.wait(2000).events
     assert heard.one(e.PromotionSent).address == R2
 
@@ -573,7 +573,7 @@ def test_replica_of_a_living_master_of_others_is_foreign_before_ours_was_heard()
     kit.lose(MASTER)
     kit.wait(100)
     kit.info(R1, THEIRS["a replica"])
-    assert "it follows 10.7.0.1:6379" in kit.engine.observations.servers[NAME, R1].foreign
+    assert "it replicates from 10.7.0.1:6379" in kit.engine.observations.servers[NAME, R1].foreign
 
 
 def test_master_is_not_down_for_what_was_heard_over_an_earlier_connection() -> None:

@@ -278,7 +278,7 @@ def test_writers_are_paused_only_when_the_replica_has_nearly_caught_up() -> None
 def test_a_switchover_that_the_lag_outlasts_says_so() -> None:
     kit = lagging()
     order(kit, R1)
-    assert "was still 12 MB behind). Writers did not wait" in error(kit.wait(10_000))
+    assert "was still 12 MB behind). Writes were not paused" in error(kit.wait(10_000))
     assert forced(kit, R1).has(e.WritersPaused)
 
 
@@ -289,5 +289,5 @@ def test_a_burst_just_before_the_pause_holds_writers_for_a_second_only() -> None
     kit.servers[MASTER].info = master_info(written_offset=11 * 10**6)
     kit.info(MASTER, kit.servers[MASTER].info)
     heard = kit.wait(1100)
-    assert "11 MB behind" in error(heard) and "Writers waited for 1 s" in error(heard)
+    assert "11 MB behind" in error(heard) and "Writes were paused for 1 s" in error(heard)
     assert not heard.has(fx.HandOver)

@@ -43,6 +43,7 @@ def test_a_master_whose_process_is_gone_is_replaced_long_before_it_was_silent_fo
     assert not is_down(kit)
     heard = kit.wait(60)
     assert heard.one(e.WentDown).why.startswith("its process is gone: connections have been refused for 2")
+    assert heard.one(e.WentDown).crashed
     assert heard.has(e.AgreedDown)
     kit.wait(200)
     assert any(isinstance(event, e.PromotionSent) for event in kit.log)

@@ -916,10 +916,10 @@ def test_sentinels_that_refuse_connections_are_missing_before_they_are_down() ->
 
 def test_a_sentinel_without_the_secret_is_not_told_to_rename_commands() -> None:
     kit = given(peer_rules=PeerRules())
-    kit.hear(i.AccessDenied(PeerLink(P1), "ERR No proof: we have no secret in common"))
+    kit.hear(i.AccessDenied(PeerLink(P1), "ERR No proof: no matching shared secret"))
     told = [one for one in reasons(report(kit)) if one[0] == str(peer_address(P1))]
     assert [(one.code, one.text) for _, one in told] == [
-        (Code.SENTINEL_UNPROVEN.value, "It failed peer authentication: we have no secret in common")
+        (Code.SENTINEL_UNPROVEN.value, "It failed peer authentication: no matching shared secret")
     ]
     kit.hear(i.LinkOpened(PeerLink(P1), Channel.COMMAND, "10.0.1.1", True))
     assert not any(where == str(peer_address(P1)) for where, _ in reasons(report(kit)))

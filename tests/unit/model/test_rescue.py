@@ -43,7 +43,7 @@ def test_the_plan_tells_who_it_would_be_and_what_is_lost() -> None:
     plan = plan_of_rescue(kit.engine.state, kit.engine.observations, kit.master, kit.now_ms)
     assert (plan.result, plan.new_address) == ("possible", str(R2))
     told = " ".join(plan.steps)
-    assert "with 6 keys. Against it: Its replica-priority is 0" in told
+    assert "with 6 keys. Normally it would be rejected: Its replica-priority is 0" in told
     assert "at least the last 99 bytes" in told
 
 

@@ -40,7 +40,7 @@ def restarted(*, replica: dict[str, object] | None = None, **now: object) -> Giv
 def test_a_master_that_lost_writes_in_a_restart_is_replaced_before_its_replicas_copy_it(now: dict[str, object]) -> None:
     kit = restarted(**now)
     down = next(event for event in kit.log if isinstance(event, e.WentDown))
-    assert "writes that a replica has" in down.why
+    assert "writes that a replica still has" in down.why
     assert "trio-sentinel pause mymaster" in down.hint
     assert any(isinstance(event, e.PromotionSent) for event in kit.log)
 

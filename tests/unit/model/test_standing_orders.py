@@ -555,7 +555,7 @@ def test_who_waits_is_told_why_the_machine_must_not_stop() -> None:
     assert not drain_and_wait(kit).has(fx.Answer)
     assert not kit.wait(19_900).has(fx.Answer)
     error = kit.wait(200).one(fx.Answer).error
-    assert error == "GIVENUP mymaster is still there. No replica of the master is known"
+    assert error == "GIVENUP The master mymaster is still on the host. No replica of the master is known"
 
 
 def test_only_the_sentinel_that_got_the_order_moves_the_master_while_it_is_up() -> None:
@@ -654,7 +654,7 @@ def test_the_port_of_a_sentinel_does_not_seem_to_be_a_server_that_may_stop() -> 
     what = Drain(host=peer_address(P1).host, port=peer_address(P1).port)
     ask = i.StandingOrderAsked(request=9, what=what, length_ms=MINUTE_MS, origin=OPS, wall_ms=kit.wall_ms)
     error = kit.ask(lambda n: replace(ask, request=n)).one(fx.Answer).error
-    assert error == "ERR No server is known there. Known hosts: 10.0.0.1:6379, 10.0.0.2:6379, 10.0.0.3:6379"
+    assert error == "ERR No server is known there. Known servers: 10.0.0.1:6379, 10.0.0.2:6379, 10.0.0.3:6379"
 
 
 def test_a_short_pause_does_not_end_a_longer_one() -> None:

@@ -172,7 +172,7 @@ def test_a_move_without_votes_is_given_up_and_says_so() -> None:
     assert not order(kit, timeout_ms=3000).has(fx.Answer)
     heard = kit.wait(3100)
     assert error(heard) == (
-        "GIVENUP The switchover was aborted: too few sentinels voted for it (none came from 10.0.1.2:26379, "
+        "GIVENUP The switchover was aborted: too few sentinels voted for it (no vote from 10.0.1.2:26379, "
         "10.0.1.3:26379). 10.0.0.1:6379 is still the master"
     )
 
@@ -257,7 +257,7 @@ def test_a_reset_ends_it_for_whoever_waits() -> None:
     order(kit)
     heard = kit.ask(lambda n: i.ResetAsked(n, (NAME,)))
     assert [answer.error for answer in heard.all(fx.Answer) if answer.error] == [
-        "GIVENUP The switchover was aborted: SENTINEL RESET or REMOVE ended it"
+        "GIVENUP The switchover was aborted: it was cancelled by SENTINEL RESET or REMOVE"
     ]
 
 
@@ -289,7 +289,7 @@ def test_a_move_of_another_sentinel_is_not_disturbed() -> None:
     kit = split()
     kit.vote_asked(P1, 2)
     assert not kit.wait(3000).has(e.FailoverStarted)
-    assert "another sentinel has made 10.0.0.2:6379 the master" in error(switched_elsewhere(kit, R1))
+    assert "another sentinel promoted 10.0.0.2:6379" in error(switched_elsewhere(kit, R1))
 
 
 @pytest.mark.parametrize("to", [R1, None])

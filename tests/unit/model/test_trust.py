@@ -139,7 +139,7 @@ def test_a_made_up_sentinel_is_forgotten_on_request() -> None:
         kit.hello(run_id, at=Address("10.6.6.6", int(run_id, 16)))
     assert kit.master.votes_needed == 22
     unknown = kit.ask(lambda n: i.ForgetAsked(n, NAME, (P1, STRANGER)))
-    assert unknown.one(fx.Answer).error == "ERR No such sentinel is known for that master"
+    assert unknown.one(fx.Answer).error == "ERR No such sentinel for that master. SENTINEL SENTINELS lists their IDs"
     assert kit.ask(lambda n: i.ForgetAsked(n, NAME, made_up)).one(fx.Answer).error is None
     assert kit.master.votes_needed == 2
     assert kit.disk is not None

@@ -190,7 +190,7 @@ def test_hosts_are_written_as_people_write_them():
 @pytest.mark.parametrize(
     ("text", "error"),
     [
-        ('exclude = ["B"]\nhosts = {db1 = "a", db2 = "b"}', "'exclude' has the zone 'B', but the hosts are in a, b"),
+        ('exclude = ["B"]\nhosts = {db1 = "a", db2 = "b"}', "'exclude' lists the zone 'B', but the hosts are in a, b"),
         ('hosts = {"db 1" = "a"}', "'db 1' in 'hosts' is neither a host nor HOST:PORT"),
         ('hosts = {db1 = ""}', "must not be empty"),
         ('hosts = {10.0.0.1 = "a"}', "in quotes"),

@@ -83,7 +83,7 @@ def test_notify_test_reaches_a_webhook_and_a_service_of_apprise(
     (headers, body), (_, by_apprise) = got
     at_s = int(headers["webhook-timestamp"])
     assert headers["webhook-signature"] == signature(SECRET.encode(), headers["webhook-id"], at_s, body)
-    assert json.loads(body)["title"] == json.loads(by_apprise)["title"] == "Test of trio-sentinel"
+    assert json.loads(body)["title"] == json.loads(by_apprise)["title"] == "trio-sentinel test notification"
 
 
 @pytest.mark.parametrize(
@@ -108,7 +108,7 @@ async def test_a_receiver_that_fails_is_tried_again_and_then_given_up(monkeypatc
         where = Receiver(name="the webhook", webhook=f"http://127.0.0.1:{port}/{SECRET}")
         await delivery._deliver(where, get, lambda level, line: lines.append(line))
     assert len(got) == 2
-    assert lines == ["Could not notify the webhook: it answered 500. Not sent: Title"]
+    assert lines == ["Could not notify the webhook: HTTP status 500. Not sent: Title"]
 
 
 async def test_a_receiver_that_never_answers_is_left(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -117,7 +117,7 @@ async def test_a_receiver_that_never_answers_is_left(monkeypatch: pytest.MonkeyP
         await silent.bind(("127.0.0.1", 0))
         silent.listen(1)
         where = Receiver(name="w", webhook=f"http://127.0.0.1:{silent.getsockname()[1]}/")
-        assert await where.send(MESSAGE) == (True, "no answer within 0.5 s")
+        assert await where.send(MESSAGE) == (True, "no response within 0.5 s")
 
 
 async def test_bytes_that_are_not_utf_8_and_control_characters_are_escaped_as_in_the_status() -> None:

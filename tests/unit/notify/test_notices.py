@@ -12,9 +12,9 @@ from tests.unit.reports.test_failovers import MASTER, after_a_crash
 from trio_sentinel.model.inputs import StandingOrderAsked
 from trio_sentinel.model.operator.override_kinds import Drain, Pause
 from trio_sentinel.model.values import Origin, RunId
-from trio_sentinel.notify.messages import Notice, message_of, told_failover
+from trio_sentinel.notify.messages import Notice, message_of, told_failover, told_loss
 from trio_sentinel.notify.notices import DOWN_S, LEADER_S, Notices
-from trio_sentinel.reports.history import JournalEntry
+from trio_sentinel.reports.history import DataLoss, JournalEntry
 from trio_sentinel.reports.status import MasterReport, report_of_master
 from trio_sentinel.sim.fast.cluster import Cluster, simple_cluster
 from trio_sentinel.sim.fast.sentinel import SimSentinel
@@ -59,7 +59,7 @@ def told(cluster: Cluster, sentinel: SimSentinel, *, gone: RunId | None = None, 
 def test_a_failover_is_told_once_and_by_its_leader() -> None:
     cluster = after_a_crash(simple_cluster(1, down_after_ms=2000))
     (notice,) = [notice for one in cluster.each_up() for notice in told(cluster, one, wait_s=LEADER_S)]
-    assert notice.title == "mymaster: the master is 10.0.0.3:6379 now, instead of 10.0.0.1:6379"
+    assert notice.title == "mymaster: the master changed from 10.0.0.1:6379 to 10.0.0.3:6379"
     assert "Cause: 2 sentinels marked the master as down, quorum 2." in notice.text
     assert "Not chosen: 10.0.0.2:6379. It ties with the chosen replica" in notice.text
     assert "There was no master for 2" in notice.text
@@ -133,7 +133,7 @@ def test_a_sentinel_tells_its_own_problems() -> None:
     notices = Notices(RunId("a" * 40), EVERYTHING, lambda name: None, lambda: "10.0.0.7:26379")
     failed = JournalEntry(id=1, at=entry.at, event="disk-failed", text="No space left on device")
     notices.read(failed, 0.0)
-    assert [notice.title for notice in notices.take(0.0)] == ["The sentinel 10.0.0.7:26379: No space left on device"]
+    assert [notice.title for notice in notices.take(0.0)] == ["Sentinel 10.0.0.7:26379: No space left on device"]
 
 
 def test_a_change_of_settings_or_users_is_told_with_who_made_it() -> None:
@@ -145,14 +145,14 @@ def test_a_change_of_settings_or_users_is_told_with_who_made_it() -> None:
             at=datetime(2026, 12, 17, tzinfo=UTC),
             event="+set",
             master="m",
-            text=f"+set master m 10.0.0.1 6379 quorum 3 (was 2), ordered by {by}",
+            text=f"+set master m 10.0.0.1 6379 quorum 3 (was 2), requested by {by}",
             fields={"was": "2", "origin": origin},
         ),
         JournalEntry(
             id=2,
             at=datetime(2026, 12, 17, tzinfo=UTC),
             event="command-run",
-            text=f"SHUTDOWN, ordered by {by}",
+            text=f"SHUTDOWN, requested by {by}",
             fields={"detail": "SHUTDOWN", "origin": origin},
         ),
     ]
@@ -164,8 +164,8 @@ def test_a_change_of_settings_or_users_is_told_with_who_made_it() -> None:
         assert (
             titles
             == [
-                f"The sentinel 10.0.0.5:26379: +set master m 10.0.0.1 6379 quorum 3 (was 2), ordered by {by}",
-                f"The sentinel 10.0.0.5:26379: SHUTDOWN, ordered by {by}",
+                f"Sentinel 10.0.0.5:26379: +set master m 10.0.0.1 6379 quorum 3 (was 2), requested by {by}",
+                f"Sentinel 10.0.0.5:26379: SHUTDOWN, requested by {by}",
             ][:count]
         )
 
@@ -177,7 +177,7 @@ def test_a_switchover_that_a_drain_caused_names_the_drain() -> None:
     orders.order(sentinel, Drain(host="10.0.0.1"), 60_000)
     cluster.world.run_for(5000)
     (notice,) = told(cluster, sentinel)
-    assert "Cause: because 10.0.0.1 is drained, by operator" in notice.text
+    assert "Cause: 10.0.0.1 was drained by operator" in notice.text
 
 
 def test_an_aborted_switchover_does_not_read_like_an_outage_and_comes_last() -> None:
@@ -191,3 +191,15 @@ def test_an_aborted_switchover_does_not_read_like_an_outage_and_comes_last() -> 
     assert (aborted.level, failed.level, "still the master" in failed.title) == ("warning", "failure", False)
     message = message_of([failed, switched], my_id="a" * 40, at=datetime.now(UTC))
     assert (message.title, message.text.split("\n")[0]) == (f"{switched.title}, and 1 more", switched.title)
+
+
+def test_a_loss_names_only_the_times_that_are_known() -> None:
+    noon, later = (datetime(2026, 1, 1, hour, tzinfo=UTC) for hour in (12, 13))
+    loss = DataLoss(master="m", server="10.0.0.1:6379", at=later, verdict="lost", summary="some", replid="A")
+    for since, until, lines in (
+        (noon, later, ["Written between 12:00:00 UTC and 13:00:00 UTC"]),
+        (noon, None, ["Written after 12:00:00 UTC"]),
+        (None, later, ["Written before 13:00:00 UTC"]),
+        (None, None, []),
+    ):
+        assert told_loss(replace(loss, since=since, until=until), "here").text.splitlines()[1:] == lines

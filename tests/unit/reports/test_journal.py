@@ -36,7 +36,7 @@ def test_an_order_is_told_in_one_line_with_who_gave_it_and_the_old_value() -> No
     """The log has two lines, and a reader of the journal gets one entry."""
     told = entry(replace(changed("quorum", "3"), before="2", origin=ALICE))
     assert told is not None
-    assert told.text == f"+set {MASTER_TEXT} quorum 3 (was 2), ordered by alice@ops1 (user ops, 10.0.0.9:5)"
+    assert told.text == f"+set {MASTER_TEXT} quorum 3 (was 2), requested by alice@ops1 (user ops, 10.0.0.9:5)"
 
 
 def test_a_name_that_is_no_utf8_does_not_make_the_journal_unreadable() -> None:

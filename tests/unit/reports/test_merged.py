@@ -47,7 +47,7 @@ def test_an_event_that_all_saw_has_one_line() -> None:
 
 def test_an_order_that_one_person_gave_to_all_has_one_line() -> None:
     """Each connection has a port of its own."""
-    text = "ACL SETUSER changed the user ops: passwords 1 new (was 1), ordered by {} (user default, 10.0.0.9:{})"
+    text = "ACL SETUSER changed the user ops: passwords 1 new (was 1), requested by {} (user default, 10.0.0.9:{})"
     told = [
         history(name, entries=(JournalEntry(id=1, at=THEN, event="command-run", text=text.format(who, port)),))
         for name, who, port in (("a", "alice", 5001), ("b", "alice", 5002), ("c", "bob", 5003))
@@ -87,6 +87,6 @@ def test_a_journal_that_cannot_be_read_is_no_quiet_year() -> None:
     """Otherwise "No failover." would be a lie."""
     silent = SentinelHistory(address="a:26379", id="a", report=HistoryReport(problem="the disk is full", lost=2000))
     assert merged([silent, history("b")]).gaps == (
-        "a:26379 only has history since its last start. Its journal: the disk is full",
-        "a:26379 has lost 2,000 entries, because they could not be written",
+        "a:26379 has no history from before its last start. Its journal is unavailable: the disk is full",
+        "a:26379 has lost 2,000 journal entries that could not be written",
     )

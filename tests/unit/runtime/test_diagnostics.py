@@ -7,7 +7,6 @@ import time
 from attrs import define
 from msgspec.structs import replace
 
-from trio_sentinel.model.crash import GONE
 from trio_sentinel.model.decide.topology import MAX_REPLICAS
 from trio_sentinel.model.events import AgreedDown, VoteCast, WentDown
 from trio_sentinel.model.inputs import AccessDenied, HelloHeard, InfoHeard, LinkLost, NameResolved, OpinionHeard
@@ -184,6 +183,9 @@ def test_replicas_that_are_not_watched_are_told_once() -> None:
 
 def test_a_master_whose_process_is_gone_is_told_with_the_reason() -> None:
     it, subject = scene(), SentinelState(my_id=ME).subject_of_master(Master(name="m", address=WHERE, settings=SETTINGS))
-    for why in ("", "it says that it is a replica", f"{GONE}: connections have been refused for 251 ms"):
-        it.diagnostics.hear((WentDown(subject=subject, address=WHERE, run_id=None, why=why, at_ms=1000),))
+    gone = "its process is gone: connections have been refused for 251 ms"
+    for why, crashed in (("", False), ("it reports that it is a replica", False), (gone, True)):
+        it.diagnostics.hear(
+            (WentDown(subject=subject, address=WHERE, run_id=None, why=why, crashed=crashed, at_ms=1000),)
+        )
     assert it.lines == ["master m 10.0.0.1 6379 is down: its process is gone: connections have been refused for 251 ms"]

@@ -222,7 +222,7 @@ async def test_a_disk_that_does_not_answer_holds_up_nobody(quick: None, monkeypa
             await trio.sleep(0.05)
             one.hear(2)
             report = await one.journal.history()
-            assert report.problem == "the disk does not answer"
+            assert report.problem == "the disk is not responding"
             assert [entry.fields["port"] for entry in report.entries] == [1, 2]
             one.store.hangs.set()
             await one.wait_kept(2)

@@ -118,7 +118,7 @@ def test_a_relay_cannot_show_the_proof_of_another_sentinel_as_its_own() -> None:
     """Somebody at 10.6.6.6 says that it is a sentinel, and passes everything on to a real one."""
     pair = Pair(dialled=Address("10.6.6.6", HERE.port))
     assert pair.connection.signer is None
-    assert "another address was called" in pair.connection.refusal, "an operator must know why"
+    assert "an address that it does not announce" in pair.connection.refusal, "an operator must know why"
     assert Pair(dialled=Address(HERE.host, 1)).connection.signer is None
 
 
@@ -176,7 +176,7 @@ def test_a_secret_is_checked_and_never_shown() -> None:
     assert OLD.decode() not in repr(proofs)
     assert proofs.rules.admitted_ids == {RunId("1" * 40)}
     assert proofs.rules.admitted_addresses == (Address("redis.example", 26379), Address("::1", 1))
-    with pytest.raises(ConfigError, match="neither the id of a sentinel nor HOST:PORT"):
+    with pytest.raises(ConfigError, match="expected a sentinel ID or HOST:PORT"):
         peer_proofs(OLD, admit=["redis"])
 
 

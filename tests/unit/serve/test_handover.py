@@ -13,7 +13,7 @@ from tests.unit.serve.fakes import CONF, FOLLOWER, ME, OTHER, FakeSentinels
 from trio_sentinel.serve.handover import hand_over
 from trio_sentinel.serve.rules import Replica
 
-SWITCHOVER = "SWITCHOVER mymaster TIMEOUT 10000 REASON its server was told to stop"
+SWITCHOVER = "SWITCHOVER mymaster TIMEOUT 10000 REASON the server is shutting down"
 COORDINATED = "FAILOVER mymaster COORDINATED"
 FORCED = "FAILOVER mymaster"
 

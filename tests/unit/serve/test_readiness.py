@@ -26,7 +26,7 @@ async def _listen(nursery: trio.Nursery, handler) -> int:
         ("role:master loading:1", 503, "loading"),
         ("role:slave master_link_status:down master_sync_in_progress:1", 503, "full synchronisation"),
         ("role:slave master_link_status:down", 503, "no link"),
-        (None, 503, "does not answer"),
+        (None, 503, "is not responding"),
     ],
 )
 async def test_a_probe_gets_the_state_of_the_server(

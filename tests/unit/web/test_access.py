@@ -69,7 +69,7 @@ def test_without_a_password_only_this_machine_may_ask(client: str) -> None:
     access = Access(AclUsers({"default": User(name="default", enabled=True, nopass=True)}))
     assert access.user_of({}, "127.0.0.1", None).name == "default"
     assert access.user_of({}, "::1", None).name == "default"
-    with pytest.raises(Refused, match="only with a password"):
+    with pytest.raises(Refused, match="Remote access needs a password"):
         access.user_of({}, client, None)
 
 

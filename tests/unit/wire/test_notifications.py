@@ -128,25 +128,25 @@ CASES: list[tuple[e.Event, list[Line]]] = [
             (
                 W,
                 None,
-                "WARNING: another and mymaster have the same address. Other sentinels get answers about another only",
+                "WARNING: another and mymaster have the same address. Queries from other sentinels only match another",
             ),
         ],
     ),
     (e.MasterRemoved(subject=MASTER), [(W, "-monitor", MASTER_TEXT)]),
     (
         e.MasterRemoved(subject=MASTER, origin=ALICE),
-        [(W, "-monitor", MASTER_TEXT), (N, None, "mymaster: ordered by alice@ops1 (user ops, 10.0.0.9:5)")],
+        [(W, "-monitor", MASTER_TEXT), (N, None, "mymaster: requested by alice@ops1 (user ops, 10.0.0.9:5)")],
     ),
     (
         replace(changed("quorum", "3"), before="2", origin=ALICE),
         [
             (W, "+set", f"{MASTER_TEXT} quorum 3"),
-            (N, None, "mymaster: ordered by alice@ops1 (user ops, 10.0.0.9:5); quorum was 2"),
+            (N, None, "mymaster: requested by alice@ops1 (user ops, 10.0.0.9:5); quorum was 2"),
         ],
     ),
     (
         e.CommandRun(what="SHUTDOWN", origin=ALICE),
-        [(N, None, "SHUTDOWN, ordered by alice@ops1 (user ops, 10.0.0.9:5)")],
+        [(N, None, "SHUTDOWN, requested by alice@ops1 (user ops, 10.0.0.9:5)")],
     ),
     (e.MasterReset(subject=MASTER, at_ms=0), [(W, "+reset-master", MASTER_TEXT)]),
     (changed("Quorum", "3"), [(W, "+set", f"{MASTER_TEXT} Quorum 3")]),
@@ -219,7 +219,7 @@ CASES: list[tuple[e.Event, list[Line]]] = [
     (e.PeerEvicted(subject=PEER, run_id=ID), [(N, "+sentinel-invalid-addr", PEER_TEXT)]),
     (
         e.PeerForgotten(subject=PEER, run_id=ID, why="it is gone"),
-        [(N, None, f"Forgotten, because it is gone: {PEER_TEXT}")],
+        [(N, None, f"Forgot {PEER_TEXT}: it is gone")],
     ),
     (
         e.ServerRebooted(subject=MASTER, address=ONE, run_id="a", waiting=True, at_ms=0),

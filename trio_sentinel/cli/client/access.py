@@ -54,10 +54,10 @@ class Parser(argparse.ArgumentParser):
         given = self.parse_intermixed_args(words)
         for field in NEVER_EMPTY:
             if getattr(given, field, None) == "":
-                self.error("The name of the master is empty. If it is a variable, check that it is set")
+                self.error("The master name is empty. If it is a variable, check that it is set")
         name = getattr(given, "name", None)
         if name is not None and is_where(name) and not (any(map(is_where, given.where)) or getattr(given, "all", None)):
-            self.error(f"Name the master first: {self.prog} mymaster {name}")
+            self.error(f"The master name must come first: {self.prog} mymaster {name}")
         return given
 
     def error(self, message: str) -> NoReturn:
@@ -72,8 +72,8 @@ def make_parser(command: str, about: str, *, epilog: str = "") -> Parser:
 
 def add_output(parser: argparse.ArgumentParser) -> None:
     """The options that say how it is shown."""
-    parser.add_argument("--json", action="store_true", help="for programs")
-    parser.add_argument("--plain", action="store_true", help="no colours")
+    parser.add_argument("--json", action="store_true", help="machine-readable output")
+    parser.add_argument("--plain", action="store_true", help="disable colours")
 
 
 def add_login(parser: argparse.ArgumentParser, *, timeout: bool = True) -> None:

@@ -80,7 +80,7 @@ class Wording:
 
     def ended(self) -> str:
         """The result if the override ended before the other sentinels confirmed it. May raise NoAnswer."""
-        return f"Someone has already ended the {self.given.command.name}"
+        return f"The {self.given.command.name} has already been cancelled"
 
 
 async def set_override(
@@ -98,7 +98,7 @@ async def set_override(
         problems = await foresee(report, login, says.of_stock, binds=says.binds)
         return show(given, Ordered(plan=True, text=text, problems=problems))
     async with open_connection(where, login) as connection:
-        with under_way(where, f"See whether it is active: {NAME} status"):
+        with under_way(where, f"To check whether it is active: {NAME} status"):
             known = await wait_until_known(connection, await send(connection, given))
     if known is None:
         return show(given, Ordered(text=says.ended()))

@@ -11,6 +11,7 @@ from rich.text import Text
 
 from trio_sentinel.cli.screens import page
 from trio_sentinel.cli.screens.page import BAD, POOR, QUIET, moment, safe, say
+from trio_sentinel.model.data.loss import written
 from trio_sentinel.reports.history import DataLoss
 
 STYLES: Final = {"lost": BAD, "possible": POOR, "unknown": POOR, "none": page.GOOD}
@@ -19,9 +20,8 @@ STYLES: Final = {"lost": BAD, "possible": POOR, "unknown": POOR, "none": page.GO
 def loss_facts(loss: DataLoss) -> Iterator[tuple[str, str]]:
     """The rows about one loss: what, when, and where it was saved."""
     yield "data loss", loss.summary
-    if loss.verdict != "none" and (loss.since or loss.until):
-        since, until = (moment(one) if one else "an unknown time" for one in (loss.since, loss.until))
-        yield "written", f"between {since} and {until}"
+    if loss.verdict != "none" and (period := written(loss.since, loss.until, moment)):
+        yield "written", period
     if loss.salvaged:
         yield "salvaged", loss.salvaged + (f" at the sentinel {loss.salvaged_by}" if loss.salvaged_by else "")
     if loss.not_salvaged:

@@ -27,7 +27,7 @@ SIGNED_HELLOS: Final = 3
 """With a shared secret, a hello is published twice, and once with signatures."""
 
 IS_DOWN: Final = "the server has not come back"
-RESTARTED: Final = "the server restarted, and what it had in memory is not known"
+RESTARTED: Final = "the server restarted, and its in-memory data is unknown"
 RESTARTED_EMPTY: Final = "the master restarted without any data"
 UNPLACED: Final = "its data cannot be compared with the master's"
 UNSEEN: Final = "this sentinel did not see its last offset"

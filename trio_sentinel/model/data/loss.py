@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from typing import Literal, TypeAlias
+from collections.abc import Callable
+from typing import Literal, TypeAlias, TypeVar
 
 from msgspec import Struct
 
@@ -12,6 +13,14 @@ from trio_sentinel.model.values import Address, Epoch, Millis
 
 Verdict: TypeAlias = Literal["none", "possible", "lost", "unknown"]
 """``possible``: the amount is known, and is small enough to be only hellos and PINGs."""
+_Moment = TypeVar("_Moment")
+
+
+def written(since: _Moment | None, until: _Moment | None, shown: Callable[[_Moment], str]) -> str:
+    """When the lost writes were accepted, such as "after 12:00:05"; empty if neither bound is known."""
+    if since is None:
+        return "" if until is None else f"before {shown(until)}"
+    return f"after {shown(since)}" if until is None else f"between {shown(since)} and {shown(until)}"
 
 
 @often_set

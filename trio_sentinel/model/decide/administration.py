@@ -118,7 +118,7 @@ def forget(s: Situation, asked: ForgetAsked) -> Verdict:
         return Refusal.NO_SUCH_MASTER
     if any(run_id not in master.peers for run_id in asked.run_ids):
         return Refusal.NO_SUCH_PEER
-    peers, why = master.peers, f"requested by an operator, {asked.origin}"
+    peers, why = master.peers, f"requested {asked.origin}"
     return tuple(
         PeerForgotten(subject=s.state.subject_of_peer(master, run_id, peers[run_id].address), run_id=run_id, why=why)
         for run_id in dict.fromkeys(asked.run_ids)

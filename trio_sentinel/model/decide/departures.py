@@ -100,7 +100,7 @@ def obey(s: Situation, master: Master) -> Iterator[Event]:
     if not s.state.standing or master.failover is not None:
         return
     for known, what in [*forgotten(s, master.name)]:
-        why = f"requested by an operator, {known.order.origin}"
+        why = f"requested {known.order.origin}"
         match _named(s, master, what):
             case Replica() as replica if replica.s_down and may_leave(s, master, replica.address):
                 subject = s.state.subject_of_replica(master, replica.address)
@@ -157,7 +157,9 @@ def _named(s: Situation, master: Master, what: Forget) -> Replica | Peer | None:
 
 
 def _why(successor: Address | None) -> str:
-    return "it has not answered for a week" if successor is None else f"it is gone, and {successor} came in its place"
+    return (
+        "it has not responded for a week" if successor is None else f"it is gone, and {successor} joined in its place"
+    )
 
 
 def expected(s: Situation, master: Master) -> dict[Address | RunId, tuple[Address, Millis]]:

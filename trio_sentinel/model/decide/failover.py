@@ -89,7 +89,7 @@ DEMOTION_MS = 1000
 """How long such a master may take to become a replica, and the candidate to show that it has everything."""
 GAVE_UP_MS = 1000
 """A master whose INFO shows no handover this long after the order has refused it or given up."""
-EXCHANGED = "is now another process, and may lack the data that it was chosen for"
+EXCHANGED = "has a new run ID, and may no longer have the data it was chosen for"
 
 
 def check(s: Situation, master: Master) -> Iterator[Event]:
@@ -210,7 +210,7 @@ def _why_not_yet(s: Situation, master: Master, best: Address) -> str:
     if restarts.is_back(s, master) and not restarts.is_ahead(s, master, master.replicas[best]):
         return f"{best} has no more data than the restarted master"
     better = awaited(s, master)
-    return "" if better is None else f"{better[0]} may have more data than {best}, and may be back in a moment"
+    return "" if better is None else f"{better[0]} may have more data than {best}, and may be back shortly"
 
 
 def _without_replica(s: Situation, master: Master, failover: Failover, ranking: Ranking) -> Iterator[Event]:
@@ -220,7 +220,7 @@ def _without_replica(s: Situation, master: Master, failover: Failover, ranking: 
     automatic = failover.mode is FailoverMode.AUTOMATIC
     restores = automatic and has_the_only_data(s, master) and belonging.is_ours(s.server(master))
     if restores:
-        why = f"no replica has data, so {master.address} is made the master again"
+        why = f"no replica has data, so {master.address} is restored as the master"
         aborted = replace(aborted, unpause=Unpause.RESTORE, why=why)
     yield aborted
     if restores:
@@ -291,7 +291,7 @@ def _named(s: Situation, master: Master, to: Address, ranking: Ranking, *, rescu
     if to not in master.replicas or reason is not None:
         why = f"{to} is no longer a replica" if reason is None else f"{to}: {reason.text}"
         return _abort(s, master, Abort.NO_GOOD_REPLICA, why)
-    others = {address: f"The operator named {to}" for address in master.replicas if address != to}
+    others = {address: f"The operator chose {to}" for address in master.replicas if address != to}
     if rescue:  # there the sentinel itself has chosen the best one
         others = {address: reason.text for address, reason in ranking.behind.items()}
     refused = {address: reason.text for address, reason in ranking.refused.items()}
@@ -421,7 +421,7 @@ def _exchange_roles(s: Situation, master: Master, phase: SendingPromotion, pause
     subject = s.state.subject_of_master(master)
     if phase.demoted_at_ms is None:
         if observed.writers_paused is False:
-            yield _abort(s, master, Abort.MASTER_TIMEOUT, "it does not let this sentinel pause its clients")
+            yield _abort(s, master, Abort.MASTER_TIMEOUT, "it refused to pause writes")
         elif _has_caught_up(s, master, phase):
             yield MasterDemoted(subject=subject, address=phase.candidate, at_ms=s.now_ms)
         elif s.now_ms >= paused_at_ms + _catch_up_ms(master):

@@ -94,4 +94,4 @@ def _what_is_lost(s: Situation, master: Master) -> str:
     else:
         what = "with data of unknown age"
     why = "failovers are paused" if pause_of(s, master) is not None else "no replica with more data took over in time"
-    return f"restarted {what}. It stays the master because {why}, and its replicas copy it"
+    return f"restarted {what}. It stays the master because {why}, and its replicas resync from it"

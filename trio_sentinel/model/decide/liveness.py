@@ -114,16 +114,15 @@ def _master_down(s: Situation, master: Master) -> bool:
     return False
 
 
-def _why_down(s: Situation, master: Master) -> str:
-    """Empty if it does not answer at all."""
-    found = {code: since_ms for code, since_ms, limit_ms in doubts(s, master) if s.now_ms - since_ms > limit_ms}
+def _why_down(s: Situation, master: Master, found: dict[Code, Millis]) -> str:
+    """Empty if it does not answer at all. `found`: when each doubt began that has outlasted its limit."""
     if (gone_ms := found.get(Code.MASTER_GONE)) is not None:  # whatever it said before
-        return f"{crash.GONE}: connections have been refused for {length(s.now_ms - gone_ms)}"
+        return f"its process is gone: connections have been refused for {length(s.now_ms - gone_ms)}"
     login_errors = [error for error in s.server(master).denied if is_login_error(error)]
     if login_errors:
         return f"it rejects this sentinel's credentials: {login_errors[0]}"
     if complaint := s.server(master).complaint:
-        return f"it answers with an error: {complaint}"
+        return f"it replies with an error: {complaint}"
     if Code.FOREIGN_MASTER in found:
         return f"another server is at its address: {s.server(master).foreign}"
     if Code.UNSETTLED in found:
@@ -131,7 +130,7 @@ def _why_down(s: Situation, master: Master) -> str:
     if Code.MASTER_IS_REPLICA in found:
         return "it reports that it is a replica"
     if Code.MASTER_LOST_DATA in found:
-        return "it restarted, and cannot prove that it has the writes that a replica has"
+        return "it restarted, and may have lost writes that a replica still has"
     if Code.LOADING in found:
         return "it is still loading its data, and an in-sync replica can take over"
     return "it restarted and is not responding yet" if Code.MASTER_REBOOTED in found else ""
@@ -145,7 +144,9 @@ def check(s: Situation, master: Master) -> Iterator[Event]:
         if isinstance(event, WentDown):
             restarted = any(code in (Code.MASTER_LOST_DATA, Code.LOADING) for code, _, _ in doubts(s, master))
             hint = because(Code.MASTER_LOST_DATA, master=master.name).hint if restarted else ""
-            event = replace(event, why=_why_down(s, master), hint=hint, failing_ms=failing_ms(s, master))
+            found = {code: since_ms for code, since_ms, limit_ms in doubts(s, master) if s.now_ms - since_ms > limit_ms}
+            why, crashed = _why_down(s, master, found), Code.MASTER_GONE in found
+            event = replace(event, why=why, crashed=crashed, hint=hint, failing_ms=failing_ms(s, master))
         yield event
     for replica in master.replicas.values():
         observed = s.server(master, replica.address)

@@ -86,7 +86,8 @@ def _nobody_there(s: Situation, what: Drain) -> Refused | None:
         return None
     known = sorted({str(one) if what.port else one.host for one in members})
     reason = because(Code.UNKNOWN_SERVER if what.port else Code.UNKNOWN_MACHINE)
-    return Refused(noted(reason, Note.KNOWN_MACHINES, known=listed(known)) if known else reason)
+    note = Note.KNOWN_SERVERS if what.port else Note.KNOWN_MACHINES
+    return Refused(noted(reason, note, known=listed(known)) if known else reason)
 
 
 def take_back(s: Situation, asked: StandingOrderEndAsked) -> tuple[Event, ...] | Refusal:

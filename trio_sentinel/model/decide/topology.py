@@ -177,7 +177,9 @@ def check_upstream(s: Situation, master: Master) -> Iterator[Event]:
         followed = master.role is Role.REPLICA and s.follows(s.server(master), known.address)
         if not followed or (s.server(master, known.address).told_by and not _is_successor(s, master, known)):
             subject = s.state.subject_of_replica(master, known.address)
-            yield ReplicaForgotten(subject=subject, address=known.address, why="nothing shows that it belongs here")
+            yield ReplicaForgotten(
+                subject=subject, address=known.address, why="there is no evidence that it belongs to this master"
+            )
 
 
 def _has_other_data(s: Situation, master: Master, reading: InfoReading) -> bool:

@@ -11,17 +11,21 @@ from trio_sentinel.model.diagnosis.reasons import Code, Reason
 
 
 class Refusal(enum.Enum):
-    """Why a request was refused; the value is the error reply."""
+    """Why a request was refused; the value is the error reply.
+
+    The command line recognises NOT_KNOWN and NOT_ORDERED by their text, and may be older or newer than the sentinel.
+    Do not reword these two, or the replies that are the same as stock's.
+    """
 
     NO_SUCH_MASTER = "ERR No such master with that name"
-    NO_SUCH_PEER = "ERR No such sentinel is known for that master"
+    NO_SUCH_PEER = "ERR No such sentinel for that master. SENTINEL SENTINELS lists their IDs"
     DUPLICATE_MASTER = "ERR Duplicate master name."
     IN_PROGRESS = "INPROG Failover already in progress"
     NO_GOOD_REPLICA = "NOGOODSLAVE No suitable replica to promote"
     NO_HANDOVER = "NOGOODPRIMARY Primary does not support FAILOVER command"
-    NO_MORE_EPOCHS = "ERR No epoch is left for another failover"
+    NO_MORE_EPOCHS = "ERR The epoch has reached its maximum, so no failover can start"
     NOT_KNOWN = "ERR No replica and no other sentinel of that master has this address or id"
-    NOT_DOWN = "ERR It is not down, so it would be rediscovered. Stop it, and wait until it is marked as down"
+    NOT_DOWN = "ERR The instance is not down and would be rediscovered. Stop it, and wait until it is marked as down"
     NOT_ORDERED = "ERR There is no such order"
     TOO_MANY_ORDERS = "ERR Too many overrides are active. SENTINEL ORDERS lists them"
     BAD_LENGTH = "ERR The duration must be between 1 second and 30 days"

@@ -734,6 +734,7 @@ class Note(enum.Enum):
     CANNOT_TAKE_OVER = ("{address} cannot take over: {text}",)
     VERSION_IS_CAUSE = ("{text}", "The likely cause is its version: upgrade it (docs/upgrades.md)")
     KNOWN_MACHINES = ("{text}", "Known hosts: {known}")
+    KNOWN_SERVERS = ("{text}", "Known servers: {known}")
 
     # ---- Comparing the sentinels
     ONE_LACKS_AUTH_PASS = (_CANNOT_LOG_IN,

@@ -193,7 +193,8 @@ def _why_no_master_of_ours(
     and so is one that our replicas follow."""
     if not lineage.histories or not _ran_before(s, observed, reading) or len(unknown) < len(reading.replicas):
         return ""
-    return f"it has run for {length(reading.uptime_ms or 0)}, while another server was the master, and has other data"
+    uptime = length(reading.uptime_ms or 0)
+    return f"it has been up for {uptime} while another server was the master, and has different data"
 
 
 def _why_no_replica_of_ours(
@@ -222,7 +223,9 @@ def _why_no_replica_of_ours(
             return ""
         if not ours and reading.keys == 0 and not reading.master_link_up:
             return ""
-        return f"it follows {leader}" + (f", and has {data} that did not come from this master" if reading.keys else "")
+        return f"it replicates from {leader}" + (
+            f", and has {data} that did not come from this master" if reading.keys else ""
+        )
     if reading.keys == 0:
         return ""
     if _restarted_in_place(s, master, observed, reading):
@@ -384,7 +387,7 @@ def _compare_with_file(s: Situation, master: Master, observed: ServerObservation
                 return None
             claim = claim_on(s, observed)
             if claim is not None and claim.at_ms >= (observed.command.opened_at_ms or 0):  # else of the one before
-                return f'it has other data, and the sentinel {claim.by} monitors it for the master "{claim.master}"'
+                return f'it has different data, and the sentinel {claim.by} monitors it for the master "{claim.master}"'
         lineage.histories.clear()
         lineage.from_file = False
     lineage.in_doubt, observed.claim = False, None

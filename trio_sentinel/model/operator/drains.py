@@ -26,7 +26,7 @@ one of them. So the machine may stop when all other sentinels know the order. On
 says so: then no master must have been there for this long."""
 
 
-OVER: Final = "GIVENUP The drain has ended: someone ran RETURN, or a server there was restarted"
+OVER: Final = "GIVENUP The drain has ended: it was cancelled with RETURN, or a server on the host restarted"
 
 
 class _Waiting(Struct):
@@ -88,4 +88,4 @@ class Drains:
 
     def _why(self, master: Master) -> str:
         reason = next(in_the_way(self._s, master, None), None)
-        return f"GIVENUP {master.name} is still there" + ("" if reason is None else f". {reason.text}")
+        return f"GIVENUP The master {master.name} is still on the host" + ("" if reason is None else f". {reason.text}")

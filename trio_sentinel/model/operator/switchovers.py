@@ -24,7 +24,7 @@ GIVEN_UP: dict[e.Abort, str] = {
     e.Abort.NO_GOOD_REPLICA: "the replica can no longer take over",
     e.Abort.REPLICA_TIMEOUT: "the replica did not become the master in time",
     e.Abort.MASTER_TIMEOUT: "the master did not hand over in time",
-    e.Abort.BY_OPERATOR: "SENTINEL RESET or REMOVE ended it",
+    e.Abort.BY_OPERATOR: "it was cancelled by SENTINEL RESET or REMOVE",
 }
 """Why a move was given up."""
 FOLLOWING_MS = 5000
@@ -124,7 +124,7 @@ class Switchovers:
                 if move.asked.to is None or self._s.state.same_address(move.asked.to, event.new):
                     yield self._fulfilled(name, move, at)
                 else:
-                    yield self._fail(name, move, f"another sentinel has made {at} the master meanwhile")
+                    yield self._fail(name, move, f"another sentinel promoted {at} in the meantime")
             case e.FailoverAborted(unpause=e.Unpause.RESTORE) if self._has_time(move):
                 assert move.order is not None
                 move.order = replace(move.order, attempt=move.order.attempt + 1)
@@ -153,8 +153,8 @@ class Switchovers:
 
     def _writers(self, move: _Move, aborted: e.FailoverAborted) -> str:
         if move.held_ms:
-            return f"Writers waited for {length(move.held_ms)}. "
-        return "Writers did not wait. " if aborted.reason is e.Abort.MASTER_TIMEOUT else ""
+            return f"Writes were paused for {length(move.held_ms)}. "
+        return "Writes were not paused. " if aborted.reason is e.Abort.MASTER_TIMEOUT else ""
 
     def _has_time(self, move: _Move) -> bool:
         return move.order is not None and self._s.now_ms + LEAST_MS < move.order.until_ms
@@ -179,7 +179,7 @@ class Switchovers:
     def _what_holds(self, name: str) -> str:
         old, master = self._moves[name].old, self._s.state.masters.get(name)
         if master is not None and master.s_down:
-            return f"{old} is down. To follow up: trio-sentinel status"
+            return f"{old} is down. For details: trio-sentinel status"
         return f"{old} is still the master"
 
     def _fail(self, name: str, move: _Move, why: str) -> Answer:

@@ -19,7 +19,11 @@ def main() -> int:
     parser.add_argument("folder", type=Path, help=argparse.SUPPRESS)
     parser.add_argument("--server", metavar="PATH", help="the server to use (default: valkey-server or redis-server)")
     parser.add_argument(
-        "--timeout", metavar="S", type=float, default=600, help="for a server to catch up (default: 600)"
+        "--timeout",
+        metavar="S",
+        type=float,
+        default=600,
+        help="how long to wait for a server to catch up (default: 600)",
     )
     parser.add_argument("--stop", action="store_true", help="stop and disable all services, and keep the data")
     parser.add_argument(

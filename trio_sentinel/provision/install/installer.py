@@ -144,7 +144,7 @@ def _refuse_existing_sentinel(record: Installed | None) -> None:
     for path in () if record else (Path(ETC, SENTINEL_CONF), Path(SENTINEL_STATE, STATE)):
         if path.exists():
             raise Refused(
-                f"This host already has a sentinel that was not installed from such a folder: {path}. "
+                f"This host already has a sentinel that install.sh did not install: {path}. "
                 "Nothing was changed. init sets up new deployments; it does not convert existing ones"
             )
 
@@ -160,7 +160,7 @@ async def _free_ports(host: str, services: Sequence[Service], record: Installed)
     elif taken:
         raise Refused(
             f"Ports in use on this host: {', '.join(map(str, taken))} (see: ss -ltnp). Nothing was changed. "
-            "Stop what listens there, or choose other ports in the inventory"
+            "Stop those services, or choose other ports in the inventory"
         )
 
 

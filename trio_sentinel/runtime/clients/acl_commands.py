@@ -269,7 +269,7 @@ def _tell_saved(session: Session, file: UserFile, found: bytes | str, users: acl
     try:
         _tell(session, command, _users_in(session, file, found), users)
     except CommandRefused:
-        note_change(session, f"ACL {command} replaced what could not be read")
+        note_change(session, f"ACL {command} overwrote a file that could not be loaded")
 
 
 def _users_in(session: Session, file: UserFile, found: bytes | str) -> acl_file.Users:

@@ -18,8 +18,8 @@ from trio_sentinel.wire.proofs import NONCE, REFUSED, Signer, answer_call
 from trio_sentinel.wire.requests import refuse
 from trio_sentinel.wire.resp import Argv, decode
 
-NO_SECRET: Final = "we have no secret in common"
-NOT_HERE: Final = "another address was called than the one that this sentinel announces"
+NO_SECRET: Final = "no matching shared secret"
+NOT_HERE: Final = "it was contacted at an address that it does not announce"
 
 
 def prove(session: Session, argv: Argv) -> Reply:
@@ -50,7 +50,7 @@ def signed(session: Session, argv: Argv) -> Reply:
     number = None if signer is None else signer.check_request(argv[2], b"".join(map(resp.bulk, words)))
     if signer is None or number is None:
         session.closing = True
-        raise refuse("The proof of this message is not valid")
+        raise refuse("Invalid message signature")
     if number == 1:
         session.name = b"sentinel-%b-cmd" % signer.run_id[:8].encode()  # as sentinels that log in call themselves
         if session.user is None:
@@ -73,7 +73,7 @@ def signed(session: Session, argv: Argv) -> Reply:
             return _with_proof(signer, number, answers.answer(answer))
 
         return session.ask(requests.opinion(words, signer.run_id), encode)
-    raise refuse("Only hellos and questions can be signed")
+    raise refuse("Only PUBLISH and SENTINEL IS-MASTER-DOWN-BY-ADDR can be signed")
 
 
 def _with_proof(signer: Signer, number: int, reply: bytes) -> bytes:

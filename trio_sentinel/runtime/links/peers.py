@@ -26,7 +26,7 @@ from trio_sentinel.wire.proofs import NONCE, REFUSED, Call, Keys, Signer
 from trio_sentinel.wire.readings import MAX_DENIAL
 from trio_sentinel.wire.replies import ErrorReply, Reply, ReplyReader
 
-FORGED: Final = "a reply without a valid proof"
+FORGED: Final = "invalid signature on a reply"
 INTRODUCTION_S: Final = 5.0
 
 Answered: TypeAlias = Callable[["PeerConnection"], None]

@@ -135,7 +135,7 @@ class Salvaging:
     # ------------------------------------------------------------ the salvage
 
     async def _try_salvage(self) -> None:
-        problem = f"it took longer than the timeout of {self.timeout_s:g} s"
+        problem = f"timed out after {self.timeout_s:g} s"
         try:
             with trio.move_on_at(self._deadline):
                 await _retried(self._salvage)
@@ -145,7 +145,7 @@ class Salvaging:
         except (ConversationError, _Refused) as error:
             problem = str(error)
         except Exception as error:  # a bug here must neither stop the sentinel nor leave two masters
-            problem = f"it raised {type(error).__name__}"
+            problem = f"unexpected error: {type(error).__name__}"
         if not self._result.path:
             self._result = replace(self._result, problem=problem)
             self.log(
@@ -158,7 +158,7 @@ class Salvaging:
             with trio.move_on_after(ANSWER_S) as waiting:
                 reading, text = await self._fence(server)
             if waiting.cancelled_caught:
-                raise _Refused("the server does not answer")
+                raise _Refused("the server is not responding")
             fork, point = salvage.fork_of(self.plan, reading), _point(reading)
             if self._is_demoted(reading) or (fork.offset >= point.offset if fork else reading.keys == 0):
                 return
@@ -275,7 +275,7 @@ class Salvaging:
         text = await self._command(server, ("INFO",), "info")
         reading = readings.info(text)
         if reading.run_id != self.plan.process:
-            raise _Refused("another process answers at its address")
+            raise _Refused("a different process is now at its address")
         follows = Address(reading.master_host or "", reading.master_port or 0)
         unchanged = reading.replid == self._replid and (reading.role is Role.MASTER or follows == self.plan.follows)
         if not (unchanged or self._is_demoted(reading)):
@@ -297,7 +297,7 @@ class Salvaging:
         if error.startswith(b"NOMASTERLINK"):
             return _Refused("it was demoted first, by another sentinel or an operator")
         text = self._settings.with_usual_names(error[: readings.MAX_DENIAL].decode("ascii", "backslashreplace"))
-        return _Refused(f"the server answered {command} with: {text}")
+        return _Refused(f"the server replied to {command} with: {text}")
 
 
 def _has_readers(reading: InfoReading) -> bool:
@@ -314,7 +314,7 @@ async def _line(server: Conversation, unread: bytearray) -> bytes:
     while True:
         while b"\n" not in unread:
             if len(unread) > MAX_LINE:
-                raise _Refused("the server's answer to PSYNC is malformed")
+                raise _Refused("the server's reply to PSYNC is malformed")
             unread += await server.receive_bytes()
         end = unread.index(b"\n") + 1
         line = bytes(unread[:end]).strip()

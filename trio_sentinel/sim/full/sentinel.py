@@ -21,6 +21,7 @@ from trio_sentinel.model import effects as fx
 from trio_sentinel.model import inputs as i
 from trio_sentinel.model.engine import Engine, Outcome
 from trio_sentinel.model.events import Event, MasterSwitched
+from trio_sentinel.model.links import PUBSUB_SILENT
 from trio_sentinel.model.snapshot import Snapshot
 from trio_sentinel.model.values import Address, Channel, Epoch, LinkId, PeerLink, RunId, ServerLink
 from trio_sentinel.runtime.assembly import Assembly, Host, assemble
@@ -335,7 +336,7 @@ class WatchedBridge(Bridge):
             word = type(effect).__name__
             sentinel.reach(f"before {word}", life)
             sentinel.checker.effect(sentinel, effect)
-            if type(effect) is fx.CloseLink and effect.reason == "nothing heard on pub/sub":
+            if type(effect) is fx.CloseLink and effect.reason == PUBSUB_SILENT:
                 sentinel.check_silence(effect.link)
             if type(effect) is fx.Announce and type(effect.event) is MasterSwitched:
                 sentinel.note_switch(effect)

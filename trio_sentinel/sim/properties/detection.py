@@ -5,7 +5,6 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any, Final
 
 from trio_sentinel.model import events as e
-from trio_sentinel.model.crash import GONE
 from trio_sentinel.model.state import Master, SentinelState
 from trio_sentinel.model.values import Address, PeerLink, Role, is_ip
 from trio_sentinel.sim.properties.broken import abstain, require
@@ -23,7 +22,7 @@ def _went_down(history: History, sentinel: SimSentinel, replayed: ReplayedSentin
     instance = _instance(master, event)
     require(not instance.s_down, 26, f"{sentinel.name} marks {event.subject} as down twice")
     if event.run_id is None and instance is master:
-        if event.why.startswith(GONE):
+        if event.crashed:
             _is_gone(history, sentinel, master)
             return
         if (why := _answers_in_vain(history, sentinel, master)) is not None:

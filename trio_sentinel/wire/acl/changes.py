@@ -20,10 +20,10 @@ def changes(before: Users, after: Users) -> Iterator[str]:
     for name in sorted(before.keys() | after.keys()):
         old, new, called = before.get(name), after.get(name), f"the user {_shown(shown_rule(name), 0)}"
         if old is None or new is None:
-            one, what = (new, f"created {called}, with") if old is None else (old, f"removed {called}, who had")
+            one, what = (new, "created") if old is None else (old, "removed")
             assert one is not None
             told = [f"{fact} {now}" for fact, now, _ in _different(NOBODY, one, one.hashes)]
-            yield f"{what} {'; '.join(told) or 'no rights'}"
+            yield f"{what} {called}: {'; '.join(told) or 'no permissions'}"
         elif told := [f"{fact} {now} (was {was})" for fact, now, was in _different(old, new, old.hashes)]:
             yield f"changed {called}: {'; '.join(told)}"
 
@@ -48,7 +48,7 @@ def _facts(user: User, known: Collection[str]) -> dict[str, str]:
     }
     return {
         "enabled": "yes" if user.enabled else "no",
-        "passwords": "not needed" if user.nopass else passwords,
+        "passwords": "not required" if user.nopass else passwords,
         **{fact: decode(words) or "none" for fact, words in rules.items()},
     }
 

@@ -71,7 +71,7 @@ class Journal(Struct, frozen=True, kw_only=True):
         _refuse_empty(path=self.path)
         for name, value in (("max_mb", self.max_mb), ("max_days", self.max_days)):
             if value < 1:
-                raise ValueError(f"'{name}' must be >= 1: {value}")
+                raise ValueError(f"'{name}' must be at least 1, not {value}")
 
 
 DEFAULT_JOURNAL: Final = Journal()

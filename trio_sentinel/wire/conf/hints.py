@@ -35,7 +35,7 @@ def hint_for(problem: str, words: Sequence[str]) -> str:
         return f"Check this line: {'; '.join(slips)}"
     name = words[0].lower() if words else ""
     if (name != "user" and any(word.startswith("#") for word in words[1:])) or "#" in words:
-        return "A comment needs a line of its own: # is read as a value here"
+        return "A comment must be on its own line: # is read as a value here"
     if problem == UNRESOLVED:
         return ALLOW_NAMES
     if problem == NO_SUCH_MASTER and len(words) > 2:
@@ -51,7 +51,7 @@ def hint_for(problem: str, words: Sequence[str]) -> str:
 
 def _about_statement(option: str) -> str:
     if option == "quorum":
-        return f"The quorum is the last word of another line: sentinel monitor {FORMS['monitor']}"
+        return f"The quorum is set at the end of the monitor line: sentinel monitor {FORMS['monitor']}"
     meant = option if option in FORMS else directives.alike(option, FORMS)
     return f"Write it as: sentinel {meant} {FORMS[meant]}" if meant else ""
 

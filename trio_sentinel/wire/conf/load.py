@@ -209,7 +209,7 @@ class _Loading(Struct, eq=False, kw_only=True):
             if len(values) != 1 and name not in directives.IGNORED_LISTS:
                 raise BadValue("wrong number of arguments")
         elif self.origin is Origin.FILE and name not in FORMS and directives.is_later(name):
-            text = "the directive is unknown here and has no effect; a newer server may have it"
+            text = "this directive is unknown and has no effect; it may be from a newer server version"
             self.warnings.append(f"{place_of(statement.line, statement.source)}: {text}")
         elif "." in name:
             if not values:
@@ -239,7 +239,7 @@ class _Loading(Struct, eq=False, kw_only=True):
         if len(values) != 1:
             raise BadValue(BAD_DIRECTIVE)
         if self.depth == MAX_INCLUDES:
-            raise BadValue("Configuration files include each other too deeply")
+            raise BadValue("Includes are nested too deeply")
         target = posixpath.join(self.known.dir, values[0])
         found = self.glob_files(target) if any(sign in values[0] for sign in "*?[") else [target]
         outermost = self.depth == 0 and self.origin is Origin.FILE
@@ -315,7 +315,7 @@ class _Loading(Struct, eq=False, kw_only=True):
             try:
                 open_log(path)
             except OSError as error:
-                hint = f"The line 'logfile' names {path}"
+                hint = f"'logfile' is set to {path}"
                 raise ConfigError(f"Can't open the log file: {error.strerror or error}", hint=hint) from None
 
     def kept_included(self) -> dict[str, Any]:

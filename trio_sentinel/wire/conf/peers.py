@@ -45,6 +45,6 @@ def peer_proofs(
         elif (found := _ADDRESS.fullmatch(entry)) and int(found["port"]) <= 65535:
             addresses.append(Address(found["ipv6"] or found["host"], int(found["port"])))
         else:
-            raise ConfigError(f"'{entry}' cannot be admitted: it is neither the id of a sentinel nor HOST:PORT")
+            raise ConfigError(f"'{entry}' cannot be admitted: expected a sentinel ID or HOST:PORT")
     rules = PeerRules(proves=True, required=require, admitted_ids=frozenset(ids), admitted_addresses=tuple(addresses))
     return PeerProofs(keys, rules)

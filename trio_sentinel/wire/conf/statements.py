@@ -317,7 +317,7 @@ class Statements(Struct, eq=False, kw_only=True):
         """Redis 7 leaves these lines of Redis 4 in the file that it rewrites, and adds the same servers under another
         word. After a failover one of them may name the new master."""
         if self._address(values[0], values[1]) == master.address:
-            self.doubts.append("this is the master, which is not its own replica")
+            self.doubts.append("this is the master's own address, so it is not added as a replica")
         else:
             self._known_replica(master, values, origin)
 

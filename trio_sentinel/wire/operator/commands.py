@@ -26,7 +26,7 @@ from trio_sentinel.wire.operator.members import member_of
 WEEK_MS: Final = 7 * 86_400_000
 """After this time no old state can bring back a forgotten member, and a drained machine is not expected back."""
 
-_MASTER: Final = "The name of the master"
+_MASTER: Final = "The master name"
 NAME: Final = Argument(
     "name", types.Name(_MASTER, "primary-name", metavar="NAME"), "the name of the master, as in sentinel monitor"
 )
@@ -44,7 +44,7 @@ MEMBER: Final = Argument(
     "a replica or sentinel as HOST[:PORT], or the id of a sentinel",
 )
 LENGTH: Final = Argument(
-    "length_ms", types.Duration("length", metavar="TIME"), "how long, such as 90s, 1h30m or 2d", flag="--for"
+    "length_ms", types.Duration("length", metavar="TIME"), "the duration, such as 90s, 1h30m or 2d", flag="--for"
 )
 TO: Final = Argument(
     "to",
@@ -96,7 +96,7 @@ FENCED: Final = Argument(
 FORCE: Final = Argument(
     "force",
     types.Flag(),
-    "switch over although the replica lags, or differs from the master in a way that can lose data",
+    "switch over even if the replica lags, or differs from the master in a way that can lose data",
     "FORCE",
     "--force",
     default=False,
@@ -144,7 +144,7 @@ RESUME: Final = OperatorCommand(
 )
 FORGET: Final = OperatorCommand(
     "forget",
-    "Removes a dead replica or sentinel from the lists.",
+    "Forgets a dead replica or sentinel.",
     (NAME, MEMBER, REASON, PLAN, FENCED),
     SetOverride(lambda state, values: member_of(state, master_of(state, values), values["member"]), WEEK_MS),
     "It must be down, and is discovered again if it comes back. One command is enough for all sentinels; "
@@ -158,17 +158,24 @@ ORDERS: Final = OperatorCommand(
 )
 EXPLAIN: Final = OperatorCommand(
     "explain",
-    "Shows what this sentinel knows of a master, and why a failover would work or not.",
+    "Shows the state of a master, and anything that blocks a failover.",
     (ANY_NAME,),
     complexity="O(N), N: replicas and sentinels of the master",
 )
 HISTORY: Final = OperatorCommand(
     "history",
-    "Shows what this sentinel did, and each failover as one record.",
+    "Shows this sentinel's recorded events and failovers.",
     (
         replace(ANY_NAME, optional=True),
-        Argument("after", types.Count("id:integer"), "the first entries with a greater id, not the latest", "AFTER"),
-        Argument("limit", types.Count("count:integer"), "at most this many (default: 100)", "LIMIT", default=100),
+        Argument(
+            "after",
+            types.Count("id:integer"),
+            "start after this entry ID, instead of showing the latest entries",
+            "AFTER",
+        ),
+        Argument(
+            "limit", types.Count("count:integer"), "the maximum number of entries (default: 100)", "LIMIT", default=100
+        ),
     ),
     complexity="O(N), N: entries shown",
 )

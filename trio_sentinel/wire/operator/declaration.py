@@ -87,7 +87,7 @@ class Promote(Struct, frozen=True):
         master, timeout_ms = master_of(state, values), values.get("timeout_ms", SWITCHOVER_MS)
         to, zone = server_of(state, master, values.get("to")), values.get("zone")
         if to is not None and zone is not None:
-            raise refuse("Give a replica or a zone, not both")
+            raise refuse("Specify a replica or a zone, not both")
         return SwitchoverAsked(0, master.name, to, timeout_ms, origin, self.rescue, zone, values.get("force", False))
 
 

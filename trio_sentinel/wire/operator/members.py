@@ -51,9 +51,9 @@ def member_of(state: SentinelState, master: Master, word: str) -> Forget:
     if found:
         return members[found[0]]
     if wanted is not None and _matching(state, (master.address,), wanted):
-        raise refuse(f"This is the master of {master.name}. It can be forgotten when another server is the master")
+        raise refuse(f"This is the master of {master.name}. It can only be forgotten after a failover or switchover")
     known = [*map(str, master.replicas), *(str(peer.address) for peer in master.peers.values())]
-    raise refuse(Refusal.NOT_KNOWN.text + (f". Known: {', '.join(known[:MAX_NAMED])}" if known else ""))
+    raise refuse(Refusal.NOT_KNOWN.text + (f". Known instances: {', '.join(known[:MAX_NAMED])}" if known else ""))
 
 
 def _matching(state: SentinelState, known: Iterable[Address], wanted: Address) -> list[Address]:
@@ -66,4 +66,4 @@ def _matching(state: SentinelState, known: Iterable[Address], wanted: Address) -
 
 def _refuse_several(word: str, found: Sequence[object]) -> None:
     if len(found) > 1:
-        raise refuse(f"{word} is ambiguous. Name one of these: {listed([str(one) for one in found])}")
+        raise refuse(f"{word} is ambiguous. Specify one of: {listed([str(one) for one in found])}")

@@ -352,7 +352,7 @@ def test_a_client_that_left_while_the_file_was_read_gets_no_reply() -> None:
 
 # ---------------------------------------------------------------- who changed what
 
-BY: str = ", ordered by ops@host (user default, 127.0.0.1:50001)"
+BY: str = ", requested by ops@host (user default, 127.0.0.1:50001)"
 
 
 def named(port: ClientPort) -> Client:
@@ -372,16 +372,16 @@ def test_each_change_of_a_user_is_told_with_the_old_value_and_without_a_secret(p
     client.do("acl", "setuser", ">hunter2", "on")  # the name was left out
     client.do("acl", "deluser", "bob", "nobody")
     assert port.log == [
-        f"ACL SETUSER created the user bob, with enabled yes; passwords 1; commands +@all; channels &*{BY}",
+        f"ACL SETUSER created the user bob: enabled yes; passwords 1; commands +@all; channels &*{BY}",
         f"ACL SETUSER changed the user bob: passwords 2, 1 new (was 1); commands +@all -info (was +@all){BY}",
         f"ACL SETUSER changed the user bob: passwords 1 new (was 2){BY}",
         (
-            "ACL SETUSER changed the user bob: enabled no (was yes); passwords not needed (was 1); "
+            "ACL SETUSER changed the user bob: enabled no (was yes); passwords not required (was 1); "
             f"selectors (resetchannels &a -@all +ping) (was none){BY}"
         ),
-        f"ACL SETUSER created the user >******, with enabled yes{BY}",
+        f"ACL SETUSER created the user >******: enabled yes{BY}",
         (
-            "ACL DELUSER removed the user bob, who had passwords not needed; commands +@all -info; channels &*; "
+            "ACL DELUSER removed the user bob: passwords not required; commands +@all -info; channels &*; "
             f"selectors (resetchannels &a -@all +ping){BY}"
         ),
     ]
@@ -412,9 +412,9 @@ def test_what_a_file_brings_and_what_it_loses_is_told() -> None:
     file.answer()
     file.answer()
     assert port.log == [
-        f"ACL LOAD from users.acl created the user bob, with enabled yes; passwords 1; commands -@all +ping{BY}",
-        f"ACL SAVE to users.acl removed the user zoe, who had enabled yes; passwords 1{BY}",
-        f"ACL SAVE to users.acl replaced what could not be read{BY}",
+        f"ACL LOAD from users.acl created the user bob: enabled yes; passwords 1; commands -@all +ping{BY}",
+        f"ACL SAVE to users.acl removed the user zoe: enabled yes; passwords 1{BY}",
+        f"ACL SAVE to users.acl overwrote a file that could not be loaded{BY}",
     ]
 
 

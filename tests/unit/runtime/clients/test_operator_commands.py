@@ -101,7 +101,7 @@ def test_the_master_itself_is_not_forgotten() -> None:
 def test_an_empty_name_is_refused() -> None:
     port = ClientPort()
     for command in (b'PAUSE "" 1h', b'RESUME ""'):
-        assert port.client().say(b"SENTINEL %b\r\n" % command) == b"-ERR The name of the master is empty\r\n"
+        assert port.client().say(b"SENTINEL %b\r\n" % command) == b"-ERR The master name is empty\r\n"
     for command in (b'DRAIN ""', b'RETURN ""', b'FORGET "" 10.0.0.2:6379 EVERYWHERE', b'FORGET mymaster "" EVERYWHERE'):
         assert port.client().say(b"SENTINEL %b\r\n" % command).startswith(b"-ERR")
     assert not port.model.asked

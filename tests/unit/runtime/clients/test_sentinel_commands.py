@@ -265,7 +265,7 @@ def test_the_log_tells_who_changed_what_the_model_does_not_tell() -> None:
     client.do("SENTINEL", "SIMULATE-FAILURE", "crash-after-election")
     client.do("SENTINEL", "SIMULATE-FAILURE", "foo")
     client.do("SHUTDOWN")
-    by = f", ordered {WHO}"
+    by = f", requested {WHO}"
     assert port.log == [
         f"SENTINEL CONFIG SET loglevel debug (was notice){by}",
         f"SENTINEL DEBUG PING-PERIOD 7 (was 1000){by}",

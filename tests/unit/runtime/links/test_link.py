@@ -327,7 +327,7 @@ def test_a_chunk_gives_one_pubsub_input_and_one_input_for_each_hello() -> None:
     connection.received(stream[-3:])
     assert model.heard[2:] == [inputs.PubSubHeard(LINK), inputs.HelloHeard(theirs, server=LINK)]
     connection.received(b"?")
-    assert lost == ["Protocol error: not a reply"]
+    assert lost == ["Protocol error: invalid reply type"]
 
 
 def test_an_incomplete_frame_gives_no_input() -> None:

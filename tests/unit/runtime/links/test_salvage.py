@@ -134,7 +134,7 @@ async def test_a_connection_that_another_sentinel_closes_is_opened_again(
 @pytest.mark.parametrize(
     ("answer", "problem"),
     [
-        (b"+CONTINUE\r\n" + LOST[:5], "longer than the timeout"),
+        (b"+CONTINUE\r\n" + LOST[:5], "timed out after"),
         (b"\n+FULLRESYNC A 1\r\n\n$999999999\r\n", "limit of 1 MB"),
         (b"-NOPERM no\r\n", "ACL SETUSER default +psync"),
         (b"+FULLRESYNC A 1\r\n$EOF:x\r\n", "answered PSYNC"),
@@ -154,7 +154,7 @@ async def test_a_salvage_that_fails_leaves_no_file_and_still_demotes(
 async def test_a_bug_in_the_store_does_not_stop_the_demotion(server: OldMaster, autojump_clock: MockClock) -> None:
     server.salvaging.store = SimpleNamespace(begin=lambda record, size: 1 / 0)
     await server.salvaging.run()
-    assert (server.heard[-1].result.problem, server.is_demoted) == ("it raised ZeroDivisionError", True)
+    assert (server.heard[-1].result.problem, server.is_demoted) == ("unexpected error: ZeroDivisionError", True)
 
 
 async def test_an_election_ends_the_salvage_and_the_pause_without_a_demotion(

@@ -274,4 +274,4 @@ def test_the_report_has_the_shape_of_valkey_9() -> None:
     assert fatal_report(caught.value, "9.1.2") == (
         "\n*** FATAL CONFIG FILE ERROR (Version 9.1.2) ***\nCan't open the log file: No such file or directory\n"
     )
-    assert caught.value.hint == "The line 'logfile' names /nope/x"
+    assert caught.value.hint == "'logfile' is set to /nope/x"

@@ -27,7 +27,7 @@ def test_settings_and_defaults() -> None:
         (b"[kubernetes]\nservices = {a = 'x', b = 'x'}", "each master needs a Service of its own (at 'kubernetes')"),
         (b"[kubernetes]\nservices = {a = 'X/y'}", "'X/y' is not a valid Kubernetes name (at 'kubernetes')"),
         (b"[kubernetes]\napi = '10.96.0.1'", "'api' must be HOST:PORT, such as \"10.96.0.1:443\" (at 'kubernetes')"),
-        (b"[detect]\ncrash_after = 250", "'crash_after' must be 0.05 to 60 seconds: 250 (at 'detect')"),
+        (b"[detect]\ncrash_after = 250", "'crash_after' must be 0.05 to 60 seconds, not 250 (at 'detect')"),
         (b"log_format = 'xml'", "'log_format' cannot be 'xml'"),
     ],
 )
