@@ -78,14 +78,14 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, master_name: m}
             exp_annotations:
-              summary: A failover of m was given up
+              summary: A failover of m was aborted
               description: "`trio-sentinel history m` shows why."
       - alertname: SentinelMissing
         eval_time: 6m
         exp_alerts:
           - exp_labels: {severity: warning, master_name: m}
             exp_annotations:
-              summary: 2 of the sentinels of m do not answer
+              summary: 2 of the sentinels of m are not responding
 
   - name: after one minute an old master is resynchronised, and loses writes
     interval: 15s

@@ -216,7 +216,7 @@ async def test_only_trouble_is_a_warning_in_the_log(tmp_path: Path, caplog: pyte
 
 async def test_the_library_reads_a_name_and_a_reason_as_the_commands_do(tmp_path: Path) -> None:
     async with open_sentinel(config(tmp_path)) as sentinel:
-        with pytest.raises(CommandRefused, match="name of the master is empty"):
+        with pytest.raises(CommandRefused, match="master name is empty"):
             await sentinel.pause("", 60)
         await sentinel.pause("orders", 60, reason="new\nkernel\n")
         assert [one.origin.reason for one in sentinel.standing_orders] == ["new kernel"]

@@ -77,7 +77,7 @@ def test_a_certificate_logs_in_the_user_that_it_names() -> None:
     users = {name: User(name=name, enabled=name != "off") for name in ("default", "ops", "off")}
     access = Access(AclUsers(users), certificate_field="CN")
     assert access.user_of({}, "10.0.0.9", {"subject": ((("commonName", "ops"),),)}).name == "ops"
-    with pytest.raises(Refused, match="password"):
+    with pytest.raises(Refused, match="Authentication required"):
         access.user_of({}, "10.0.0.9", {"subject": ((("commonName", "off"),),)})
 
 

@@ -137,7 +137,7 @@ async def test_a_connection_that_another_sentinel_closes_is_opened_again(
         (b"+CONTINUE\r\n" + LOST[:5], "timed out after"),
         (b"\n+FULLRESYNC A 1\r\n\n$999999999\r\n", "limit of 1 MB"),
         (b"-NOPERM no\r\n", "ACL SETUSER default +psync"),
-        (b"+FULLRESYNC A 1\r\n$EOF:x\r\n", "answered PSYNC"),
+        (b"+FULLRESYNC A 1\r\n$EOF:x\r\n", "replied to PSYNC"),
         (b"x" * 5000, "malformed"),
     ],
 )
