@@ -30,7 +30,8 @@ def test_a_failover_is_in_every_journal_and_one_message_tells_it(lab: Lab) -> No
         new, _ = lab.wait_agreement(sentinels, servers)
         lab.wait_until(lambda: got, "a message came", seconds=60)
         message = json.loads(got[0][1])
-        assert message["title"].startswith(f"{MASTER}: the master is {LOOPBACK}:{new.port} now")
+        change = f"from {LOOPBACK}:{servers[0].port} to {LOOPBACK}:{new.port}"
+        assert message["title"].startswith(f"{MASTER}: the master changed {change}")
         for one in sentinels:
             *_, record = documents.read(HistoryReport, one.ask("SENTINEL", "HISTORY", MASTER)).failovers
             assert (record.result, record.new_address) == ("switched", f"{LOOPBACK}:{new.port}")
