@@ -198,3 +198,18 @@ def test_no_probe_starts_a_process() -> None:
     probes = [probe for one in containers for name, probe in one.items() if name.endswith("Probe")]
     assert len(probes) == 6
     assert not any("exec" in probe for probe in probes)
+
+
+def test_the_pods_get_what_the_values_say() -> None:
+    values = "replicas=4,stopped=true,auth.password=one,sentinel.password=two,auth.required=false"
+    documents = rendered("--set", f"{values},tls.enabled=true,tls.existingSecret=certificates")
+    files = named(documents, "ConfigMap")["data"]
+    assert all("tls-replication yes" in files[name] for name in ("valkey.conf", "sentinel.conf"))
+    expected = load_extras(files["sentinel.toml"].encode(), path="sentinel.toml").expected
+    assert (expected.servers, expected.sentinels) == (4, 3)
+    assert [one["spec"]["replicas"] for one in documents if one["kind"] == "StatefulSet"] == [0, 0]
+    server, sentinel = (pod(documents, kind)["spec"]["containers"][0] for kind in ("server", "sentinel"))
+    assert ["on nopass" in " ".join(one["command"]) for one in (server, sentinel)] == [True, False]
+    for container in (server, sentinel):
+        keys = {one["name"]: one.get("valueFrom", {}).get("secretKeyRef", {}).get("key") for one in container["env"]}
+        assert (keys["PASSWORD"], keys["TRIO_SENTINEL_PASSWORD"]) == ("password", "sentinel-password")

@@ -313,6 +313,7 @@ def test_serve_keeps_the_files_of_an_old_master(lab: Lab, flavour: Flavour, line
     lab.wait_acquainted([sentinel], replicas=1)
     fall_behind(replica)
     write(master)
+    lab.wait_until(lambda: not master.client.info()["rdb_bgsave_in_progress"], "the replica's snapshot is done")
     master.ask("SAVE")
     master.kill()
     lab.wait_until(lambda: sentinel.address() == replica.address, "the master is replaced")

@@ -5,19 +5,23 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
+from tests.sim.test_durable import override, with_a_lagging_replica
 from tests.unit.model.given import MASTER, ME, NAME, P1, P2, R1, R2, R3, given, peer_address, replica_info
 from trio_sentinel.errors import ConfigError
 from trio_sentinel.model import effects as fx
 from trio_sentinel.model import events as e
 from trio_sentinel.model import inputs as i
+from trio_sentinel.model import zones
 from trio_sentinel.model.diagnosis import preflight, zone_loss
 from trio_sentinel.model.diagnosis.reasons import Code
+from trio_sentinel.model.operator.override_kinds import Drain
 from trio_sentinel.model.settings import ExtraSettings, MasterSettings, Zones
 from trio_sentinel.model.snapshot import MasterSnapshot
 from trio_sentinel.model.values import Address, InfoReading, Origin, Role
 from trio_sentinel.reports.rescue import plan_of_rescue
 from trio_sentinel.reports.status import status
 from trio_sentinel.reports.switchover import plan_of
+from trio_sentinel.sim.properties import standing
 from trio_sentinel.wire import readings
 from trio_sentinel.wire.conf.extras import load_extras
 
@@ -26,8 +30,8 @@ def placed(servers, sentinels="", exclude="", lag_bytes=0):
     """A letter is the zone of a server, the master first, or of a sentinel. A dash is no zone."""
     zoned = [*zip((MASTER, R1, R2, R3), servers, strict=False)]
     zoned += zip(map(peer_address, (ME, P1, P2)), sentinels, strict=False)
-    zones = Zones(hosts={address.host: zone for address, zone in zoned if zone != "-"}, exclude=tuple(exclude))
-    return given(replicas=len(servers) - 1, lag_bytes=lag_bytes, extras=ExtraSettings(zones=zones))
+    settings = Zones(hosts={address.host: zone for address, zone in zoned if zone != "-"}, exclude=tuple(exclude))
+    return given(replicas=len(servers) - 1, lag_bytes=lag_bytes, extras=ExtraSettings(zones=settings))
 
 
 def report(kit):
@@ -112,6 +116,52 @@ def test_only_an_operator_promotes_in_an_excluded_zone():
     assert (rescue.result, rescue.new_address) == ("possible", str(R1))
 
 
+@pytest.mark.parametrize(("exclude", "waits"), [("", True), ("b", False)])
+def test_a_failover_does_not_wait_for_a_replica_in_an_excluded_zone(exclude, waits):
+    kit = placed("aba", exclude=exclude)
+    for address, offset in ((R1, 2000), (R2, 1000)):
+        kit.info(address, replica_info(replid="1" * 40, repl_offset=offset))
+    kit.lose(R1)
+    kit.agree()
+    kit.master_down()
+    kit.wait(1000)
+    assert [one.address for one in kit.log if isinstance(one, e.ReplicaSelected)] == ([] if waits else [R2])
+
+
+@pytest.mark.parametrize("exclude", [(), ("b",)])
+def test_durable_mode_falls_back_on_a_drained_replica_unless_its_zone_is_excluded(exclude, monkeypatch):
+    monkeypatch.setattr(standing, "is_drained", lambda *_: False)  # this is the exception to safety property 41
+    made, first, confirming, _ = with_a_lagging_replica()
+    for name in ("s1", "s2", "s3"):
+        state = made._sentinel(name).engine.state
+        state.extras = replace(state.extras, zones=Zones(hosts={confirming.address.host: "b"}, exclude=exclude))
+    override(made, Drain(host=confirming.address.host))
+    made.kill(first.address)
+    made.advance(8)
+    assert (made.master_address("s2") == first.address) is bool(exclude)
+
+
+def test_zones_in_the_file_and_on_a_host_go_by_resolved_names():
+    def ip_of(host):
+        return {"db1": "10.0.0.1", "alias": "10.0.0.1"}.get(host, "")
+
+    sentinel, one, other = Address("alias", 26379), Address("db1", 6379), Address("db1", 6380)
+    assert zones.of_sentinel(Zones(hosts={"10.0.0.1": "b"}), sentinel, ip_of, {one: "a"}) == "b"
+    assert zones.of_sentinel(Zones(), sentinel, ip_of, {one: "a", other: "a"}) == "a"
+    assert zones.of_sentinel(Zones(), sentinel, ip_of, {one: "a", other: "b"}) is None
+
+
+def test_without_zones_no_zone_is_missing():
+    assert report(placed("---")).zone_risks == ()
+
+
+def test_a_change_of_zone_is_manual_only_if_all_other_zones_are_excluded():
+    placement = zone_loss.Placement(
+        master="a", replicas={R1: "b", R2: "c"}, sentinels="", quorum=2, confirmations=0, settings=Zones(exclude=("b",))
+    )
+    assert not placement.is_manual and replace(placement, replicas={R1: "b", R2: "a"}).is_manual
+
+
 def test_an_excluded_zone_is_no_fault():
     assert not report(placed("aab", exclude="b")).degraded
 
@@ -181,10 +231,10 @@ def test_doctor_takes_the_zone_of_a_sentinel_from_the_server_next_to_it(exclude,
 
 def test_hosts_are_written_as_people_write_them():
     text = b'[zones.hosts]\nDB1 = "a"\n"db1:6380" = "b"\n"FD00:0::1" = "c"\n"[fd00::2]:6379" = "d"\n"10.0.0.5" = "e"\n'
-    zones = load_extras(text, path="sentinel.toml").zones
+    found = load_extras(text, path="sentinel.toml").zones
     addresses = [("db1", 6379), ("Db1", 6380), ("fd00::1", 1), ("fd00::2", 6379), ("fd00::2", 1)]
-    assert [zones.of(Address(*one)) for one in addresses] == ["a", "b", "c", "d", None]
-    assert zones.of(Address("db5", 6379), ip="10.0.0.5") == "e"
+    assert [found.of(Address(*one)) for one in addresses] == ["a", "b", "c", "d", None]
+    assert found.of(Address("db5", 6379), ip="10.0.0.5") == "e"
 
 
 @pytest.mark.parametrize(

@@ -1,0 +1,84 @@
+"""Which upgrades the Helm chart refuses. ``helm template`` sees no cluster, so in a copy of the chart ``lookup`` reads
+the objects of an earlier rendering."""
+
+from __future__ import annotations
+
+import base64
+import json
+import re
+import shutil
+from functools import cache
+from pathlib import Path
+from typing import Any, Final
+
+import pytest
+
+from tests.project.chart_files import CHART
+from tests.project.test_chart import helm, rendered
+
+pytestmark = pytest.mark.slow
+
+LOOKUP: Final = re.compile(r"lookup \S+ (\S+) \S+ (\([^()]*\)|[^\s)]+)")
+FAKE: Final = '{{ define "fake" }}{{ dig (first .) (last .) dict (b64dec "%s" | fromJson) | toJson }}{{ end }}'
+OLD: Final = "auth.password=old"
+BOTH: Final = f"{OLD},auth.additionalPassword=new"
+TLS: Final = "tls.enabled=true,tls.existingSecret=certificates"
+
+
+@cache
+def documents_of(values: str) -> list[dict[str, Any]]:
+    return rendered("--set", values)
+
+
+def cluster(values: str, *, ready: int = 3, updated: int = 3) -> dict[str, Any]:
+    """The objects of a release with three servers, by kind and name."""
+    found: dict[str, Any] = {"StatefulSet": {"": {"items": []}}}
+    for one in documents_of(values):
+        if one["kind"] == "StatefulSet":
+            status = {"replicas": 3, "readyReplicas": ready, "updatedReplicas": updated}
+            found["StatefulSet"][""]["items"].append(one | {"status": status if one["spec"]["replicas"] else {}})
+        else:
+            found.setdefault(one["kind"], {})[one["metadata"]["name"]] = one
+    is_ready = {"metadata": {}, "status": {"conditions": [{"type": "Ready", "status": "True"}]}}
+    return found | {"Pod": {f"shop-server-{number}": is_ready for number in range(ready)}}
+
+
+def upgrade(objects: dict[str, Any], values: str, directory: Path) -> tuple[int, str]:
+    shutil.copytree(CHART, chart := directory / "chart")
+    for path in chart.glob("templates/*"):
+        path.write_text(LOOKUP.sub(r'include "fake" (list \1 \2) | fromJson', path.read_text()))
+    (chart / "templates" / "_fake.tpl").write_text(FAKE % base64.b64encode(json.dumps(objects).encode()).decode())
+    status, output = helm("template", "shop", str(chart), "--namespace", "default", "--set", values)
+    return status, " ".join(output.split())
+
+
+@pytest.mark.parametrize(
+    ("before", "state", "after", "refusal"),
+    [
+        (OLD, {}, "auth.password=new,auth.additionalPassword=old", "Rotate it in steps"),
+        (BOTH, {}, "auth.password=new", "Rotate it in steps"),
+        (BOTH, {}, "auth.password=new,auth.additionalPassword=old", None),
+        (BOTH, {"updated": 2}, "auth.password=new,auth.additionalPassword=old", "rollout has not finished"),
+        (OLD, {}, f"{OLD},{TLS}", "TLS cannot be enabled"),
+        (f"{OLD},stopped=true", {"ready": 0}, f"{OLD},replicas=2", "while the release is stopped"),
+        (OLD, {"ready": 1}, f"{OLD},replicas=2", "Too few of the servers"),
+        (OLD, {}, f"{OLD},replicas=1", "Turn it off first"),
+        (OLD, {}, f"{OLD},replicas=2", None),
+        (OLD, {"ready": 2}, f"{OLD},replicas=4,durability.confirmations=2", "Add the servers first"),
+        (OLD, {}, f"{OLD},configuration=dir /tmp", "The directive dir"),
+        (OLD, {}, f"{OLD},sentinel.masterSet=other", "start over"),
+        (OLD, {}, f"{OLD},fullnameOverride=other", "with empty ones"),
+        (OLD, {}, f"{OLD},persistence.enabled=false", "cannot be changed in place"),
+    ],
+)
+def test_an_upgrade_is_safe_or_refused(
+    before: str, state: dict[str, int], after: str, refusal: str | None, tmp_path: Path
+) -> None:
+    status, output = upgrade(cluster(before, **state), after, tmp_path)
+    assert (status == 0) if refusal is None else (status != 0 and refusal in output), output
+
+
+def test_an_upgrade_keeps_the_generated_password(tmp_path: Path) -> None:
+    objects = cluster("replicas=3")
+    status, output = upgrade(objects, "replicas=3", tmp_path)
+    assert status == 0 and objects["Secret"]["shop"]["data"]["password"] in output
