@@ -18,6 +18,8 @@ from trio_sentinel.model.diagnosis.outage import step
 from trio_sentinel.model.diagnosis.wording import Step
 from trio_sentinel.model.operator.override_kinds import Drain, Pause
 from trio_sentinel.model.values import Address, Channel, PeerLink, ServerLink
+from trio_sentinel.provision.manifest import working_conf
+from trio_sentinel.provision.units import server_unit
 from trio_sentinel.reports.cluster import compared
 from trio_sentinel.reports.status import StatusReport, report_on
 
@@ -71,6 +73,16 @@ def lose_replicas(kit: Given) -> None:
 )
 def test_each_cause_has_its_command(causes: tuple[Callable[[Given], object], ...], expected: str) -> None:
     assert command(outage(*causes)) == expected
+
+
+def test_a_server_that_init_installed_is_started_by_its_own_unit() -> None:
+    """The package's unit would start an empty server on its port."""
+
+    def installed(kit: Given) -> None:
+        kit.servers[R1].text = f"valkey_version:9.1.0\r\nconfig_file:{working_conf(NAME)}\r\n".encode()
+        kit.info(R1, kit.servers[R1].info)
+
+    assert f"{command(outage(installed, lose_replicas))}.service" == f"systemctl start {server_unit(NAME)}"
 
 
 def test_the_commands_end_the_outage() -> None:

@@ -152,9 +152,11 @@ def _start_replica(row: Step, s: Situation, master: Master) -> Iterator[NextStep
 
 
 def _service(s: Situation, master: Master) -> str:
-    """The usual name of the servers' systemd unit."""
-    servers = (s.server(master, address) for address in (master.address, *master.replicas))
-    return "valkey-server" if any(b"valkey_version:" in one.info_text for one in servers) else "redis-server"
+    """The usual name of the servers' systemd unit. Those that ``init`` installs have one of their own."""
+    infos = [s.server(master, address).info_text for address in (master.address, *master.replicas)]
+    if any(b"config_file:/var/lib/trio-sentinel-server/" in info for info in infos):
+        return f"trio-sentinel-server@{master.name}"
+    return "valkey-server" if any(b"valkey_version:" in info for info in infos) else "redis-server"
 
 
 def _at_master(row: Step, s: Situation, master: Master, **fields: object) -> NextStep:
