@@ -138,6 +138,8 @@ def _deployment(inventory: Path, name: str, addresses: Sequence[str]) -> tuple[D
     """With it, the new content of the inventory if `addresses` change it."""
     content = _content(inventory)
     if not addresses:
+        if content is None and (other := inventory.with_name(name)).is_file():
+            raise Refused(f"{other} is not an inventory. Write one in TOML (docs/inventory.md), and name it NAME.toml")
         if content is None:
             example = f"trio-sentinel init {name} 10.0.0.1 10.0.0.2 10.0.0.3"
             raise Refused(f"There is no inventory {inventory}. To create one, list the hosts:\n{example}")

@@ -158,6 +158,12 @@ def test_hosts_come_and_go_and_the_secrets_stay(init) -> None:
     assert files().keys() == before.keys() and not Path("shop/hosts/10.0.0.4").exists()
 
 
+def test_an_inventory_in_another_format_is_not_reported_as_missing(init) -> None:
+    Path("hosts.yaml").write_text("all:")
+    status, output = init("hosts.yaml")
+    assert status == 1 and "hosts.yaml is not an inventory" in output
+
+
 def test_addresses_do_not_overwrite_an_edited_inventory(init) -> None:
     Path("shop.toml").write_text(text := THREE + "[masters.shop]\ndurable = 0\n")
     assert [init("shop", *HOSTS)[0], init("shop", *HOSTS, "10.0.0.4")[0]] == [0, 1]
