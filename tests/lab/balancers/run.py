@@ -8,7 +8,6 @@ writes that reach it after its successor was promoted. With keepalived installed
 from __future__ import annotations
 
 import argparse
-import math
 import os
 import shutil
 import statistics
@@ -31,9 +30,8 @@ from tests.lab.harness.processes import REPOSITORY
 from tests.lab.harness.waiting import Wrong, wait_until
 
 TARGETS_MS: Final = {"switchover": 100, "crash": 500}
-STOCK_ROUNDS: Final = 10
-STOCK_S: Final = 250
-"""Each stock deployment plays this many rounds, and starts none after this time."""
+STOCK_ROUNDS: Final = 5
+"""Stock mostly waits, so several deployments run in parallel, and each plays this many rounds."""
 FLOATING: Final = "10.0.0.100"
 KEEPALIVED: Final = shutil.which("keepalived", path="/usr/sbin:/usr/local/sbin:/usr/bin")
 Results: TypeAlias = dict[tuple[bool, str, str], list[float]]
@@ -52,7 +50,7 @@ def run(options: argparse.Namespace) -> int:
         return 2
     events = {"switchover": options.rounds, "crash": options.rounds, "partition": options.partitions}
     plans = [(True, events)]
-    for event, count in {} if options.no_stock else events.items():  # stock mostly waits, so its rounds run in parallel
+    for event, count in {} if options.no_stock else events.items():
         plans += [(False, {event: min(STOCK_ROUNDS, count - done)}) for done in range(0, count, STOCK_ROUNDS)]
     results: Results = defaultdict(list)
     with open_machines(options.directory, [f"{n}{one}" for n in range(len(plans)) for one in "abcpq"]) as machines:
@@ -73,20 +71,26 @@ def run(options: argparse.Namespace) -> int:
                     f"{side}: {len(played[CLIENTS[0]])} x {event} took {time.monotonic() - began_s:.0f} s", flush=True
                 )
 
-        with ThreadPoolExecutor(len(plans)) as pool:
-            list(pool.map(follow, deployments, [counts for _, counts in plans]))
-        status = report(results)
+        follow(deployments[0], events)  # alone, because its times are short
         print(idle_cost(deployments[0]))
-        print(floating_address(deployments[0]))
-    return status
+        print(floating_address(deployments[0]), flush=True)
+        with ThreadPoolExecutor(len(plans)) as pool:
+            list(pool.map(follow, deployments[1:], [counts for _, counts in plans[1:]]))
+    return report(results)
 
 
 def repeat(deployment: Deployment, event: str, count: int) -> dict[str, list[float]]:
     play: Callable[[Deployment, Mapping[str, Client]], dict[str, float]]
     play = {"switchover": switchover, "crash": crash, "partition": partition}[event]
     clients = deployment.clients_on(deployment.proxies[0])
-    until_s = time.monotonic() + (math.inf if deployment.ours else STOCK_S)
-    rounds = [play(deployment, clients) for _ in range(count) if time.monotonic() < until_s]
+    rounds: list[dict[str, float]] = []
+    try:
+        while len(rounds) < count:
+            rounds.append(play(deployment, clients))
+    except Wrong as error:
+        if deployment.ours:
+            raise
+        print(f"stock did not recover; {len(rounds)} of {count} x {event} are counted: {error}", flush=True)
     for client in clients.values():
         client.child.kill()
     return {kind: [one[kind] for one in rounds] for kind in CLIENTS}
@@ -215,18 +219,21 @@ def floating_address(deployment: Deployment) -> str:
 
 def report(results: Results) -> int:
     """Print the table; 1 if a target is missed."""
-    print(f"{'':52}{'trio-sentinel':>16}{'stock':>18}")
+    print(f"{'':48}{'trio-sentinel':>20}{'stock':>26}")
     missed = []
     for (_, event, kind), values in [one for one in results.items() if one[0][0] and one[1]]:
         sides = [values, results.get((False, event, kind))]
         if event == "partition":
-            about, cells = "writes to the deposed master", [f"{sum(one):.0f}" if one else "" for one in sides]
+            about, cells = (
+                "writes to the deposed master",
+                [f"{sum(one):.0f} in {len(one)}" if one else "" for one in sides],
+            )
             is_met = not any(values)
         else:
             about = "ms, median and worst"
-            cells = [f"{statistics.median(one):.0f}, {max(one):.0f}" if one else "" for one in sides]
+            cells = [f"{statistics.median(one):.0f}, {max(one):.0f} of {len(one)}" if one else "" for one in sides]
             is_met = statistics.median(values) <= TARGETS_MS[event]
-        print(f"{f'{len(values)} x {event}, {kind}: {about}':58}{cells[0]:>10}{cells[1]:>18}")
+        print(f"{f'{event}, {kind}: {about}':50}{cells[0]:>18}{cells[1]:>26}")
         missed += [] if is_met else [f"{event} with {kind}"]
     print(f"verdict: missed the target for {', '.join(missed)}" if missed else "verdict: all targets are met")
     return int(bool(missed))
