@@ -130,8 +130,13 @@ def master_killed_and_none_may_follow(scene: Scene) -> None:
 
 
 def master_loads(scene: Scene) -> None:
-    """It was started again, and reads its data for minutes."""
+    """Loading takes minutes, so an in-sync replica takes over."""
     load_slowly(scene, "a")
+
+
+def paused_and_master_loads(scene: Scene) -> None:
+    paused(scene)
+    master_loads(scene)
 
 
 def replica_loads(scene: Scene) -> None:

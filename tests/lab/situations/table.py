@@ -40,25 +40,25 @@ TABLE = (
     Situation("nothing is wrong", faults.nothing, OK),
     # The network
     Situation(
-        "the line between the master's host and another one is cut",
+        "the master's host and another one are partitioned",
         faults.line_of_master_cut,
         DEGRADED,
         ("10.0.0.1 and 10.0.0.2 cannot reach each other",),
     ),
     Situation(
-        "the line between the hosts of the replicas is cut",
+        "the replicas' hosts are partitioned",
         faults.line_of_replicas_cut,
         DEGRADED,
         ("10.0.0.2 and 10.0.0.3 cannot reach each other",),
     ),
     Situation(
-        "a line is cut in one direction",
+        "a one-way partition",
         faults.one_direction_cut,
         DEGRADED,
         ("10.0.0.1 and 10.0.0.2 cannot reach each other",),
     ),
-    Situation("the master's host is cut off", faults.master_cut_off, DEGRADED, apart={"a": ALONE}),
-    Situation("a replica's host is cut off", faults.replica_cut_off, DEGRADED, apart={"c": ALONE}),
+    Situation("the master's host is isolated", faults.master_cut_off, DEGRADED, apart={"a": ALONE}),
+    Situation("a replica's host is isolated", faults.replica_cut_off, DEGRADED, apart={"c": ALONE}),
     Situation("no host reaches another one", faults.all_cut_off, "", apart=dict.fromkeys("abc", ALONE)),
     # Hosts and processes
     Situation("the master's host is lost", faults.host_of_master_lost, DEGRADED, off="a"),
@@ -97,7 +97,8 @@ TABLE = (
         DOWN,
         ("Failover is blocked", "its replica-priority is 0"),
     ),
-    Situation("the master was started again and loads its data", faults.master_loads, LOADING),
+    Situation("the master has restarted and is loading", faults.master_loads, DEGRADED, ("it is loading its data",)),
+    Situation("the same while failovers are paused", faults.paused_and_master_loads, LOADING),
     Situation("a replica loads its data", faults.replica_loads, DEGRADED, ("it is loading its data",)),
     # Disks
     Situation("the disk of the master's host is full", faults.disk_of_master_full, DEGRADED, ("MISCONF",)),
@@ -112,7 +113,7 @@ TABLE = (
         "one sentinel has an old password for the servers",
         faults.one_sentinel_with_old_password,
         DEGRADED,
-        ("The sentinel 10.0.0.3:26379 cannot log in at",),
+        ("The sentinel 10.0.0.3:26379 cannot authenticate to",),
     ),
     Situation(
         "the servers have a new password, and old connections live on",
@@ -124,7 +125,7 @@ TABLE = (
         "one sentinel has an old password for the others",
         faults.sentinels_with_passwords_but_one,
         DEGRADED,
-        ("The sentinel 10.0.0.3:26379 cannot log in at 10.0.0.1:26379, 10.0.0.2:26379",),
+        ("The sentinel 10.0.0.3:26379 cannot authenticate to 10.0.0.1:26379, 10.0.0.2:26379",),
     ),
     Situation(
         "the user of the sentinels may not promote a server",
@@ -139,7 +140,9 @@ TABLE = (
         DEGRADED,
         ("The sentinel 10.0.0.3:26379 is reachable, but cannot connect to any server or sentinel",),
     ),
-    Situation("the master has too many clients", faults.max_clients, OK),  # it was replaced, which freed its places
+    Situation(
+        "the master has too many clients", faults.max_clients, OK
+    ),  # it was replaced, which disconnected its clients
     Situation("a server answers only its own machine", faults.replica_refuses_strangers, DEGRADED, ("DENIED",)),
     # What operators did
     Situation("failovers are paused", faults.paused, NO_FAILOVER, ("paused for another 29 min", "new switch")),
@@ -149,7 +152,7 @@ TABLE = (
         DOWN,
         ("Failover is blocked", "paused for another 29 min"),
     ),
-    Situation("a replica's host is drained", faults.replica_drained, OK, ("it is about to stop",)),
+    Situation("a replica's host is drained", faults.replica_drained, OK, ("it is drained for maintenance",)),
     Situation("the quorum is higher than the number of sentinels", faults.quorum_too_high, NO_FAILOVER),
     Situation("one sentinel has another quorum", faults.quorums_differ, DEGRADED, ("3 for 10.0.0.3:26379",)),
     Situation("a sentinel got its first file back after a failover", faults.old_configuration, OK),
@@ -161,5 +164,5 @@ TABLE = (
         faults.foreign_server,
         DEGRADED,
     ),
-    Situation("one sentinel has another common secret", faults.wrong_secret, DEGRADED),
+    Situation("one sentinel has another shared secret", faults.wrong_secret, DEGRADED),
 )

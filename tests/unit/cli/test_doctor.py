@@ -94,6 +94,8 @@ def test_what_would_stop_writes_or_lose_data() -> None:
     assert codes(preflight.about_data(MM, (*never[:2], GOOD[2]))) == []
     assert codes(preflight.about_data(MM, GOOD[1:])) == ["no-master", "writes-stop", "writes-stop"]
     assert codes(preflight.about_data(MM, (MASTER, evolve(MASTER, address=B), GOOD[2]))) == ["two-masters"]
+    loading = evolve(MASTER, address=B, reading=replace(MASTER.reading, loading=True))
+    assert codes(preflight.about_data(MM, (MASTER, loading, GOOD[2]))) == [], "it accepts no writes"
     assert codes(preflight.about_data(MM, (evolve(MASTER, config=CONFIG | {"save": ""}), *GOOD[1:]))) == [
         "no-persistence"
     ]
@@ -195,5 +197,5 @@ def test_what_concerns_several_masters_is_told_once(tmp_path: Path, capsys: pyte
     found = json.loads(capsys.readouterr().out)["findings"]
     assert [one["text"] for one in found if one["about"] == "127.0.0.1:1"] == [
         "Connection refused. This is the master",
-        "This sentinel is unreachable from here: Connection refused",
+        "Cannot query this peer. Connection refused",
     ]

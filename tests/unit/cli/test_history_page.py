@@ -51,7 +51,7 @@ def test_times_in_the_future_are_told_with_the_sentinel_whose_clock_was_ahead() 
         for days, name in ((0, "10.0.0.1:26379"), (1, "10.0.0.2:26379"))
     )
     text = shown(history_page(MergedHistory(entries=entries), 2, (), limit=20))
-    assert "The clock was ahead at 10.0.0.2:26379:" in text
+    assert "The clock of 10.0.0.2:26379 was ahead:" in text
 
 
 def test_what_comes_again_and_again_has_two_lines() -> None:

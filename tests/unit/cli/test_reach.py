@@ -75,7 +75,7 @@ def test_a_sentinel_with_a_wrong_password_is_not_cut_off() -> None:
     master = Master(name="mm", address=Address("10.0.0.1", 6379), settings=MasterSettings(quorum=2))
     refusal = refused("WRONGPASS invalid username-password pair", master)
     (found,) = cuts({A: told_by(A), B: replace(told_by(B, master="sdown"), name="mm", problems=(refusal,))})
-    assert found.text == f"The sentinel {B} cannot log in at {MASTER}. Others can"
+    assert found.text == f"The sentinel {B} cannot authenticate to {MASTER}. Others can"
     assert found.hint.startswith("Set the right password: redis-cli -h 10.1.0.2 -p 26379 SENTINEL SET mm auth-pass")
     assert "each" not in found.hint, "the others have the right one"
 
@@ -85,7 +85,7 @@ def test_an_old_password_for_other_sentinels_is_no_cut_line() -> None:
     own, *others = told_by(C, missing=(A, B)).sentinels
     locked_out = replace(told_by(C), sentinels=(own, *(replace(one, reasons=(refusal,)) for one in others)))
     (found,) = cuts({A: told_by(A), B: told_by(B), C: locked_out})
-    assert found.text == f"The sentinel {C} cannot log in at {A}, {B}. Others can"
+    assert found.text == f"The sentinel {C} cannot authenticate to {A}, {B}. Others can"
     assert "sentinel-pass" in found.hint
 
 

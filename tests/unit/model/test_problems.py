@@ -149,7 +149,7 @@ def test_the_quorum_is_blamed_only_where_it_is_too_high() -> None:
         seen = outlook(kit.engine.state, kit.engine.observations, kit.master, kit.now_ms)
         return next(problem.hint for problem in seen.problems if problem.code == Code.NO_SPARE_SENTINEL.value)
 
-    assert advice(given(quorum=3)) == "Lower the quorum on all: SENTINEL SET mymaster quorum 2"
+    assert advice(given(quorum=3)) == "Lower the quorum on all sentinels: SENTINEL SET mymaster quorum 2"
     kit = given(quorum=2)
     kit.saving = False
     kit.vote_asked(P1, 3)

@@ -484,7 +484,7 @@ def an_operator_has_paused_the_master() -> Given:
     return kit
 
 
-@situation(Code.DRAINED, "10.0.0.2:6379: It is about to stop: drained by ops")
+@situation(Code.DRAINED, "10.0.0.2:6379: It is drained for maintenance, by ops")
 def a_machine_is_about_to_stop() -> Given:
     kit = given()
     what, origin = Drain(host=R1.host), Origin(name="ops")
@@ -942,6 +942,15 @@ def test_a_second_master_is_a_problem() -> None:
     kit.info(R1, master_info())
     (told,) = (reason for where, reason in reasons(report(kit)) if where == "master")
     assert (told.code, told.text.partition(" (")[0]) == (Code.SAYS_MASTER.value, f"{R1} also reports the master role")
+
+
+def test_a_former_master_that_is_loading_is_no_split_brain() -> None:
+    """It accepts no writes."""
+    kit = given()
+    kit.servers[R1].pong = "LOADING Redis is loading the dataset in memory"
+    kit.info(R1, replace(master_info(), loading=True))
+    kit.wait(1500)
+    assert [reason for where, reason in reasons(report(kit)) if where == "master"] == []
 
 
 # ---------------------------------------------------------------- addresses that were given to others

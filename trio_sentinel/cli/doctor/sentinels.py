@@ -95,6 +95,8 @@ async def ask_peer(
             reason = noted(reason, Note.PEER_TLS)
         elif reason.code in WRONG_LOGIN:
             reason = noted(reason, Note.PEER_PASSWORD)
+        elif reason.code == Code.REFUSED.value:
+            reason = noted(reason, Note.PEER_REFUSES)
         return finding("problem", address, reason)
     if isinstance(reply, ErrorText):
         return finding("warning", address, because(Code.NO_ANSWER, master=name, error=reply.text))

@@ -191,7 +191,9 @@ async def refused_logins(
                 reply = await connection.ask("PING")
         except NoAnswer as error:
             return error.reason.text if error.reason.code in (*WRONG_LOGIN, "refused-login") else None
-        return "A password is needed" if isinstance(reply, ErrorText) and reply.text.startswith("NOAUTH") else None
+        return (
+            "Authentication is required" if isinstance(reply, ErrorText) and reply.text.startswith("NOAUTH") else None
+        )
 
     attempts = list(product(addresses, logins))
     refusals = zip(attempts, await at_once(refusal, attempts), strict=True)

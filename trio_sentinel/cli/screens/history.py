@@ -115,7 +115,7 @@ def _wrong_clocks(history: MergedHistory) -> Iterator[RenderableType]:
     found = sorted({name for seen in history.entries if seen.entry.at > limit for name in seen.sentinels})
     if found:
         yield Text()
-        yield say(f"The clock was ahead at {', '.join(found)}: some timestamps below are in the future.", POOR)
+        yield say(f"The clock of {', '.join(found)} was ahead: some timestamps below are in the future.", POOR)
 
 
 def failover_lines(
@@ -152,7 +152,7 @@ def _facts(
     yield "aborted", record.given_up_because or ""
     leader = addresses.get(record.leader or "") or "an unknown sentinel"
     if leader == "an unknown sentinel" and record.leader:
-        leader = f"a sentinel that is gone or was not asked (id {safe(record.leader)[:8]})"
+        leader = f"a sentinel that was removed or not queried (id {safe(record.leader)[:8]})"
     mode = "" if record.mode in ("automatic", "unknown") else f" ({record.mode})"
     yield "led by", f"{leader} in epoch {record.epoch}{mode}"
     if elections:
@@ -202,7 +202,7 @@ def _brief(entry: JournalEntry, *, several: bool = True) -> str:
     fields = entry.fields
     kind, host, port = (fields.get(name) for name in ("instance_type", "host", "port"))
     if entry.event == "sentinel-started":
-        return f"started with the id {str(fields.get('run_id', ''))[:8]}"
+        return f"sentinel started (id {str(fields.get('run_id', ''))[:8]})"
     if kind is None or host is None or not isinstance(port, int):
         return entry.text or entry.event
     about = [entry.event, str(Address(str(host), port))]
@@ -217,6 +217,8 @@ def _brief(entry: JournalEntry, *, several: bool = True) -> str:
 def _detail(name: str, value: object) -> str:
     if name == "why":
         return str(value)
+    if name == "sentinels_down":
+        return f"reported by {value}"
     if name == "origin" and isinstance(value, Mapping):
         known = {part: str(value.get(part, "")) for part in Origin.__struct_fields__}
         return str(Origin(**known))

@@ -21,7 +21,7 @@ def _lines(report: SwitchoverReport) -> Iterator[RenderableType]:
     name, old, new = report.master, report.old_address, report.new_address
     match report.result:
         case "moved":
-            yield say(f"{name}: the master is {new} now, instead of {old}.", GOOD)
+            yield say(f"{name}: the master changed from {old} to {new}.", GOOD)
             if report.risks:
                 yield say(f"Writes were paused for {report.paused_ms} ms. Data may have been lost on {new}:", BAD)
                 yield page.reasons(report.risks, BAD, hints=False)
@@ -57,7 +57,7 @@ def rescue_page(report: SwitchoverReport) -> RenderableType:
     name, new = report.master, report.new_address
     match report.result:
         case "moved" | "unchanged":
-            return say(f"{name}: the master is {new} now.", GOOD)
+            return say(f"{name}: the master is now {new}.", GOOD)
         case "possible":
             best = say(f"{name}: {new} has the best data, and can become the master.", GOOD)
             return page.pages((best, page.steps(report.steps)))

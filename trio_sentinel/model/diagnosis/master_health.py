@@ -81,13 +81,13 @@ def _doubt(s: Situation, master: Master, code: Code, for_ms: Millis, limit_ms: M
 
 
 def _takes_writes(s: Situation, master: Master, replica: Replica) -> Iterator[Reason]:
-    """A replica that may act as a master. One that has refused our login since the last switch may be the old master,
-    which nobody could stop."""
+    """A replica that may accept writes, which it does not while it loads its data. One that has rejected our
+    credentials since the last failover may be the old master, which could not be demoted."""
     observed, address = s.server(master, replica.address), shown(s.state, replica.address)
     if observed.foreign and observed.command.open:
         yield belonging.foreign_server(s, master, replica.address, Phrase.THE_SERVER(address=address))
         return
-    if replica.role is Role.MASTER and not (replica.s_down or s.same_server(replica, master)):
+    if replica.role is Role.MASTER and not (replica.s_down or observed.loading or s.same_server(replica, master)):
         yield because(Code.SECOND_MASTER, address=address)
     if observed.refuses_login and observed.info_at_ms is None and not s.server(master).refuses_login:
         yield from (noted(reason, Note.MAY_TAKE_WRITES, address=address) for reason in refusals(observed, master))

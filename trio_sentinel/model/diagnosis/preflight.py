@@ -184,8 +184,8 @@ def about_data(master: MasterSnapshot, servers: Sequence[Server], *, durable: bo
         host, port = masters[0].address
         reason = because(Code.MONITORS_REPLICA, address=master.address, master=master.name, host=host, port=port)
         yield finding("warning", master.name, reason)
-    if len(masters) > 1:
-        addresses = " and ".join(str(server.address) for server in masters)
+    if len(writable := [server for server in masters if not server.reading.loading]) > 1:
+        addresses = " and ".join(str(server.address) for server in writable)
         yield finding("problem", master.name, because(Code.TWO_MASTERS, addresses=addresses))
     if len(servers) == len(masters) == 1:
         yield finding("problem", master.name, because(Code.NOTHING_TO_PROMOTE))

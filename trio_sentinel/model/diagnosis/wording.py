@@ -13,7 +13,7 @@ from typing import Final, cast
 # ruff: noqa: ISC004
 _AUTH_PASS: Final = "SENTINEL SET {master} auth-pass PASSWORD"
 _SENTINEL_PASS: Final = "SENTINEL CONFIG SET sentinel-pass PASSWORD (and sentinel-user, with ACL users)"
-_CANNOT_LOG_IN: Final = "The sentinel {sentinel} cannot log in at {places}. Others can"
+_CANNOT_LOG_IN: Final = "The sentinel {sentinel} cannot authenticate to {places}. Others can"
 _ACL: Final = "On that server: ACL SETUSER {user} {rights}, then ACL SAVE or CONFIG REWRITE"
 _RIGHTS: Final = ". docs/security.md lists the required permissions"
 _EXPLAIN: Final = ". For details: SENTINEL EXPLAIN {explain}"
@@ -25,12 +25,13 @@ _SECRET: Final = (
 _THEY_RUN: Final = "The process is running: check the network and firewalls between these hosts"
 _ANNOUNCE: Final = "Use an address that all hosts can reach: "
 _LOOPBACK: Final = "It is announced as {address}, a loopback address that other hosts cannot reach"
-_LOWER: Final = ": SENTINEL SET {master} quorum {majority}"
+_LOWER: Final = " on all sentinels: SENTINEL SET {master} quorum {majority}"
 _FIND_DOWN: Final = "{agreed} of {voters} sentinels see the master as down"
 _COPIED: Final = (
     "A sentinel.conf was copied after its first start. Stop one sentinel, remove its sentinel myid line, and restart "
     "it")
 _GIVE_PASSWORD: Final = "Pass it with --password-file FILE or in {variable}. For an ACL user, add --user NAME"
+_SAVE_TIME: Final = "Saving the state takes {ms} ms, which is added to each vote"
 _ALIVE: Final = ", and the master is alive: it only rejects this sentinel's password"
 
 
@@ -172,7 +173,7 @@ class Code(enum.Enum):
         "The master restarted {since} ago and does not answer yet", "It may still be loading its data")
     MASTER_LOST_DATA = ("master-lost-data",
         "The master has restarted, and cannot prove that it has a replica's writes",
-        "A replica takes over. To restore a backup on purpose, pause failovers before you restart the master: "
+        "A replica will be promoted. To restore a backup instead, pause failovers before you restart the master: "
         "trio-sentinel pause {master} --for 1h")
     WRITERS_PAUSED = ("writers-paused",
         "The master answers, but writes have been paused for {since} (CLIENT PAUSE)",
@@ -258,7 +259,7 @@ class Code(enum.Enum):
         "Its last valid reply to PING was {ago} ago, and the limit is {limit}",
         "Check the server's load and the network path to it")
     DRAINED = ("drained",
-        "It is about to stop: drained {origin}",
+        "It is drained for maintenance, {origin}",
         "No action is needed if it restarts soon. To cancel the drain: trio-sentinel return {machine}")
     PRIORITY_ZERO = ("priority-zero",
         "Its replica-priority is 0, so it is never promoted",
@@ -591,9 +592,9 @@ class Code(enum.Enum):
     NOT_REACHED = ("not-reached",
         "It cannot reach the local sentinel at {host}:{port}",
         "Open that port for it, or announce another address: sentinel announce-ip, sentinel announce-port")
-    SAVE = ("save", "A save takes {ms} ms, and each vote waits for one", "")
+    SAVE = ("save", _SAVE_TIME, "")
     SLOW_SAVE = ("slow-save",
-        "A save takes {ms} ms, and each vote waits for one",
+        _SAVE_TIME,
         "Put the file on a faster disk, or keep the state there: --state-dir DIR")
 
     # ---- Why a command cannot reach a sentinel
@@ -633,7 +634,7 @@ class Code(enum.Enum):
     MAYBE_TARGET = ("no-sentinel/switchover", "This host has a replica of {master}. Nothing was changed")
     NOT_RESP = ("no-sentinel/protocol",
         "The reply is not from a sentinel", "Check the port. If it is a tls-port, add --tls")
-    CLIENT_NEEDS_PASSWORD = ("password-missing/client", "A password is needed", _GIVE_PASSWORD)
+    CLIENT_NEEDS_PASSWORD = ("password-missing/client", "Authentication is required", _GIVE_PASSWORD)
     CLIENT_WRONG_PASSWORD = ("wrong-password/client", "The user name or password is wrong", _GIVE_PASSWORD)
     CLIENT_NOT_PERMITTED = ("not-permitted/client",
         "{error}", "Log in as another user (--user NAME), or grant the permission with ACL SETUSER")
@@ -699,7 +700,7 @@ class Note(enum.Enum):
     FORGOTTEN_LATER = ("{text}. {successor} has replaced it, so it is forgotten in {left}", "")
     FORGOTTEN_SOON = ("{text}. {successor} has replaced it, so it is forgotten soon", "")
     HELLOS_COME = ("{text}, but its hello messages still arrive", _THEY_RUN)
-    FORGET = ("{text}", "{hint}. If it is gone for good: trio-sentinel forget {master} {id}")
+    FORGET = ("{text}", "{hint}. If it is permanently lost: trio-sentinel forget {master} {id}")
 
     # ---- Votes
     DOWN = ("{text}. Down: {down}",)
@@ -709,9 +710,9 @@ class Note(enum.Enum):
     THEY_RUN = ("{text}", _THEY_RUN)
     START_THEM = ("{text}", "Start the sentinels that are down, or repair the network to them")
     RUN_THREE = ("{text}", "Run at least three sentinels, on three machines")
-    LOWER_QUORUM = ("{text}", "Lower the quorum on all" + _LOWER)
-    OR_LOWER_QUORUM = ("{text}", "{hint}, or lower the quorum on all" + _LOWER)
-    ELSE_LOWER_QUORUM = ("{text}", "{hint}. If there are no others, lower the quorum on all" + _LOWER)
+    LOWER_QUORUM = ("{text}", "Lower the quorum" + _LOWER)
+    OR_LOWER_QUORUM = ("{text}", "{hint}, or lower the quorum" + _LOWER)
+    ELSE_LOWER_QUORUM = ("{text}", "{hint}. If there are no others, lower the quorum" + _LOWER)
 
     # ---- The master and its replicas
     FOLLOWS_LEADER = ("{text}",
@@ -760,15 +761,16 @@ class Note(enum.Enum):
     OR_SECOND_LOGIN = ("{text}", "{hint}, or pass --server-user and --server-password-file")
     IS_THE_MASTER = ("{text}. This is the master",)
     AUTH_PASS_IN_FILE = ("{text}",
-        "Set the right one: sentinel auth-pass {master} PASSWORD (and auth-user, with ACL users)")
+        "Set the right password: sentinel auth-pass {master} PASSWORD (and auth-user, with ACL users)")
     SERVER_REFUSES = ("{text}", "Check that the server is running and listens on this address (bind, protected-mode)")
     OWN_HANGS = (
-        "The local sentinel accepts connections but does not answer: {text}",
+        "The local sentinel accepts connections but is not responding. {text}",
         "Its process hangs or is stopped: check its log and this host's load, then restart it")
     OWN_REFUSES = (
         "A sentinel is listening on this file's port, and rejects the credentials: {text}",
         "Other sentinels use the same credentials: check sentinel sentinel-user, sentinel-pass and requirepass")
-    PEER_NOT_REACHED = ("This sentinel is unreachable from here: {text}",)
+    PEER_NOT_REACHED = ("Cannot query this peer. {text}",)
+    PEER_REFUSES = ("{text}", "Check that the sentinel is running there and listens on this address (bind, port)")
     PEER_TLS = ("{text}",
         "With 'tls-replication yes', sentinels use TLS between them: all need that line and a tls-port")
     PEER_PASSWORD = ("{text}",
@@ -814,7 +816,8 @@ class Step(enum.Enum):
         "systemctl start {service}")
     REPAIR_REPLICA = ("Reconnect a replica to the master. To see what is wrong", "trio-sentinel explain {master}")
     DETACH = (
-        "If {leader} is gone for good, make its replica the master", "redis-cli -h {host} -p {port} REPLICAOF NO ONE")
+        "If {leader} is permanently lost, make its replica the master",
+        "redis-cli -h {host} -p {port} REPLICAOF NO ONE")
     UNPAUSE = ("Unless a client has paused writes on purpose, resume them",
         "redis-cli -h {host} -p {port} CLIENT UNPAUSE")
 
@@ -831,8 +834,8 @@ class Caution(_Words):
     # ---- `check`
     QUORUM_ABOVE_LIMIT = "{master}: a quorum of {quorum} is never reached: at most {limit} sentinels watch a master"
     QUORUM_ABOVE_KNOWN = (
-        "{master}: a quorum of {quorum} is not reached, because only {known} sentinels are known, this one included; "
-        "set it to {majority}, or start more sentinels")
+        "{master}: a quorum of {quorum} cannot be reached, because only {known} sentinels are known, this one "
+        "included; set it to {majority}, or start more sentinels")
     DURABLE_UNKNOWN = "durable mode is set for {master}, but no master of that name is monitored"
     DURABLE_TOO_FEW = (
         "{master}: durable mode requires {needed} replicas and only {known} are known, so the master refuses writes; "
