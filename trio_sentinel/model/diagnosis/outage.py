@@ -80,7 +80,7 @@ def _while_up(s: Situation, master: Master, problems: Sequence[Reason]) -> Itera
     if Code.WRITERS_PAUSED.value in codes and master.failover is None:
         yield _at_master(Step.UNPAUSE, s, master)
     if Code.NOT_WRITABLE.value in codes:
-        yield from _start_replica(Step.START_REPLICA, s, master)
+        yield from _start_server(Step.START_REPLICA, s, master)
         yield step(Step.REPAIR_REPLICA, master=master.name)
 
 
@@ -120,7 +120,7 @@ def _get_a_replica(s: Situation, master: Master, codes: set[str]) -> Iterator[Ne
         return
     if (drain := _drain_in_the_way(s, master)) is not None:
         yield step(Step.RETURN, machine=drain.machine)
-    elif Code.MISSING_REPLICA.value in codes and (start := next(_start_replica(Step.START_WITNESS, s, master), None)):
+    elif Code.MISSING_REPLICA.value in codes and (start := next(_start_server(Step.START_WITNESS, s, master), None)):
         yield start
     elif rescue.is_needed(s, master):
         yield step(Step.RESCUE, master=master.name)
@@ -144,11 +144,13 @@ def _resume(s: Situation, master: Master) -> Iterator[NextStep]:
         yield step(Step.RESUME, master=master.name)
 
 
-def _start_replica(row: Step, s: Situation, master: Master) -> Iterator[NextStep]:
-    for replica in master.replicas.values():
-        if replica.s_down:
-            address, service = shown(s.state, replica.address), _service(s, master)
-            yield step(row, address=address, service=service, master=master.name)
+def _start_server(row: Step, s: Situation, master: Master) -> Iterator[NextStep]:
+    """A step for each server that is down, with the master last."""
+    down = [replica.address for replica in master.replicas.values() if replica.s_down]
+    if master.s_down and not s.server(master).command.open:
+        down.append(master.address)
+    for address in down:
+        yield step(row, address=shown(s.state, address), service=_service(s, master), master=master.name)
 
 
 def _service(s: Situation, master: Master) -> str:
