@@ -58,7 +58,7 @@ ON_SENTINELS: Final = {
     # Other sentinels, and `doctor`, which uses the same credentials.
     SENTINEL: f"&{HELLO_CHANNEL} {_DISCOVER} +publish +info "
     + _allow(f"is-master-down-by-addr prove signed {_QUERIES}", "sentinel|"),
-    OPERATOR: f"{_OBSERVE} " + _allow(f"{' '.join(WITH_ACTION)} failover reset set", "sentinel|"),
+    OPERATOR: f"{_OBSERVE} " + _allow(f"{' '.join(WITH_ACTION)} failover reset set monitor remove", "sentinel|"),
     MONITORING: _OBSERVE,
     HAPROXY: haproxy.PERMISSIONS.removeprefix("-@all "),
 }

@@ -37,10 +37,10 @@ def plan_of_rescue(
 def _steps(s: Situation, master: Master, best: Address) -> Iterator[str]:
     observed, name = s.server(master, best), shown(s.state, best)
     yield f"{master.votes_needed} of {master.voters} sentinels vote for it"
-    keys = "an unknown number of" if observed.keys is None else f"{observed.keys:,}"
+    keys = "an unknown number of keys" if observed.keys is None else counted(observed.keys, "key")
     refused = rank(s, master).refused.get(best)
     why = "" if refused is None else f". Normally it would be rejected: {refused.text}"
-    yield f"{name} becomes the master, with {keys} keys{why}"
+    yield f"{name} becomes the master, with {keys}{why}"
     if replicas := s.confirmations(master):
         if (refusal := choice.expected(s, master).refusal) is not None:
             yield f"This overrides durable mode. {refusal.text}"

@@ -936,6 +936,17 @@ def test_after_a_promotion_nobody_disagrees_before_it_has_spoken_again() -> None
     assert Code.OTHER_MASTER.value not in {reason.code for _, reason in reasons(report(kit))}
 
 
+def test_a_dead_sentinel_reports_no_other_master() -> None:
+    """Its last hello is out of date, and the advice to reconfigure it would be wrong."""
+    kit = given()
+    kit.hello(P1, master=R1)
+    kit.peers[P1].silent()
+    kit.wait(DOWN_AFTER_MS + 2000)
+    codes = {reason.code for _, reason in reasons(report(kit))}
+    assert Code.SENTINEL_DOWN.value in codes
+    assert Code.OTHER_MASTER.value not in codes
+
+
 def test_a_second_master_is_a_problem() -> None:
     """An old master that comes back accepts writes until it follows the new one."""
     kit = given()

@@ -106,10 +106,11 @@ def _sentinels(report: ClusterReport, master: MasterReport) -> Iterator[Renderab
     found = {one.address: list(one.reasons) for one in master.sentinels}
     found.setdefault(report.sentinel.address, []).extend(report.sentinel.problems)
     reached = () if is_alone(report) else [one.address for one in master.sentinels if one.state == "ok"]
-    for each in master.sentinels:
-        if each.agrees is False:
+    answering = {*reached, *(one.address for one in report.asked if one.answers)}
+    differing = [one for one in master.sentinels if one.agrees is False and one.address in answering]
+    for each in differing:
+        if all(reason.code != Code.OTHER_MASTER.code for reason in each.reasons):
             found[each.address].append(_differs(master, each.master_address))
-    differing = any(one.agrees is False for one in master.sentinels)
     for one in report.asked:
         reasons = found.setdefault(one.address, [])
         if one.reason is not None and reasons:  # down for both: one hint is enough

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+import shlex
 from collections.abc import Iterator, Sequence
 from datetime import UTC, datetime, timedelta
 from functools import partial
@@ -284,8 +285,8 @@ def _is_successor_unsafe(master: MasterReport) -> bool:
 
 def _explain(report: ClusterReport, master: MasterReport) -> str:
     """The command that tells more, for the same sentinel."""
-    where = "" if report.where in ("", str(access.USUAL)) else f" {report.where}"
-    return safe(f"{NAME} explain {master.name}{where}")
+    where = () if report.where in ("", str(access.USUAL)) else (report.where,)
+    return safe(shlex.join((NAME, "explain", master.name, *where)))
 
 
 def _replica(master: MasterReport, replica: ReplicaReport) -> Sequence[page.Cell]:

@@ -174,7 +174,8 @@ def of_peer(s: Situation, master: Master, peer: Peer, found: QuorumView, leaving
         yield because(Code.TWO_ADDRESSES)
     yield from refusals(observed, None)
     yield from _of_place(s, master, peer.address, Code.SENTINEL_ON_LOOPBACK)
-    named = master_named_by(master, opinion)
+    is_silent = peer.s_down and not advice.is_heard(s, master, peer.run_id)  # then its last hello is out of date
+    named = None if is_silent else master_named_by(master, opinion)
     if named is not None and not s.state.same_address(named, master.current_address):
         yield because(
             Code.OTHER_MASTER, named=named, address=shown(s.state, master.current_address), master=master.name
