@@ -229,7 +229,7 @@ def test_the_tasks_of_the_table(site: Deployment) -> None:
     assert "no longer paused" in site.type(resume, at=3)
 
     move = recipe("Restarting the master without downtime (switchover)")[0]
-    assert "instead of 10.0.0.1:6379" in site.type(move)
+    assert "changed from 10.0.0.1:6379" in site.type(move)
     (named,) = recipe("Switching over to a specific replica")
     site.type("trio-sentinel switchover mymaster --to 10.0.0.1:6379")
     assert "10.0.0.3:6379 can take over" in site.type(named)

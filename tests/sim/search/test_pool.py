@@ -73,7 +73,7 @@ def test_nothing_is_awaited_after_the_time() -> None:
 
 
 def test_a_killed_process_is_not_waited_for() -> None:
-    with pytest.raises(ChildProcessError, match="has died"):
+    with pytest.raises(ChildProcessError, match="worker died"):
         list(in_parallel(signal.raise_signal, [signal.SIGKILL] * 2, 2))
 
 
