@@ -134,6 +134,11 @@ def master_loads(scene: Scene) -> None:
     load_slowly(scene, "a")
 
 
+def only_master_loads(scene: Scene) -> None:
+    replicas_killed(scene)
+    master_loads(scene)
+
+
 def paused_and_master_loads(scene: Scene) -> None:
     paused(scene)
     master_loads(scene)

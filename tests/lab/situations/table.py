@@ -98,7 +98,8 @@ TABLE = (
         ("Failover is blocked", "its replica-priority is 0"),
     ),
     Situation("the master has restarted and is loading", faults.master_loads, DEGRADED, ("it is loading its data",)),
-    Situation("the same while failovers are paused", faults.paused_and_master_loads, LOADING),
+    Situation("the same during a pause", faults.paused_and_master_loads, DOWN, ("Wait until the master has loaded",)),
+    Situation("the same without replicas", faults.only_master_loads, LOADING),
     Situation("a replica loads its data", faults.replica_loads, DEGRADED, ("it is loading its data",)),
     # Disks
     Situation("the disk of the master's host is full", faults.disk_of_master_full, DEGRADED, ("MISCONF",)),

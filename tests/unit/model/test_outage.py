@@ -7,7 +7,7 @@ from collections.abc import Callable
 import pytest
 from msgspec.structs import replace
 
-from tests.unit.model.given import MASTER, NAME, P1, P2, R1, R2, Given, given, peer_address, replica_info
+from tests.unit.model.given import MASTER, NAME, P1, P2, R1, R2, Given, given, master_info, peer_address, replica_info
 from tests.unit.model.test_rescue import dead_end, rescue
 from tests.unit.model.test_standing_orders import OPS, drain, pause, resume
 from trio_sentinel.cli.screens.page import text_of
@@ -130,6 +130,18 @@ def test_a_working_master_needs_no_step_unless_its_writes_are_paused() -> None:
     assert report(kit).masters[0].next_step == ""
     kit.hold_writers_back(8000)
     assert command(kit).endswith("CLIENT UNPAUSE")
+
+
+def test_a_master_that_loads_during_a_pause_is_waited_for() -> None:
+    """That is how a backup is restored. Ending the pause would promote a replica, and undo the restore."""
+    kit = given(reboot_down_after_ms=3000)
+    pause(kit)
+    kit.info(MASTER, master_info(run_id="1" * 40))
+    kit.servers[MASTER].pong = "LOADING Redis is loading the dataset in memory"
+    kit.info(MASTER, master_info(run_id="2" * 40))
+    kit.wait(10_000)
+    assert kit.master.s_down
+    assert (report(kit).masters[0].next_step, command(kit)) == (Step.WAIT_FOR_LOAD.text, "")
 
 
 def test_a_name_is_quoted_for_the_shell() -> None:

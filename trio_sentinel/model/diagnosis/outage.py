@@ -89,6 +89,8 @@ def _while_down(s: Situation, master: Master, blockers: Sequence[Reason]) -> Ite
     codes, observed = {one.code for one in blockers}, s.server(master)
     if observed.refuses_login and observed.command.open and blockers:
         yield _at_sentinel(Step.SET_PASSWORD, s, master)
+    if observed.loading and observed.command.open and Code.PAUSED.value in codes:
+        yield step(Step.WAIT_FOR_LOAD)  # it may be a restore, which a failover would undo
     missing = [shown(s.state, peer.address) for peer in master.peers.values() if votes.is_missing(s, peer)]
     if master.voters - len(missing) < master.votes_needed and missing:
         yield step(Step.START_SENTINELS, sentinels=listed(missing))
