@@ -117,6 +117,8 @@ def test_the_lost_commands_are_saved_and_can_be_replayed(lab: Lab, flavour: Flav
     master.ask("SET", b"\xff\x1b[2J", b"\r\n\0")
     master.ask("EVAL", "redis.call('select', 3) redis.call('incr', 'a') redis.call('incr', 'b')", 0)
     fail_over(lab, sentinels[0], replica)
+    # Whichever sentinel reaches the old master first salvages it. That need not be the leader.
+    sentinels.sort(key=lambda one: report(lab, one, master)["salvaged"] is None)
     loss = report(lab, sentinels[0], master)
     assert (loss["verdict"], loss["exact"], loss["commands"]) == ("lost", True, WRITES + 3)
     assert all(report(lab, one, master)["verdict"] in ("lost", "unknown") for one in sentinels)
