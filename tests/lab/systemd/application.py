@@ -83,8 +83,9 @@ def not_refused(sentinel: redis.Redis) -> tuple[int, list[str]]:
             sentinel.execute_command(*words, *[MASTER] * (abs(command.arity) - len(words)))
         except redis.exceptions.NoPermissionError:
             continue
-        except redis.ResponseError:
-            if command.name in ("sentinel|prove", "sentinel|signed"):  # they need the peer secret, not a login
+        except redis.ResponseError as error:
+            # PROVE and SIGNED need the peer secret, not a login.
+            if str(error).startswith(("No proof", "Invalid message signature")):
                 sentinel.connection_pool.disconnect()
                 continue
         passed.append(command.name)
