@@ -50,12 +50,13 @@ async def prepare_files(conf: ServerConf, log: Log, *, is_master: bool) -> None:
             log(Level.WARNING, f"Moved an append-only file that is older than the dump to {aside}")
     elif is_master and data_files.ignores_newer_aof(conf):
         log(Level.WARNING, "The append-only file has newer data than the dump, but 'appendonly no' ignores it")
-    _consume_signal_file(conf, log, is_master=is_master)
+    if not is_master:
+        consume_signal_file(conf, log, is_master=False)
     data_files.note_start(conf)
 
 
-def _consume_signal_file(conf: ServerConf, log: Log, *, is_master: bool) -> None:
-    """The signal file applies to one start only."""
+def consume_signal_file(conf: ServerConf, log: Log, *, is_master: bool) -> None:
+    """The signal file applies to one successful start only."""
     if not exists(conf, SIGNAL_FILE):
         return
     path = path_of(conf, SIGNAL_FILE)

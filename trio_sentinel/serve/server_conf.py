@@ -9,6 +9,7 @@ from typing import Final
 
 from attrs import field, frozen
 
+from trio_sentinel.model.durable import marks
 from trio_sentinel.model.values import Address
 from trio_sentinel.wire.conf.directives import Directives
 from trio_sentinel.wire.lexer import Unbalanced, split_line
@@ -16,6 +17,8 @@ from trio_sentinel.wire.resp import decode, encode
 
 PORT: Final = 6379
 EVERYWHERE: Final = ("", "*", "::*", "0.0.0.0", "::")
+DETACHED: Final = marks.mark(0)
+"""What a master with a ``replicaof`` line replicates from until it is promoted. No election has this epoch."""
 MAX_INCLUDED: Final = 200
 """Ends a cycle of files that include each other."""
 INFORMS: Final = frozenset({"-v", "--version", "-h", "--help", "--test-memory", "--check-system"})
@@ -62,6 +65,7 @@ class ServerConf:
     tls: Directives = field(factory=Directives, repr=False)
     """The values of `CLIENT_TLS`."""
     has_replicaof: bool = False
+    """Whether any ``replicaof`` line names a master, or may do so: standard input is not read."""
     daemonize: bool = False
     logfile: str = ""
     """Empty for standard output."""
@@ -94,6 +98,7 @@ def read(words: Sequence[str], files: Reader) -> ServerConf:
     """The settings of a server that is started with `words`, which begin with its program."""
     loader = _Loader(files)
     given = arguments(words)
+    reads_stdin = "-" in given
     if given and not given[0].startswith("-"):
         loader.include(given[0])
         given = given[1:]
@@ -117,7 +122,7 @@ def read(words: Sequence[str], files: Reader) -> ServerConf:
         masteruser=values.get("masteruser", ""),
         masterauth=values.get("masterauth", ""),
         tls=Directives(**{name.replace("-", "_"): value for name, value in tls.items()}),  # type: ignore[arg-type]
-        has_replicaof="replicaof" in values,
+        has_replicaof=loader.has_replicaof or reads_stdin,
         logfile=path(values["logfile"]) if values.get("logfile") else "",
         daemonize=is_on("daemonize"),
         dump=path(values.get("dbfilename", "dump.rdb")),
@@ -135,13 +140,14 @@ def arguments(words: Sequence[str]) -> Sequence[str]:
 
 def with_master(words: Sequence[str], master: Address | None, conf: ServerConf) -> list[str]:
     """The command that starts the server as a replica of `master`, or as a master if that is None. The last option
-    overrides a ``replicaof`` line, which the server itself may have written."""
+    overrides a ``replicaof`` line, which the server itself may have written. A master with such a line starts
+    detached: see ``promotion.py``."""
     reads_stdin = words[-1] == "-"
     more = []
+    if master is None and conf.has_replicaof:
+        master = DETACHED
     if master is not None:
         more += ["--replicaof", master.host, str(master.port)]
-    elif conf.has_replicaof or "-" in words:  # only if needed: before Redis 6.0.9, "no" is a host name
-        more += ["--replicaof", "no", "one"]
     if conf.daemonize:
         more += ["--daemonize", "no"]
     return [*words[:-1], *more, "-"] if reads_stdin else [*words, *more]
@@ -152,6 +158,7 @@ class _Loader:
 
     def __init__(self, files: Reader) -> None:
         self.values: dict[str, str] = {}
+        self.has_replicaof = False
         self._files = files
         self._directory = "."
         self._included = 0
@@ -176,6 +183,8 @@ class _Loader:
             self.include(value)
         elif name == "dir":
             self._directory = self.path(value)
+        elif ALIASES.get(name, name) == "replicaof":
+            self.has_replicaof |= value.lower() != "no one"  # which does not cancel an earlier line
         else:
             self.values[ALIASES.get(name, name)] = value
 

@@ -30,6 +30,7 @@ from trio_sentinel.serve.machine import (
     status_of,
 )
 from trio_sentinel.serve.prepare import prepare_files, restore_backup
+from trio_sentinel.serve.promotion import become_master
 from trio_sentinel.serve.salvage import keep_files
 from trio_sentinel.serve.sentinels import Sentinels, open_sentinels
 from trio_sentinel.serve.server_conf import ServerConf, with_master
@@ -137,6 +138,7 @@ class Supervisor:
         async with trio.open_nursery() as nursery:
             nursery.start_soon(end_drain, sentinels, self._plan.conf)
             if master is None:
+                await become_master(sentinels, self._plan.conf, self._log)
                 await self._correct(sentinels)
             elif not marks.is_mark(master) and await sentinels.rejects_login(master):
                 text = f"The master {master} rejects this server's masterauth (WRONGPASS), so it cannot replicate"

@@ -79,6 +79,17 @@ def test_after_a_power_failure_of_everything_the_master_is_the_same(lab: Lab) ->
     assert master.ask("GET", "before") == "1"
 
 
+@pytest.mark.parametrize("flavour", [Flavour.VALKEY9, pytest.param(Flavour.REDIS70, marks=pytest.mark.needs_redis7)])
+def test_a_master_with_a_replicaof_line_does_not_replicate_from_itself(lab: Lab, flavour: Flavour) -> None:
+    (server,) = served_servers(lab, count=1, flavour=flavour)
+    server.conf_path.write_text(server.conf_path.read_text() + f"replicaof 127.0.0.1 {server.port}\n")
+    server.follow([lab.sentinel(Kind.OURS, Monitor(server.port, down_after_ms=DOWN_AFTER_MS)).port])
+    server.spawn()
+    lab.wait_until(lambda: server.role == "master", "it is the master")
+    assert "MODE enabled (user request" in server.log(), "only the command ends replication"
+    assert "(null)" not in server.log()
+
+
 def test_a_server_that_cannot_start_says_why_and_its_status_is_passed_on(lab: Lab) -> None:
     servers, sentinels = prepared(lab, Kind.OURS, "no-such-directive 1")
     lab.start(sentinels[0])

@@ -108,8 +108,8 @@ def test_a_backup_replaces_all_data_files_and_deletes_none(conf: ServerConf, tmp
     Path(conf.dump).write_bytes(EMPTY)
     (tmp_path / "restore.rdb").write_bytes(backup := dump(-3600))
     restore_backup("m", conf, PAUSED, lambda level, text: None)
-    assert (tmp_path / "force-master.signal").exists()
     prepare(conf)
+    assert (tmp_path / "force-master.signal").exists(), "the first start may crash"
     assert Path(conf.aof_file).read_bytes() == backup
     assert {path.name for path in tmp_path.glob("replaced-*/*")} == {"appendonlydir", "dump.rdb"}
 

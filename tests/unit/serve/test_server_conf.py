@@ -60,7 +60,6 @@ def test_the_word_of_the_sentinels_comes_last() -> None:
     conf = conf_of("replicaof 10.0.0.9 6379")
     words = ["valkey-server", "valkey.conf", "--save", ""]
     assert with_master(words, MASTER, conf) == [*words, "--replicaof", "10.0.0.1", "6379"]
-    assert with_master(words, None, conf) == [*words, "--replicaof", "no", "one"]
 
 
 def test_a_server_that_would_go_to_the_background_stays() -> None:
@@ -115,6 +114,22 @@ def test_relative_paths_begin_at_the_data_directory() -> None:
     assert (tls.tls_ca_cert_dir, tls.tls_client_cert_file, tls.tls_key_file_pass) == ("/data/one/cas", "/c.crt", "p")
 
 
-def test_a_master_gets_replicaof_no_one_only_if_it_needs_it() -> None:
-    """Redis 5 would replicate from the host "no"."""
-    assert with_master(["redis-server"], None, conf_of("")) == ["redis-server"]
+@pytest.mark.parametrize("text", ["", "replicaof NO ONE"])
+def test_a_master_without_a_replicaof_line_starts_unchanged(text: str) -> None:
+    assert with_master(["redis-server"], None, conf_of(text)) == ["redis-server"]
+
+
+@pytest.mark.parametrize(
+    "conf",
+    [
+        conf_of("replicaof 10.0.0.9 6379"),
+        conf_of("include other.conf", other="SLAVEOF 10.0.0.9 6379"),
+        conf_of("", "--replicaof", "10.0.0.9", "6379"),
+        conf_of("replicaof 10.0.0.9 6379", "--replicaof", "no", "one"),
+        conf_of("", "-"),
+    ],
+    ids=["file", "included", "option", "overridden", "stdin"],
+)
+def test_a_master_with_a_replicaof_line_starts_detached(conf: ServerConf) -> None:
+    """With ``--replicaof no one`` it would replicate from itself."""
+    assert with_master(["redis-server"], None, conf) == ["redis-server", "--replicaof", "127.0.0.0", "0"]
