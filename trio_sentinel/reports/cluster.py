@@ -7,6 +7,7 @@ from typing import Final
 
 import attrs
 from attrs import Factory, frozen
+from msgspec import field
 from msgspec.structs import replace
 
 from trio_sentinel.model.diagnosis import partitions, quorum
@@ -68,6 +69,8 @@ class ClusterReport(StatusReport, frozen=True, kw_only=True):
     """How the first one was reached."""
     client_certificates: tuple[CertificateReport, ...] = ()
     """Those with which the command has connected."""
+    majority_at: dict[str, str] = field(default_factory=dict)
+    """For each master for which the first one reaches no majority: a sentinel that does, if one has answered."""
 
 
 def compared(report: StatusReport, answers: Sequence[Answer]) -> ClusterReport:
@@ -86,7 +89,15 @@ def compared(report: StatusReport, answers: Sequence[Answer]) -> ClusterReport:
         strangers=report.strangers,
         standing_orders=report.standing_orders,
         asked=asked,
+        majority_at=dict(_majority_at(report, answers)),
     )
+
+
+def _majority_at(report: StatusReport, answers: Sequence[Answer]) -> Iterator[tuple[str, str]]:
+    for name in (master.name for master in report.masters if not master.reaches_majority):
+        others = [one.asked.address for one in answers if name in one.reports and one.reports[name].reaches_majority]
+        if others:
+            yield name, min(others)
 
 
 def _with_reports(report: StatusReport, master: MasterReport, answers: Sequence[Answer]) -> MasterReport:
@@ -138,12 +149,12 @@ def best_informed(reports: Mapping[str, MasterReport]) -> MasterReport:
     """The report of the sentinel that knows the newest master and reaches the most. Of equal ones the lowest id
     decides, so that it is the same one on each host. Only a sentinel in durable mode knows what that mode requires."""
 
-    def knowledge(report: MasterReport) -> tuple[int, bool, bool, bool, int, bool]:
+    def knowledge(report: MasterReport) -> tuple[int, bool, bool, bool, bool, int, bool]:
         own = report.sentinels[0].reasons if report.sentinels else ()
         stuck = any(one.code == Code.STUCK_LEADER.value for one in report.problems)  # that one says it is at work
         reached = sum(viewpoint(report).reaches.values())
         at_work = report.state in ("odown", "failover")
-        return report.config_epoch, stuck, at_work, report.durable > 0, reached, not own
+        return report.config_epoch, report.reaches_majority, stuck, at_work, report.durable > 0, reached, not own
 
     by_id = sorted(reports.values(), key=lambda report: report.sentinels[0].id if report.sentinels else "")
     return max(by_id, key=knowledge)
@@ -187,7 +198,7 @@ def _with_votes(master: MasterReport, unable: Collection[str | None]) -> MasterR
     others = (one for one in master.failover.reasons if one.code != reason.code)
     failover = replace(master.failover, possible=False, led_elsewhere=False, reasons=(reason, *others))
     problems = tuple(one for one in master.problems if one.code != Code.NO_SPARE_SENTINEL.value)
-    if master.state != "ok":
+    if master.state != "ok" and master.reaches_majority:
         master = replace(master, next_step=Step.FIX_SENTINELS.text, next_command=Step.FIX_SENTINELS.command)
     return replace(master, failover=failover, problems=problems)
 

@@ -139,6 +139,8 @@ class MasterReport(Struct, frozen=True, kw_only=True):
     """How to end a write outage; empty if there is none."""
     next_command: str = ""
     """The shell command for `next_step`, if any."""
+    reaches_majority: bool = True
+    """Whether this sentinel reaches a majority of the sentinels. If not, the master may have been replaced."""
 
 
 class OwnReport(Struct, frozen=True, kw_only=True):
@@ -309,6 +311,7 @@ def report_of_master(
         not_compared=outlook.not_compared,
         next_step=outlook.next_step.text,
         next_command=outlook.next_step.command,
+        reaches_majority=outlook.reaches_majority,
     )
 
 

@@ -65,8 +65,8 @@ def lose_replicas(kit: Given) -> None:
         ((pause, lambda kit: pause(kit, what=Pause())), "trio-sentinel resume --all"),
         ((drain_both,), f"trio-sentinel return {R1.host}"),
         ((drain_both, pause), f"trio-sentinel return {R1.host} && trio-sentinel resume {NAME}"),
-        ((lose_peers,), "systemctl start trio-sentinel"),
-        ((drain_both, lose_peers), "systemctl start trio-sentinel"),
+        ((lose_peers,), ""),
+        ((drain_both, lose_peers), ""),
         ((lose_replicas,), "systemctl start redis-server"),
         ((pause, lose_replicas), "systemctl start redis-server"),
     ],
@@ -99,9 +99,13 @@ def test_a_rescue_is_offered_only_with_a_majority() -> None:
     assert command(kit) == f"trio-sentinel rescue {NAME}"
     lose_peers(kit)
     kit.wait(3500)
-    assert command(kit) == "systemctl start trio-sentinel"
+    assert command(kit) == ""
     assert str(peer_address(P1)) in report(kit).masters[0].next_step
     assert not rescue(kit).has(e.FailoverStarted)
+
+
+def test_a_sentinel_is_started_if_a_majority_is_not_enough_for_the_quorum() -> None:
+    assert command(outage(lambda kit: lose_peers(kit, P1), quorum=3)) == "systemctl start trio-sentinel"
 
 
 def test_a_quorum_that_cannot_be_reached_is_lowered() -> None:

@@ -61,7 +61,7 @@ def _seen_alone(master: MasterReport) -> MasterReport:
 
 def _how_to_send(report: ClusterReport, parts: Sequence[RenderableType]) -> Iterator[RenderableType]:
     """How to send the commands that the page names."""
-    where = report.where or str(access.USUAL)
+    where = next(iter(report.majority_at.values()), report.where or str(access.USUAL))
     if re.search(r"(?<!\d )SENTINEL ", page.text_of(parts)):
         host, _, port = where.rpartition(":")
         at = f"-s {where}" if "/" in where else f"-h {host.strip('[]')} -p {port}"
@@ -94,6 +94,8 @@ def _master(report: ClusterReport, master: MasterReport) -> Iterator[RenderableT
 
 def _without_reference(master: MasterReport) -> MasterReport:
     """This is the page that the hint in the log leads to."""
+    if not master.reaches_majority:
+        return master
     hint = Code.NO_GOOD_REPLICA.hint
     reasons = (
         replace(one, hint=hint) if "explain" in with_fields(one).fields else one for one in master.failover.reasons

@@ -25,13 +25,19 @@ def next_step(report: ClusterReport, master: MasterReport, *, named: bool = Fals
     text = f"{master.name}: {master.next_step}" if named else master.next_step
     yield page.indented(page.say(text + (":" if master.next_command else "."), "bold"))
     if master.next_command:
-        commands = [_addressed(one, report.where) for one in master.next_command.split(AND)]
+        commands = [_addressed(one, sentinel_for(report, master)) for one in master.next_command.split(AND)]
         yield page.say(f"    {AND.join(commands)}", "bold")
 
 
+def sentinel_for(report: ClusterReport, master: MasterReport) -> str:
+    """Where commands about `master` go: the sentinel that this page is from, unless only another has a majority.
+    Empty if the commands go there by default."""
+    return report.majority_at.get(master.name, "" if report.where == str(access.USUAL) else report.where)
+
+
 def _addressed(command: str, where: str) -> str:
-    """The command for the same sentinel that this page is from."""
-    is_implied = where in ("", str(access.USUAL)) or not command.startswith(f"{NAME} ")
+    """The command for the sentinel at `where`."""
+    is_implied = not where or not command.startswith(f"{NAME} ")
     return command if is_implied else f"{command} {shlex.quote(where)}"
 
 

@@ -13,12 +13,11 @@ from rich.console import RenderableType
 from rich.text import Text
 
 from trio_sentinel.adapters.system import NAME
-from trio_sentinel.cli.client import access
 from trio_sentinel.cli.client.access import CRITICAL, GOOD, WARNING
 from trio_sentinel.cli.screens import page
 from trio_sentinel.cli.screens.certificates import expiry_lines
 from trio_sentinel.cli.screens.losses import loss_lines
-from trio_sentinel.cli.screens.operations import next_step, overrides
+from trio_sentinel.cli.screens.operations import next_step, overrides, sentinel_for
 from trio_sentinel.cli.screens.page import BAD, POOR, QUIET, safe, say
 from trio_sentinel.model.comparison.rules import Severity
 from trio_sentinel.model.diagnosis.reasons import LOGIN, Code, Reason, can_vote, listed, lowered, noted, told_of
@@ -284,9 +283,12 @@ def _is_successor_unsafe(master: MasterReport) -> bool:
 
 
 def _explain(report: ClusterReport, master: MasterReport) -> str:
-    """The command that tells more, for the same sentinel."""
-    where = () if report.where in ("", str(access.USUAL)) else (report.where,)
-    return safe(shlex.join((NAME, "explain", master.name, *where)))
+    """The command that tells more. It never names a sentinel that reaches no majority."""
+    words = [NAME, "explain", master.name]
+    if not master.reaches_majority and master.name not in report.majority_at:
+        return f"on the host of another sentinel, run {safe(shlex.join(words))}"
+    where = sentinel_for(report, master)
+    return safe(shlex.join([*words, where] if where else words))
 
 
 def _replica(master: MasterReport, replica: ReplicaReport) -> Sequence[page.Cell]:

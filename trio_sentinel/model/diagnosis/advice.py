@@ -2,20 +2,60 @@
 
 A sentinel that is cut off sees the same as one whose master and colleagues are dead. What repairs the second case makes
 a second master in the first one. So orders are advised only where a majority of the sentinels is here.
+Without one, `explain.outlook` passes every hint about a server through `withheld`, so a new hint is safe by default.
 """
 
 from __future__ import annotations
 
+from typing import Final
+
 from trio_sentinel.model.data.ranking import has_the_only_data
 from trio_sentinel.model.diagnosis.hosts import NAMES_OFF
 from trio_sentinel.model.diagnosis.quorum import majority
-from trio_sentinel.model.diagnosis.reasons import Reason, noted
+from trio_sentinel.model.diagnosis.reasons import Code, Reason, noted
 from trio_sentinel.model.diagnosis.wording import Note, Phrase
+from trio_sentinel.model.durable import fence
 from trio_sentinel.model.observations import Unusable
+from trio_sentinel.model.operator import reach
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master
 from trio_sentinel.model.values import RunId
 from trio_sentinel.model.views import QuorumView
+
+RECONNECTS: Final = frozenset(
+    code.value
+    for code in (
+        Code.COPIED_ID,
+        Code.FOREIGN_LOOPBACK,
+        Code.NAME_UNRESOLVED,
+        Code.NO_MAJORITY,
+        Code.NO_QUORUM,
+        Code.PASSWORD_MISSING,
+        Code.QUORUM_TOO_HIGH,
+        Code.UNCONNECTED,
+        Code.UNUSABLE_ADDRESS,
+        Code.WRONG_PASSWORD,
+    )
+)
+"""Their hints only restore this sentinel's connections, which is safe on either side of a partition."""
+
+
+def reaches_majority(s: Situation, master: Master) -> bool:
+    """Whether more than half of the sentinels answer, this one included."""
+    return 1 + len(reach.reachable(s, master)) >= majority(master.voters)
+
+
+def withheld(reason: Reason) -> Reason:
+    """`reason` as a sentinel without a majority reports it: its master may have been replaced."""
+    return reason if reason.code in RECONNECTS or not reason.hint else noted(reason, Note.CHECK_ELSEWHERE)
+
+
+def lift_fence(reason: Reason, s: Situation, master: Master) -> Reason:
+    """`reason` with how to lift the fence. A partition closes the fence before the other sentinels count as
+    unreachable, so a majority must have answered since the master could last have heard from a replica."""
+    since_ms = s.now_ms - 1000 * fence.MAX_LAG_S
+    answered = sum(s.peer(run_id).last_ok_at_ms > since_ms for run_id in reach.reachable(s, master))
+    return noted(reason, Note.LIFT_FENCE, master=master.name) if 1 + answered >= majority(master.voters) else reason
 
 
 def announced_badly(s: Situation, master: Master) -> list[Unusable]:
@@ -36,7 +76,7 @@ def lower_quorum(reason: Reason, note: Note, s: Situation, master: Master, found
     """`reason` with `note`, except while sentinels are known to run that cannot be used, or too few are known: one that
     is cut off could replace the master alone then."""
     unused = any(one.run_id is not None for one in announced_badly(s, master))
-    if master.voters < 3 or not found.majority_reached or unused:
+    if master.voters < 3 or not (found.majority_reached and reaches_majority(s, master)) or unused:
         return reason
     return noted(reason, note, master=master.name, majority=majority(master.voters))
 
@@ -47,9 +87,10 @@ def is_heard(s: Situation, master: Master, run_id: RunId) -> bool:
     return heard_at_ms > s.peer(run_id).last_ok_at_ms + period_ms and s.now_ms - heard_at_ms < 3 * period_ms
 
 
-def forget(reason: Reason, master: Master, run_id: RunId, found: QuorumView) -> Reason:
+def forget(reason: Reason, s: Situation, master: Master, run_id: RunId, found: QuorumView) -> Reason:
     """The other sentinels suffice without it, so those that are left cannot be the ones that are cut off."""
-    return noted(reason, Note.FORGET, master=master.name, id=run_id) if found.majority_reached else reason
+    suffice = found.majority_reached and reaches_majority(s, master)
+    return noted(reason, Note.FORGET, master=master.name, id=run_id) if suffice else reason
 
 
 def replace_replica(reason: Reason, s: Situation, master: Master) -> Reason:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from trio_sentinel.model.diagnosis import advice
 from trio_sentinel.model.diagnosis.members import shown
 from trio_sentinel.model.diagnosis.reasons import Code, Reason, because, length, listed
 from trio_sentinel.model.durable import choice, fence, membership
@@ -28,7 +29,7 @@ def problems(s: Situation, master: Master) -> Iterator[Reason]:
     if s.sane(master) and master.failover is None:
         count = at_master.durability.good_replicas
         if count < replicas and fence.is_set(s, master, at_master):
-            yield because(Code.NOT_WRITABLE, needed=replicas, count=count, master=master.name)
+            yield advice.lift_fence(because(Code.NOT_WRITABLE, needed=replicas, count=count), s, master)
         elif count == replicas:
             yield because(Code.NO_SPARE_REPLICA, needed=replicas)
     yield from _of_fence(s, master)

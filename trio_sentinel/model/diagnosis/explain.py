@@ -5,12 +5,13 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from trio_sentinel.model import views
 from trio_sentinel.model.comparison import replicas as comparison
 from trio_sentinel.model.data.ranking import rank
 from trio_sentinel.model.decide import departures, liveness
-from trio_sentinel.model.diagnosis import blockers, durability, master_health, outage, progress, votes
+from trio_sentinel.model.diagnosis import advice, blockers, durability, master_health, outage, progress, votes
 from trio_sentinel.model.diagnosis.members import ReplicaOutlook, of_peer, of_replica
 from trio_sentinel.model.diagnosis.reasons import NO_VOTES, Code, Reason, can_vote
 from trio_sentinel.model.durable import choice
@@ -49,6 +50,8 @@ class Outlook(Struct, frozen=True, kw_only=True):
     """Why each other sentinel could not vote, or what is wrong with what it says."""
     not_compared: tuple[Reason, ...] = ()
     """What is left out of the comparison of the replicas with the master."""
+    reaches_majority: bool = True
+    """If not, no hint and no step changes a server."""
 
 
 class _NoDice:
@@ -78,7 +81,7 @@ def outlook(state: SentinelState, observations: Observations, master: Master, no
     in_the_way = [problem for problem in own if problem.code not in harmless]
     reasons = () if master.failover is not None else (*in_the_way, *blockers.in_the_way(s, master, ranking, quorum))
     problems = (*(problem for problem in own if problem.code in harmless), *master_health.problems(s, master, quorum))
-    return Outlook(
+    found = Outlook(
         own=own,
         reasons=reasons,
         problems=problems,
@@ -89,6 +92,33 @@ def outlook(state: SentinelState, observations: Observations, master: Master, no
         replicas={one.address: of_replica(s, master, one, ranking, leaving) for one in master.replicas.values()},
         sentinels={run_id: tuple(of_peer(s, master, peer, quorum, leaving)) for run_id, peer in master.peers.items()},
         not_compared=tuple(comparison.not_compared(s, master)),
+    )
+    return found if advice.reaches_majority(s, master) else _without_majority(s, master, found)
+
+
+def _without_majority(s: Situation, master: Master, found: Outlook) -> Outlook:
+    """The same facts, with only the advice that is safe if the other sentinels have replaced the master."""
+
+    def safe(reasons: tuple[Reason, ...]) -> tuple[Reason, ...]:
+        return tuple(one if one in found.own else advice.withheld(one) for one in reasons)
+
+    def of_one(replica: ReplicaOutlook) -> ReplicaOutlook:
+        return ReplicaOutlook(
+            refused=safe(replica.refused),
+            behind=replica.behind and advice.withheld(replica.behind),
+            problems=safe(replica.problems),
+            differences=tuple(replace(one, reason=advice.withheld(one.reason)) for one in replica.differences),
+        )
+
+    return replace(
+        found,
+        reasons=safe(found.reasons),
+        problems=safe(found.problems),
+        next_step=outage.check_elsewhere(s, master) if found.next_step.text else found.next_step,
+        awaits=found.awaits and advice.withheld(found.awaits),
+        replicas={address: of_one(one) for address, one in found.replicas.items()},
+        not_compared=safe(found.not_compared),
+        reaches_majority=False,
     )
 
 

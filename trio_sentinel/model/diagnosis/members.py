@@ -167,7 +167,7 @@ def of_peer(s: Situation, master: Master, peer: Peer, found: QuorumView, leaving
         elif advice.is_heard(s, master, peer.run_id):
             yield noted(reason, Note.HELLOS_COME)
         else:
-            yield advice.forget(reason, master, peer.run_id, found)
+            yield advice.forget(reason, s, master, peer.run_id, found)
     elif not observed.command.open:
         yield because(Code.UNCONNECTED)
     if len(observed.moved_at_ms) == MOVES_KEPT and s.now_ms - observed.moved_at_ms[0] < RECENT_MS:

@@ -19,6 +19,7 @@ from trio_sentinel.model.diagnosis import votes
 from trio_sentinel.model.diagnosis.members import shown
 from trio_sentinel.model.diagnosis.reasons import Code, Reason, listed
 from trio_sentinel.model.diagnosis.wording import Step
+from trio_sentinel.model.operator import reach
 from trio_sentinel.model.operator.override_kinds import Drain, Pause
 from trio_sentinel.model.operator.overrides import drain_of, in_force
 from trio_sentinel.model.situation import Situation
@@ -70,6 +71,13 @@ def next_step(s: Situation, master: Master, blockers: Sequence[Reason], problems
     if not master.s_down:
         return next(_while_up(s, master, problems), NO_OUTAGE)
     return next(_while_down(s, master, [one for one in blockers if one.code not in TEMPORARY]), step(Step.WAIT))
+
+
+def check_elsewhere(s: Situation, master: Master) -> NextStep:
+    """The only step of a sentinel that reaches no majority."""
+    present = reach.reachable(s, master)
+    others = [shown(s.state, peer.address) for run_id, peer in master.peers.items() if run_id not in present]
+    return step(Step.CHECK_ELSEWHERE, sentinels=listed(others))
 
 
 def _while_up(s: Situation, master: Master, problems: Sequence[Reason]) -> Iterator[NextStep]:

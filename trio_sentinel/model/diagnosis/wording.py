@@ -425,8 +425,7 @@ class Code(enum.Enum):
         "An election compares all servers and chooses the master. No action is needed")
     NOT_WRITABLE = ("not-writable",
         "The master refuses writes: it has {count} of the {needed} replicas that durable mode requires",
-        "Start or reconnect a replica. To accept unconfirmed writes meanwhile: trio-sentinel pause {master}, then "
-        "CONFIG SET min-replicas-to-write 0 on the master")
+        "Start or reconnect a replica")
     NO_SPARE_REPLICA = ("no-spare-replica",
         "The master has only as many replicas as durable mode requires ({needed}). Losing any server stops writes",
         "Add a replica, or repair one that is down")
@@ -709,6 +708,7 @@ class Note(enum.Enum):
     COMPARE_SECRETS = ("{text}", _SECRET)
     THEY_RUN = ("{text}", _THEY_RUN)
     START_THEM = ("{text}", "Start the sentinels that are down, or repair the network to them")
+    CHECK_ELSEWHERE = ("{text}", "Change no server: this sentinel reaches no majority. Check from another one")
     RUN_THREE = ("{text}", "Run at least three sentinels, on three machines")
     LOWER_QUORUM = ("{text}", "Lower the quorum" + _LOWER)
     OR_LOWER_QUORUM = ("{text}", "{hint}, or lower the quorum" + _LOWER)
@@ -723,6 +723,9 @@ class Note(enum.Enum):
     LEADER_GONE = ("{text}", "If its master {leader} is permanently lost, run REPLICAOF NO ONE on this server")
     REPLICA_TAKES_OVER = ("{text}",
         "An in-sync replica takes over after down-after-milliseconds, unless failovers are paused")
+    LIFT_FENCE = ("{text}",
+        "{hint}. To accept unconfirmed writes meanwhile: trio-sentinel pause {master}, then CONFIG SET "
+        "min-replicas-to-write 0 on the master")
     RESUME_NOW = ("{text}", "To have it replaced now: trio-sentinel resume {name}")
     MONITOR_ANEW = ("{text}",
         "If the master is lost, run REPLICAOF NO ONE on the best replica. Then, on each sentinel, run SENTINEL REMOVE "
@@ -797,6 +800,9 @@ class Step(enum.Enum):
         "Start the sentinels at {sentinels}. If they are running, this host is partitioned and they may have a "
         "master. On their hosts, with systemd",
         "systemctl start trio-sentinel")
+    CHECK_ELSEWHERE = (
+        "Change no server: this sentinel reaches no majority, and the others may have another master. Run "
+        "trio-sentinel status on the host of another sentinel ({sentinels}), and start that sentinel if it is stopped",)
     FIX_SENTINELS = ("Repair the sentinels that cannot vote: their problems are listed with them",)
     LOWER_QUORUM = (
         "Lower the quorum to a majority", "redis-cli -h {host} -p {port} SENTINEL SET {master} quorum {quorum}")
