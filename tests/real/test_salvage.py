@@ -19,7 +19,7 @@ from tests.lab.harness.lab import MASTER, DataServer, Flavour, Kind, Lab, Monito
 from tests.lab.harness.sentinels import Sentinel
 from tests.lab.harness.served import served_servers
 from trio_sentinel.reports.history import HistoryReport
-from trio_sentinel.wire import documents
+from trio_sentinel.wire import documents, marker
 
 pytestmark = [pytest.mark.real, pytest.mark.ours_only]
 
@@ -325,3 +325,19 @@ def test_serve_keeps_the_files_of_an_old_master(lab: Lab, flavour: Flavour, line
     assert found["kind"] == "files"
     assert any(b"order299" in one.read_bytes() for one in Path(found["path"]).rglob("*") if one.is_file())
     assert report(lab, sentinel, master)["verdict"] in ("lost", "unknown")
+
+
+@pytest.mark.parametrize("flavour", FLAVOURS)
+def test_the_position_marker_is_neither_counted_nor_replayed(lab: Lab, flavour: Flavour) -> None:
+    master, replica = pair(lab, flavour)
+    (sentinel,) = watched(lab, master)
+    fall_behind(replica)
+    for epoch in (1, 2):
+        write(master)
+        master.ask("EVAL", marker.WRITE, 1, marker.KEY, epoch)
+    fail_over(lab, sentinel, replica)
+    loss = report(lab, sentinel, master)
+    assert loss["commands"] == 2 * WRITES
+    assert json.loads(command("salvage", loss["salvaged"], "--json"))[0]["databases"] == [0]
+    replay(loss["salvaged"], replica)
+    assert (replica.info("keyspace").keys(), replica.ask("DBSIZE")) == ({"db0"}, WRITES + 1)

@@ -28,4 +28,4 @@ class SalvageRecord(Struct, frozen=True, kw_only=True):
     offset: int | None = None
     """Its own last offset."""
     databases: tuple[int, ...] = ()
-    """Those in which it had keys."""
+    """Those in which it had keys, other than the position marker."""

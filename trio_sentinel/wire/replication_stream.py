@@ -1,7 +1,7 @@
 """A piece of a replication stream -> the writes in it, and commands that replay them.
 
 The piece begins at a fork, so its first writes have no SELECT before them. It also has the sentinels' hellos, other
-Pub/Sub messages, PING and REPLCONF, which are no writes.
+Pub/Sub messages, PING, REPLCONF and the position marker, which are not client writes.
 """
 
 from __future__ import annotations
@@ -12,10 +12,14 @@ from mmap import mmap
 from typing import Final, NamedTuple, TypeAlias
 
 from trio_sentinel.errors import ProtocolError
+from trio_sentinel.wire import marker
 
 Words: TypeAlias = tuple[bytes, ...]
 
 NO_WRITES: Final = frozenset({b"PING", b"PUBLISH", b"SPUBLISH", b"REPLCONF"})
+_MARKER_KEY: Final = marker.KEY.encode()
+_MARKER_COMMANDS: Final = frozenset({(b"SET", 3), (b"DEL", 2), (b"UNLINK", 2)})
+"""Names and numbers of words. Eviction may use UNLINK."""
 _ARRAY: Final = re.compile(rb"\*([1-9][0-9]{0,9})\r\n")
 _BULK: Final = re.compile(rb"\$([0-9]{1,12})\r\n")
 _KEYS: Final[dict[bytes, slice]] = {
@@ -58,11 +62,16 @@ def transactions(stream: bytes | mmap) -> Iterator[list[Write]]:
             if open_writes:
                 yield open_writes
             open_writes = None
-        elif name not in NO_WRITES:
+        elif name not in NO_WRITES and not is_marker_command(words):
             if open_writes is None:
                 yield [Write(database, words)]
             else:
                 open_writes.append(Write(database, words))
+
+
+def is_marker_command(words: Words) -> bool:
+    """Whether it sets or deletes the position marker, and nothing else."""
+    return len(words) > 1 and words[1] == _MARKER_KEY and (words[0].upper(), len(words)) in _MARKER_COMMANDS
 
 
 def _is_number(word: bytes) -> bool:

@@ -6,6 +6,7 @@ import pytest
 
 from trio_sentinel.errors import ProtocolError
 from trio_sentinel.wire.lexer import split_line
+from trio_sentinel.wire.marker import KEY
 from trio_sentinel.wire.replication_stream import Write, encoded, quoted, replay, transactions
 
 
@@ -22,8 +23,10 @@ def stream(text: str) -> bytes:
         ("SET a 1,SELECT 0,PUBLISH c x,SELECT 7,SET b 1,SELECT 2,DEL a", "SELECT 7,SET a 1,SET b 1,SELECT 2,DEL a"),
         ("multi,SELECT 1,INCR a,SELECT 2,INCR b,exec", "MULTI,SELECT 1,INCR a,SELECT 2,INCR b,EXEC"),
         ("INCR a,EXEC,INCR b,MULTI,INCR c", "SELECT 7,INCR a,INCR b"),
+        (f"MULTI,SELECT 15,DEL {KEY},SET {KEY} x,EXEC,UNLINK {KEY}", ""),
+        (f"SELECT 15,MULTI,DEL {KEY},SET {KEY} x,EXEC,DEL {KEY} a,SET a {KEY}", f"SELECT 15,DEL {KEY} a,SET a {KEY}"),
     ],
-    ids=["empty", "no writes", "databases", "a transaction", "cut transactions"],
+    ids=["empty", "no writes", "databases", "a transaction", "cut transactions", "a marker", "after a marker"],
 )
 def test_a_replay_has_the_writes_with_their_databases(given: str, replayed: str) -> None:
     assert b"".join(map(encoded, replay(transactions(stream(given)), 7))) == stream(replayed)

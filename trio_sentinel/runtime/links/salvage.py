@@ -33,7 +33,7 @@ from trio_sentinel.model.settings import MasterSettings
 from trio_sentinel.model.values import Address, InfoReading, Level, Role
 from trio_sentinel.reports.salvage import FILE_NAMES, SalvageRecord
 from trio_sentinel.runtime.links.conversation import Conversation, ConversationError
-from trio_sentinel.wire import orders, readings
+from trio_sentinel.wire import marker, orders, readings
 from trio_sentinel.wire.replies import ErrorReply
 
 ANSWER_S: Final = 2.0
@@ -46,7 +46,7 @@ BATCH_BYTES: Final = 1024 * 1024
 MAX_LINE: Final = 1024
 UNPAUSE: Final = ("CLIENT", "UNPAUSE")
 OUTDATED: Final = "the master failed or was replaced during the salvage"
-_DATABASE: Final = re.compile(rb"\r\ndb([0-9]{1,9}):keys=")
+_DATABASE: Final = re.compile(rb"\r\ndb([0-9]{1,9}):keys=([0-9]{1,19})")
 _NEW_REPLID: Final = re.compile(rb"\+FULLRESYNC (\w+)")
 _SNAPSHOT: Final = re.compile(rb"\$([0-9]{1,18})")
 T = TypeVar("T")
@@ -162,6 +162,7 @@ class Salvaging:
             fork, point = salvage.fork_of(self.plan, reading), _point(reading)
             if self._is_demoted(reading) or (fork.offset >= point.offset if fork else reading.keys == 0):
                 return
+            databases = await _client_databases(server, text)
             if reading.role is Role.REPLICA and not reading.master_link_up:
                 await self._command(server, ("SLAVEOF", "NO", "ONE"), "slaveof")
                 self._replid = readings.info(await self._command(server, ("INFO",), "info")).replid or ""
@@ -173,7 +174,7 @@ class Salvaging:
                 replid=point.replid,
                 fork_offset=None if fork is None else fork.offset,
                 offset=point.offset,
-                databases=tuple(map(int, _DATABASE.findall(text))),
+                databases=databases,
             )
             await self._copy(server, record, fork)
             self._report(self._result)  # while we still count as a reader, so that nobody has demoted it yet
@@ -298,6 +299,18 @@ class Salvaging:
             return _Refused("it was demoted first, by another sentinel or an operator")
         text = self._settings.with_usual_names(error[: readings.MAX_DENIAL].decode("ascii", "backslashreplace"))
         return _Refused(f"the server replied to {command} with: {text}")
+
+
+async def _client_databases(server: Conversation, info: bytes) -> tuple[int, ...]:
+    """The databases with keys other than the position marker. A script cannot read it, because EVAL is paused."""
+    keys = {int(database): int(count) for database, count in _DATABASE.findall(info)}
+    if 1 in (keys.get(marker.DATABASE), keys.get(0)):
+        await server.send(("SELECT", str(marker.DATABASE)), ("GET", marker.KEY))
+        selected, value = await server.replies(2)
+        database = 0 if isinstance(selected, ErrorReply) else marker.DATABASE
+        if keys.get(database) == 1 and isinstance(value, bytes) and marker.parse(value) is not None:
+            del keys[database]
+    return tuple(keys)
 
 
 def _has_readers(reading: InfoReading) -> bool:

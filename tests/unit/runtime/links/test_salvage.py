@@ -16,10 +16,12 @@ from tests.unit.model.given import P1, R1
 from tests.unit.model.test_divergence import FORK, OLD
 from tests.unit.model.test_salvage import LINK, planned
 from tests.unit.wire.test_replication_stream import stream
+from trio_sentinel.adapters.salvage_dir import Salvaged
 from trio_sentinel.model.effects import Repoint
 from trio_sentinel.model.inputs import SalvageEnded
 from trio_sentinel.runtime.links.conversation import Conversation
 from trio_sentinel.runtime.links.salvage import Salvaging
+from trio_sentinel.wire.marker import KEY
 from trio_sentinel.wire.resp import RequestReader
 
 LOST = stream("SET a 1,PING,SET b 2")
@@ -54,6 +56,8 @@ class OldMaster:
         self.run_id, self.replid, self.role, self.has_reader = OLD, "A", "role:master", False
         self.psync: list[bytes | None] = [b"+CONTINUE\r\n" + LOST + stream("PING")]
         """The answers to PSYNC; None closes the connection."""
+        self.keyspace: list[str] = []
+        self.replies: dict[str, bytes] = {}
         engine = self.kit.engine
         model: Any = SimpleNamespace(state=engine.state, observations=engine.observations, hear=self.heard.append)
         model.wall_ms = lambda: 0
@@ -73,14 +77,14 @@ class OldMaster:
 
     def answer(self, command: str) -> bytes | None:
         if command == "INFO":
-            lines = [f"run_id:{self.run_id}", self.role, f"master_replid:{self.replid}"]
+            lines = [f"run_id:{self.run_id}", self.role, f"master_replid:{self.replid}", *self.keyspace]
             lines.append(f"master_repl_offset:{FORK + len(LOST)}")
             text = "\r\n".join([*lines, *["slave0:ip=10.0.1.2,port=0"] * self.has_reader, ""]).encode()
             return b"$%d\r\n%b\r\n" % (len(text), text)
         self.commands.append(command)
         if command.startswith("SLAVEOF"):
             self.role = f"role:slave\r\nmaster_host:{R1.host}\r\nmaster_port:{R1.port}"
-        return self.psync.pop(0) if command.startswith("PSYNC") else b"+OK\r\n"
+        return self.psync.pop(0) if command.startswith("PSYNC") else self.replies.get(command, b"+OK\r\n")
 
     @property
     def is_demoted(self) -> bool:
@@ -106,6 +110,33 @@ async def test_writes_are_paused_from_before_the_copy_until_after_the_demotion(
     (heard,) = server.heard
     assert (heard.result.commands, heard.result.fenced, server.is_demoted) == (2, True, True)
     assert await trio.Path(heard.result.path, "stream.resp").read_bytes() == LOST
+
+
+@pytest.mark.parametrize(
+    ("keys", "replies", "databases"),
+    [
+        ({0: 5, 15: 1}, {}, (0,)),
+        ({15: 1}, {}, ()),
+        ({0: 5, 15: 12}, {}, (0, 15)),
+        ({0: 5, 15: 1}, {f"GET {KEY}": b"$-1\r\n"}, (0, 15)),
+        ({0: 5, 15: 1}, {"SELECT 15": b"-NOPERM\r\n"}, (0, 15)),
+        ({0: 1, 15: 1}, {}, (0,)),
+        ({0: 1, 3: 5}, {"SELECT 15": b"-ERR DB index is out of range\r\n"}, (3,)),
+    ],
+    ids=["marker", "no other key", "shared", "a client's key", "not permitted", "one key each", "few databases"],
+)
+async def test_a_database_with_only_the_marker_is_not_where_the_stream_may_begin(
+    server: OldMaster,
+    autojump_clock: MockClock,
+    keys: dict[int, int],
+    replies: dict[str, bytes],
+    databases: tuple[int, ...],
+) -> None:
+    server.keyspace = [f"db{number}:keys={count},expires=0" for number, count in keys.items()]
+    server.replies = {f"GET {KEY}": b"$5\r\n1 2 3\r\n", **replies}
+    await server.salvaging.run()
+    salvaged = Salvaged.read(Path(server.heard[0].result.path))
+    assert salvaged is not None and salvaged.record.databases == databases
 
 
 @pytest.mark.parametrize(("reads_s", "demoted_s"), [(3, 3), (1000, 10)])
