@@ -86,6 +86,7 @@ def server_conf(master: Master, host: str, vault: Vault) -> str:
         f"masterauth {vault.secret(master, REPLICATION).current}",
         "appendonly yes",
         "repl-backlog-size 64mb",
+        "repl-diskless-sync-delay 1",  # after a reboot of all hosts, writes wait for the first full sync
     ]
     if master.server_config:
         lines += ["", "# server_config in the inventory", *master.server_config]

@@ -8,6 +8,7 @@ from collections.abc import Iterable
 from typing import Final
 
 from trio_sentinel import haproxy
+from trio_sentinel.wire import marker
 from trio_sentinel.wire.operator.commands import OPERATOR_COMMANDS, WITH_ACTION
 from trio_sentinel.wire.orders import HELLO_CHANNEL
 
@@ -32,7 +33,7 @@ APP_ON_SERVERS: Final = "~* &* +@all -@dangerous +info +role +sort"
 ON_SERVERS: Final = {
     # A replica, and `serve`, which uses the same credentials.
     REPLICATION: _allow("ping hello psync sync replconf info role replicaof client|pause"),
-    SENTINEL: f"&{HELLO_CHANNEL} {_CONNECT} "
+    SENTINEL: f"&{HELLO_CHANNEL} {_CONNECT} {marker.PERMISSIONS} "
     + _allow(
         "info publish subscribe multi exec slaveof failover psync script|kill acl|list "
         "config|rewrite config|get config|set client|kill client|pause client|unpause"

@@ -140,6 +140,11 @@ def test_a_second_run_changes_nothing_and_repairs_what_is_missing(init) -> None:
     assert init("shop.toml")[0] == 0 and files() == before
 
 
+def test_replicas_wait_only_a_second_for_a_full_sync(init) -> None:
+    init("shop", *HOSTS)
+    assert any("\nrepl-diskless-sync-delay 1\n" in text for text in host_files().values())
+
+
 def test_a_plan_writes_nothing(init) -> None:
     assert init("shop", *HOSTS, "--plan")[0] == 0 and not list(Path().iterdir())
     init("shop", *HOSTS)
