@@ -21,11 +21,13 @@ from trio_sentinel.files import sync
 from trio_sentinel.serve.saved import HEAD_BYTES, TAIL_BYTES, Saved, facts_of, has_no_keys, is_whole_dump
 from trio_sentinel.serve.server_conf import ServerConf
 from trio_sentinel.wire.fields import number
+from trio_sentinel.wire.lexer import Unbalanced, split_line
 
 SIGNAL_FILE: Final = "force-master.signal"
 """An operator creates it to start the master although a replica has more data."""
 BACKUP_FILE: Final = "restore.rdb"
 """A backup that replaces the data at the next start."""
+MAX_MANIFEST_BYTES: Final = 1024 * 1024
 
 
 def path_of(conf: ServerConf, name: str) -> Path:
@@ -50,6 +52,23 @@ def saved_data(conf: ServerConf) -> Saved:
 def data_paths(conf: ServerConf) -> list[Path]:
     """The files that hold that data."""
     return _aof_files(conf) if uses_aof(conf) else [Path(conf.dump)]
+
+
+def incremental_paths(conf: ServerConf) -> list[Path]:
+    """The incremental files that the server will load, in order. Empty on any doubt. Raises OSError."""
+    if not conf.appendonly or Path(conf.aof_file).exists():
+        return []
+    with _manifest(conf).open("rb") as file:
+        text = file.read(MAX_MANIFEST_BYTES)
+    if not text.endswith(b"\n") or len(text) == MAX_MANIFEST_BYTES:
+        return []
+    try:
+        lines = [list(split_line(line)) for line in text.splitlines() if not line.startswith(b"#")]
+        entries = [dict(zip(words[::2], words[1::2], strict=True)) for words in lines]
+        paths = [Path(conf.aof_dir, os.fsdecode(entry[b"file"])) for entry in entries if entry[b"type"] == b"i"]
+    except (Unbalanced, KeyError, ValueError):
+        return []
+    return paths if all(path.is_file() for path in paths) else []
 
 
 def name_of(conf: ServerConf, path: Path) -> str:
@@ -141,9 +160,12 @@ def _note_aof_unused(conf: ServerConf) -> None:
         _stop_file(conf).write_text(f"{int(time.time())}\n")
 
 
+def _manifest(conf: ServerConf) -> Path:
+    return Path(conf.aof_dir, f"{Path(conf.aof_file).name}.manifest")
+
+
 def _has_aof(conf: ServerConf) -> bool:
-    manifest = Path(conf.aof_dir, f"{Path(conf.aof_file).name}.manifest")
-    return any(map(os.path.exists, (str(manifest), conf.aof_file)))
+    return any(map(os.path.exists, (str(_manifest(conf)), conf.aof_file)))
 
 
 def _is_aof_outdated(conf: ServerConf) -> bool:

@@ -19,6 +19,7 @@ from trio_sentinel.interfaces import Log
 from trio_sentinel.model.durable import marks
 from trio_sentinel.model.settings import Salvage
 from trio_sentinel.model.values import Address, Level
+from trio_sentinel.serve.aof_tail import position_note
 from trio_sentinel.serve.data_files import BACKUP_FILE, exists, note_stop
 from trio_sentinel.serve.machine import (
     CANNOT_START,
@@ -90,7 +91,7 @@ class Supervisor:
         return status
 
     async def _run(self) -> int:
-        plan, master = self._plan, None
+        plan, master, note = self._plan, None, ""
         if plan.conf.here.port and await is_taken(plan.conf.here):
             # Without this, a live master would be replaced as if it had crashed.
             self._log(Level.WARNING, f"A server is already listening on {plan.conf.here}. Stop it first")
@@ -99,6 +100,7 @@ class Supervisor:
             try:
                 with self._preparing:
                     master = await self._prepare(sentinels)
+                    note = "" if master is None else await position_note(plan.conf)
             except StartupError as error:
                 self._log(Level.WARNING, str(error))
                 return REFUSED
@@ -106,7 +108,7 @@ class Supervisor:
                 return 0
             self._log(Level.NOTICE, f"Starting the server as {_role(master)}")
             try:
-                self._server = server = await start_server(with_master(plan.words, master, plan.conf))
+                self._server = server = await start_server(with_master(plan.words, master, plan.conf, note))
             except StartupError as error:
                 self._log(Level.WARNING, str(error))
                 return CANNOT_START

@@ -6,8 +6,9 @@ from collections.abc import Sequence
 
 import pytest
 
-from trio_sentinel.model.values import Address
+from trio_sentinel.model.values import Address, Position
 from trio_sentinel.serve.server_conf import ServerConf, read, with_master
+from trio_sentinel.wire.marker import title_note
 
 MASTER = Address("10.0.0.1", 6379)
 
@@ -25,6 +26,24 @@ def test_the_last_word_wins_as_in_the_server() -> None:
     conf = conf_of("port 7000\ninclude other.conf\n", other='PORT 7001\nrequirepass "a b"\n')
     assert (conf.port, conf.requirepass) == (7001, "a b")
     assert conf_of("port 7000", "--port", "7002", "--save", "60", "1").port == 7002
+
+
+@pytest.mark.parametrize(
+    ("saved", "note", "title"),
+    [
+        ("", "", None),
+        ("{title}", "", None),
+        ("", "NEW", "{title} {listen-addr} {server-mode} NEW"),
+        ("{title} x", "NEW", "{title} x NEW"),
+        ("{title} OLD", "NEW", "{title} NEW"),
+        ("{title} OLD x", "", "{title} x"),
+        ("OLD", "", "{title} {listen-addr} {server-mode}"),
+    ],
+)
+def test_the_position_note_replaces_an_earlier_one(saved: str, note: str, title: str | None) -> None:
+    conf = conf_of(saved and f'proc-title-template "{saved}"'.replace("OLD", title_note(Position(1, 2), 3)))
+    options = with_master(["redis-server"], MASTER, conf, note)[4:]
+    assert options == ([] if title is None else ["--proc-title-template", title])
 
 
 def test_files_that_include_each_other_come_to_an_end() -> None:

@@ -1,0 +1,75 @@
+"""The position marker on real servers: who may write it, and what ``serve`` reports about the writes after it."""
+
+from __future__ import annotations
+
+import pytest
+import redis
+
+from tests.lab.harness.lab import Flavour, Kind, Lab, Monitor
+from tests.lab.harness.served import ServedServer, served_servers
+from tests.unit.wire.test_replication_stream import stream
+from trio_sentinel.model.values import Position
+from trio_sentinel.provision import permissions
+from trio_sentinel.wire import marker
+
+pytestmark = [
+    pytest.mark.real,
+    pytest.mark.parametrize(
+        "flavour", [Flavour.VALKEY9, pytest.param(Flavour.REDIS70, marks=pytest.mark.needs_redis7)]
+    ),
+]
+
+
+def read_position(client: redis.Redis) -> Position | None:
+    with client.pipeline() as transaction:
+        _, value, _ = transaction.select(marker.DATABASE).get(marker.KEY).select(0).execute()
+    return marker.parse(value.encode())
+
+
+def title_after_restart(lab: Lab, server: ServedServer) -> str:
+    server.ask("CONFIG", "REWRITE")
+    server.kill()
+    server.spawn()
+    lab.wait_until(lambda: server.info("persistence")["loading"] == 0, "it has loaded its files")
+    return server.client.config_get(marker.TITLE_SETTING)[marker.TITLE_SETTING]
+
+
+def test_a_replica_reports_the_writes_after_the_marker_in_its_file(lab: Lab, flavour: Flavour) -> None:
+    lines = ["appendonly yes", "appendfsync always", "aof-timestamp-enabled yes", 'proc-title-template "{title} mine"']
+    (server,) = served_servers(lab, *lines, count=1, flavour=flavour)
+    server.spawn()
+    lab.wait_until(lambda: server.role == "master", "it runs without serve")
+    server.ask("EVAL", marker.WRITE, "1", marker.KEY, "7")
+    server.ask("SET", "a", "1")
+    server.ask("EVAL", "redis.call('INCR', 'a') redis.call('INCR', 'b')", "0")
+    position = read_position(server.client)
+    assert position is not None
+    note = marker.title_note(position, len(stream("SET a 1,INCR a,INCR b")))
+
+    absent_master = Monitor(lab.ports.claim(), down_after_ms=60_000)
+    server.follow([lab.sentinel(Kind.OURS, absent_master).port])
+    assert title_after_restart(lab, server) == f"{{title}} mine {note}"
+    assert title_after_restart(lab, server) == f"{{title}} mine {note}", "the saved note is replaced"
+
+    server.ask("BGREWRITEAOF")
+    lab.wait_until(lambda: not server.info("persistence")["aof_rewrite_in_progress"], "the marker is in the base file")
+    assert title_after_restart(lab, server) == "{title} mine"
+
+
+def test_the_sentinels_user_of_init_can_use_the_marker_and_no_other_key(lab: Lab, flavour: Flavour) -> None:
+    user = permissions.user_line("sentinel", ["secret"], permissions.ON_SERVERS[permissions.SENTINEL])
+    (server,) = served_servers(lab, user, count=1, flavour=flavour)
+    server.spawn()
+    lab.wait_until(lambda: server.role == "master", "it runs")
+    server.ask("SET", "a", "1")
+    with redis.Redis("127.0.0.1", server.port, username="sentinel", password="secret", decode_responses=True) as client:
+        for epoch in (7, 8):
+            assert client.eval(marker.WRITE, 1, marker.KEY, epoch) == 1
+            assert read_position(client) == Position(epoch, 0)
+        assert server.info("keyspace").keys() == {"db0", f"db{marker.DATABASE}"}
+        for words in (("GET", "a"), ("SET", "a", "2"), ("DEL", "a"), ("DEL", marker.KEY, "a"), ("FLUSHALL",)):
+            with pytest.raises(redis.exceptions.NoPermissionError):
+                client.execute_command(*words)
+            with pytest.raises(redis.ResponseError, match=r"ACL failure|can't access|can't run"):
+                client.eval("return redis.call(unpack(ARGV))", 0, *words)
+    assert server.ask("GET", "a") == "1"

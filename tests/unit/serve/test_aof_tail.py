@@ -1,0 +1,118 @@
+"""The writes after the last position marker of an append-only file."""
+
+from __future__ import annotations
+
+import tracemalloc
+from pathlib import Path
+
+import pytest
+
+from tests.unit.wire.test_replication_stream import stream
+from trio_sentinel.model.values import Position
+from trio_sentinel.serve import aof_tail
+from trio_sentinel.serve.aof_tail import Tail, position_note, read_tail
+from trio_sentinel.serve.server_conf import ServerConf
+from trio_sentinel.wire.marker import KEY
+from trio_sentinel.wire.replication_stream import encoded
+
+WRITE = stream("SET a 1")
+FIRST, SECOND = Position(3, 100), Position(3, 200)
+
+
+def marked(position: Position, before: str = f"DEL {KEY}") -> bytes:
+    value = b"%d %d 17:5" % position
+    return stream(f"MULTI,SELECT 15,{before}") + encoded((b"SET", KEY.encode(), value)) + stream("EXEC")
+
+
+def files(directory: Path, *parts: bytes) -> ServerConf:
+    lines = ["# comment", "file a.aof.1.base.rdb seq 1 type b", "file a.aof.0.incr.aof seq 0 type h"]
+    for number, part in enumerate(parts, 9):
+        (directory / f"a.aof.{number}.incr.aof").write_bytes(part)
+        lines.append(f'file "a.aof.{number}.incr.aof" seq {number} type i startoffset 0')
+    (directory / "a.aof.manifest").write_text("\n".join(lines) + "\n")
+    return ServerConf(appendonly=True, aof_dir=str(directory), aof_file=str(directory / "a.aof"))
+
+
+def test_only_the_writes_after_the_last_marker_count(tmp_path: Path) -> None:
+    last = marked(SECOND) + b"#TS:17\r\n" + stream("SELECT 0,SET a 1,multi,SET a 1,select 1,SET a 1,exec")
+    conf = files(tmp_path, marked(FIRST) + WRITE, WRITE + last, b"", stream("SELECT 0") + WRITE)
+    assert read_tail(conf) == Tail(SECOND, 4 * len(WRITE))
+
+
+@pytest.mark.parametrize("chunk_bytes", [7, 1000])
+@pytest.mark.parametrize(
+    "last",
+    [WRITE, stream("MULTI,SET a 1,SET b 2,EXEC"), marked(SECOND), marked(SECOND, f"SET {KEY} x"), b"#TS:17\r\n"],
+    ids=["command", "transaction", "marker", "first marker", "annotation"],
+)
+def test_what_is_cut_off_does_not_count(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, last: bytes, chunk_bytes: int
+) -> None:
+    monkeypatch.setattr(aof_tail, "CHUNK_BYTES", chunk_bytes)
+    for end in range(len(last)):
+        assert read_tail(files(tmp_path, marked(FIRST) + WRITE + last[:end])) == Tail(FIRST, len(WRITE)), end
+
+
+@pytest.mark.parametrize("rest", [b"", WRITE, b"x" * 1000])
+def test_a_marker_inside_a_value_is_a_client_write(tmp_path: Path, rest: bytes) -> None:
+    write = encoded((b"SET", b"copy", marked(SECOND) + rest))
+    assert read_tail(files(tmp_path, marked(FIRST) + write)) == Tail(FIRST, len(write))
+
+
+@pytest.mark.parametrize(
+    "after",
+    [
+        [bytes(4096)],
+        [WRITE[:-4] + bytes(4096)],
+        [b"*0\r\n"],
+        [b"*1\r\n$-1\r\n"],
+        [b"*1\r\n$1\r\nabc" + WRITE],
+        [b"*" + b"9" * 5000],
+        [stream("EXEC")],
+        [stream("MULTI,MULTI,EXEC")],
+        [WRITE[:-1], WRITE],
+        [stream("MULTI,SET a 1"), stream("EXEC")],
+        [stream(f"SET {KEY} text")],
+        [stream(f"DEL {KEY}")],
+    ],
+)
+def test_nothing_is_reported_in_doubt(tmp_path: Path, after: list[bytes]) -> None:
+    assert read_tail(files(tmp_path, marked(FIRST) + marked(SECOND) + after[0], *after[1:])) is None
+
+
+@pytest.mark.parametrize("manifest", [b"", b"file", b'file "a', b"type i", b"file gone type i", b"file \0 type i"])
+def test_nothing_is_reported_with_a_damaged_manifest(tmp_path: Path, manifest: bytes) -> None:
+    conf = files(tmp_path, marked(FIRST))
+    path = tmp_path / "a.aof.manifest"
+    path.write_bytes(manifest and path.read_bytes() + manifest + b"\n")
+    assert read_tail(conf) is None
+
+
+def test_nothing_is_reported_without_a_marker_in_files_that_the_server_loads(tmp_path: Path) -> None:
+    assert read_tail(files(tmp_path, WRITE)) is None
+    conf = files(tmp_path, marked(FIRST))
+    assert read_tail(ServerConf(aof_dir=conf.aof_dir, aof_file=conf.aof_file)) is None
+    Path(conf.aof_file).touch()  # after a downgrade to Redis 6
+    assert read_tail(conf) is None
+
+
+def test_memory_is_bounded(tmp_path: Path) -> None:
+    size = 64 * 1024 * 1024
+    head = b"*3\r\n$3\r\nSET\r\n$1\r\na\r\n$%d\r\n" % size
+    conf = files(tmp_path, marked(FIRST) + head)
+    with (tmp_path / "a.aof.9.incr.aof").open("r+b") as file:
+        file.seek(size, 2)
+        file.write(b"\r\n")
+    tracemalloc.start()
+    try:
+        assert read_tail(conf) == Tail(FIRST, len(head) + size + 2)
+        assert tracemalloc.get_traced_memory()[1] < size / 8
+    finally:
+        tracemalloc.stop()
+
+
+async def test_a_slow_count_does_not_delay_the_start(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    conf = files(tmp_path, marked(FIRST) + WRITE)
+    assert await position_note(conf) == f"position=3:100+{len(WRITE)}"
+    monkeypatch.setattr(aof_tail, "TIMEOUT_S", 0)
+    assert await position_note(conf) == ""

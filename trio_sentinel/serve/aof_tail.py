@@ -1,0 +1,161 @@
+"""Counts the writes after the last position marker in a multi-part append-only file (docs/serve.md).
+
+The files are searched backwards for the marker, and parsed from there like the server does when it loads them. They are
+not mapped into memory, because a read error would then kill this process with SIGBUS.
+"""
+
+from __future__ import annotations
+
+import os
+import re
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import suppress
+from itertools import islice
+from pathlib import Path
+from typing import BinaryIO, Final, NamedTuple
+
+import trio
+
+from trio_sentinel.model.values import Position
+from trio_sentinel.serve.data_files import incremental_paths
+from trio_sentinel.serve.server_conf import ServerConf
+from trio_sentinel.wire import marker
+from trio_sentinel.wire.replication_stream import Words, is_marker_command
+
+TIMEOUT_S: Final = 5.0
+"""After this long, the server starts without a count."""
+CHUNK_BYTES: Final = 1024 * 1024
+MAX_WORD: Final = 256
+"""Longer arguments are skipped, and longer lines are damage."""
+MAX_CANDIDATES: Final = 8
+"""What looks like the last marker may be in an unfinished transaction, or inside a client's value."""
+_SET_MARKER: Final = b"*3\r\n$3\r\nSET\r\n$%d\r\n%b\r\n" % (len(marker.KEY), marker.KEY.encode())
+_CUT_LENGTH: Final = re.compile(rb"[0-9]{0,18}\r?")
+
+
+class Tail(NamedTuple):
+    """The end of an append-only file."""
+
+    marker: Position
+    size: int
+    """Of the writes after the marker, in RESP."""
+
+
+class _Damaged(Exception):
+    """These bytes are not what a server writes."""
+
+
+class _CutOff(Exception):
+    """The file ends inside a command."""
+
+
+async def position_note(conf: ServerConf) -> str:
+    """The note for the title of a server that is about to load its files; empty if their position is unknown."""
+    with trio.move_on_after(TIMEOUT_S):
+        tail = await trio.to_thread.run_sync(read_tail, conf, trio.from_thread.check_cancelled, abandon_on_cancel=True)
+        if tail is not None:
+            return marker.title_note(tail.marker, tail.size)
+    return ""
+
+
+def read_tail(conf: ServerConf, checkpoint: Callable[[], None] = lambda: None) -> Tail | None:
+    """None if the incremental files have no marker, or on any doubt. `checkpoint` may raise to end the work."""
+    with suppress(OSError):
+        paths = incremental_paths(conf)
+        for index, start in islice(_candidates(paths, checkpoint), MAX_CANDIDATES):
+            with suppress(_Damaged):
+                return _count(paths[index:], start, checkpoint)
+    return None
+
+
+def _candidates(paths: Sequence[Path], checkpoint: Callable[[], None]) -> Iterator[tuple[int, int]]:
+    """The file and the offset of everything that looks like a SET of the marker, last first."""
+    overlap = len(_SET_MARKER) - 1
+    for index, path in reversed(list(enumerate(paths))):
+        with path.open("rb") as file:
+            for start in reversed(range(0, file.seek(0, os.SEEK_END), CHUNK_BYTES)):
+                checkpoint()
+                file.seek(start)
+                chunk = file.read(CHUNK_BYTES + overlap)
+                at = len(chunk)
+                while (at := chunk.rfind(_SET_MARKER, 0, at + overlap)) >= 0:
+                    yield index, start + at
+
+
+def _count(paths: Sequence[Path], start: int, checkpoint: Callable[[], None]) -> Tail | None:
+    """Parse from a marker, which is always written in a transaction. Raises _Damaged, also if that has no EXEC."""
+    position: Position | None = None
+    total, in_transaction = 0, True
+    applied: tuple[Position | None, int] | None = None
+    for path in paths:
+        is_last = path == paths[-1]
+        for words, size in _commands(path, start, checkpoint, may_be_cut=is_last):
+            name = words[0].upper()
+            if name in (b"MULTI", b"EXEC"):
+                if in_transaction == (name == b"MULTI"):
+                    raise _Damaged
+                in_transaction = not in_transaction
+            elif is_marker_command(words):
+                position, total = marker.parse(words[2]) if name == b"SET" else None, 0
+            elif name != b"SELECT":
+                total += size
+            if not in_transaction:
+                applied = position, total
+        if in_transaction and not is_last:
+            raise _Damaged
+        start = 0
+    if applied is None:
+        raise _Damaged
+    return None if applied[0] is None else Tail(applied[0], applied[1])
+
+
+def _commands(
+    path: Path, start: int, checkpoint: Callable[[], None], *, may_be_cut: bool
+) -> Iterator[tuple[Words, int]]:
+    """The first words and the size of each complete command. Raises _Damaged."""
+    with path.open("rb") as file:
+        end = file.seek(0, os.SEEK_END)
+        at = check_at = file.seek(start)
+        try:
+            while line := file.readline(MAX_WORD):
+                if at >= check_at:
+                    checkpoint()
+                    check_at = at + CHUNK_BYTES
+                if line.startswith(b"#") and (line.endswith(b"\n") or at + len(line) == end):  # an annotation
+                    at += len(line)
+                    continue
+                words, after = _arguments(file, _length(line, b"*"), at + len(line), end)
+                yield words, after - at
+                at = after
+        except _CutOff:
+            if not may_be_cut:
+                raise _Damaged from None
+
+
+def _arguments(file: BinaryIO, count: int, at: int, end: int) -> tuple[Words, int]:
+    """Up to four words of the command whose arguments begin at `at`, and where it ends. Long words are left empty."""
+    words: list[bytes] = []
+    for _ in range(count):
+        line = file.readline(MAX_WORD)
+        length = _length(line, b"$")
+        at += len(line) + length + 2
+        if at > end:
+            raise _CutOff
+        if length > MAX_WORD:
+            file.seek(at - 2)
+            length = 0
+        word = file.read(length + 2)
+        if word[length:] != b"\r\n":
+            raise _Damaged
+        if len(words) < 4:
+            words.append(word[:length])
+    if not words:
+        raise _Damaged
+    return tuple(words), at
+
+
+def _length(line: bytes, kind: bytes) -> int:
+    digits = line[1:-2]
+    if line[:1] == kind and line[-2:] == b"\r\n" and digits.isdigit():
+        return int(digits)
+    raise _CutOff if not line or (line[:1] == kind and _CUT_LENGTH.fullmatch(line, 1)) else _Damaged
