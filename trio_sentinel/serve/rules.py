@@ -1,6 +1,7 @@
 """Which role a server starts in, and which replica could replace it. Pure: no I/O, and times are arguments.
 
 1. The sentinels decide which server is the master. Every other one starts as its replica, whatever its files say.
+   In durable mode that takes a majority of them, because one alone may have missed a failover.
 2. The master may have less data on its disk than a replica has, and would overwrite that replica. So it compares
    positions as the sentinels do (``model/data/ledger.py``), and waits until a better replica has taken over. In durable
    mode it starts detached instead, and an election compares it with the others.
@@ -9,12 +10,13 @@
 from __future__ import annotations
 
 import enum
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from typing import Final
 
 from attrs import frozen
 
 from trio_sentinel.model.data.ledger import Fork, Point, Timeline, note_fork
+from trio_sentinel.model.durable import marks
 from trio_sentinel.model.values import Address
 from trio_sentinel.serve.saved import Saved
 from trio_sentinel.wire.fields import Fields, address_of, flags_of, number
@@ -23,6 +25,8 @@ SLACK_S: Final = 3.0
 """Servers count whole seconds, and a sentinel sends a PING each second."""
 FORCED_MS: Final = 3000
 """After this time every stock sentinel knows of a forced failover."""
+AWAY_S: Final = 10.0
+"""How long a master with a dump waits for a replica that stopped together with it."""
 
 
 @frozen(kw_only=True)
@@ -200,3 +204,102 @@ def may_force(standing: Standing, ahead: Iterable[Replica]) -> bool:
     if not complete and not any(is_in_sync(standing, one) and not one.loading for one in ahead):
         return False
     return not standing.is_stock or standing.down_after_ms - standing.silent_s * 1000 > FORCED_MS
+
+
+@frozen(kw_only=True)
+class Vote:
+    """The master that one sentinel advertises."""
+
+    master: Address
+    config_epoch: int = 0
+    sentinels: int = 1
+    """How many sentinels it knows, including itself."""
+    durable: bool = False
+
+
+@frozen(kw_only=True)
+class Start:
+    """Start the server."""
+
+    master: Address | None
+    """The server to replicate from, or the address that marks a detached server. None: it is the master."""
+    blocked_by_pause: bool = False
+    """Whether it needs an election, which a pause prevents."""
+    lost_data: bool = False
+    """Whether it is an empty master in a deployment that has had a failover."""
+    waited_s: float | None = None
+    """The time limit that ended its wait for a replica."""
+
+
+@frozen(kw_only=True)
+class AwaitMajority:
+    """Ask again, because too few sentinels advertise the master. Starting detached would not be safe: a sentinel that
+    missed a failover attaches servers that are detached in its own epoch to the old master."""
+
+    agreeing: int
+    needed: int
+
+
+@frozen(kw_only=True)
+class AwaitReplica:
+    """Ask again, because a replica should take over."""
+
+    replica: Replica
+    lead: Lead
+    since_s: float
+    """When the time limit began. The next step needs it."""
+    requests_failover: bool
+
+
+def missing_majority(master: Address, votes: Sequence[Vote]) -> AwaitMajority | None:
+    """What keeps a server from accepting `master`; None if nothing does. A vote counts only if no other master has a
+    higher config epoch. The sentinels of a new deployment do not know each other yet, so one is a majority."""
+    if votes and not any(one.durable for one in votes):
+        return None
+    needed = max([len(votes), *(one.sentinels for one in votes)]) // 2 + 1
+    rival_epoch = max((one.config_epoch for one in votes if one.master != master), default=0)
+    agreeing = sum(one.master == master and one.config_epoch >= rival_epoch for one in votes)
+    return None if agreeing >= needed else AwaitMajority(agreeing=agreeing, needed=needed)
+
+
+def next_step(
+    standing: Standing | Address,
+    saved: Saved,
+    *,
+    votes: Sequence[Vote] | None,
+    forced: bool = False,
+    now_s: float,
+    since_s: float | None,
+    timeout_s: float,
+) -> Start | AwaitMajority | AwaitReplica:
+    """One round of the choice of a role.
+
+    Args:
+        standing: the master's address if it is another server.
+        votes: one for each sentinel that answers. None if the server has exited, and only its replacement matters.
+        forced: whether an operator has told this master to start.
+        since_s: that of the last `AwaitReplica`.
+        timeout_s: how long to wait for a replica that only may have more data.
+    """
+    if forced and isinstance(standing, Standing):
+        return Start(master=None)
+    named = standing.address if isinstance(standing, Standing) else standing
+    if votes is not None and (missing := missing_majority(named, votes)) is not None:
+        return missing
+    if not isinstance(standing, Standing):
+        return Start(master=named)
+    if votes is not None and standing.durable and standing.replicas:
+        return Start(master=marks.mark(standing.config_epoch), blocked_by_pause=standing.paused)
+    leads = {one: lead for one in standing.replicas if (lead := lead_of(standing, one, saved))}
+    if not leads:
+        is_alone = votes is not None and not standing.replicas
+        return Start(master=None, lost_data=is_alone and not saved.any and standing.config_epoch > 0)
+    better = max(leads, key=lambda one: (leads[one], bool(one.has_keys)))
+    if since_s is None or leads[better] is Lead.CERTAIN:
+        since_s = now_s
+    limit_s = timeout_s if better.away_s is None else min(timeout_s, AWAY_S)
+    if leads[better] is Lead.POSSIBLE and now_s - since_s >= limit_s:
+        return Start(master=None, waited_s=limit_s)
+    return AwaitReplica(
+        replica=better, lead=leads[better], since_s=since_s, requests_failover=may_force(standing, leads)
+    )

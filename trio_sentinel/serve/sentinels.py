@@ -22,9 +22,26 @@ from trio_sentinel.model.observations import is_login_error
 from trio_sentinel.model.values import Address
 from trio_sentinel.reports.standing import OrderReport, OrdersReport
 from trio_sentinel.reports.status import StatusReport
-from trio_sentinel.serve.rules import Replica, Standing, replica_of_info, replica_of_sentinel, standing_of
+from trio_sentinel.serve.rules import (
+    Replica,
+    Standing,
+    Vote,
+    missing_majority,
+    replica_of_info,
+    replica_of_sentinel,
+    standing_of,
+)
 from trio_sentinel.wire import documents
-from trio_sentinel.wire.fields import Fields, address_of, fields_of, flags_of, info_fields, instances_of, master_address
+from trio_sentinel.wire.fields import (
+    Fields,
+    address_of,
+    fields_of,
+    flags_of,
+    info_fields,
+    instances_of,
+    master_address,
+    number,
+)
 from trio_sentinel.wire.replies import ErrorText
 
 MAX_REPLICAS: Final = 16
@@ -84,6 +101,41 @@ class Sentinels:
                 durable=_is_durable(answers[3]),
             )
         return None
+
+    async def votes(self, master: Address) -> list[Vote]:
+        """Ask the given sentinels and their peers which master they advertise. One with two addresses counts once.
+        Stops as soon as the answers settle that `master` may be accepted."""
+        # The epoch comes before the address, so that an old address never has a new epoch.
+        subcommands = ("MASTER", "GET-MASTER-ADDR-BY-NAME", "SENTINELS", "EXPLAIN")
+        questions = [["SENTINEL", "MYID"], *(["SENTINEL", word, self.name] for word in subcommands)]
+        found: dict[str, Vote] = {}
+        asked = set(self._places)
+
+        async def poll(sentinel: Address) -> None:
+            answers = await self._ask(sentinel, *questions)
+            if answers is None or (advertised := master_address(answers[2])) is None:
+                return
+            my_id, fields, peers = answers[0], fields_of(answers[1]), instances_of(answers[3])
+            vote = found[str(sentinel if isinstance(my_id, ErrorText) else my_id)] = Vote(
+                master=advertised,
+                config_epoch=number(fields, "config-epoch"),
+                sentinels=1 + number(fields, "num-other-sentinels"),
+                durable=_is_durable(answers[4]),
+            )
+            # A sentinel that has lost its state knows no peers, and must not cut the others short.
+            is_informed = vote.sentinels > 1 or not vote.durable
+            if is_informed and missing_majority(master, [*found.values()]) is None:
+                nursery.cancel_scope.cancel()
+                return
+            for peer in map(address_of, peers):
+                if peer not in asked and len(asked) < MAX_SENTINELS:
+                    asked.add(peer)
+                    nursery.start_soon(poll, peer)
+
+        async with trio.open_nursery() as nursery:
+            for sentinel in tuple(asked):
+                nursery.start_soon(poll, sentinel)
+        return [*found.values()]
 
     async def _replicas_known_to_others(self, sentinel: Address) -> dict[Address, Fields]:
         (peers,) = await self._ask(sentinel, ["SENTINEL", "SENTINELS", self.name]) or [None]

@@ -7,18 +7,17 @@ from typing import Final
 import trio
 
 from trio_sentinel.interfaces import Log
-from trio_sentinel.model.durable import marks
 from trio_sentinel.model.values import Address, Level
 from trio_sentinel.serve.data_files import SIGNAL_FILE, exists, path_of, saved_data
 from trio_sentinel.serve.machine import is_here
-from trio_sentinel.serve.rules import Lead, Replica, Standing, lead_of, may_force
+from trio_sentinel.serve.rules import AwaitMajority, Lead, Replica, Standing, Start, next_step
 from trio_sentinel.serve.sentinels import Sentinels, wait_named
 from trio_sentinel.serve.server_conf import ServerConf
 
 AGAIN_S: Final = 1.0
 """The interval between two checks of the replicas while one of them should take over."""
-AWAY_S: Final = 10.0
-"""How long a master with a dump waits for a replica that stopped together with it."""
+POLL_S: Final = 0.25
+"""The interval between two polls of the sentinels while they have no majority."""
 PATIENCE_S: Final = 2.0
 """If no sentinel answers for this long, the reason is logged ..."""
 TELL_S: Final = 30.0
@@ -29,40 +28,51 @@ async def find_master(
     sentinels: Sentinels, conf: ServerConf, timeout_s: float, log: Log, *, starting: bool = False
 ) -> Address | None:
     """The server to replicate from; None if this one should be the master. Waits without limit for the sentinels, and
-    while a replica has more data. For one that only may have more, it waits at most `timeout_s`. A master in durable
-    mode that is `starting` does not wait, and gets the address that marks a detached server."""
-    began, said = None, ""
+    while a replica has more data. For one that only may have more, it waits at most `timeout_s`. A server in durable
+    mode that is `starting` waits only for a majority of the sentinels; their master gets the address that marks a
+    detached server."""
+    since_s, said, warn_at = None, "", trio.current_time() + PATIENCE_S
     while True:
         saved = saved_data(conf)
         standing = await wait_standing(sentinels, conf, log, thorough=not saved.any)
-        if isinstance(standing, Address):
-            return standing
-        if exists(conf, SIGNAL_FILE):
-            return None
-        if starting and standing.durable and standing.replicas:
-            if standing.paused:
-                log(Level.WARNING, blocked_by_pause(sentinels.name))
-            return marks.mark(standing.config_epoch)
-        told = sentinels.told
-        leads = {one: lead for one in standing.replicas if (lead := lead_of(standing, one, saved))}
-        if not leads:
-            if starting and not saved.any and standing.config_epoch and not standing.replicas:
-                log(Level.WARNING, "This master has no data and no known replicas. Starting it empty")
-            return None
-        better = max(leads, key=lambda one: (leads[one], bool(one.has_keys)))
-        if began is None or leads[better] is Lead.CERTAIN:
-            began = trio.current_time()
-        limit_s = timeout_s if better.away_s is None else min(timeout_s, AWAY_S)
-        if leads[better] is Lead.POSSIBLE and trio.current_time() - began >= limit_s:
-            log(Level.WARNING, f"No replica took over within {limit_s:g} s: this server continues with its own data")
-            return None
-        if (text := _why_it_waits(sentinels.name, conf, standing, better, leads[better], empty=not saved.any)) != said:
-            log(Level.WARNING if leads[better] is Lead.CERTAIN else Level.NOTICE, said := text)
-        if may_force(standing, leads):
-            await _request_failover(sentinels, log)
-        if told.named == standing.address:
-            with trio.move_on_after(AGAIN_S):
+        named = standing.address if isinstance(standing, Standing) else standing
+        votes = await sentinels.votes(named) if starting else None
+        forced, now_s, told = exists(conf, SIGNAL_FILE), trio.current_time(), sentinels.told
+        step = next_step(standing, saved, votes=votes, forced=forced, now_s=now_s, since_s=since_s, timeout_s=timeout_s)
+        if isinstance(step, Start):
+            if warning := _warning_for(step, sentinels.name):
+                log(Level.WARNING, warning)
+            return step.master
+        if isinstance(step, AwaitMajority):
+            if now_s >= warn_at:
+                log(Level.WARNING, _why_no_majority(named, step, await sentinels.problems()))
+                warn_at = now_s + TELL_S
+        else:
+            assert isinstance(standing, Standing)
+            since_s = step.since_s
+            text = _why_it_waits(sentinels.name, conf, standing, step.replica, step.lead, empty=not saved.any)
+            if text != said:
+                log(Level.WARNING if step.lead is Lead.CERTAIN else Level.NOTICE, said := text)
+            if step.requests_failover:
+                await _request_failover(sentinels, log)
+        if told.named == named:
+            with trio.move_on_after(POLL_S if isinstance(step, AwaitMajority) else AGAIN_S):
                 await sentinels.changed(told)
+
+
+def _warning_for(start: Start, name: str) -> str:
+    if start.blocked_by_pause:
+        return blocked_by_pause(name)
+    if start.waited_s is not None:
+        return f"No replica took over within {start.waited_s:g} s: this server continues with its own data"
+    return "This master has no data and no known replicas. Starting it empty" if start.lost_data else ""
+
+
+def _why_no_majority(named: Address, step: AwaitMajority, problems: str) -> str:
+    return (
+        f"Cannot start until a majority of the sentinels agree on the master: {step.agreeing} of the required "
+        f"{step.needed} report {named}. Check that the others are running and reachable"
+    ) + (f": {problems}" if problems else "")
 
 
 def blocked_by_pause(name: str) -> str:

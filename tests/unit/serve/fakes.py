@@ -10,7 +10,7 @@ from attrs import define, evolve, field
 
 from trio_sentinel.follow.known import Told
 from trio_sentinel.model.values import Address, Level
-from trio_sentinel.serve.rules import Replica, Standing
+from trio_sentinel.serve.rules import Replica, Standing, Vote
 from trio_sentinel.serve.server_conf import ServerConf
 
 ME, OTHER, THIRD = Address("one", 6379), Address("two", 7000), Address("three", 7000)
@@ -24,6 +24,8 @@ class FakeSentinels:
 
     told: Told = field(factory=lambda: Told(named=ME))
     now: Standing | None = field(factory=lambda: Standing(address=ME, replicas=(FOLLOWER,)))
+    polled: list[Vote] | None = None
+    """None: a single sentinel in the default mode advertises the master."""
     obey: Callable[[str], str] = lambda _: ""
     """What the sentinels have against an order."""
     orders: list[str] = field(factory=list)
@@ -49,6 +51,10 @@ class FakeSentinels:
     async def standing(self, **_: bool) -> Standing | None:
         await trio.lowlevel.checkpoint()
         return self.now
+
+    async def votes(self, master: Address) -> list[Vote]:
+        await trio.lowlevel.checkpoint()
+        return [Vote(master=master)] if self.polled is None else self.polled
 
     async def order(self, *words: str, within_s: float = 0) -> str:
         await trio.lowlevel.checkpoint()

@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
+import pytest
 import trio
 from attrs import evolve
 from trio.testing import MockClock
 
-from tests.unit.serve.fakes import CONF, FOLLOWER, ME, OTHER, FakeSentinels
+from tests.unit.serve.fakes import CONF, FOLLOWER, ME, OTHER, THIRD, FakeSentinels
 from trio_sentinel.model.values import Address
-from trio_sentinel.serve.rules import Standing
+from trio_sentinel.serve.rules import Standing, Vote, missing_majority
 from trio_sentinel.serve.server_conf import ServerConf
 from trio_sentinel.serve.start import find_master
 
@@ -99,3 +100,44 @@ async def test_in_durable_mode_a_restart_during_a_pause_says_that_writes_are_blo
     assert master is not None
     assert master.port == 0
     assert sentinels.log[0].endswith("Writes are blocked until you run: trio-sentinel resume mymaster")
+
+
+def vote(master: Address, epoch: int = 0, sentinels: int = 3, *, durable: bool = True) -> Vote:
+    return Vote(master=master, config_epoch=epoch, sentinels=sentinels, durable=durable)
+
+
+@pytest.mark.parametrize(
+    ("votes", "accepted"),
+    [
+        pytest.param([], False, id="no answer"),
+        pytest.param([vote(OTHER)], False, id="one of three"),
+        pytest.param([vote(OTHER), vote(OTHER)], True, id="two of three"),
+        pytest.param([vote(OTHER, sentinels=4)] * 2, False, id="two of four"),
+        pytest.param([vote(OTHER, 1), vote(THIRD)], False, id="disagreement"),
+        pytest.param([vote(OTHER, 1), vote(OTHER, 1), vote(THIRD)], True, id="a stale minority"),
+        pytest.param([vote(OTHER), vote(OTHER), vote(THIRD, 1)], False, id="a stale majority"),
+        pytest.param([vote(OTHER, sentinels=1)], True, id="a new deployment"),
+        pytest.param([vote(OTHER, sentinels=1), vote(THIRD)], False, id="a sentinel without its state"),
+        pytest.param([vote(OTHER, durable=False)], True, id="the default mode"),
+    ],
+)
+def test_durable_mode_needs_a_majority(votes: list[Vote], accepted: bool) -> None:
+    assert (missing_majority(OTHER, votes) is None) == accepted
+
+
+@pytest.mark.parametrize("stale", [ME, THIRD])
+async def test_in_durable_mode_a_stale_sentinel_assigns_no_role(autojump_clock: MockClock, stale: Address) -> None:
+    sentinels = FakeSentinels(now=Standing(address=ME, durable=True, replicas=(FOLLOWER,)), polled=[vote(stale)])
+    sentinels.name_master(stale)
+    async with trio.open_nursery() as nursery:
+
+        async def start_the_others() -> None:
+            await trio.sleep(100)
+            sentinels.polled = [vote(stale), vote(OTHER, 1), vote(OTHER, 1)]
+            sentinels.name_master(OTHER)
+
+        nursery.start_soon(start_the_others)
+        assert await find_master(sentinels, CONF, 60, sentinels.write, starting=True) == OTHER
+    assert len(sentinels.log) == 4
+    assert f"1 of the required 2 report {stale}" in sentinels.log[0]
+    assert not sentinels.orders
