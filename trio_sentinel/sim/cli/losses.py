@@ -43,6 +43,22 @@ def show_losses(by_profile: Mapping[str, LossTotals], screen: Screen, whose: str
         length_ms, seed = totals.longest_split_brain
         if length_ms:
             _line(screen, f"longest split brain that clients could reach: {length_ms / 1000:.1f} s (seed {seed})")
+        if profile == "init":
+            _show_durability(totals, screen)
+
+
+def _show_durability(totals: LossTotals, screen: Screen) -> None:
+    screen.title("Durability and availability")
+    for what, seeds in (
+        ("confirmed writes overwritten while a reachable server had them", totals.overwritten_seeds),
+        ("confirmed writes lost that only dead or unreachable servers had", totals.overwritten_later_seeds),
+        ("an operator is needed although all servers are back", totals.operator_seeds),
+    ):
+        share = f"{counted(len(seeds), 'run')} ({len(seeds) / totals.runs:.1%})"
+        _line(screen, f"{what}: {share}" + (f". Seeds: {_listed(sorted(seeds))}" if seeds else ""))
+    _line(screen, f"all lost writes: {totals.writes_by_class.total():,} of {totals.acknowledged:,}")
+    mean_s, part = totals.downtime_ms / 1000 / totals.runs, totals.downtime_ms / max(1, totals.virtual_ms)
+    _line(screen, f"time without writes: {mean_s:.1f} s per run ({part:.1%} of the virtual time)")
 
 
 def show_comparison(comparison: Comparison, screen: Screen) -> None:

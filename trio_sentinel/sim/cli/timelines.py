@@ -15,7 +15,7 @@ from trio_sentinel.sim.fast.cluster import SERVER_PORT
 from trio_sentinel.sim.properties.broken import Broken
 from trio_sentinel.sim.search.options import OURS
 from trio_sentinel.sim.search.report import Report
-from trio_sentinel.sim.search.runs import server_host, server_ip
+from trio_sentinel.sim.search.runs import sentinel_host, server_host, server_ip
 from trio_sentinel.terminal import counted, wrapped_items
 
 LEAST_WIDTH = 12
@@ -36,7 +36,7 @@ class Names:
     """Short names: s1, s2 ... for sentinels; a1, a2 ... for the servers of the first master, b1 ... of the second."""
 
     def __init__(self, report: Report) -> None:
-        self.sentinels = {f"10.9.1.{n + 1}": f"s{n + 1}" for n in range(report.options.sentinels)}
+        self.sentinels = {sentinel_host(report.options, n + 1): f"s{n + 1}" for n in range(report.options.sentinels)}
         self.servers: dict[Address, str] = {}
         self.numeric: dict[str, str] = {}
         """By numeric address. A server with a host name has one too."""
@@ -217,6 +217,7 @@ EVENT_TEXTS: dict[type[e.Event], Callable[[Names, Any], str]] = {
     e.RoleReported: lambda names, event: f"{names.server(event.address)} reports role {event.role.name.lower()}",
     e.ServerDetached: lambda names, event: f"detaches {names.server(event.address)}",
     e.PositionsFrozen: lambda names, event: f"has the offsets of {', '.join(map(names.server, event.servers))}",
+    e.CopyOrdered: lambda names, event: f"has {names.server(event.address)} copy {names.server(event.source)}",
     e.MasterReinstated: lambda names, event: f"REINSTATES the master, epoch {event.epoch}",
     e.ServerAttached: lambda names, event: f"attaches {names.server(event.address)} to {names.server(event.to)}",
     e.FenceSet: lambda names, event: f"fences {names.server(event.address)}",

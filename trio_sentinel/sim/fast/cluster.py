@@ -169,6 +169,8 @@ class Cluster:
         self.checker = Checker(self)
         self.stock_checker = StockChecker(self.checker)
         self.is_repaired = False
+        self.under_serve = False
+        """Whether the servers run under ``serve``."""
         self.pings_a_second, self.many_masters = 0, MANY_MASTERS
         """See `Options`."""
         self.extras = ExtraSettings()

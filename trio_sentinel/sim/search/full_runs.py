@@ -87,6 +87,8 @@ def run_full(seed: int) -> Report:
 
 def run_full_options(options: Options, extra: ExtraOptions | None = None) -> Report:
     """Run one deployment in the full simulation; `extra` defaults to that of the seed. Cannot be called inside Trio."""
+    if options.serve:
+        raise ValueError("the full simulation cannot run servers under serve")
     clock = trio.testing.MockClock(autojump_threshold=0)
     clock.jump(EPOCH_MS / 1000)
     with repeatable(options.seed):

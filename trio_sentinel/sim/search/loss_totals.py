@@ -7,7 +7,8 @@ from collections import Counter
 from attrs import Factory, define
 
 from trio_sentinel.sim.meter.losses import CAME_BACK, LossClass
-from trio_sentinel.sim.search.report import Report
+from trio_sentinel.sim.search.durability import was_reachable
+from trio_sentinel.sim.search.report import NEEDS_OPERATOR, Report
 
 
 @define(eq=False)
@@ -29,6 +30,14 @@ class LossTotals:
     cut_short_seeds: list[int] = Factory(list)
     longest_split_brain: tuple[int, int] = (0, 0)
     """In ms, with the seed."""
+    overwritten_seeds: list[int] = Factory(list)
+    """The seeds in which a confirmed write was given up while a reachable server had it ..."""
+    overwritten_later_seeds: list[int] = Factory(list)
+    """... and those in which only dead or unreachable servers had one."""
+    operator_seeds: list[int] = Factory(list)
+    """The seeds that needed an operator after the repair."""
+    virtual_ms: int = 0
+    downtime_ms: int = 0
 
     def add(self, report: Report) -> None:
         """Add one run."""
@@ -38,6 +47,14 @@ class LossTotals:
         self.runs_by_class.update(lost.keys())
         self.writes_by_class += lost
         self.longest_split_brain = max(self.longest_split_brain, (report.split_brain_ms, seed))
+        self.virtual_ms += report.virtual_ms
+        self.downtime_ms += report.downtime_ms
+        if any(map(was_reachable, report.overwritten)):
+            self.overwritten_seeds.append(seed)
+        if not all(map(was_reachable, report.overwritten)):
+            self.overwritten_later_seeds.append(seed)
+        if report.recovery_ms is None and (report.exemption or "").startswith(NEEDS_OPERATOR):
+            self.operator_seeds.append(seed)
         causes: Counter[str] = Counter()
         for loss in report.losses:
             if loss.verdict is not None and loss.verdict.kind is LossClass.AVOIDABLE:

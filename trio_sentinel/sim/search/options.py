@@ -16,7 +16,7 @@ from trio_sentinel.model.situation import MANY_MASTERS
 from trio_sentinel.model.timing.pace import PINGS_A_SECOND
 from trio_sentinel.sim.search.faults.injector import FAULT_ACTIONS
 
-Profile: TypeAlias = Literal["mixed", "servers", "durable"]
+Profile: TypeAlias = Literal["mixed", "servers", "durable", "init"]
 PROFILES: tuple[Profile, ...] = get_args(Profile)
 SERVERS_SHARE = 1 / 3
 """How many of the runs have the profile "servers"."""
@@ -88,6 +88,9 @@ LATER_FAULTS = {
     "long load": 0.04,
     "confirming replica away": 0.0,
     "master hidden from sentinels": 0.0,
+    "process crash": 0.0,
+    "reboot": 0.0,
+    "power failure": 0.0,
 }
 """How many of the runs have these faults. They were added later and have their own random numbers. A new fault among
 the others would change the options of every seed."""
@@ -147,6 +150,10 @@ DURABLE_FAULTS = {"confirming replica away": 0.3, "master hidden from sentinels"
 """How many of its runs have these faults, which no other profile has."""
 SPARE_SHARE = 0.8
 """How many of its runs with one replica get a second one, without which a promoted replica accepts no writes."""
+HOST_FAULTS = ("process crash", "reboot", "power failure")
+"""Every run of the profile "init" has at least one of these ..."""
+INIT_FAULTS = {**dict.fromkeys(HOST_FAULTS, 0.6), "isolate host": 0.2, "partition": 0.2, "freeze server": 0.15}
+"""... and this is how many of its runs have each fault."""
 
 
 @frozen(kw_only=True)
@@ -206,6 +213,8 @@ class Options:
     """For how long a master must refuse connections to be down for our sentinels. 0: only its silence counts."""
     durable: int = 0
     """How many replicas must confirm a write in durable mode. 0: it is off."""
+    serve: bool = False
+    """Whether the servers run under ``serve``, and each sentinel shares a host with one."""
     unannounced: bool = False
     """Whether each master's first replica has ``replica-announced no``."""
     old_servers: bool = False
@@ -254,6 +263,8 @@ def draw(seed: int, profile: Profile | None = None) -> Options:
     """The options for a seed. `profile` overrides the seed's own choice."""
     if profile == "durable":
         return _in_durable_mode(draw(seed))
+    if profile == "init":
+        return _as_init_sets_up(seed)
     rng = random.Random(f"options {seed}")
     sentinels = rng.choice((1, 2, *[3] * 14, 4, 4, 5, 5, 5, 5, 5, 7))
     majority = sentinels // 2 + 1
@@ -319,6 +330,36 @@ def _in_durable_mode(options: Options) -> Options:
         cutover_ms=0,
         old_servers=False,
         named=False,
+    )
+
+
+def _as_init_sets_up(seed: int) -> Options:
+    """Three hosts with the defaults of ``trio-sentinel init`` and of the servers. A test compares them with the files
+    that it writes."""
+    rng = random.Random(f"init {seed}")
+    chosen = [name for name, share in INIT_FAULTS.items() if rng.random() < share]
+    if set(chosen).isdisjoint(HOST_FAULTS):
+        chosen.append(rng.choice(HOST_FAULTS))
+    return Options(
+        seed=seed,
+        profile="init",
+        serve=True,
+        durable=1,
+        down_after_ms=5000,
+        failover_timeout_ms=60_000,
+        crash_after_ms=250,
+        persistence=("aof",),
+        dump_ms=1000,
+        sync_delay_ms=1000,
+        repl_timeout_ms=60_000,
+        resync_ms=rng.choice(((5, 50), (50, 300), (500, 3000))),
+        valkey=rng.random() < 0.5,
+        weights=tuple((name, rng.choice((1, 2, 5))) for name in chosen),
+        pause_ms=rng.choice((1500, 4000, 10_000)),
+        faults_ms=rng.choice((10_000, 20_000, 40_000)),
+        quiet_ms=rng.choice((0, 0, 30_000)),
+        stable_ms=5000,
+        write_ms=100,
     )
 
 

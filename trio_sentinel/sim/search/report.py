@@ -8,6 +8,7 @@ from collections import Counter
 from collections.abc import Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar
+from itertools import pairwise
 from pathlib import Path
 
 from attrs import Factory, define
@@ -17,11 +18,15 @@ from trio_sentinel.model.values import Address
 from trio_sentinel.sim.fast.cluster import Cluster, RecordedEvent
 from trio_sentinel.sim.meter.losses import Loss, LossClass
 from trio_sentinel.sim.properties.broken import Broken, Judgements, judging
+from trio_sentinel.sim.search.durability import overwritten
 from trio_sentinel.sim.search.options import Options
 
 PACKAGE = Path(__file__).parents[2]
 NEEDS_OPERATOR = "needs an operator: "
 """How the reason begins when only an operator could make a run recover."""
+NO_MASTER = "no server accepts writes, although all hosts are back"
+OUTAGE_MS = 1000
+"""Shorter gaps between two writes do not count as downtime."""
 NOT_RECOVERED = "no recovery, because of a stock sentinel"
 NO_FINAL_FAILOVER = "no final failover, because of a stock sentinel"
 
@@ -59,6 +64,10 @@ class Report(OldFields):
     """How often each property was judged, and how often its check abstained."""
     longest_gap_ms: int = 0
     """The longest time in which no write to one of the masters was acknowledged, even when it lasts to the end."""
+    downtime_ms: int = 0
+    """The sum of all such times of at least a second."""
+    overwritten: list[Loss] = Factory(list)
+    """Those of `losses` with confirmed writes that a server had kept."""
     false_failovers: int = 0
     failovers: int = 0
     event_log: list[RecordedEvent] = Factory(list)
@@ -191,7 +200,10 @@ def fill(report: Report, cluster: Cluster) -> None:
     for writer in cluster.writers.values():
         report.acknowledged += len(writer.writes)
         report.longest_gap_ms = max(report.longest_gap_ms, writer.gap_ms)
+        times = (1_000_000, *(write.at_ms for write in writer.writes), cluster.world.now_ms)
+        report.downtime_ms += sum(end - begin for begin, end in pairwise(times) if end - begin >= OUTAGE_MS)
     if (meter := cluster.network.meter) is not None:
         report.losses, report.foreign_commands = meter.losses(), meter.foreign_commands
         report.split_brain_ms = meter.split_brain_ms
+        report.overwritten = overwritten(report.losses, cluster.world.now_ms if report.recovery_ms is None else None)
     report.lost = sum(loss.count for loss in report.losses)

@@ -12,11 +12,13 @@ from trio_sentinel.model.settings import Detect, ExtraSettings, MasterSettings
 from trio_sentinel.model.values import Address
 from trio_sentinel.sim.fast.cluster import Cluster
 from trio_sentinel.sim.fast.following_client import add_following_client
+from trio_sentinel.sim.fast.serve import ServedServer
 from trio_sentinel.sim.fast.world import World
 from trio_sentinel.sim.properties import durable
+from trio_sentinel.sim.search.durability import judge_writes
 from trio_sentinel.sim.search.faults.injector import FaultInjector
 from trio_sentinel.sim.search.options import OURS, Options, draw
-from trio_sentinel.sim.search.recovery import await_recovery, final_failover, require_no_lost_answers
+from trio_sentinel.sim.search.recovery import accepts_writes, await_recovery, final_failover, require_no_lost_answers
 from trio_sentinel.sim.search.repair import repair_everything
 from trio_sentinel.sim.search.report import Report, checking, fill, found, in_words
 from trio_sentinel.sim.search.server_setup import set_up_servers
@@ -51,6 +53,8 @@ def populate(cluster: Cluster, options: Options) -> None:
     if options.durable:
         cluster.extras = replace(cluster.extras, durable={"*": options.durable})
     cluster.network.proven = options.proven
+    if options.serve:
+        cluster.under_serve, cluster.server_class = True, ServedServer
     masters: dict[str, Address] = {}
     for n in range(options.masters):
         name = "mymaster" if n == 0 else f"master{n + 1}"
@@ -72,7 +76,7 @@ def populate(cluster: Cluster, options: Options) -> None:
     for n in range(options.sentinels):
         kind = options.members[n] if n < len(options.members) else OURS
         stock = None if kind == OURS else Flavour(kind)
-        sentinel = cluster.add_sentinel(f"10.9.1.{n + 1}", masters, settings, stock=stock)
+        sentinel = cluster.add_sentinel(sentinel_host(options, n + 1), masters, settings, stock=stock)
         sentinel.save_ms = options.save_ms
         sentinel.clock_ppm = options.clock_ppm[n] if n < len(options.clock_ppm) else 0
     set_up_servers(cluster, options)
@@ -90,6 +94,11 @@ def server_ip(group: int, number: int) -> str:
 def server_host(options: Options, group: int, number: int) -> str:
     """The host that sentinels and clients use for that server: a name in a run with host names."""
     return f"db{number}.{ascii_lowercase[group]}.example" if options.named else server_ip(group, number)
+
+
+def sentinel_host(options: Options, number: int) -> str:
+    """The host of a sentinel. The first has the number 1."""
+    return server_ip(0, number) if options.serve else f"10.9.1.{number}"
 
 
 def run(seed: int) -> Report:
@@ -138,11 +147,11 @@ def play(cluster: Cluster, options: Options, report: Report, *, settle_ms: int =
     report.recovery_ms = yield from await_recovery(cluster, options)
     for sentinel in cluster.each_up():
         require_no_lost_answers(sentinel)
+    judge_writes(cluster, recovered=report.recovery_ms is not None)
     if report.recovery_ms is not None:
-        durable.end(cluster)
         report.final_failover_ms = yield from final_failover(cluster, options)
         if report.final_failover_ms is not None:
-            durable.end(cluster)
+            judge_writes(cluster, recovered=True)
     for sentinel in cluster.each_up():
         sentinel.checker.ended(sentinel)
 
@@ -153,7 +162,7 @@ def _help_itself(cluster: Cluster, options: Options) -> Iterator[int]:
     late_ms = cluster.world.now_ms + options.quiet_ms
     while cluster.world.now_ms < late_ms:
         yield min(HELPED_MS, options.quiet_ms)
-        if not cluster.checker.availability.gaps:
+        if accepts_writes(cluster) if options.serve else not cluster.checker.availability.gaps:
             return
 
 

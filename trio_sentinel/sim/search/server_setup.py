@@ -6,6 +6,7 @@ from itertools import cycle
 
 from trio_sentinel.sim.fast.cluster import Cluster
 from trio_sentinel.sim.fast.persistence import Persistence
+from trio_sentinel.sim.fast.serve import ServedServer
 from trio_sentinel.sim.search.faults.outsiders import begin_migration
 from trio_sentinel.sim.search.options import Options
 
@@ -13,6 +14,8 @@ from trio_sentinel.sim.search.options import Options
 def set_up_servers(cluster: Cluster, options: Options) -> None:
     """Configure all servers, before any time has passed."""
     for server, mode in zip(cluster.servers.values(), cycle(options.persistence)):
+        if isinstance(server, ServedServer):
+            server.cluster = cluster
         server.repl_timeout_ms = options.repl_timeout_ms
         server.old, server.valkey = options.old_servers, options.valkey and not options.old_servers
         server.resync_ms, server.sync_delay_ms = options.resync_ms, options.sync_delay_ms

@@ -29,6 +29,8 @@ class Faults:
         self.rng = random.Random(f"{options.seed} fault")
         self.is_zone_out = False
         """Whether a zone is cut off now. There is one at a time."""
+        self.hosts_off: set[str] = set()
+        """The hosts that are shut down or without power. Nothing restarts on them."""
 
     def server(self) -> FakeServer:
         """A running server, masters more often. Raises NobodyUp."""
@@ -66,7 +68,7 @@ class Faults:
 
     def hosts(self) -> list[str]:
         """The hosts of all servers and sentinels."""
-        return [address.host for address in self.cluster.network.processes]
+        return list(dict.fromkeys(address.host for address in self.cluster.network.processes))
 
     def master_name(self) -> str:
         """One of the names that the sentinels watch."""

@@ -10,6 +10,7 @@ from trio_sentinel.sim.fast.cluster import Cluster
 from trio_sentinel.sim.search.faults import (
     addresses,
     confirmations,
+    hosts,
     network,
     operators,
     orders,
@@ -134,5 +135,8 @@ FAULT_ACTIONS: dict[str, Callable[[Faults], str]] = {
     "long load": restarts.load_for_long,
     "confirming replica away": confirmations.lose_confirming_replica,
     "master hidden from sentinels": confirmations.hide_master,
+    "process crash": hosts.crash_processes,
+    "reboot": hosts.reboot,
+    "power failure": hosts.cut_power,
 }
 """The function of each fault. It returns a text for the reader of the run, or an empty one when nothing happened."""

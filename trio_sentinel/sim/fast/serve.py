@@ -1,0 +1,264 @@
+"""A server that runs under ``serve``. The decisions are those of ``serve/rules.py``; its requests take no time."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Final
+
+from attrs import define
+
+from trio_sentinel.model import inputs as i
+from trio_sentinel.model.data.ledger import Point
+from trio_sentinel.model.operator.override_kinds import Drain
+from trio_sentinel.model.state import Master
+from trio_sentinel.model.values import Address, Origin
+from trio_sentinel.serve.rules import (
+    AwaitMajority,
+    AwaitReplica,
+    Replica,
+    Standing,
+    Start,
+    Vote,
+    can_take_over,
+    next_step,
+)
+from trio_sentinel.serve.saved import Saved
+from trio_sentinel.sim.fast.cluster import Cluster, FakeServer, SimSentinel
+from trio_sentinel.sim.fast.persistence import Persistence
+from trio_sentinel.sim.properties.standing import is_drained, is_paused
+
+LAUNCH_MS: Final = 300
+"""How long ``serve`` needs before its first request."""
+POLL_MS, AGAIN_MS = 250, 1000
+"""The interval between two steps while it waits for the sentinels, and for a replica."""
+FAILOVER_TIMEOUT_S: Final = 60.0
+REPLACED_MS: Final = 3000
+"""How long it requests a failover after its server has crashed."""
+HANDOVER_MS, SWITCH_MS, TOGETHER_MS = 20_000, 10_000, 1000
+"""The time limits of a whole stop and of one switchover, and how long a replica stays in case its master stops too."""
+CATCH_UP_MS: Final = 20
+"""The time between the pause of a master's writes and its exit."""
+DRAIN_MS: Final = 3_600_000
+SERVE: Final = Origin(name="serve")
+
+
+@define(eq=False, kw_only=True)
+class ServedServer(FakeServer):
+    """Its role at a start comes from the sentinels. It is down while ``serve`` waits for them."""
+
+    cluster: Cluster | None = None
+    is_waiting: bool = False
+    """Whether ``serve`` runs, and has not started the server yet."""
+    _turn: int = 0
+    """Changes with each start and exit, which cancels the steps that were planned."""
+    _since_s: float | None = None
+
+    # ------------------------------------------------------------ start
+
+    def restart(self, run_id: str, *, empty: bool = False, loading_ms: int = 0, unsaved: int = 0) -> None:
+        """Start ``serve``, unless it runs already."""
+        if self.is_waiting:
+            return
+        self._next_turn()
+        self.is_waiting = self.host_up = True
+
+        def start() -> None:
+            FakeServer.restart(self, run_id, loading_ms=loading_ms, unsaved=unsaved)
+
+        if empty:
+            self.disk.file = None
+        self._later(LAUNCH_MS, lambda: self._try_to_start(start))
+
+    def _try_to_start(self, start: Callable[[], None]) -> None:
+        step = self._step(starting=True)
+        if not isinstance(step, Start):
+            self._later(AGAIN_MS if isinstance(step, AwaitReplica) else POLL_MS, lambda: self._try_to_start(start))
+            return
+        role = "as the master" if step.master is None else f"as a replica of {step.master}"
+        self._cluster.note(
+            f"serve starts {self.address} {'detached' if step.master and not step.master.port else role}"
+        )
+        self.is_waiting, self.configured_master = False, step.master
+        if self.disk.mode is Persistence.AOF and hasattr(self, "tail_is_counted"):
+            self.tail_is_counted = True
+        start()
+        self._end_drain()
+
+    def _step(self, *, starting: bool) -> Start | AwaitMajority | AwaitReplica | None:
+        """Decide once, and request a failover if that is due. None if no sentinel answers."""
+        views = self._views()
+        if not views:
+            return None
+        sentinel, master = views[0]
+        named, file = master.current_address, self.disk.file
+        history, offset = (file and file.position) or ("", 0)
+        is_log = self.disk.mode is Persistence.AOF
+        step = next_step(
+            self._standing(sentinel, master) if named == self.address else named,
+            Saved(any=bool(file and file.data.keys), is_log=is_log, history=history, offset=offset),
+            votes=[self._vote(one) for _, one in views] if starting else None,
+            now_s=self.world.now_ms / 1000,
+            since_s=self._since_s,
+            timeout_s=FAILOVER_TIMEOUT_S,
+        )
+        if isinstance(step, AwaitReplica):
+            self._since_s = step.since_s
+            if step.requests_failover:
+                self._cluster.note(f"serve at {self.address} requests a failover")
+                sentinel.ask(lambda n: i.FailoverAsked(n, master.name, False, SERVE))
+        return step
+
+    # ------------------------------------------------------------ exit
+
+    def kill(self, *, with_host: bool = False) -> None:
+        """The server crashes and ``serve`` reports that, or both lose their power."""
+        self._exit(with_host=with_host)
+        if not with_host:
+            until_ms = self.world.now_ms + REPLACED_MS
+            self._later(LAUNCH_MS // 10, lambda: self._see_to_replacement(until_ms))
+
+    def shut_down(self) -> None:
+        """The server saves and exits, without a switchover."""
+        if self.up and self.disk.mode is not Persistence.NONE:
+            self.save()
+        self._exit(with_host=False)
+        self._end_drain()
+
+    def _exit(self, *, with_host: bool) -> None:
+        self._next_turn()
+        self.is_waiting = False
+        FakeServer.kill(self, with_host=with_host)
+
+    def _see_to_replacement(self, until_ms: int) -> None:
+        if self.world.now_ms < until_ms and not isinstance(self._step(starting=False), Start):
+            self._later(AGAIN_MS, lambda: self._see_to_replacement(until_ms))
+
+    def step_down(self, then: Callable[[], None]) -> None:
+        """SIGTERM to ``serve``: a master switches over, and a replica is drained. Calls `then` when the server may be
+        shut down, unless it has crashed or restarted by then."""
+        views = self._views()
+        if self.runs and views and views[0][1].current_address != self.address:
+            self._drain(views[0][0])
+        self._step_down(self.world.now_ms, then)
+
+    def _step_down(self, began_ms: int, then: Callable[[], None]) -> None:
+        waited_ms = self.world.now_ms - began_ms
+        if self.runs and waited_ms < HANDOVER_MS and self._is_needed(waited_ms):
+            self._later(POLL_MS, lambda: self._step_down(began_ms, then))
+            return
+        if self.runs and self.master is None:
+            self.paused_until_ms = self.world.now_ms + SWITCH_MS
+        self._later(CATCH_UP_MS, then)
+
+    def _is_needed(self, waited_ms: int) -> bool:
+        """Whether the server must keep running. For a master, this requests the switchover."""
+        views = self._views()
+        if not views:
+            return False
+        sentinel, master = views[0]
+        if master.current_address != self.address:
+            return master.failover is not None or (self.link_up and waited_ms < TOGETHER_MS)
+        standing = self._standing(sentinel, master)
+        if standing.paused or not any(map(can_take_over, standing.replicas)):
+            return False
+        if not standing.failing_over:
+            sentinel.ask(lambda n: i.SwitchoverAsked(n, master.name, None, SWITCH_MS, SERVE))
+        return True
+
+    def _drain(self, sentinel: SimSentinel) -> None:
+        what, wall_ms = Drain(host=self.address.host, port=self.address.port), sentinel.wall_ms()
+        sentinel.ask(
+            lambda n: i.StandingOrderAsked(request=n, what=what, length_ms=DRAIN_MS, origin=SERVE, wall_ms=wall_ms)
+        )
+
+    def _end_drain(self) -> None:
+        views = (one for one, _ in self._views())
+        sentinel = next((one for one in views if is_drained(one.engine.state, self.address, one.clock_ms())), None)
+        if sentinel is not None:
+            what, wall_ms = Drain(host=self.address.host, port=self.address.port), sentinel.wall_ms()
+            sentinel.ask(lambda n: i.StandingOrderEndAsked(request=n, what=what, origin=SERVE, wall_ms=wall_ms))
+
+    def _next_turn(self) -> None:
+        self._turn, self._since_s = self._turn + 1, None
+
+    def _later(self, delay_ms: int, action: Callable[[], None]) -> None:
+        turn = self._turn
+        self.world.after(delay_ms, lambda: action() if turn == self._turn else None)
+
+    # ------------------------------------------------------------ what it hears
+
+    @property
+    def _cluster(self) -> Cluster:
+        assert self.cluster is not None
+        return self.cluster
+
+    def _views(self) -> list[tuple[SimSentinel, Master]]:
+        """The sentinels that answer, with the highest config epoch first."""
+        watching = self._cluster.watching(self._cluster.master_names[self.address])
+        answering = (
+            (one, master)
+            for one, master in watching.items()
+            if one.runs and self.network.connects(self.address.host, one.address.host)
+        )
+        return sorted(answering, key=lambda view: (-view[1].config_epoch, view[1].current_address == view[1].address))
+
+    def _vote(self, master: Master) -> Vote:
+        return Vote(
+            master=master.current_address,
+            config_epoch=master.config_epoch,
+            sentinels=1 + len(master.peers),
+            durable=bool(self._cluster.extras.confirmations(master.name)),
+        )
+
+    def _standing(self, sentinel: SimSentinel, master: Master) -> Standing:
+        observed = sentinel.engine.observations.servers[master.name, master.address]
+        return Standing(
+            address=self.address,
+            silent_s=(sentinel.clock_ms() - observed.last_ok_at_ms) / 1000,
+            down_after_ms=master.settings.down_after_ms,
+            failing_over=master.failover is not None,
+            paused=is_paused(sentinel, master.name),
+            replicas=tuple(self._replica(sentinel, master, one) for one in master.replicas if one != self.address),
+            durable=self._vote(master).durable,
+            config_epoch=master.config_epoch,
+        )
+
+    def _replica(self, sentinel: SimSentinel, master: Master, address: Address) -> Replica:
+        """From its own INFO if it answers, and otherwise from the sentinel."""
+        is_down, server = master.replicas[address].s_down, self._cluster.servers.get(address)
+        drained = is_drained(sentinel.engine.state, address, sentinel.clock_ms())
+        if (
+            server is not None
+            and server.runs
+            and not is_down
+            and self.network.connects(self.address.host, address.host)
+        ):
+            info = server.info()
+            was_linked = server.master is not None and not info.master_link_up and info.master_link_down_ms >= 0
+            return Replica(
+                address=address,
+                is_master=server.master is None,
+                linked=bool(info.master_link_up),
+                unlinked_s=info.master_link_down_ms // 1000 if was_linked else None,
+                priority=server.priority,
+                point=Point(info.replid or "", info.repl_offset or 0),
+                replid2=server.stream.former,
+                has_keys=bool(info.keys),
+                loading=server.loading,
+                full_sync=server.syncing,
+                drained=drained,
+            )
+        observed = sentinel.engine.observations.servers[master.name, address]
+        away = is_down or not observed.command.open
+        linked = not away and bool(observed.master_link_up)
+        was_linked = observed.master_link_down_ms > 0 and not (linked or away)
+        return Replica(
+            address=address,
+            answers=False,
+            linked=linked,
+            unlinked_s=observed.master_link_down_ms // 1000 if was_linked else None,
+            priority=observed.priority,
+            reported_offset=observed.repl_offset,
+            drained=drained,
+            away_s=(sentinel.clock_ms() - observed.last_ok_at_ms) / 1000 if away else None,
+        )

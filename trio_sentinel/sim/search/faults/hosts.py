@@ -1,0 +1,130 @@
+"""Faults that hit one host, two hosts or all of them together, each with its server and its sentinel."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from functools import partial
+
+from trio_sentinel.sim.fast.cluster import FakeServer, SimSentinel
+from trio_sentinel.sim.fast.serve import ServedServer
+from trio_sentinel.sim.search.faults.context import Faults
+
+RESTART_MS = (1000, 4000)
+"""systemd restarts a unit a second after its exit, and ``serve`` outlives its server by up to three."""
+LOADING_MS = (0, 0, 500, 3000)
+POWER_FAILURE = "a host loses its power"
+
+
+def crash_processes(faults: Faults) -> str:
+    """The server, the sentinel or both are killed, and restarted. Files keep everything that was written to them."""
+    what = faults.rng.choice(("server", "server", "server and sentinel", "sentinel"))
+    servers, spread_ms = _chosen(faults), faults.rng.choice((0, 500, 4000))
+    for server in servers:
+        how = what, faults.rng.randint(*RESTART_MS), faults.rng.choice(LOADING_MS)
+        faults.world.after(faults.rng.randint(0, spread_ms), _crash, faults, server, *how)
+    hosts = ", ".join(one.address.host for one in servers)
+    return f"{what} of {hosts}, within {spread_ms} ms" if hosts else ""
+
+
+def _crash(faults: Faults, server: FakeServer, what: str, length_ms: int, loading_ms: int) -> None:
+    host, sentinel = server.address.host, _sentinel_of(faults, server)
+    if faults.cluster.is_repaired or host in faults.hosts_off:
+        return
+    if "server" in what and server.up:
+        server.kill()
+        faults.world.after(length_ms, _start_server, faults, server, loading_ms)
+    if "sentinel" in what and sentinel is not None:
+        sentinel.crash()
+        faults.world.after(RESTART_MS[0], _start_sentinel, faults, server)
+
+
+def reboot(faults: Faults) -> str:
+    """Hosts shut down cleanly, the server before the sentinel, and boot again."""
+    return _take_down(faults, _shut_down, faults.rng.choice((0, 1000, 4000)))
+
+
+def cut_power(faults: Faults) -> str:
+    """Hosts lose their power at the same moment, and boot again. Each file is cut at its last fsync."""
+    return _take_down(faults, _power_off, 0)
+
+
+def _take_down(faults: Faults, stop: Callable[[Faults, FakeServer, Callable[[], None]], None], spread_ms: int) -> str:
+    rng, told = faults.rng, []
+    off_ms, late_ms = rng.choice((500, 3000, 10_000)), rng.choice((0, 500, 3000, 15_000))
+    for server in _chosen(faults):
+        length_ms = None if rng.random() < faults.options.lasting else off_ms + rng.randint(0, late_ms)
+        sentinel_ms = rng.choice((0, 0, 0, 5000))  # a pod need not wait for another one
+        boot = partial(_plan_boot, faults, server, length_ms, sentinel_ms, rng.choice(LOADING_MS))
+        faults.world.after(rng.randint(0, spread_ms), stop, faults, server, boot)
+        told.append(f"{server.address.host} " + ("until the repair" if length_ms is None else f"for {length_ms} ms"))
+    return ", ".join(told)
+
+
+def _shut_down(faults: Faults, server: FakeServer, boot: Callable[[], None]) -> None:
+    def stop() -> None:
+        if _switch_off(faults, server):
+            server.shut_down()
+            server.host_up = False
+            if (sentinel := _sentinel_of(faults, server)) is not None:
+                sentinel.crash()
+                sentinel.host_up = False
+            boot()
+
+    if isinstance(server, ServedServer) and server.up and not faults.cluster.is_repaired:
+        server.step_down(stop)
+    else:
+        stop()
+
+
+def _power_off(faults: Faults, server: FakeServer, boot: Callable[[], None]) -> None:
+    if _switch_off(faults, server):
+        faults.cluster.coverage[POWER_FAILURE] += 1
+        server.kill(with_host=True)
+        if (sentinel := _sentinel_of(faults, server)) is not None:
+            sentinel.crash(with_host=True)
+            sentinel.host_up = False
+        boot()
+
+
+def _switch_off(faults: Faults, server: FakeServer) -> bool:
+    """Returns False if the host is off already, or the time of faults is over."""
+    if faults.cluster.is_repaired or server.address.host in faults.hosts_off:
+        return False
+    faults.hosts_off.add(server.address.host)
+    return True
+
+
+def _plan_boot(faults: Faults, server: FakeServer, length_ms: int | None, sentinel_ms: int, loading_ms: int) -> None:
+    def boot() -> None:
+        faults.hosts_off.discard(server.address.host)
+        if (sentinel := _sentinel_of(faults, server)) is not None:
+            sentinel.host_up = True
+        faults.world.after(sentinel_ms, _start_sentinel, faults, server)
+        _start_server(faults, server, loading_ms)
+
+    if length_ms is not None:
+        faults.world.after(length_ms, boot)
+
+
+def _start_server(faults: Faults, server: FakeServer, loading_ms: int) -> None:
+    if not (server.up or faults.cluster.is_repaired or server.address.host in faults.hosts_off):
+        server.restart(faults.cluster.new_id(), loading_ms=loading_ms)
+
+
+def _start_sentinel(faults: Faults, server: FakeServer) -> None:
+    sentinel = _sentinel_of(faults, server)
+    if sentinel is not None and server.address.host not in faults.hosts_off:
+        sentinel.start()
+
+
+def _sentinel_of(faults: Faults, server: FakeServer) -> SimSentinel | None:
+    return faults.cluster.sentinels.get(server.address.host)
+
+
+def _chosen(faults: Faults) -> list[FakeServer]:
+    """The servers of one, two or all hosts that are on. A master is often among them."""
+    servers = [one for one in faults.cluster.servers.values() if one.address.host not in faults.hosts_off]
+    faults.rng.shuffle(servers)
+    if faults.rng.random() < 0.4:
+        servers.sort(key=lambda one: one.master is not None)
+    return servers[: faults.rng.choice((1, 1, 1, 2, 2, len(servers)))]
