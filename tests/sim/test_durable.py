@@ -18,7 +18,7 @@ from trio_sentinel.reports.cluster import best_informed
 from trio_sentinel.reports.status import MasterReport, status
 from trio_sentinel.sim import Deployment
 from trio_sentinel.sim.fast.persistence import Persistence
-from trio_sentinel.sim.fast.server import FakeServer
+from trio_sentinel.sim.fast.server import Copy, FakeServer
 from trio_sentinel.sim.properties import durable
 
 
@@ -274,9 +274,21 @@ def test_the_furthest_replica_wins_and_hands_over_to_the_preferred_one() -> None
     assert_recovers(made)
 
 
-def test_a_person_decides_if_the_furthest_replica_has_priority_zero() -> None:
-    made, first, confirming, _ = with_a_lagging_replica()
+@pytest.mark.parametrize("resync_ms", [0, 30_000])
+def test_an_eligible_replica_first_copies_from_the_one_with_priority_zero(resync_ms: int) -> None:
+    made, first, confirming, lagging = with_a_lagging_replica()
     confirming.priority = 0
+    if resync_ms:
+        confirming.backlog_writes, lagging.resync_ms = 1, (resync_ms, resync_ms)
+    made.kill(first.address, power=True)
+    made.advance_until(lambda: master(made) is not first, 60)
+    assert [event.address for event in happened(made, e.PromotionSent)] == [lagging.address]
+    assert_recovers(made)
+
+
+def test_a_person_decides_if_every_replica_has_priority_zero() -> None:
+    made, first, confirming, lagging = with_a_lagging_replica()
+    confirming.priority = lagging.priority = 0
     made.kill(first.address)
     made.advance(60)
     assert [reason.code for reason in report(made).failover.reasons] == ["unpromotable"]
@@ -393,6 +405,211 @@ def test_with_five_servers_and_two_confirmations_one_more_may_be_away() -> None:
     made.kill(first.address)
     made.advance_until(lambda: master(made) is not first, 5)
     assert_recovers(made)
+
+
+# ---------------------------------------------------------------- holders
+
+
+def ledger(made: Deployment, name: str = "s1"):
+    return made._sentinel(name).master(made.name).ledger
+
+
+def without_one_replica(**options) -> tuple[Deployment, FakeServer, FakeServer, FakeServer]:
+    made = with_files(**options)
+    first, second, third = servers(made)
+    made.kill(third.address, power=True)
+    made.advance(5)
+    assert ledger(made).superseded == (third.address,)
+    return made, first, second, third
+
+
+@pytest.mark.parametrize("sentinels_restart", [False, True])
+def test_a_replica_that_others_have_passed_does_not_prevent_a_failover(sentinels_restart: bool) -> None:
+    made, first, second, _ = without_one_replica()
+    made.advance(60)
+    for name in made.sentinels if sentinels_restart else ():
+        made.kill(name)
+    made.kill(first.address)
+    for name in made.sentinels if sentinels_restart else ():
+        made.restart(name)
+    made.advance_until(lambda: master(made) is second, 10)
+    made.restart(first.address)
+    assert_recovers(made)
+
+
+def test_it_still_counts_for_the_fence() -> None:
+    made, first, _, third = without_one_replica()
+    made.partition([first.address, third.address])
+    made.restart(third.address)
+    made.advance(30)
+    assert first.accepts_writes
+    assert not happened(made, e.PromotionSent)
+    made.heal()
+    assert_recovers(made)
+
+
+def test_it_is_a_holder_again_when_it_is_back() -> None:
+    made, first, second, third = without_one_replica()
+    made.restart(third.address)
+    made.advance(3)
+    cut(made, first.address.host, second.address.host)
+    made.advance(1)
+    made.kill(third.address)
+    made.kill(first.address)
+    made.advance(30)
+    assert not happened(made, e.PromotionSent)
+
+
+def test_a_replica_stays_a_holder_while_no_other_has_its_writes() -> None:
+    made, _, confirming, _ = with_a_lagging_replica()
+    made.kill(confirming.address)
+    made.advance(30)
+    assert confirming.address not in ledger(made).superseded
+
+
+def with_a_tool(made: Deployment, monkeypatch: pytest.MonkeyPatch) -> None:
+    info, first = FakeServer.info, master(made)
+    tool = (Address("192.0.2.99", 0),)
+    monkeypatch.setattr(FakeServer, "info", lambda self: replace(info(self), readers=tool * (self is first)))
+    made.advance(3)
+
+
+def test_a_tool_that_counts_for_wait_prevents_a_failover_without_the_master(monkeypatch: pytest.MonkeyPatch) -> None:
+    made = deployment()
+    with_a_tool(made, monkeypatch)
+    first = master(made)
+    for name in made.sentinels:
+        made.kill(name)
+    made.kill(first.address)
+    for name in made.sentinels:
+        made.restart(name)
+    made.advance(90)
+    assert not happened(made, e.PromotionSent)
+    assert "192.0.2.99:0" in report(made).failover.reasons[0].fields["servers"]
+    monkeypatch.undo()
+    made.restart(first.address)
+    assert_recovers(made)
+    made.advance(3)
+    assert ledger(made).readers == ()
+
+
+# ---------------------------------------------------------------- append-only files
+
+
+def with_files(*, served: bool = True, **options) -> Deployment:
+    made = Deployment(durable=1, **options)
+    for server in servers(made):
+        server.disk.mode, server.disk.period_ms, server.tail_is_counted = Persistence.AOF, 1000, served
+    made.cluster.add_meter()
+    durable.begin(made.cluster)
+    made.start_writing(0.05)
+    made.advance(12)
+    return made
+
+
+def lose_power(made: Deployment, *files: FakeServer) -> None:
+    """All hosts lose power. `files` were synced just before, and the others some writes ago."""
+    for server in servers(made):
+        server.save()
+        server.disk.period_ms = 0 if server in files else 1000
+    made.advance(0.2)
+    for place in (*made.servers, *made.sentinels):
+        made.kill(place, power=True)
+
+
+def start(made: Deployment, *some: FakeServer) -> None:
+    for place in (*made.sentinels, *(one.address for one in some)):
+        made.restart(place)
+
+
+@pytest.mark.parametrize("longest", [0, 1, 2])
+def test_after_a_power_failure_the_longest_file_wins(longest: int) -> None:
+    made = with_files()
+    best = servers(made)[longest]
+    lose_power(made, best)
+    start(made, *servers(made))
+    assert made.advance_until(lambda: best.accepts_writes) < 4
+    assert_recovers(made)
+    assert any("last second" in one.loss.summary for one in happened(made, e.DataLossAssessed))
+
+
+def test_without_serve_the_markers_decide() -> None:
+    made = with_files(served=False)
+    first, second, third = servers(made)
+    old = first.copy()
+    cut(made, first.address.host, third.address.host)
+    made.advance(3)
+    lose_power(made, second)
+    first.put_back(Copy(first.configured_master, old.dump))
+    made.heal()
+    start(made, *servers(made))
+    assert_recovers(made)
+    assert master(made) is second
+
+
+def test_a_longer_file_of_an_older_epoch_loses() -> None:
+    """The power fails just after a promotion, and the old master has many unconfirmed writes."""
+    made = with_files()
+    first, *others = servers(made)
+    made.partition([first.address])
+    made.advance_until(lambda: any(one.accepts_writes for one in others))
+    next(one for one in others if one.accepts_writes).write()
+    made.advance(0.005)
+    for server in servers(made):
+        server.save()
+    for place in (*made.servers, *made.sentinels):
+        made.kill(place, power=True)
+    made.heal()
+    start(made, *servers(made))
+    assert_recovers(made)
+
+
+def test_after_a_power_failure_one_missing_server_is_awaited_for_a_limited_time() -> None:
+    made = with_files()
+    first, second, _ = servers(made)
+    lose_power(made, first, second)
+    start(made, first, second)
+    assert 9 < made.advance_until(lambda: first.accepts_writes or second.accepts_writes) < 14
+    assert_recovers(made)
+
+
+def test_files_from_before_the_last_failover_are_no_power_failure() -> None:
+    made = with_files()
+    old = [one.copy() for one in servers(made)]
+    made.failover()
+    made.advance(8)
+    stale = [(one, copy) for one, copy in zip(servers(made), old, strict=True) if one is not master(made)]
+    lose_power(made)
+    for one, copy in stale:
+        one.put_back(Copy(one.configured_master, copy.dump))
+    start(made, *(one for one, _ in stale))
+    made.advance(60)
+    assert not any(one.accepts_writes for one in servers(made))
+
+
+def test_an_idle_master_gets_no_marker_and_neither_does_one_with_dumps() -> None:
+    made = Deployment(durable=1)
+    made.advance(10)
+    assert master(made).data.marker is None
+    master(made).disk.mode = Persistence.AOF
+    made.advance(5)
+    marker = master(made).data.marker
+    made.advance(30)
+    assert master(made).data.marker == marker is not None
+
+
+def test_without_the_permissions_for_the_marker_the_masters_file_is_chosen() -> None:
+    made = Deployment(durable=1)
+    for server in servers(made):
+        server.disk.mode, server.refuses_marker = Persistence.AOF, True
+    made.cluster.add_meter()
+    made.start_writing()
+    made.advance(12)
+    assert [one.code for one in report(made).problems] == ["no-marker"]
+    lose_power(made, *servers(made))
+    start(made, *servers(made))
+    assert_recovers(made)
+    assert master(made) is servers(made)[0]
 
 
 # ---------------------------------------------------------------- leaders

@@ -104,6 +104,13 @@ class SetFence(Struct, frozen=True):
     restarts_from: Address | None = None
 
 
+class ReadMarker(Struct, frozen=True):
+    """Durable mode: read a server's position marker; answered by MarkerHeard."""
+
+    audible: ClassVar[bool] = False
+    link: ServerLink
+
+
 class DropReplicas(Struct, frozen=True):
     """Durable mode: CLIENT KILL TYPE replica, to a master whose fence has closed."""
 
@@ -210,6 +217,16 @@ class Promote(Struct, frozen=True):
     copy everything."""
     saves_role: bool = True
     """False in durable mode, where a master restarts as a replica, until an election has compared the servers."""
+
+
+class WriteMarker(Struct, frozen=True):
+    """Durable mode: write the position marker on a master, unless nothing has changed; answered by MarkerWritten."""
+
+    audible: ClassVar[bool] = True
+    link: ServerLink
+    epoch: Epoch
+    fence: int = 0
+    """For a master without replicas: its ``min-replicas-to-write``, which is lifted within the same transaction."""
 
 
 class Repoint(Struct, frozen=True):
@@ -331,6 +348,8 @@ Effect: TypeAlias = (
     | ReadUsers
     | ReadSettings
     | SetFence
+    | ReadMarker
+    | WriteMarker
     | DropReplicas
     | KillScript
     | ResolveName

@@ -305,6 +305,15 @@ class InSyncChanged(Struct, frozen=True, kw_only=True):
     head: int
 
 
+class HoldersChanged(Struct, frozen=True, kw_only=True):
+    """Durable mode: the servers and tools that may hold a confirmed write which the others lack have changed."""
+
+    durable: ClassVar[bool] = False
+    subject: Subject
+    superseded: tuple[Address, ...]
+    readers: tuple[Address, ...]
+
+
 class DataLossAssessed(Struct, frozen=True, kw_only=True):
     """A resynced, restarted or replaced server was checked for data loss."""
 
@@ -596,6 +605,17 @@ class ServerAttached(Struct, frozen=True, kw_only=True):
     epoch: Epoch
 
 
+class CopyOrdered(Struct, frozen=True, kw_only=True):
+    """Durable mode: a server was told to copy confirmed writes from `source`, which may not be promoted. A detached
+    server feeds no replica, so `source` has the role of a master until the next election. No client is sent there."""
+
+    durable: ClassVar[bool] = False
+    subject: Subject
+    address: Address
+    source: Address
+    epoch: Epoch
+
+
 class FenceSet(Struct, frozen=True, kw_only=True):
     """Durable mode: a server's fence was set. It refuses writes with fewer than `replicas` replicas."""
 
@@ -762,6 +782,7 @@ Event: TypeAlias = (
     | ServerIdentified
     | HistoryFound
     | InSyncChanged
+    | HoldersChanged
     | DataLossAssessed
     | RebootOver
     | RoleReported
@@ -788,6 +809,7 @@ Event: TypeAlias = (
     | PositionsFrozen
     | MasterReinstated
     | ServerAttached
+    | CopyOrdered
     | FenceSet
     | ReplicaSelected
     | WritersPaused
@@ -813,6 +835,7 @@ SAVED_SOON: frozenset[type[Event]] = frozenset(
         PeerEvicted,
         HistoryFound,
         InSyncChanged,
+        HoldersChanged,
         StandingOrderExpired,
     }
 )

@@ -251,7 +251,13 @@ def _history_found(state: SentinelState, event: e.HistoryFound) -> None:
 
 def _in_sync_changed(state: SentinelState, event: e.InSyncChanged) -> None:
     master = _master(state, event)
-    master.ledger = replace(master.ledger, out_of_sync=event.out_of_sync, head=event.head)
+    superseded = tuple([address for address, _ in event.out_of_sync if address in master.ledger.superseded])
+    master.ledger = replace(master.ledger, out_of_sync=event.out_of_sync, head=event.head, superseded=superseded)
+
+
+def _holders_changed(state: SentinelState, event: e.HoldersChanged) -> None:
+    master = _master(state, event)
+    master.ledger = replace(master.ledger, superseded=event.superseded, readers=event.readers)
 
 
 def _reboot_over(state: SentinelState, event: e.RebootOver) -> None:
@@ -491,6 +497,7 @@ EVOLVE: dict[type[e.Event], Callable[[SentinelState, Any], None]] = {
     e.ServerIdentified: _server_identified,
     e.HistoryFound: _history_found,
     e.InSyncChanged: _in_sync_changed,
+    e.HoldersChanged: _holders_changed,
     e.DataLossAssessed: _nothing,
     e.RebootOver: _reboot_over,
     e.RoleReported: _role_reported,
@@ -517,6 +524,7 @@ EVOLVE: dict[type[e.Event], Callable[[SentinelState, Any], None]] = {
     e.PositionsFrozen: _positions_frozen,
     e.MasterReinstated: _master_reinstated,
     e.ServerAttached: _nothing,
+    e.CopyOrdered: _nothing,
     e.FenceSet: _nothing,
     e.ReplicaSelected: _replica_selected,
     e.WritersPaused: _writers_paused,

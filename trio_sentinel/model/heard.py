@@ -26,7 +26,7 @@ from trio_sentinel.model.observations import (
 )
 from trio_sentinel.model.operator.override_kinds import What
 from trio_sentinel.model.operator.overrides import forgets_sentinel
-from trio_sentinel.model.probes import fence, hellos, info, members, overrides, ping, questions, users
+from trio_sentinel.model.probes import fence, hellos, info, markers, members, overrides, ping, questions, users
 from trio_sentinel.model.situation import NO_MASTERS, Situation
 from trio_sentinel.model.state import (
     Master,
@@ -209,6 +209,8 @@ PERCEIVE: dict[type[i.Input], Callable[[Situation, Any], tuple[str, ...] | None]
     i.OrdersTried: links.orders_tried,
     i.UsersHeard: users.answered,
     i.SettingHeard: fence.answered,
+    i.MarkerHeard: markers.heard,
+    i.MarkerWritten: markers.written,
     i.PingAnswered: ping.answered,
     i.InfoHeard: info.answered,
     i.PauseAnswered: _pause_answered,

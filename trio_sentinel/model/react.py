@@ -11,7 +11,7 @@ from typing import Any
 
 from trio_sentinel.model import events as e
 from trio_sentinel.model.data import salvage
-from trio_sentinel.model.durable import fence, marks
+from trio_sentinel.model.durable import fence, markers, marks
 from trio_sentinel.model.effects import (
     Announce,
     Crash,
@@ -29,7 +29,7 @@ from trio_sentinel.model.effects import (
 from trio_sentinel.model.identity import belonging
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import FailoverMode, Master
-from trio_sentinel.model.values import Address
+from trio_sentinel.model.values import Address, Epoch
 
 
 def react(s: Situation, event: e.Event, script: str | None) -> Iterator[Effect]:
@@ -55,6 +55,8 @@ def _promotion_sent(s: Situation, event: e.PromotionSent) -> Iterator[Effect]:
     master = _master(s, event)
     if event.handover_ms is None:
         yield Promote(master.link(event.address), keeps_clients=event.caught_up, saves_role=not s.confirmations(master))
+        if master.failover is not None and not event.caught_up:
+            yield from _marker(s, master, event.address, master.failover.epoch)
     else:
         host = s.state.announced_host(event.address.host)
         yield HandOver(master.link(), host, event.address.port, event.handover_ms, at_once=event.caught_up)
@@ -112,8 +114,23 @@ def _server_attached(s: Situation, event: e.ServerAttached) -> Iterator[Effect]:
     yield _repoint(s, _master(s, event), event.address, event.to)
 
 
+def _copy_ordered(s: Situation, event: e.CopyOrdered) -> Iterator[Effect]:
+    master = _master(s, event)
+    yield Promote(master.link(event.source), saves_role=False)
+    yield from _marker(s, master, event.source, event.epoch)
+    yield _repoint(s, master, event.address, event.source)
+
+
 def _master_reinstated(s: Situation, event: e.MasterReinstated) -> Iterator[Effect]:
-    yield Promote(_master(s, event).link(), saves_role=False)
+    master = _master(s, event)
+    yield Promote(master.link(), saves_role=False)
+    yield from _marker(s, master, master.address, event.epoch)
+
+
+def _marker(s: Situation, master: Master, promoted: Address, epoch: Epoch) -> Iterator[Effect]:
+    """A switchover needs none at once: the new master continues the old one's stream, with all of its data."""
+    if s.confirmations(master) and markers.are_needed(s, master):
+        yield markers.for_promotion(s, master, promoted, epoch)
 
 
 def _fence_set(s: Situation, event: e.FenceSet) -> Iterator[Effect]:
@@ -161,6 +178,7 @@ REACT: dict[type[e.Event], Callable[[Situation, Any], Iterator[Effect]]] = {
     e.FailoverAborted: _failover_aborted,
     e.ServerDetached: _server_detached,
     e.ServerAttached: _server_attached,
+    e.CopyOrdered: _copy_ordered,
     e.MasterReinstated: _master_reinstated,
     e.FenceSet: _fence_set,
     e.MasterDemoted: _master_demoted,

@@ -32,6 +32,7 @@ from trio_sentinel.model.effects import (
     SayHello,
     TellOrders,
     UnpauseWriters,
+    WriteMarker,
 )
 from trio_sentinel.model.observations import Probe, Timer
 from trio_sentinel.model.operator.override_kinds import StandingOrder
@@ -138,7 +139,9 @@ class Saves:
         """A server has a new connection. In durable mode the commands that were decided over the last one must not be
         sent: another sentinel may have closed it to change the server (``durable/marks.py``)."""
         for _, effects in self.held:
-            effects[:] = [x for x in effects if not (isinstance(x, Promote | Repoint | HandOver) and x.link == link)]
+            effects[:] = [
+                x for x in effects if not (isinstance(x, Promote | WriteMarker | Repoint | HandOver) and x.link == link)
+            ]
 
     def hold_all(self, effects: tuple[Effect, ...]) -> tuple[Effect, ...]:
         """Of the first outcome of a new sentinel: only its save. All other effects wait for that, audible or not."""

@@ -226,6 +226,13 @@ class Members(Struct, frozen=True):
     servers: tuple[Address, ...]
 
 
+class Position(NamedTuple):
+    """How far a server's data reaches in durable mode, like the term and index of a Raft log. Higher is better."""
+
+    epoch: Epoch
+    offset: int
+
+
 class InfoReading(Struct, frozen=True, kw_only=True):
     """What a sentinel reads in an INFO reply; None where the line is absent (protocol/monitoring.md 5.1)."""
 
@@ -278,3 +285,5 @@ class InfoReading(Struct, frozen=True, kw_only=True):
     """Of a replica: whether it is receiving a snapshot (`master_sync_in_progress`)."""
     full_syncs: int | None = None
     """Of a master: how many full resynchronisations it has begun (`sync_full`)."""
+    readers: tuple[Address, ...] = ()
+    """Of a master: the online replicas with port 0. They are tools that read the stream, and WAIT counts them."""

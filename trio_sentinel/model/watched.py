@@ -405,6 +405,12 @@ def _server_attached(s: Situation, event: e.ServerAttached) -> Iterator[Effect]:
     return _corrected(s, event)
 
 
+def _copy_ordered(s: Situation, event: e.CopyOrdered) -> Iterator[Effect]:
+    for address in (event.source, event.address):
+        expect_info(s, event.subject.master, address)
+    return iter(())
+
+
 def _master_reinstated(s: Situation, event: e.MasterReinstated | e.ConfigEpochAdopted) -> Iterator[Effect]:
     """In durable mode a new epoch for the same address means that an election has compared the master with the rest."""
     master = s.state.masters[event.subject.master]
@@ -466,6 +472,7 @@ OBSERVATION_UPDATES: dict[type[e.Event], Callable[[Situation, Any], Iterator[Eff
     e.WritersPaused: _writers_paused,
     e.ServerDetached: _server_detached,
     e.ServerAttached: _server_attached,
+    e.CopyOrdered: _copy_ordered,
     e.MasterReinstated: _master_reinstated,
     e.ConfigEpochAdopted: _master_reinstated,
     e.FenceSet: _fence_set,

@@ -154,6 +154,7 @@ FIELDS: Final[dict[type[e.Event], Callable[[Any], dict[str, Any]]]] = {
     e.ServerDetached: _about,
     e.MasterReinstated: _about,
     e.ServerAttached: _about,
+    e.CopyOrdered: _about,
     e.FenceSet: _about,
     e.ReplicaRepointed: _about,
     e.MasterSwitched: _master_switched,

@@ -16,6 +16,7 @@ from collections.abc import Callable
 from functools import lru_cache
 from typing import Any, Final, NamedTuple, TypeAlias
 
+from trio_sentinel.model.durable.fence import REQUIRED
 from trio_sentinel.model.effects import (
     AskPeer,
     DropReplicas,
@@ -25,6 +26,7 @@ from trio_sentinel.model.effects import (
     PauseWriters,
     PollInfo,
     Promote,
+    ReadMarker,
     ReadSettings,
     Repoint,
     SayHello,
@@ -33,9 +35,10 @@ from trio_sentinel.model.effects import (
     TellMembers,
     TellOrders,
     UnpauseWriters,
+    WriteMarker,
 )
 from trio_sentinel.model.values import Channel, Hello, RunId
-from trio_sentinel.wire import members, overrides, resp
+from trio_sentinel.wire import marker, members, overrides, resp
 from trio_sentinel.wire.proofs import Call, Keys, Signer
 
 HELLO_CHANNEL: Final = "__sentinel__:hello"
@@ -53,6 +56,9 @@ class Awaited(enum.Enum):
     PAUSE = "the reply to CLIENT PAUSE"
     PROOF = "the reply to SENTINEL PROVE"
     SETTING = "the reply to CONFIG GET or CONFIG SET"
+    MARKER = "the reply to the transaction that reads the position marker"
+    MARKED = "the reply to the script that writes it"
+    UNUSED = "a reply that is ignored, even if it denies a permission"
     LOGIN = "the reply to a login over a connection that works"
 
 
@@ -209,6 +215,23 @@ def set_fence(effect: SetFence, renamed: Renamed | None) -> Order:
     return Order(commands(renamed, *lines), (Awaited.SETTING,) * len(lines))
 
 
+def read_marker(renamed: Renamed | None) -> Order:
+    """Read the position marker, and what ``serve`` has noted about it."""
+    reads = (("SELECT", str(marker.DATABASE)), ("GET", marker.KEY), ("CONFIG", "GET", marker.TITLE_SETTING))
+    lines = (("MULTI",), *reads, ("SELECT", "0"), ("EXEC",))
+    return Order(commands(renamed, *lines), (Awaited.UNUSED,) * (len(lines) - 1) + (Awaited.MARKER,))
+
+
+def write_marker(effect: WriteMarker, renamed: Renamed | None) -> Order:
+    """Write the position marker. No client can write while the fence is lifted for it: that is one transaction."""
+    script = ("EVAL", marker.WRITE, "1", marker.KEY, str(effect.epoch))
+    if not effect.fence:
+        return Order(commands(renamed, script), (Awaited.MARKED,))
+    lift, restore = (("CONFIG", "SET", REQUIRED, str(replicas)) for replicas in (0, effect.fence))
+    lines = (("MULTI",), lift, script, restore, ("EXEC",))
+    return Order(commands(renamed, *lines), (Awaited.UNUSED,) * len(lines))
+
+
 def repoint(effect: Repoint, renamed: Renamed | None) -> Order:
     """Make the server follow another one; with `abort_handover` after FAILOVER ABORT. INFO follows."""
     abort = (("FAILOVER", "ABORT"),) if effect.abort_handover else ()
@@ -298,6 +321,8 @@ ORDERS: Final[dict[type, Callable[[Any, str, Renamed | None], Order]]] = {
     ),
     ReadSettings: lambda effect, local_host, renamed: read_settings(effect, renamed),
     SetFence: lambda effect, local_host, renamed: set_fence(effect, renamed),
+    ReadMarker: lambda effect, local_host, renamed: read_marker(renamed),
+    WriteMarker: lambda effect, local_host, renamed: write_marker(effect, renamed),
     DropReplicas: lambda effect, local_host, renamed: drop_replicas(renamed),
     KillScript: lambda effect, local_host, renamed: kill_script(renamed),
 }

@@ -14,7 +14,8 @@ from typing import Final
 from msgspec.structs import replace
 
 from trio_sentinel.model.diagnosis.hosts import shown
-from trio_sentinel.model.values import MAX_EPOCH, Address, Epoch, Hello, InfoReading, Role, RunId
+from trio_sentinel.model.values import MAX_EPOCH, Address, Epoch, Hello, InfoReading, Position, Role, RunId
+from trio_sentinel.wire import marker
 from trio_sentinel.wire.replies import ErrorReply, Reply
 
 MAX_REPLICAS: Final = 1024
@@ -74,6 +75,7 @@ def info(text: bytes, max_replicas: int = MAX_REPLICAS) -> InfoReading:
     fields: dict[bytes, bytes] = {}
     replicas: dict[Address, int] = {}
     unusable: dict[str, None] = {}
+    readers: dict[Address, None] = {}
     wanted = _OF_MASTERS
     max_lines = OTHER_LINES + max_replicas
     for line in section.split(b"\r\n", max_lines)[:max_lines]:
@@ -88,8 +90,12 @@ def info(text: bytes, max_replicas: int = MAX_REPLICAS) -> InfoReading:
                 unusable[_shown_replica(value)] = None
             elif len(replicas) < max_replicas:
                 replicas[address] = _lag_ms(value)
+                if not address.port and b",state=online," in value:
+                    readers[address] = None
     reading = _reading(fields, replicas, text)
-    return replace(reading, unusable=tuple(unusable)[:MAX_UNUSABLE]) if unusable else reading
+    if unusable or readers:
+        return replace(reading, unusable=tuple(unusable)[:MAX_UNUSABLE], readers=tuple(readers))
+    return reading
 
 
 def _lag_ms(value: bytes) -> int:
@@ -330,6 +336,26 @@ def setting(reply: Reply) -> tuple[str, str, str] | None:
     if isinstance(reply, list) and len(reply) == 2 and isinstance(reply[0], bytes) and isinstance(reply[1], bytes):
         return _text(reply[0]), _text(reply[1]), ""
     return None
+
+
+def position(reply: Reply) -> tuple[Position | None, bool]:
+    """Read the reply to ``orders.read_marker``: the position if there is a marker, and whether it was refused."""
+    if not isinstance(reply, list) or len(reply) != 4 or isinstance(reply[1], ErrorReply):
+        return None, True
+    _, value, title, _ = reply
+    found = marker.parse(value) if isinstance(value, bytes) else None
+    if found is not None and isinstance(title, list) and len(title) == 2 and isinstance(title[1], bytes):
+        return marker.with_tail(found, title[1]), False
+    return found, False
+
+
+_PASSING: Final = (b"NOREPLICAS", b"READONLY", b"MISCONF", b"LOADING", b"BUSY")
+
+
+def marker_error(reply: Reply) -> str:
+    """Why a server does not accept the position marker; empty if it does, or if it refuses every write just now."""
+    lasts = isinstance(reply, ErrorReply) and not any(word in reply.text for word in _PASSING)
+    return ping_text(reply) if lasts else ""
 
 
 _DENIALS: Final = (

@@ -4,7 +4,9 @@ from __future__ import annotations
 
 from types import SimpleNamespace
 
-from tests.sim.test_durable import cut, deployment, servers, until_detached, with_a_lagging_replica
+import pytest
+
+from tests.sim.test_durable import cut, deployment, servers, until_detached, with_a_lagging_replica, with_a_tool
 from trio_sentinel.model import inputs as i
 from trio_sentinel.model.diagnosis.reasons import Code
 from trio_sentinel.model.durable import marks
@@ -42,7 +44,52 @@ def after_death(*numbers, wait_s=5):
     "failover: Confirmed writes may be only on 192.0.2.2:6379: 2 servers with intact data must answer, and 1 can",
 )
 def a_replica_is_down():
+    return after_death(1, 0)
+
+
+@situation(
+    Code.UNFENCED_REPLICA,
+    "failover: An unreachable master could still confirm writes with 192.0.2.2:6379, so only a crashed master can be "
+    "replaced",
+)
+def a_replica_has_been_down_for_a_while():
     return after_death(1)
+
+
+@situation(
+    Code.COPYING,
+    "failover: Only 192.0.2.2:6379 has every confirmed write, and it may not be promoted. 192.0.2.3:6379 is copying "
+    "from it",
+)
+def the_furthest_replica_has_priority_zero():
+    made, first, confirming, lagging = with_a_lagging_replica()
+    confirming.priority, confirming.backlog_writes, lagging.resync_ms = 0, 1, (30_000, 30_000)
+    made.kill(first.address)
+    made.advance(7)
+    return made
+
+
+@situation(
+    Code.NO_MARKER,
+    "master: The sentinels cannot write the position marker on 192.0.2.1:6379, so restarted servers cannot be "
+    "compared: NOPERM no",
+)
+def eval_is_forbidden():
+    made = deployment()
+    made._sentinel("s1").feed(i.MarkerWritten(ServerLink(made.name, made.servers[0]), "NOPERM no"))
+    return made
+
+
+@situation(
+    Code.STREAM_READER,
+    "master: A tool at 192.0.2.99 reads the master's stream and counts for WAIT, so a confirmed write may be on no "
+    "replica",
+)
+def a_migration_tool_is_connected():
+    made = deployment()
+    with pytest.MonkeyPatch.context() as patch:
+        with_a_tool(made, patch)
+    return made
 
 
 @situation(
@@ -63,9 +110,9 @@ def both_replicas_were_promoted_by_hand():
     Code.UNPROMOTABLE,
     "failover: Only 192.0.2.2:6379 is known to have every confirmed write, and it may not be promoted",
 )
-def the_furthest_replica_has_priority_zero():
-    made, first, confirming, _ = with_a_lagging_replica()
-    confirming.priority = 0
+def every_replica_has_priority_zero():
+    made, first, confirming, lagging = with_a_lagging_replica()
+    confirming.priority = lagging.priority = 0
     made.kill(first.address)
     made.advance(5)
     return made

@@ -231,6 +231,8 @@ CASES: list[tuple[e.Event, list[Line]]] = [
     (role(REPLICA, Role.MASTER), [(V, "-role-change", f"{REPLICA_TEXT} new reported role is master")]),
     (e.ServerDetached(subject=REPLICA, address=TWO, epoch=1), [(N, "+detach", REPLICA_TEXT)]),
     (e.ServerAttached(subject=REPLICA, address=TWO, to=TWO, epoch=1), [(N, "+attach", REPLICA_TEXT)]),
+    (e.CopyOrdered(subject=REPLICA, address=TWO, source=TWO, epoch=1), [(N, "+attach", REPLICA_TEXT)]),
+    (e.HoldersChanged(subject=MASTER, superseded=(TWO,), readers=()), []),
     (e.MasterReinstated(subject=MASTER, epoch=1, retry_at_ms=0), [(W, "+reinstate-master", MASTER_TEXT)]),
     (e.ReplicaConverted(subject=REPLICA, address=TWO), [(N, "+convert-to-slave", REPLICA_TEXT)]),
     (e.ReplicaRepointed(subject=REPLICA, address=TWO), [(N, "+fix-slave-config", REPLICA_TEXT)]),

@@ -29,7 +29,7 @@ from trio_sentinel.model.diagnosis.preflight import NO_INFO, Login, Server
 from trio_sentinel.model.diagnosis.reasons import Code
 from trio_sentinel.model.settings import MasterSettings
 from trio_sentinel.model.values import Address, Hello
-from trio_sentinel.wire import readings, resp
+from trio_sentinel.wire import marker, readings, resp
 from trio_sentinel.wire.fields import fields_of
 from trio_sentinel.wire.orders import HELLO_CHANNEL, TRIED
 from trio_sentinel.wire.replies import ErrorText
@@ -45,6 +45,14 @@ FEATURES: Final = (
     ("CONFIG", "SET", "nothing", "0"),
 )
 """What only a switchover, salvage or durable mode needs."""
+MARKER: Final = (
+    ("EVAL", "return", "1", marker.KEY),
+    ("SELECT", "0"),
+    ("GET", marker.KEY),
+    ("SET", marker.KEY, ""),
+    ("DEL", marker.KEY),
+)
+"""What the position marker of durable mode needs."""
 PSYNC: Final = ("PSYNC", "?", "no-offset")
 ASKED: Final = (
     "requirepass",
@@ -66,7 +74,7 @@ async def ask_server(
     address: Address, settings: MasterSettings, access: Access, *, reader: Access | None = None, salvage: bool = False
 ) -> Server:
     """Log in as the sentinel does, and try what it will need. Settings and users are read as `reader`, if given."""
-    tried = (*ORDERS, *FEATURES, *([PSYNC] if salvage else []))
+    tried = (*ORDERS, *FEATURES, *MARKER, *([PSYNC] if salvage else []))
     try:
         async with open_connection(address, access, resp3=False, longest=FOUND_SERVER) as connection:
             renamed = settings.renamed
@@ -87,7 +95,7 @@ async def ask_server(
             errors = await _try_orders(connection, settings, tried)  # nor after this
     except NoAnswer as error:
         return Server(address=address, unreachable=error.reason, refused={}, config=None)
-    optional = {_name(words) for words in (*FEATURES, PSYNC)}
+    optional = {_name(words) for words in (*FEATURES, *MARKER, PSYNC)}
     server = evolve(
         server,
         refused=refused | {name: error for name, error in errors.items() if name not in optional},
@@ -134,7 +142,8 @@ def _is_refusal(reply: Any) -> bool:
     """The arguments that are tried are invalid on purpose, and some servers check them before EXEC."""
     if not isinstance(reply, ErrorText):
         return bool(reply != "QUEUED")
-    return not reply.text.startswith("ERR") or reply.text.startswith("ERR unknown command")
+    is_permitted = reply.text.startswith(("ERR", "READONLY", "NOREPLICAS"))
+    return not is_permitted or reply.text.startswith("ERR unknown command")
 
 
 def _name(words: tuple[str, ...]) -> str:

@@ -11,7 +11,7 @@ from collections.abc import Iterator
 from typing import Final
 
 from trio_sentinel.model.data import positions
-from trio_sentinel.model.data.ledger import MAX_ENTRIES, NO_END, Point, ancestry
+from trio_sentinel.model.data.ledger import MAX_ENTRIES, NO_END, NO_REPLID, Entry, Point, ancestry
 from trio_sentinel.model.data.loss import Holding, Loss, SalvageResult, Verdict
 from trio_sentinel.model.events import DataLossAssessed, Event
 from trio_sentinel.model.observations import ServerObservation
@@ -30,6 +30,9 @@ IS_DOWN: Final = "the server has not come back"
 RESTARTED: Final = "the server restarted, and its in-memory data is unknown"
 RESTARTED_EMPTY: Final = "the master restarted without any data"
 UNPLACED: Final = "its data cannot be compared with the master's"
+FROM_FILE: Final = (
+    "the new master has the longest append-only file, but after a power failure every file can lack the last second"
+)
 UNSEEN: Final = "this sentinel did not see its last offset"
 
 
@@ -69,7 +72,8 @@ def _begin(s: Situation, observed: ServerObservation, replid: str, reading: Info
     for one in holdings.values():
         one.left_at_ms = one.left_at_ms or s.now_ms
     parent = holdings.get(reading.replid2 or "")
-    if parent is not None and parent.process == reading.run_id and reading.replid2_until > parent.offset:
+    is_promoted = reading.role is Role.MASTER  # a replica without a stream has reported offset 1, and forks at 0
+    if parent is not None and parent.process == reading.run_id and reading.replid2_until + is_promoted > parent.offset:
         parent.offset, parent.final = reading.replid2_until - 1, True  # a promotion or a partial resynchronisation
         parent.reached_at_ms, parent.no_writes_after = s.now_ms, None
     new = Holding(offset=0, process=reading.run_id, reached_at_ms=s.now_ms, started_at_ms=observed.started_at_ms or 0)
@@ -144,6 +148,12 @@ def _event(s: Situation, master: Master, observed: ServerObservation, loss: Loss
         state.subject_of_master(master) if observed.is_master else state.subject_of_replica(master, observed.address)
     )
     return DataLossAssessed(subject=subject, loss=loss, at_ms=s.now_ms)
+
+
+def of_file(s: Situation, master: Master, promoted: ServerObservation) -> Event:
+    """The report of a leader in durable mode that has nothing better to promote than a server's file."""
+    newest = master.ledger.entries[-1] if master.ledger.entries else Entry(NO_REPLID, master.config_epoch)
+    return _event(s, master, promoted, Loss(verdict="unknown", replid=newest.replid, epoch=newest.epoch, why=FROM_FILE))
 
 
 def diverged_bytes(s: Situation, master: Master, kept: dict[str, int], points: list[Point]) -> int | None:

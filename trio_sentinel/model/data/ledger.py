@@ -60,6 +60,10 @@ class Ledger(Struct, frozen=True):
     """The replicas that the master went on without, and what each had then. All others are in sync."""
     head: int = 0
     """The offset in the newest entry that the in-sync replicas had reached when this was recorded."""
+    superseded: tuple[Address, ...] = ()
+    """Durable mode: the out-of-sync replicas whose writes are all on W others."""
+    readers: tuple[Address, ...] = ()
+    """Durable mode: the tools with port 0 that may have confirmed a write which W replicas do not have yet."""
 
     @property
     def replids(self) -> tuple[str, ...]:

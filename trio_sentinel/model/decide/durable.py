@@ -4,7 +4,7 @@ The leader replaces the usual choice of a replica by these steps:
 
 1. Detach every server that answers, the master included.
 2. Ask the voters again. If a newer leader has been elected, this one may have read outdated positions, and stops.
-3. Choose a server that has every confirmed write.
+3. Choose a server that has every confirmed write. If it has to copy some first, the next election continues.
 4. Wait until the old master must be refusing writes, and promote.
 5. Attach the detached servers, so that the new master accepts writes when clients get its address.
 """
@@ -14,11 +14,12 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Final
 
-from trio_sentinel.model.data import restarts
+from trio_sentinel.model.data import divergence, restarts
 from trio_sentinel.model.data.ranking import rank
-from trio_sentinel.model.durable import choice, fence, marks, membership
+from trio_sentinel.model.durable import choice, fence, markers, marks, membership
 from trio_sentinel.model.events import (
     Abort,
+    CopyOrdered,
     Event,
     FailoverAborted,
     FenceSet,
@@ -135,18 +136,29 @@ def _promote(s: Situation, master: Master, running: Failover, detached: list[Add
         yield _refuse(s, master, running, found)
     elif s.now_ms < fence.closed_at_ms(s, master, detached):
         return
-    elif found.address == master.address:
-        subject = s.state.subject_of_master(master)
-        yield MasterReinstated(subject=subject, epoch=running.epoch, retry_at_ms=s.now_ms + REINSTATED_MS)
+    elif found.source is not None:
+        subject = s.state.subject_of_server(master, found.address)
+        yield CopyOrdered(subject=subject, address=found.address, source=found.source, epoch=running.epoch)
+        why = f"{found.address} first copies confirmed writes from {found.source}, which may not be promoted"
+        yield _abort(s, master, running, Abort.NO_GOOD_REPLICA, why)
     else:
-        yield ReplicaSelected(
-            subject=s.state.subject_of_replica(master, found.address),
-            address=found.address,
-            not_chosen=tuple((address, reason.text) for address, reason in found.not_chosen.items()),
-            lag_bytes=lag_bytes(s.server(master), s.server(master, found.address)),
-            preferred=found.preferred,
-            at_ms=s.now_ms,
-        )
+        if markers.is_from_file(master, promoted := s.server(master, found.address)):
+            yield divergence.of_file(s, master, promoted)
+        yield _promotion(s, master, running, found, found.address)
+
+
+def _promotion(s: Situation, master: Master, running: Failover, found: choice.Choice, chosen: Address) -> Event:
+    if chosen == master.address:
+        subject = s.state.subject_of_master(master)
+        return MasterReinstated(subject=subject, epoch=running.epoch, retry_at_ms=s.now_ms + REINSTATED_MS)
+    return ReplicaSelected(
+        subject=s.state.subject_of_replica(master, chosen),
+        address=chosen,
+        not_chosen=tuple((address, reason.text) for address, reason in found.not_chosen.items()),
+        lag_bytes=lag_bytes(s.server(master), s.server(master, chosen)),
+        preferred=found.preferred,
+        at_ms=s.now_ms,
+    )
 
 
 def _refuse(s: Situation, master: Master, running: Failover, found: choice.Choice) -> Event:

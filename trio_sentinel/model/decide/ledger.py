@@ -6,14 +6,17 @@ from collections.abc import Iterator
 
 from trio_sentinel.model.data import positions, restarts
 from trio_sentinel.model.data.ledger import Point, ancestry
-from trio_sentinel.model.durable import fence
-from trio_sentinel.model.events import Event, HistoryFound, InSyncChanged
+from trio_sentinel.model.durable import fence, membership
+from trio_sentinel.model.events import Event, HistoryFound, HoldersChanged, InSyncChanged
 from trio_sentinel.model.identity import belonging
 from trio_sentinel.model.observations import NEVER_SYNCED_MS, ServerObservation
 from trio_sentinel.model.operator.overrides import pause_of
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master, ReconfiguringReplicas
-from trio_sentinel.model.values import Epoch, InfoReading, Role
+from trio_sentinel.model.values import Address, Epoch, InfoReading, Role
+
+MAX_READERS = 32
+"""More tools than this are not remembered. A few are enough to prevent a failover."""
 
 
 def hear_info(s: Situation, master: Master, observed: ServerObservation, reading: InfoReading) -> Iterator[Event]:
@@ -21,8 +24,10 @@ def hear_info(s: Situation, master: Master, observed: ServerObservation, reading
     running, at_master = master.failover, s.server(master)
     if observed.data is None or observed.replid is None or observed.loading or not belonging.is_ours(observed):
         return
+    if observed.is_master and observed.data.as_master:
+        yield from _record_holders(s, master, observed, reading)
     if s.confirmations(master) and master.ledger.entries and not fence.is_writable(s, master, observed):
-        return  # in durable mode an entry shows that a master has had W replicas (``durable/choice.py``)
+        return  # in durable mode an entry shows that a master has had W replicas (``durable/streams.py``)
     if running is not None and running.promoted is not None:
         if isinstance(running.phase, ReconfiguringReplicas) and running.promoted == observed.address:
             if observed.data.as_master and not belonging.was_exchanged(
@@ -73,6 +78,20 @@ def _record_replicas(s: Situation, master: Master, head: Point, reading: InfoRea
     now = {one.address: before.get(one.address, one.point) for one in left}
     if now.keys() != before.keys():
         yield InSyncChanged(subject=s.state.subject_of_master(master), out_of_sync=tuple(now.items()), head=head.offset)
+
+
+def _record_holders(s: Situation, master: Master, observed: ServerObservation, reading: InfoReading) -> Iterator[Event]:
+    """Whatever the master hears is a holder at once. It stays one until W replicas have passed it."""
+    ledger, superseded, readers = master.ledger, list[Address](), list[Address]()
+    if s.confirmations(master):
+        heard = positions.heard_replicas(s, master, reading)
+        left = (address for address, _ in ledger.out_of_sync if address in master.replicas and address not in heard)
+        superseded = [address for address in left if membership.may_leave(s, master, address)]
+        is_passed = membership.is_passed(s, master, observed.durability.readers_left_at)
+        readers = sorted({*(() if is_passed else ledger.readers), *reading.readers})[:MAX_READERS]
+    if (tuple(superseded), tuple(readers)) != (ledger.superseded, ledger.readers):
+        subject = s.state.subject_of_master(master)
+        yield HoldersChanged(subject=subject, superseded=tuple(superseded), readers=tuple(readers))
 
 
 def _what_is_lost(s: Situation, master: Master) -> str:

@@ -33,6 +33,11 @@ def problems(s: Situation, master: Master) -> Iterator[Reason]:
         elif count == replicas:
             yield because(Code.NO_SPARE_REPLICA, needed=replicas)
     yield from _of_fence(s, master)
+    if error := at_master.durability.marker_error:
+        user = master.settings.auth_user or "default"
+        yield because(Code.NO_MARKER, address=shown(s.state, master.address), error=error, user=user)
+    if master.ledger.readers:
+        yield because(Code.STREAM_READER, hosts=listed([one.host for one in master.ledger.readers]))
     silent = [shown(s.state, peer.address) for peer in master.peers.values() if _is_silent(s, master, peer.run_id)]
     if silent:
         yield because(Code.NOT_DURABLE, sentinels=listed(silent))

@@ -233,6 +233,10 @@ def about_durable_mode(master: MasterSnapshot, servers: Sequence[Server], replic
         if server.config is None or server.denied.keys() & {"CONFIG GET", "CONFIG SET"}:
             error = f"it refuses CONFIG {'GET' if server.config is None or 'CONFIG GET' in server.denied else 'SET'}"
             yield finding("problem", server.address, because(Code.NO_FENCE, address="it", error=error, user=user))
+        elif denied := [name for name in ("EVAL", "SELECT", "GET", "SET", "DEL") if name in server.denied]:
+            if any(one.reading.aof_bytes is not None for one in reached):
+                reason = because(Code.NO_MARKER, address="it", error=f"it refuses {', '.join(denied)}", user=user)
+                yield finding("warning", server.address, reason)
     if fileless := [str(server.address) for server in reached if not server.reading.has_config_file]:
         yield finding("problem", master.name, because(Code.NO_CONFIG_FILE, servers=", ".join(fileless)))
     count = len(reached) - 1

@@ -414,12 +414,18 @@ class Code(enum.Enum):
     MISSING_REPLICA = ("missing-replica",
         "Confirmed writes may be only on {servers}: {needed} servers with intact data must answer, and {count} can",
         "Start or reconnect {servers}. To fail over now and accept data loss: trio-sentinel rescue {master}")
+    UNFENCED_REPLICA = ("missing-replica/fence",
+        "An unreachable master could still confirm writes with {servers}, so only a crashed master can be replaced",
+        "Start or reconnect {servers}. If it is gone for good: trio-sentinel forget {master} {servers}")
     DIVERGED = ("diverged",
         "The data of {servers} has diverged or cannot be compared, and each may have confirmed writes",
         "Back up each of them. Then, to continue with the most advanced one: trio-sentinel rescue {master}")
     UNPROMOTABLE = ("unpromotable",
         "Only {servers} is known to have every confirmed write, and it may not be promoted",
         "See why with trio-sentinel explain {master}. To override replica-priority 0: trio-sentinel rescue {master}")
+    COPYING = ("copying",
+        "Only {servers} has every confirmed write, and it may not be promoted. {address} is copying from it",
+        "The failover follows when the copy is complete. If that does not happen, check the log of {address}")
     UNSETTLED = ("unsettled",
         "The master has restarted, or a failover has left servers detached",
         "An election compares all servers and chooses the master. No action is needed")
@@ -438,6 +444,12 @@ class Code(enum.Enum):
     FENCE_DISPUTED = ("no-fence/changed",
         "Something keeps setting min-replicas-to-write to {value} on {address}, and this sentinel requires {needed}",
         "Remove the setting from your configuration management, and check the [durable] table of each sentinel")
+    NO_MARKER = ("no-marker",
+        "The sentinels cannot write the position marker on {address}, so restarted servers cannot be compared: {error}",
+        "On each server: ACL SETUSER {user} +eval +select +get +set +del ~__trio_sentinel__:position, then save that")
+    STREAM_READER = ("stream-reader",
+        "A tool at {hosts} reads the master's stream and counts for WAIT, so a confirmed write may be on no replica",
+        "Connect it to a replica instead. Until then, a failover needs the old master")
     NO_CONFIG_FILE = ("no-config-file",
         "No configuration file at {servers}: a master that restarts there is not fenced, and can lose confirmed writes",
         "Start each server with a writable configuration file")

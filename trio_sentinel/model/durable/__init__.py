@@ -7,8 +7,9 @@ has each confirmed write. Only then does it compare them, and promote one.
 - ``marks.py``: how a detached server remembers the epoch of its leader.
 - ``fence.py``: what keeps a master without replicas from accepting writes, and when that has happened.
 - ``membership.py``: which servers count, and when one may be attached to a master or forgotten.
+- ``rule.py``: when enough of them answer.
+- ``streams.py``, ``markers.py``: how they are compared, by replication offset or by the marker in their data.
 - ``choice.py``: which server has every confirmed write.
-- ``files.py``: how servers are compared that have restarted from append-only files.
 
-``decide/durable.py`` has the rules that act on these, and ``probes/fence.py`` reads the servers' settings.
+``decide/durable.py`` has the rules that act on these, and ``probes/`` reads the servers' settings and markers.
 """

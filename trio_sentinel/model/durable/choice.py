@@ -1,22 +1,25 @@
-"""Which server has every confirmed write, or why that cannot be known.
+"""Which server has every confirmed write, or why that cannot be known (docs/durability.md, "The rule").
 
-A *witness* is a detached server that is intact. While at most W servers are no witnesses, each confirmed write is on a
-witness. A server is *complete* if it has everything that any witness has, except what cannot have been confirmed.
+1. ``rule.py`` decides whether enough servers answer, and ``fence.py`` whether the old master can be fenced.
+2. The highest position among them wins: by replication ID and offset (``streams.py``), or by the marker in the data
+   where a restart has lost those (``markers.py``).
+3. The usual ranking decides between servers that have every confirmed write. If none of them may be promoted, another
+   one copies from them first.
 """
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Collection, Mapping
 from typing import Final
 
 from msgspec import Struct
 
 from trio_sentinel.model import zones
 from trio_sentinel.model.data import positions, restarts
-from trio_sentinel.model.data.ledger import NO_END, NOTHING, Point, ancestry
 from trio_sentinel.model.data.ranking import rank
 from trio_sentinel.model.diagnosis.reasons import Code, Reason, because, listed
-from trio_sentinel.model.durable import fence, files, marks, membership
+from trio_sentinel.model.durable import fence, markers, marks, membership, rule, streams
+from trio_sentinel.model.durable.rule import Holder
 from trio_sentinel.model.identity import belonging
 from trio_sentinel.model.observations import NEVER_MS, ServerObservation
 from trio_sentinel.model.operator.overrides import pause_of
@@ -24,6 +27,8 @@ from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master
 from trio_sentinel.model.values import Address, Millis
 
+POWER_FAILURE_MS: Final = 10_000
+"""After a power failure, a missing server has this long to follow the others."""
 SILENT_MS: Final = 1000
 """A server that leaves a PING unanswered for longer is not expected to accept a command."""
 UNFINISHED_MS: Final = 1000
@@ -39,6 +44,8 @@ class Choice(Struct, frozen=True):
     refusal: Reason | None = None
     not_chosen: Mapping[Address, Reason] = {}
     preferred: Address | None = None
+    source: Address | None = None
+    """A server that must not be promoted, from which the chosen one has to copy confirmed writes first."""
 
 
 def reachable(s: Situation, master: Master) -> list[Address]:
@@ -60,135 +67,121 @@ def expected(s: Situation, master: Master, *, master_lost: bool = False) -> Choi
 
 def choose(s: Situation, master: Master, detached: Collection[Address]) -> Choice:
     """The choice among servers whose positions no longer change."""
-    members, replicas = _all_members(s, master), s.confirmations(master)
-    witnesses = [one for one in detached if s.server(master, one).durability.intact]
-    missing = [one for one in members if one not in detached]
-    if not detached or (missing and len(members) - len(witnesses) > replicas):
-        return Choice(None, _too_few(s, master, missing, witnesses))
-    complete = _complete(s, master, detached, witnesses)
+    replicas, holders = s.confirmations(master), _holders(s, master, detached)
+    if not detached or not rule.may_choose(holders.values(), replicas, waited=_has_waited(s, master, holders)):
+        return Choice(None, _too_few(s, master, holders))
+    away = [one for one in membership.everyone(s, master) if one not in detached]
+    if len(away) > replicas and not fence.have_masters_stopped(s, master, detached):
+        servers = listed([str(one) for one in away if one != master.address])
+        return Choice(None, because(Code.UNFENCED_REPLICA, servers=servers, master=master.name))
+    complete = _complete(s, master, detached)
     if not complete:
         return Choice(None, because(Code.DIVERGED, servers=listed([*map(str, detached)]), master=master.name))
-    return _best(s, master, complete)
+    return _best(s, master, detached, complete)
 
 
-def _all_members(s: Situation, master: Master) -> list[Address]:
-    return membership.members(master) + membership.known_to_peers_only(s, master)
+def _holders(s: Situation, master: Master, detached: Collection[Address]) -> dict[Address, Holder]:
+    """What is known of each server that may have a confirmed write which the others lack."""
+    found = {}
+    for address in membership.holders(master) + membership.held_by_peers_only(s, master):
+        if address in detached:
+            found[address] = _condition(master, s.server(master, address))
+        else:  # nothing can be had from a tool, so there is no point in waiting for it
+            found[address] = Holder.MISSING if address.port else Holder.DAMAGED
+    return found
 
 
-def _too_few(s: Situation, master: Master, missing: list[Address], witnesses: list[Address]) -> Reason:
-    members = _all_members(s, master)
+def _condition(master: Master, observed: ServerObservation) -> Holder:
+    if observed.durability.intact:
+        return Holder.INTACT
+    position = markers.position(master, observed) if markers.is_from_file(master, observed) else None
+    newest_epoch = master.ledger.entries[-1].epoch if master.ledger.entries else 0
+    return Holder.FROM_FILE if position is not None and position.epoch >= newest_epoch else Holder.DAMAGED
+
+
+def _has_waited(s: Situation, master: Master, holders: Mapping[Address, Holder]) -> bool:
+    """By the servers' uptimes, which are the same for a sentinel that has restarted."""
+    restarted = (s.server(master, one) for one, holder in holders.items() if holder is Holder.FROM_FILE)
+    return all(s.now_ms - (one.started_at_ms or 0) >= POWER_FAILURE_MS for one in restarted)
+
+
+def _too_few(s: Situation, master: Master, holders: Mapping[Address, Holder]) -> Reason:
+    doubted = {one: holder for one, holder in holders.items() if holder is not Holder.INTACT}
+    missing = [one for one, holder in doubted.items() if holder is Holder.MISSING or not one.port]
     named = [str(one) for one in missing if one != master.address]
-    named += [f"{one} (not caught up)" for one in members if one not in missing and one not in witnesses]
+    named += [f"{one} (not caught up)" for one in doubted if one not in missing]
     return because(
         Code.MISSING_REPLICA,
         servers=listed(named or [str(master.address)]),
-        count=len(witnesses),
-        needed=max(1, len(members) - s.confirmations(master)),
+        count=len(holders) - len(doubted),
+        needed=max(1, len(holders) - s.confirmations(master)),
         master=master.name,
     )
 
 
-def _complete(s: Situation, master: Master, detached: Collection[Address], witnesses: list[Address]) -> list[Address]:
-    """With too few witnesses all servers have answered, so what any of them has kept is all that is left."""
+def _complete(s: Situation, master: Master, detached: Collection[Address]) -> list[Address]:
+    """The servers that have every confirmed write which any of these has."""
     servers = [s.server(master, one) for one in detached]
-    unknown = len(_all_members(s, master)) - len(witnesses)
-    if unknown <= s.confirmations(master):
-        exact = [one for one in servers if one.durability.exact]
-        holders = [one for one in servers if one.address in witnesses and not membership.is_blank(s, master, one)]
-        return _covering(s, master, exact, holders, unknown)
-    doubted = [s.server(master, one) for one in detached if one not in witnesses]
-    holders = [one for one in servers if one.keys != 0]
-    proven = [one.address for one in servers if _is_proven(s, master, one, holders, doubted)]
-    return proven or _best_file(s, master, holders)
+    files = [one for one in servers if markers.is_from_file(master, one)]
+    running = [one for one in servers if one not in files]
+    intact = [one for one in running if one.durability.intact]
+    unknown = len(membership.everyone(s, master)) - len(intact)
+    if unknown <= s.confirmations(master):  # what only the others have was not confirmed
+        witnesses = [one for one in intact if not membership.is_blank(s, master, one)]
+        return streams.covering(s, master, running, witnesses, unknown)
+    with_data = [one for one in running if one.keys != 0]
+    if files:
+        if not all(map(markers.is_read, (*files, *with_data))):
+            return []
+        if (highest := _highest(s, master, files, with_data, unknown)) is not None:
+            return highest
+        if not rule.has_a_witness(_holders(s, master, detached).values(), s.confirmations(master)):
+            # Without markers files cannot be compared. The replicas' files were copied from the master's.
+            return [master.address] if s.server(master) in files and not with_data else []
+    return streams.covering(s, master, running, with_data, unknown)
 
 
-def _is_proven(
-    s: Situation,
-    master: Master,
-    server: ServerObservation,
-    holders: list[ServerObservation],
-    doubted: list[ServerObservation],
-) -> bool:
-    """Whether a server has every confirmed write that one of the `holders` has kept. Beyond its position, only those of
-    the `doubted` servers can have had a write that were still replicating there."""
-    others = [one for one in holders if one is not server and not files.has_all_of(server, one)]
-    late = [one for one in doubted if not membership.has_reached(s, master, server, one.left_at)]
-    if len(late) <= s.confirmations(master):
-        others = [one for one in others if one not in doubted or one.durability.exact]
-    elif any(one in late and not one.durability.exact for one in others):
-        return False
-    exact = [one for one in others if one.durability.exact]
-    return bool(_covering(s, master, [server], exact, len(doubted)))
+def _highest(
+    s: Situation, master: Master, files: list[ServerObservation], running: list[ServerObservation], unknown: int
+) -> list[Address] | None:
+    """The servers with the highest position; None without markers. Of files with the same position, the master's may
+    have writes that nobody has counted."""
+    at = {one: position for one in (*files, *running) if (position := markers.position(master, one)) is not None}
+    if len(at) < len(files) + len(running) or (highest := max(at.values())).epoch == markers.UNMARKED.epoch:
+        return None
+    if any(at[one] == highest for one in running):
+        newest = [one for one in running if at[one].epoch == highest.epoch]
+        return streams.covering(s, master, newest, newest, unknown)
+    best = [one.address for one in files if at[one] == highest]
+    return [master.address] if master.address in best else best
 
 
-def _best_file(s: Situation, master: Master, holders: list[ServerObservation]) -> list[Address]:
-    """A start from an append-only file loses the replication ID, and at best a lower bound of the position is known.
-    Such a server may be chosen if it provably has all that the servers with a position have. Between two files the
-    bounds decide, and without bounds the master's file, which the others were copied from. That is a guess."""
-    timeline, unknown = positions.timeline_of(s, master), len(membership.members(master))
-    exact, restarted = (
-        [one for one in holders if one.durability.exact],
-        [one for one in holders if not one.durability.exact],
-    )
-    bounded = [one for one in restarted if timeline.places(one.point)]
-    if bounded and len(restarted) - len(bounded) <= s.confirmations(master):
-        return _covering(s, master, bounded, [*exact, *bounded], unknown)
-    return [master.address] if not exact and s.server(master) in restarted else []
-
-
-def _covering(
-    s: Situation, master: Master, candidates: list[ServerObservation], holders: list[ServerObservation], unknown: int
-) -> list[Address]:
-    """The candidates that lack nothing which the holders have, and which may have been confirmed."""
-    forks = s.lineage(master).forks
-    has = {one: ancestry(forks, one.point) for one in (*candidates, *holders) if one.point is not None}
-    held = [has[one] for one in holders]
-    return [one.address for one in candidates if not any(_lacks(s, master, has[one], held, unknown))]
-
-
-def _lacks(
-    s: Situation, master: Master, has: dict[str, int], held: list[dict[str, int]], unknown: int
-) -> Iterator[Point]:
-    """Where the writes begin that a dataset lacks, that a witness holds, and that may have been confirmed."""
-    forks = s.lineage(master).forks
-    for replid in dict.fromkeys(replid for other in held for replid in other):
-        start = forks[replid].base if replid in forks else NOTHING
-        first = Point(replid, max(has.get(replid, NOTHING), start) + 1)
-        holders = sum(other.get(replid, NOTHING) >= first.offset for other in held)
-        confirmable = holders > 0 and holders + unknown > s.confirmations(master)
-        if confirmable and not (_was_left_behind(s, master, first) or _was_cut_off(s, master, has, replid)):
-            yield first
-
-
-def _was_left_behind(s: Situation, master: Master, point: Point) -> bool:
-    """Whether data branches off before the newest ledger entry. That master has had W replicas, so it had all confirmed
-    writes, and every later master descends from it."""
-    newest, forks = master.ledger.newest, s.lineage(master).forks
-    if newest is None or newest in ancestry(forks, point) or not positions.timeline_of(s, master).places(point):
-        return False
-    return ancestry(forks, Point(newest, NO_END)).get(point.replid, NOTHING) < point.offset
-
-
-def _was_cut_off(s: Situation, master: Master, has: dict[str, int], replid: str) -> bool:
-    """Whether a dataset is past a promotion that ended `replid`. The promoted server had all its confirmed writes."""
-    lineage = s.lineage(master)
-    children = ((lineage.forks.get(child), offset) for child, offset in has.items() if child in lineage.promotions)
-    return any(fork is not None and fork.parent == replid and offset >= fork.base for fork, offset in children)
-
-
-def _best(s: Situation, master: Master, complete: list[Address]) -> Choice:
+def _best(s: Situation, master: Master, detached: Collection[Address], complete: list[Address]) -> Choice:
     """The usual ranking decides between complete replicas. A drained one is better than no master."""
     ranking = rank(s, master, ordered=True, down=True)
     drained = [one for one, why in ranking.refused.items() if why.code == Code.DRAINED.code]
-    ranked = [ranking.best, *ranking.behind, *(one for one in drained if _is_eligible(s, master, one))]
-    best = next((one for one in ranked if one is not None and one in complete), None)
+    ranked = [*filter(None, [ranking.best]), *ranking.behind, *(one for one in drained if _is_eligible(s, master, one))]
+    best = next((one for one in ranked if one in complete), None)
     if master.address in complete and (best is None or _is_master_better(s, master, best)):
         return Choice(master.address)
     if best is None:
-        return Choice(None, because(Code.UNPROMOTABLE, servers=listed([*map(str, complete)]), master=master.name))
-    lacking = {one: because(Code.LACKS_CONFIRMED) for one in ranked if one is not None and one not in complete}
+        return _copy(s, master, [one for one in (*ranked, master.address) if one in detached], complete)
+    lacking = {one: because(Code.LACKS_CONFIRMED) for one in ranked if one not in complete}
     not_chosen = {one: why for one, why in {**lacking, **ranking.not_chosen}.items() if one != best}
     return Choice(best, None, not_chosen, ranking.preferred if best == ranking.best else None)
+
+
+def _copy(s: Situation, master: Master, eligible: list[Address], complete: list[Address]) -> Choice:
+    """Only servers that must not be promoted have every confirmed write, so an eligible one copies from them. An
+    election would interrupt that."""
+    servers = listed([*map(str, complete)])
+    if not eligible:
+        return Choice(None, because(Code.UNPROMOTABLE, servers=servers, master=master.name))
+    for observed in (s.server(master, one) for one in eligible):
+        sources = (one for one in complete if s.server(master, one).durability.as_master)
+        if not observed.master_link_up and any(s.follows(observed, one) for one in sources):
+            return Choice(None, because(Code.COPYING, servers=servers, address=observed.address, master=master.name))
+    return Choice(eligible[0], source=complete[0])
 
 
 def _is_eligible(s: Situation, master: Master, replica: Address) -> bool:
@@ -203,14 +196,18 @@ def _is_master_better(s: Situation, master: Master, replica: Address) -> bool:
 
 
 def most_advanced(s: Situation, master: Master, replica: Address | None) -> Address | None:
-    """For a rescue: the master itself if it answers and has more than the best replica, or may have."""
+    """For a rescue, which waits for no missing server. `replica` is the best one by the usual ranking."""
+    answering = reachable(s, master)
+    complete = _complete(s, master, answering)
+    if complete and replica not in complete:
+        return complete[0]
     observed, timeline = s.server(master), positions.timeline_of(s, master)
-    if master.address not in reachable(s, master):
+    if complete or master.address not in answering:
         return replica
     if replica is None:
         return master.address
     other = s.server(master, replica)
-    if observed.keys != 0 and (other.keys == 0 or files.has_all_of(observed, other)):
+    if observed.keys != 0 and other.keys == 0:
         return master.address
     if observed.keys != 0 and not timeline.places(observed.point):
         return replica if positions.is_in_sync(s, master, master.replicas[replica]) else master.address

@@ -92,6 +92,12 @@ def closed_at_ms(s: Situation, master: Master, detached: Collection[Address]) ->
     return max((one.until_ms + FENCE_MS for one in open_ones), default=0)
 
 
+def have_masters_stopped(s: Situation, master: Master, detached: Collection[Address]) -> bool:
+    """Whether the masters of these servers are known to accept no writes, however many replicas return to them."""
+    contacts = (s.server(master, address).durability.contact for address in detached)
+    return all(one is None or _has_stopped(s, master, one, detached) for one in contacts)
+
+
 def _has_stopped(s: Situation, master: Master, contact: Contact, detached: Collection[Address]) -> bool:
     """Whether the master of a contact is known to accept no writes: it is detached itself, or its process is gone. A
     firewall refuses connections too, but leaves the replica's link open."""

@@ -1,7 +1,8 @@
 """Which servers count in durable mode, and when one may be attached to a master or forgotten.
 
-Any replica may have confirmed a write, so a leader must account for all of them. One that has restarted may have lost
-what it confirmed: it is not *intact* until it has caught up. One may be forgotten only when others have all its writes.
+Whatever the master counts as a replica may have confirmed a write, so it is a *holder* until W others have passed the
+position at which it disconnected. The ledger records that. A server that has restarted may have lost what it confirmed:
+it is not *intact* until it has caught up.
 """
 
 from __future__ import annotations
@@ -11,8 +12,8 @@ from typing import Final
 
 from trio_sentinel.model.data import positions
 from trio_sentinel.model.data.ledger import Point, ancestry
-from trio_sentinel.model.durable import fence, files, marks
-from trio_sentinel.model.observations import NEVER_SYNCED_MS, Dataset, Opinion, ServerObservation
+from trio_sentinel.model.durable import fence, marks
+from trio_sentinel.model.observations import NEVER_SYNCED_MS, Opinion, ServerObservation
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master
 from trio_sentinel.model.values import Address, InfoReading, Millis, Role
@@ -29,16 +30,33 @@ MAX_PROMOTIONS: Final = 64
 
 
 def members(master: Master) -> list[Address]:
-    """All servers that may have a confirmed write, the master first."""
+    """All servers, the master first."""
     return [master.address, *(one.address for one in master.replicas.values() if not one.upstream)]
 
 
-def known_to_peers_only(s: Situation, master: Master) -> list[Address]:
-    """The servers that other sentinels count, and this one has not found."""
-    opinions = (one for one in s.observations.masters[master.name].opinions.values() if is_announced(s, one))
-    known = {place for address in members(master) for place in s.state.address_keys(address)}
-    told = dict.fromkeys(address for one in opinions if one.members is not None for address in one.members.servers)
-    return [address for address in told if known.isdisjoint(s.state.address_keys(address))]
+def holders(master: Master) -> list[Address]:
+    """The servers and tools that may have a confirmed write which the others lack."""
+    ledger = master.ledger
+    return [*(one for one in members(master) if one == master.address or one not in ledger.superseded), *ledger.readers]
+
+
+def held_by_peers_only(s: Situation, master: Master) -> list[Address]:
+    """The holders that other sentinels count, and this one does not. A peer that is down does not know which servers
+    have been superseded since."""
+    told: dict[Address, None] = {}
+    for run_id, opinion in s.observations.masters[master.name].opinions.items():
+        if opinion.members is not None and is_announced(s, opinion):
+            known = members(master) if master.peers[run_id].s_down else ()
+            places = {place for one in (*known, *holders(master)) for place in s.state.address_keys(one)}
+            told |= dict.fromkeys(
+                one for one in opinion.members.servers if places.isdisjoint(s.state.address_keys(one))
+            )
+    return list(told)
+
+
+def everyone(s: Situation, master: Master) -> list[Address]:
+    """All that could confirm a write if they were connected to a master."""
+    return list(dict.fromkeys([*members(master), *master.ledger.readers, *held_by_peers_only(s, master)]))
 
 
 def is_announced(s: Situation, opinion: Opinion) -> bool:
@@ -59,7 +77,8 @@ def note_process(s: Situation, master: Master, observed: ServerObservation, read
     """Note a restart, and a promotion. `observed` still has the previous INFO."""
     known = observed.durability
     if known.process != reading.run_id:
-        restarted = known.process is not None and (reading.uptime_ms or 0) < CAUGHT_UP_MS
+        had_a_process = known.process is not None or observed.came_at_ms is None  # the file may have named it
+        restarted = had_a_process and (reading.uptime_ms or 0) < CAUGHT_UP_MS
         known.process, known.intact, known.has_restarted, known.owes = reading.run_id, False, restarted, None
         known.seen_at_ms = s.now_ms
         if restarted and not observed.is_master:
@@ -73,11 +92,9 @@ def note_process(s: Situation, master: Master, observed: ServerObservation, read
                 del promotions[next(iter(promotions))]
 
 
-def note_data(s: Situation, master: Master, observed: ServerObservation, before: Dataset | None) -> None:
-    """Note whether a server is intact, and whether its position is exact. `before` is its previous dataset."""
+def note_data(s: Situation, master: Master, observed: ServerObservation) -> None:
+    """Note whether a server is intact."""
     known, data = observed.durability, observed.data
-    if data is not None and data is not before:
-        _note_position(master, observed, before, data)
     if observed.loading or data is None:
         known.intact = False  # a full resynchronisation drops the old data first
     elif is_blank(s, master, observed):
@@ -90,7 +107,6 @@ def note_data(s: Situation, master: Master, observed: ServerObservation, before:
                 replica.owes = data.point
     elif not (known.intact or data.as_master or observed.master_link_down_ms == NEVER_SYNCED_MS):
         known.intact = not known.has_restarted or has_reached(s, master, observed, known.owes)
-        known.exact = known.exact or known.intact
 
 
 def is_blank(s: Situation, master: Master, observed: ServerObservation) -> bool:
@@ -108,23 +124,11 @@ def _is_new(s: Situation, master: Master, observed: ServerObservation) -> bool:
     return watched and not observed.durability.has_restarted and observed.master_link_down_ms == NEVER_SYNCED_MS
 
 
-def _note_position(master: Master, observed: ServerObservation, before: Dataset | None, data: Dataset) -> None:
-    known = observed.durability
-    if data.aof_bytes is None or data.empty or observed.master_link_up or data.point.replid == master.ledger.newest:
-        known.exact = True
-    elif before is None:
-        known.exact = not data.as_master and observed.master_link_down_ms != NEVER_SYNCED_MS
-    elif before.process != data.process:
-        known.exact = known.exact and positions.file_growth(before, data.aof_bytes) == 0
-        known.intact = known.exact and known.was_idle  # it has all that it had, and was receiving nothing more
-    files.note(observed, data, has_offset=observed.master_link_up or data.point.replid == master.ledger.newest)
-    known.was_idle = known.intact and not (data.as_master or observed.master_link_up)
-
-
-def needs_fresh_info(observed: ServerObservation) -> bool:
-    """Whether a replica is asked for INFO as often as its master: until it is intact again, and if its append-only file
-    will have to be compared with the master's after a restart of both."""
-    return not observed.durability.intact or (observed.data is not None and observed.data.aof_bytes is not None)
+def needs_fresh_info(master: Master, observed: ServerObservation) -> bool:
+    """Whether a replica is asked for INFO as often as its master: until it is intact again, and while it has to pass a
+    holder that has disconnected."""
+    ledger = master.ledger
+    return not observed.durability.intact or len(ledger.out_of_sync) > len(ledger.superseded) or bool(ledger.readers)
 
 
 def has_reached(s: Situation, master: Master, observed: ServerObservation, point: Point | None) -> bool:
@@ -191,16 +195,27 @@ def is_confirmed_by_peers(s: Situation, master: Master) -> bool:
     return 1 + sum(s.state.same_address(one, master.address) for one in s.named(master)) > master.voters // 2
 
 
-# ---------------------------------------------------------------- forgetting
+# ---------------------------------------------------------------- leaving
+
+
+def is_passed(s: Situation, master: Master, left_at: Point | None) -> bool:
+    """Whether W replicas that the master still hears have everything up to the point at which it lost another one."""
+    others = (s.server(master, one) for one in members(master)[1:])
+    passed = (one.left_at is None and one.durability.intact and has_reached(s, master, one, left_at) for one in others)
+    return sum(passed) >= s.confirmations(master)
 
 
 def may_leave(s: Situation, master: Master, address: Address) -> bool:
-    """Whether a replica may be forgotten: W others have passed the point at which the master last heard from it."""
-    replicas = s.confirmations(master)
-    if not replicas or master.replicas[address].upstream:
+    """Whether a replica may be forgotten."""
+    if not s.confirmations(master) or master.replicas[address].upstream or address in master.ledger.superseded:
         return True
-    left_at = s.server(master, address).left_at
-    if not s.sane(master) or left_at is None:
-        return False
-    others = (s.server(master, one) for one in members(master)[1:] if one != address)
-    return sum(one.durability.intact and has_reached(s, master, one, left_at) for one in others) >= replicas
+    return s.sane(master) and is_passed(s, master, s.server(master, address).left_at)
+
+
+def note_readers(master: Master, observed: ServerObservation, reading: InfoReading) -> None:
+    """Note where the master was when the tools in the ledger had all disconnected."""
+    known = observed.durability
+    if reading.readers or not master.ledger.readers:
+        known.readers_left_at = None
+    elif observed.is_master and known.as_master and reading.replid == master.ledger.newest:
+        known.readers_left_at = known.readers_left_at or observed.point

@@ -144,7 +144,7 @@ def _info_period_ms(s: Situation, master: Master, observed: ServerObservation) -
         return min(FAST_INFO_MS, info_period_ms)  # it may be the master now
     if (restart := s.server(master).restart) is not None and s.now_ms - restart.seen_at_ms <= WAIT_MS:
         return min(FAST_INFO_MS, info_period_ms)
-    if s.confirmations(master) and membership.needs_fresh_info(observed):
+    if s.confirmations(master) and membership.needs_fresh_info(master, observed):
         return min(FAST_INFO_MS, info_period_ms)
     replica = None if observed.is_master else master.replicas[observed.address]
     if replica is not None and replica.role is Role.MASTER and not s.same_server(replica, master):
@@ -209,7 +209,7 @@ def answered(s: Situation, heard: i.InfoHeard) -> tuple[str, ...] | None:
     observed.info_at_ms = s.now_ms
     _note_link(s, master, observed, reading)
     _note_restart(s, master, observed, reading)
-    durable, before = s.confirmations(master) > 0, observed.data
+    durable = s.confirmations(master) > 0
     if durable:
         membership.note_process(s, master, observed, reading)
         fence.note_info(s, observed, reading)
@@ -229,7 +229,8 @@ def answered(s: Situation, heard: i.InfoHeard) -> tuple[str, ...] | None:
     if not observed.loading:  # a server that loads its file has no replication ID yet
         _note_data(s, master, observed, reading)
     if durable:
-        membership.note_data(s, master, observed, before)
+        membership.note_data(s, master, observed)
+        membership.note_readers(master, observed, reading)
         return (master.name,)  # a server may have to be attached, or an election be needed
     at_master = s.server(master)
     if at_master.restart is not None or at_master.loading:

@@ -38,7 +38,7 @@ from trio_sentinel.model.observations import (
     ServerObservation,
     Timer,
 )
-from trio_sentinel.model.probes import fence, hellos, info, members, overrides, ping, questions
+from trio_sentinel.model.probes import fence, hellos, info, markers, members, overrides, ping, questions
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import (
     Master,
@@ -179,6 +179,7 @@ def _run_server_timer(s: Situation, observed: ServerObservation, effects: list[E
         poll_ms = info.poll(s, master, observed, effects)
         if s.confirmations(master):
             fence.keep_closed(s, master, observed, effects)
+            markers.read(s, master, observed, effects)
         if s.confirmations(master) or s.state.extras.lifts_fence(master.name):
             poll_ms = min(poll_ms, fence.ask(s, observed, effects))
         hello_ms = hellos.server_due_ms(s, master, observed)
@@ -190,6 +191,8 @@ def _run_server_timer(s: Situation, observed: ServerObservation, effects: list[E
         if hello_ms <= s.now_ms:
             if hellos.is_left_paused(s, master, observed):
                 effects.append(UnpauseWriters(observed.link, abort_handover=False))
+            if s.confirmations(master):
+                markers.write(s, master, observed, effects)
             hello_ms = hellos.say(s, master, observed, observed, effects)
         idle_until_ms = min(idle_until_ms, poll_ms, hello_ms)
     observed.rules_due_ms = _server_rules_due_ms(s, master, observed)

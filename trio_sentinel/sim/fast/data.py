@@ -11,6 +11,8 @@ from typing import NamedTuple
 
 from attrs import frozen
 
+from trio_sentinel.model.values import Position
+
 
 @frozen
 class Write:
@@ -31,6 +33,10 @@ class Dataset(NamedTuple):
     lineage: Mapping[int, int]
     """For each earlier branch: the number of the last write that it has."""
     keys: int
+    marker: Position | None = None
+    """Durable mode's position marker ..."""
+    marked_at: int = 0
+    """... and the number of the last write before it."""
 
     @classmethod
     def empty(cls, branch: int) -> Dataset:
@@ -44,10 +50,11 @@ class Dataset(NamedTuple):
 
     def forked(self, branch: int) -> Dataset:
         """The same data, as the beginning of a new branch."""
-        return Dataset(branch, self.offset, {**self.lineage, self.branch: self.offset}, self.keys)
+        return self._replace(branch=branch, lineage={**self.lineage, self.branch: self.offset})
 
     def written(self, key_range: tuple[int, int]) -> Dataset:
         """After one more write. Writes add, change and delete keys, so the new count is any number in `key_range`."""
         low, high = key_range
         scattered = (self.offset * 2654435761 + self.branch * 40503) >> 7
-        return Dataset(self.branch, self.offset + 1, self.lineage, low + scattered % (high - low + 1))
+        keys = low + scattered % (high - low + 1)
+        return Dataset(self.branch, self.offset + 1, self.lineage, keys, self.marker, self.marked_at)

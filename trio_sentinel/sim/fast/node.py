@@ -13,12 +13,12 @@ from typing import ClassVar
 
 from attrs import Factory, define, evolve, field, frozen
 
-from trio_sentinel.model.values import Address
+from trio_sentinel.model.values import Address, Epoch, Position
 from trio_sentinel.sim.fast.data import Dataset, Write
 from trio_sentinel.sim.fast.network import Network
 from trio_sentinel.sim.fast.persistence import Disk, Dump, Persistence
 from trio_sentinel.sim.fast.replication import Feed, Progress, ReplicationData, Start
-from trio_sentinel.sim.fast.stream import PING_BYTES, WRITE_BYTES, Stream
+from trio_sentinel.sim.fast.stream import MARKER_BYTES, PING_BYTES, WRITE_BYTES, Stream
 from trio_sentinel.sim.fast.world import World
 from trio_sentinel.sim.meter.truth import Change, metered
 
@@ -132,6 +132,10 @@ class Node:
     history: list[tuple[int, Address | None]] = Factory(list)
     loaded_keys: int = 0
     """How many keys the dump had that it loaded at its start, or the snapshot in its append-only file."""
+    tail_is_counted: bool = False
+    """Whether ``serve`` starts it, and counts the writes after the marker in its append-only file."""
+    tail: tuple[Position, int] | None = None
+    """The marker that this process has started with, and that count in bytes."""
     _load: Load | None = None
     _rewritten: tuple[int, int] = (0, 0)
     """As in `Dump`."""
@@ -224,6 +228,14 @@ class Node:
         """A master sends its replicas `size` bytes that change no data: PUBLISH or PING."""
         if self.master is None and self.stream.has_backlog and self.load is None:
             self._advance(Progress(self.data, self.stream.offset + size))
+
+    def write_marker(self, epoch: Epoch) -> None:
+        """The script in ``wire/marker.py``."""
+        data, stream = self.data, self.stream
+        if data.marker is None or data.marker.epoch < epoch or data.marked_at != data.offset:
+            marker = Position(max(epoch, 0 if data.marker is None else data.marker.epoch), stream.offset)
+            size = MARKER_BYTES if stream.has_backlog else 0
+            self._advance(Progress(data._replace(marker=marker, marked_at=data.offset), stream.offset + size))
 
     def _advance(self, progress: Progress) -> None:
         idle = progress.data.offset == self.data.offset
@@ -539,6 +551,10 @@ class Node:
     def _read_file(self) -> None:
         file, self.stream = self.disk.file, self._new_stream()
         self._earlier.clear()
+        self.tail = None
+        if self.tail_is_counted and file is not None and file.data.marker is not None:
+            if file.data.marked_at >= file.rewritten[0]:  # else a rewrite has moved the marker into the base file
+                self.tail = file.data.marker, (file.data.offset - file.data.marked_at) * WRITE_BYTES
         self._rewritten = (0, 0) if file is None else file.rewritten
         self.loaded_keys = 0 if file is None else file.data.keys
         if self.disk.mode is Persistence.AOF:

@@ -689,6 +689,8 @@ EFFECT_HANDLERS: dict[type[fx.Effect], Callable[[SimSentinel, Any], None]] = {  
     fx.TryOrders: SimSentinel._try_orders,
     fx.ReadSettings: SimSentinel._send,
     fx.SetFence: SimSentinel._send,
+    fx.ReadMarker: SimSentinel._send,
+    fx.WriteMarker: SimSentinel._send,
     fx.DropReplicas: SimSentinel._send,
     fx.KillScript: SimSentinel._send,
     fx.ResolveName: SimSentinel._resolve_name,

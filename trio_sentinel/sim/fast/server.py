@@ -18,6 +18,7 @@ from trio_sentinel.sim.fast.node import Condition, Copy, Node
 from trio_sentinel.sim.fast.reading import Shown, look, reading
 from trio_sentinel.sim.fast.stream import HELLO_BYTES
 from trio_sentinel.sim.meter.truth import Change, metered
+from trio_sentinel.wire import marker
 from trio_sentinel.wire.orders import FORCED_AFTER_MS
 
 __all__ = ["Condition", "Copy", "FakeServer", "Left", "Write"]
@@ -64,6 +65,8 @@ class FakeServer(Node):
     refuses_orders: bool = False
     """An ACL or a renamed command: the commands of a failover are refused in MULTI, and EXEC discards the
     transaction."""
+    refuses_marker: bool = False
+    """An ACL without the permissions for the position marker."""
     old: bool = False
     """Whether it is Redis before 6.2: it does not know FAILOVER, and CLIENT PAUSE holds all clients back."""
     left: Left | None = None
@@ -165,6 +168,10 @@ class FakeServer(Node):
             assert isinstance(link, ServerLink)
             for name in item.names if self.obeys else ():
                 self.network.send(connection, i.SettingHeard(link, name, self.settings[name]), back=True)
+        elif kind is fx.ReadMarker:
+            self._read_marker(connection, item)
+        elif kind is fx.WriteMarker:
+            return self._write_marker(connection, item)
         elif kind is fx.DropReplicas:
             if self.obeys:
                 self.dismiss_replicas()
@@ -172,6 +179,26 @@ class FakeServer(Node):
             self.condition = Condition.WELL if self.condition is Condition.BUSY else self.condition
         elif self.condition in (Condition.WELL, Condition.STALE) and not self.refuses_orders:
             self._obey(connection, item)
+        return Delivery.DONE
+
+    @property
+    def title(self) -> bytes:
+        """``proc-title-template``"""
+        return b"" if self.tail is None else marker.title_note(*self.tail).encode()
+
+    def _read_marker(self, connection: Connection, item: fx.ReadMarker) -> None:
+        refused = not self.obeys or self.refuses_marker
+        found = None if refused or self.data.marker is None else marker.with_tail(self.data.marker, self.title)
+        self.network.send(connection, i.MarkerHeard(item.link, found, refused), back=True)
+
+    def _write_marker(self, connection: Connection, item: fx.WriteMarker) -> Delivery:
+        if self.paused:
+            return Delivery.BLOCKED
+        if not self.refuses_marker and (self.writable and self.obeys if item.fence else self.accepts_writes):
+            self.write_marker(item.epoch)
+        if not item.fence:
+            error = "NOPERM No permissions to run the 'eval' command" if self.refuses_marker else ""
+            self.network.send(connection, i.MarkerWritten(item.link, error), back=True)
         return Delivery.DONE
 
     def publish_for_client(self, hello: Hello) -> None:

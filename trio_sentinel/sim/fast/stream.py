@@ -7,7 +7,7 @@ from typing import Final
 
 from attrs import define
 
-WRITE_BYTES, HELLO_BYTES, PING_BYTES = 61, 154, 14
+WRITE_BYTES, HELLO_BYTES, PING_BYTES, MARKER_BYTES = 61, 154, 14, 180
 NO_OFFSET: Final = 1
 """The ``slave_repl_offset`` of a replica that cannot ask for a partial resync."""
 

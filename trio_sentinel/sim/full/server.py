@@ -18,12 +18,14 @@ from trio_sentinel.sim.fast.server import Condition, FakeServer, Write
 from trio_sentinel.sim.full.info import info_text
 from trio_sentinel.sim.full.network import Endpoint, StreamNetwork
 from trio_sentinel.sim.properties.broken import require
+from trio_sentinel.wire import marker
 from trio_sentinel.wire.orders import HELLO_CHANNEL
 from trio_sentinel.wire.resp import OK, PONG, Argv, array, bulk, decode, error, integer, simple
 
 Reply: TypeAlias = bytes
 
 QUEUED: Final = b"+QUEUED\r\n"
+NO_VALUE: Final = b"$-1\r\n"
 BUSY: Final = "BUSY Redis is busy running a script. You can only call SCRIPT KILL or SHUTDOWN NOSAVE."
 ABORTED: Final = "EXECABORT Transaction discarded because of previous errors."
 READONLY: Final = "READONLY You can't write against a read only replica."
@@ -188,11 +190,11 @@ def _request(data: bytearray) -> tuple[Argv, int] | None:
 
 # ---------------------------------------------------------------- what may run
 
-_REFUSED_LOADING: Final = frozenset({b"ping", b"slaveof", b"replicaof", b"failover", b"set", b"script"})
-_REFUSED_STALE: Final = frozenset({b"ping", b"set", b"script"})
+_REFUSED_LOADING: Final = frozenset({b"ping", b"slaveof", b"replicaof", b"failover", b"set", b"script", b"eval"})
+_REFUSED_STALE: Final = frozenset({b"ping", b"set", b"get", b"script"})
 _ALLOWED_BUSY: Final = frozenset({b"auth", b"multi", b"discard", b"script"})
 _ORDERS: Final = frozenset({b"slaveof", b"replicaof", b"failover", b"config"})
-_WRITES: Final = frozenset({b"set", b"publish"})
+_WRITES: Final = frozenset({b"set", b"publish", b"eval"})
 
 
 def _waits(client: ClientConnection, argv: Argv) -> bool:
@@ -335,6 +337,8 @@ def _config(client: ClientConnection, argv: Argv) -> Reply:
         client.server.rewrite_config()
         return OK
     name = decode(argv[2]) if len(argv) > 2 else ""
+    if argv[1].lower() == b"get" and name == marker.TITLE_SETTING:
+        return array([bulk(argv[2]), bulk(client.server.title)])
     if argv[1].lower() == b"get" and name in client.server.settings:
         return array([bulk(argv[2]), bulk(client.server.settings[name].encode())])
     if argv[1].lower() == b"set" and name in client.server.settings:
@@ -397,6 +401,24 @@ def _set(client: ClientConnection, argv: Argv) -> Reply:
     return OK
 
 
+def _select(client: ClientConnection, argv: Argv) -> Reply:
+    return OK
+
+
+def _get(client: ClientConnection, argv: Argv) -> Reply:
+    """Only the position marker has a value."""
+    found = client.server.data.marker
+    return bulk(b"%d %d 0" % found) if found is not None and decode(argv[1]) == marker.KEY else NO_VALUE
+
+
+def _eval(client: ClientConnection, argv: Argv) -> Reply:
+    """The only script is the one that writes the position marker."""
+    if not client.server.accepts_writes:
+        return error(NO_REPLICAS if client.server.master is None else READONLY)
+    client.server.write_marker(int(argv[-1]))
+    return integer(1)
+
+
 COMMANDS: Final[dict[bytes, Callable[[ClientConnection, Argv], Reply]]] = {
     b"ping": _ping,
     b"info": _info,
@@ -415,4 +437,7 @@ COMMANDS: Final[dict[bytes, Callable[[ClientConnection, Argv], Reply]]] = {
     b"save": _save,
     b"script": _script,
     b"set": _set,
+    b"select": _select,
+    b"get": _get,
+    b"eval": _eval,
 }

@@ -25,6 +25,7 @@ DECISIONS: frozenset[type[e.Event]] = frozenset(
         e.MasterReinstated,
         e.ServerDetached,
         e.ServerAttached,
+        e.CopyOrdered,
         e.PromotionSent,
         e.PromotionPublished,
         e.ReconfSent,
@@ -100,6 +101,9 @@ def _explained(state: SentinelState, event: Any) -> Iterator[Order]:
             yield _repoint(state, master.link(event.address), mark(event.epoch))
         case e.ServerAttached():
             yield _repoint(state, master.link(event.address), event.to)
+        case e.CopyOrdered():
+            yield fx.Promote, master.link(event.source), "", 0
+            yield _repoint(state, master.link(event.address), event.source)
         case e.MasterReinstated():
             yield fx.Promote, master.link(), "", 0
         case e.PromotionSent(handover_ms=None):

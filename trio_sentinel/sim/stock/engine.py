@@ -389,6 +389,8 @@ HANDLERS: Final[dict[type[i.Input], Callable[[StockEngine, Any], None]]] = {
     i.LinkLost: links.lost,
     i.AccessDenied: StockEngine._unheard,
     i.SettingHeard: StockEngine._unheard,
+    i.MarkerHeard: StockEngine._unheard,
+    i.MarkerWritten: StockEngine._unheard,
     i.LoginTried: StockEngine._unheard,
     i.OrdersTried: StockEngine._unheard,
     i.UsersHeard: StockEngine._unheard,

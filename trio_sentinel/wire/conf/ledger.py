@@ -3,11 +3,14 @@
     # trio-sentinel replication ids: NAME HOST PORT ID...
     # trio-sentinel timeline: NAME HOST PORT HEAD ID:EPOCH[:PARENT:AT:BASE]...
     # trio-sentinel out of sync: NAME HOST PORT REPLICA-HOST REPLICA-PORT [ID OFFSET]
+    # trio-sentinel superseded: NAME HOST PORT REPLICA-HOST REPLICA-PORT
+    # trio-sentinel reader: NAME HOST PORT TOOL-HOST 0
 
 1. They are comments, which redis-sentinel and valkey-sentinel keep and ignore. These read a line in pieces of 1024
    bytes, so it must be shorter (as in ``wire/overrides.py``): the oldest IDs are left out.
 2. They hold for one address of the master. If an operator or another program has changed that since, they are ignored.
 3. The first line is all that format 2 has. It says which entries there are, and the second one adds to them.
+4. Earlier versions keep the last two unchanged. So a replica is superseded only while it is also out of sync.
 """
 
 from __future__ import annotations
@@ -25,12 +28,15 @@ from trio_sentinel.wire import lexer
 from trio_sentinel.wire.resp import decode
 
 IDS, TIMELINE, OUT_OF_SYNC = "replication ids", "timeline", "out of sync"
+SUPERSEDED, READER = "superseded", "reader"
 _ID: Final = "[0-9a-f]{40}"
 _NUMBER: Final = "-?[0-9]{1,20}"
 _FORMS: Final = {
     IDS: re.compile(f"{_ID}( {_ID})*"),
     TIMELINE: re.compile(f"{_NUMBER}( {_ID}:{_NUMBER}(:{_ID}:{_NUMBER}:{_NUMBER})?)+"),
     OUT_OF_SYNC: re.compile(f"[^ ]+ [0-9]{{1,5}}( {_ID} {_NUMBER})?"),
+    SUPERSEDED: re.compile("[^ ]+ [0-9]{1,5}"),
+    READER: re.compile("[^ ]+ 0"),
 }
 _STARTS: Final = {kind: f"# trio-sentinel {kind}: ".encode() for kind in _FORMS}
 COMMENTS: Final = tuple(_STARTS.values())
@@ -48,7 +54,7 @@ class Comment(NamedTuple):
     @property
     def item(self) -> str:
         """What differs between lines of one kind about one master."""
-        return " ".join(self.words[:2]) if self.kind == OUT_OF_SYNC else ""
+        return " ".join(self.words[:2]) if self.kind in (OUT_OF_SYNC, SUPERSEDED, READER) else ""
 
 
 def lines(master: MasterSnapshot) -> Iterator[tuple[str, str, bytes]]:
@@ -59,6 +65,8 @@ def lines(master: MasterSnapshot) -> Iterator[tuple[str, str, bytes]]:
     for address, point in ledger.out_of_sync:
         has = point if point is not None and point.replid else ()
         wanted.append((OUT_OF_SYNC, [*map(str, (*address, *has))], []))
+    for kind, addresses in ((SUPERSEDED, ledger.superseded), (READER, ledger.readers)):
+        wanted += [(kind, [*map(str, address)], []) for address in addresses]
     for kind, first, optional in wanted if master.histories else ():
         start = _STARTS[kind] + b"%s %s %d" % (
             lexer.word(master.name),
@@ -103,7 +111,16 @@ def _with_ledger(master: MasterSnapshot, comments: Sequence[Comment]) -> MasterS
     if not histories or [*entries][-1:] != [histories[-1]]:  # a version without the ledger has run on this file since
         return replace(master, histories=histories)
     out_of_sync = tuple([_replica(*one.words) for one in comments if one.kind == OUT_OF_SYNC])
-    ledger = Ledger(tuple([entries.get(replid, Entry(replid, 0)) for replid in histories]), out_of_sync, int(head))
+    superseded, readers = (
+        [_replica(*one.words)[0] for one in comments if one.kind == kind] for kind in (SUPERSEDED, READER)
+    )
+    ledger = Ledger(
+        entries=tuple([entries.get(replid, Entry(replid, 0)) for replid in histories]),
+        out_of_sync=out_of_sync,
+        head=int(head),
+        superseded=tuple([address for address, _ in out_of_sync if address in superseded]),
+        readers=tuple(sorted(readers)),
+    )
     return replace(master, histories=histories, ledger=ledger)
 
 

@@ -30,12 +30,11 @@ def _no_detaching(patch: Patch) -> None:
 
 def _no_overlap(patch: Patch) -> None:
     """The best of the servers that answer is promoted, however few they are."""
-    patch.setattr(choice, "_too_few", lambda s, master, missing, witnesses: None)
     choose = choice.choose
 
     def anyway(s, master, detached):
         found = choose(s, master, detached)
-        return choice._best(s, master, list(detached)) if found.address is None and detached else found
+        return choice._best(s, master, detached, list(detached)) if found.address is None and detached else found
 
     patch.setattr(choice, "choose", anyway)
 
@@ -43,7 +42,7 @@ def _no_overlap(patch: Patch) -> None:
 def _priority_first(patch: Patch) -> None:
     """The replica with the best priority is promoted, whatever it has."""
 
-    def best(s, master, complete):
+    def best(s, master, detached, complete):
         replicas = [
             one for one in choice.reachable(s, master) if one != master.address and s.server(master, one).priority
         ]
@@ -55,8 +54,8 @@ def _priority_first(patch: Patch) -> None:
 def _restarts_count(patch: Patch) -> None:
     """A restarted server is taken to have what it confirmed."""
 
-    def count(s, master, observed, before):
-        observed.durability.intact = observed.durability.exact = True
+    def count(s, master, observed):
+        observed.durability.intact = True
 
     patch.setattr(membership, "note_data", count)
 

@@ -1,0 +1,131 @@
+"""The rule of durable mode (`model/durable/rule.py`), over every history of a few steps before an election.
+
+A server's data is a number of writes of one master, so the highest position has the most. The rule sees only what a
+sentinel sees. The verdicts use only what the servers really have.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from functools import cache
+from itertools import combinations, product
+from typing import NamedTuple
+
+import pytest
+
+from trio_sentinel.model.durable import rule
+from trio_sentinel.model.durable.rule import Holder
+
+INTACT, FROM_FILE, DAMAGED, MISSING = Holder
+THREE, FIVE = (3, 1, 7), (5, 2, 5)
+"""Servers, W, and the length of the histories."""
+
+
+class Server(NamedTuple):
+    data: int = 0
+    synced: int = 0
+    """What a power failure leaves of it."""
+    known_as: int = 0
+    """The index in `Holder` of what a sentinel knows about it when it answers."""
+    is_holder: bool = True
+
+
+class World(NamedTuple):
+    servers: tuple[Server, ...]
+    """The master is the first. It writes until it restarts."""
+    confirmed: int = 0
+    settled: int = 0
+    """The last write that was confirmed more than a second before any power failure."""
+    is_cut: bool = False
+    """Whether a power failure has followed the last confirmed write within a second."""
+
+
+def changed(world, numbers, **fields):
+    servers = [one._replace(**fields) if at in numbers else one for at, one in enumerate(world.servers)]
+    return world._replace(servers=(servers[0], *sorted(servers[1:])))  # replicas are interchangeable
+
+
+def _written(server, before):
+    """A full resynchronisation is taken to be on disk at once. The manual lists the time until then as a limit."""
+    return Server(data=before + 1, synced=before if server.known_as else server.synced)
+
+
+def steps(world, w):
+    master, everyone = world.servers[0], range(len(world.servers))
+    replicas = everyone[1:]
+    if master.known_as == 0:
+        for linked in (some for count in everyone for some in combinations(replicas, count)):
+            # These replicas connect, catch up, and get one more write.
+            servers = [
+                _written(one, master.data) if at == 0 or at in linked else one for at, one in enumerate(world.servers)
+            ]
+            written = changed(world._replace(servers=servers), ())
+            yield written._replace(confirmed=master.data + 1, is_cut=False) if len(linked) >= w else written
+        for at in replicas:  # a sentinel sees that W others have passed a replica
+            others = (world.servers[one] for one in replicas if one != at)
+            if sum(one.is_holder and one.known_as == 0 and one.data >= master.data for one in others) >= w:
+                yield changed(world, {at}, is_holder=False)
+    synced = tuple(one._replace(synced=one.data) for one in world.servers)  # a second passes
+    yield world._replace(servers=synced, settled=world.settled if world.is_cut else world.confirmed)
+    for at, one in enumerate(world.servers):
+        restarted = max(1, one.known_as)
+        yield changed(world, {at}, known_as=restarted)  # its process crashes
+        cut = world._replace(is_cut=world.is_cut or one.synced < min(one.data, world.confirmed))
+        yield changed(cut, {at}, known_as=restarted, data=one.synced)  # its host loses power
+        yield changed(world, {at}, known_as=2, data=0, synced=0)  # it loses its disk
+        yield changed(world, {at}, known_as=2)  # a restarted sentinel has not seen it catch up
+
+
+@cache
+def elections(count, w, length):
+    """For what a sentinel can see of the holders: whether a choice among those that answer can overwrite a confirmed
+    write that a missing server has, and whether that write can be older than a second."""
+    worlds = last = {World((Server(),) * count)}
+    for _ in range(length):
+        last = {after for world in last for after in steps(world, w)} - worlds
+        worlds = worlds | last
+    found = defaultdict(lambda: (False, False))
+    for world, answers in product(worlds, product((True, False), repeat=count)):
+        pairs = list(zip(world.servers, answers, strict=True))
+        if any(answers):
+            seen = tuple(sorted(one.known_as if answer else 3 for one, answer in pairs if one.is_holder))
+            chosen = max(one.data for one, answer in pairs if answer)
+            kept = max(one.data for one in world.servers if one.is_holder)
+            loses, loses_old = found[seen]
+            found[seen] = loses or chosen < min(kept, world.confirmed), loses_old or chosen < min(kept, world.settled)
+    return {tuple(list(Holder)[one] for one in seen): outcome for seen, outcome in found.items()}
+
+
+def violations(size):
+    w = size[1]
+    for holders, (loses, loses_old) in elections(*size).items():
+        if loses and rule.may_choose(holders, w, waited=False):
+            yield holders
+        if loses_old and rule.may_choose(holders, w, waited=True):
+            yield holders
+
+
+@pytest.mark.parametrize("size", [THREE, FIVE])
+def test_no_confirmed_write_is_overwritten_but_the_last_second_before_a_power_failure(size) -> None:
+    assert list(violations(size)) == []
+
+
+def test_three_servers_are_never_refused_needlessly() -> None:
+    refused = {one: loses for one, (loses, _) in elections(*THREE).items() if not rule.may_choose(one, 1, waited=True)}
+    assert len(refused) == 10
+    assert [one for one, loses in refused.items() if not loses] == []
+
+
+@pytest.mark.parametrize(
+    ("name", "mistake"),
+    [
+        ("has_a_witness", lambda holders, w: sum(one is not INTACT for one in holders) <= w + 1),
+        ("has_a_witness", lambda holders, w: sum(one is MISSING for one in holders) <= w),
+        ("has_a_witness", lambda holders, w: sum(one in (MISSING, DAMAGED) for one in holders) <= w),
+        ("is_power_failure", lambda holders, w: sum(one is MISSING for one in holders) <= w),
+        ("may_choose", lambda holders, w, waited: rule.is_power_failure(holders, w)),
+    ],
+)
+def test_a_weaker_rule_is_found_out(monkeypatch: pytest.MonkeyPatch, name: str, mistake) -> None:
+    monkeypatch.setattr(rule, name, mistake)
+    assert list(violations(THREE))

@@ -1,0 +1,37 @@
+"""When the servers that answer are enough to choose a master from (docs/durability.md, "The rule").
+
+A confirmed write is on W + 1 of the *holders*: the servers that may have a confirmed write which the others lack.
+These functions know nothing of sentinels, so ``tests/unit/model/test_durable_rule.py`` checks them over all histories.
+"""
+
+from __future__ import annotations
+
+import enum
+from collections.abc import Collection
+
+
+class Holder(enum.Enum):
+    """What is known of one holder."""
+
+    INTACT = "it answers, and has every write that it may have confirmed"
+    FROM_FILE = "it has restarted from a marked append-only file, which may lack its last second"
+    DAMAGED = "it answers, and may have lost any amount of data"
+    MISSING = "it does not answer"
+
+
+def has_a_witness(holders: Collection[Holder], replicas: int) -> bool:
+    """Whether each confirmed write is on an intact server: at most W holders are missing or may have lost data."""
+    return sum(one is not Holder.INTACT for one in holders) <= replicas
+
+
+def is_power_failure(holders: Collection[Holder], replicas: int) -> bool:
+    """Whether each confirmed write was on a server that answers with its memory or its file, and more than W have only
+    their files. The last second may then be lost on every server, so the missing ones may not have it either."""
+    restarted = sum(one is Holder.FROM_FILE for one in holders)
+    return restarted > replicas >= sum(one in (Holder.MISSING, Holder.DAMAGED) for one in holders)
+
+
+def may_choose(holders: Collection[Holder], replicas: int, *, waited: bool) -> bool:
+    """Whether the highest position among the servers that answer wins. `waited`: for the missing ones."""
+    all_answer = Holder.MISSING not in holders
+    return has_a_witness(holders, replicas) or all_answer or (waited and is_power_failure(holders, replicas))

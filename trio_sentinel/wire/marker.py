@@ -1,0 +1,57 @@
+"""The position marker of durable mode: one key that records how far a server's data reaches (docs/durability.md).
+
+An append-only file has no replication offset. The marker is written through the master like any other key, so every
+copy of the data has one. Its value is ``EPOCH OFFSET STAMP``: the master's configuration epoch, its replication offset,
+and its count of changes, by which the next script sees that nothing was written since.
+"""
+
+from __future__ import annotations
+
+import re
+from typing import Final
+
+from trio_sentinel.model.values import Position
+
+KEY: Final = "__trio_sentinel__:position"
+DATABASE: Final = 15
+"""The last one by default. A server with fewer databases has the marker in database 0."""
+PERMISSIONS: Final = f"+eval +select +get +set +del ~{KEY}"
+TITLE_SETTING: Final = "proc-title-template"
+"""``serve`` adds a note to this setting: the only free text that a server accepts at its start and reports later."""
+
+# A script that has written once may go on at `maxmemory`, and DEL is always allowed. An idle master gets no marker,
+# or it would save its data forever.
+WRITE: Final = f"""\
+redis.pcall('SELECT', {DATABASE})
+local function info(section, name) return string.match(redis.call('INFO', section), name .. ':(%d+)') end
+local function changes() return tonumber(info('persistence', 'rdb_changes_since_last_save')) end
+local saved = info('persistence', 'rdb_last_save_time') .. ':'
+local epoch, stamp = string.match(redis.call('GET', KEYS[1]) or '', '^(%d+) %d+ (.*)$')
+if not epoch or tonumber(epoch) < tonumber(ARGV[1]) then epoch = ARGV[1]
+elseif changes() == 0 or stamp == saved .. changes() then return 0 end
+local offset = info('replication', 'master_repl_offset')
+if redis.call('DEL', KEYS[1]) == 0 then redis.call('SET', KEYS[1], '') end
+redis.call('SET', KEYS[1], epoch .. ' ' .. offset .. ' ' .. saved .. (changes() + 1))
+return 1"""
+
+_VALUE: Final = re.compile(rb"([0-9]{1,19}) ([0-9]{1,19}) [!-~]*")
+_NOTE: Final = re.compile(rb"position=([0-9]{1,19}):([0-9]{1,19})\+([0-9]{1,19})")
+
+
+def parse(value: bytes) -> Position | None:
+    """The position in the value of the key; None if it is not a marker."""
+    found = _VALUE.fullmatch(value)
+    return None if found is None else Position(int(found[1]), int(found[2]))
+
+
+def title_note(marker: Position, tail_bytes: int) -> str:
+    """The note for a server whose file has `tail_bytes` of writes after `marker`."""
+    return f"position={marker.epoch}:{marker.offset}+{tail_bytes}"
+
+
+def with_tail(marker: Position, title: bytes) -> Position:
+    """The position of a file, by its marker and the server's title. A note about another marker is out of date."""
+    found = _NOTE.search(title)
+    if found is None or (int(found[1]), int(found[2])) != marker:
+        return marker
+    return Position(marker.epoch, marker.offset + int(found[3]))
