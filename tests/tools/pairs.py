@@ -16,7 +16,7 @@ from collections.abc import Iterator
 import attrs
 
 from trio_sentinel.sim.search.faults.injector import FAULT_ACTIONS
-from trio_sentinel.sim.search.options import FAILOVER_MAKERS, NAME_FAULTS, Options, draw
+from trio_sentinel.sim.search.options import FAILOVER_MAKERS, NAME_FAULTS, Options, draw_without_serve
 from trio_sentinel.sim.search.pool import in_parallel
 from trio_sentinel.sim.search.runs import run_options
 from trio_sentinel.sim.search.soaks import without_collector
@@ -27,7 +27,7 @@ TOO_SLOW = "zone cut off"
 
 def options_of(seed: int, pair: tuple[str, str]) -> Options:
     """Three of our sentinels and one master, with the times of `seed`. A third fault leads to failovers."""
-    rng, drawn = random.Random(f"pair {seed}"), draw(seed)
+    rng, drawn = random.Random(f"pair {seed}"), draw_without_serve(seed)
     weights = {rng.choice(sorted(FAILOVER_MAKERS)): 3} | dict.fromkeys(pair, 5)
     return attrs.evolve(
         drawn,

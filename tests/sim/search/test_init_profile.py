@@ -20,12 +20,14 @@ from trio_sentinel.sim.cli.screen import open_screen
 from trio_sentinel.sim.fast import serve
 from trio_sentinel.sim.fast.cluster import Cluster
 from trio_sentinel.sim.properties.broken import Broken
+from trio_sentinel.sim.search.against_stock import pair
 from trio_sentinel.sim.search.durability import judge_writes
 from trio_sentinel.sim.search.faults import hosts
 from trio_sentinel.sim.search.faults.context import Faults
 from trio_sentinel.sim.search.faults.injector import FAULT_ACTIONS
+from trio_sentinel.sim.search.full_runs import draw_full
 from trio_sentinel.sim.search.loss_totals import LossTotals
-from trio_sentinel.sim.search.options import HOST_FAULTS, draw, parse
+from trio_sentinel.sim.search.options import HOST_FAULTS, draw, draw_without_serve, parse
 from trio_sentinel.sim.search.report import NO_MASTER, Report, fill
 from trio_sentinel.sim.search.runs import build, run_options
 
@@ -62,9 +64,15 @@ def test_only_this_profile_has_serve_and_host_faults() -> None:
         options = draw(seed, "init")
         assert parse(options.text) == options
         assert not dict(options.weights).keys().isdisjoint(HOST_FAULTS)
-        for other in (draw(seed), draw(seed, "durable")):
+        for other in (draw_without_serve(seed), draw(seed, "durable"), draw_full(seed), *pair(draw(seed))):
             assert not other.serve
             assert dict(other.weights).keys().isdisjoint(HOST_FAULTS)
+
+
+def test_a_tenth_of_the_seeds_picks_it_and_the_others_keep_their_runs() -> None:
+    picked = [seed for seed in range(500) if draw(seed) != draw_without_serve(seed)]
+    assert len(picked) == pytest.approx(50, abs=15)
+    assert all(draw(seed) == draw(seed, "init") for seed in picked)
 
 
 @pytest.mark.parametrize("option", ["--full", "--against-stock"])

@@ -85,7 +85,7 @@ def test_a_migration_ends_with_the_data_of_a_service_that_is_not_ours() -> None:
 
 
 def test_a_third_of_the_seeds_has_server_faults_only() -> None:
-    assert Counter(draw(seed).profile for seed in range(600))["servers"] == pytest.approx(200, abs=30)
+    assert Counter(draw(seed).profile for seed in range(600))["servers"] == pytest.approx(180, abs=30)
     forced = [draw(seed, "servers") for seed in range(100)]
     assert {name for options in forced for name, _ in options.weights} == SERVER_FAULTS.keys()
     assert parse('{"seed":1}').profile == "mixed"

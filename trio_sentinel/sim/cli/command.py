@@ -165,7 +165,7 @@ def _add_search(group: argparse._ArgumentGroup) -> None:
         "--profile",
         choices=PROFILES,
         help="faults of all kinds, server faults in quick succession, either in durable mode, or host faults in the "
-        "deployment that init sets up (default: each seed picks one of the first two); also with --seed",
+        "deployment that init sets up (default: each seed picks mixed, servers or init); also with --seed",
     )
     add(
         "--against-stock",

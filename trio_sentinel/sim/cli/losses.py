@@ -57,6 +57,10 @@ def _show_durability(totals: LossTotals, screen: Screen) -> None:
         share = f"{counted(len(seeds), 'run')} ({len(seeds) / totals.runs:.1%})"
         _line(screen, f"{what}: {share}" + (f". Seeds: {_listed(sorted(seeds))}" if seeds else ""))
     _line(screen, f"all lost writes: {totals.writes_by_class.total():,} of {totals.acknowledged:,}")
+    missing = totals.not_salvaged
+    counts = f"{totals.salvaged:,} salvaged, {missing.total():,} not salvaged"
+    listed = f". Seeds: {_listed(sorted(missing))}" if missing else ""
+    _line(screen, f"lost writes that a resync overwrote: {counts}{listed}")
     mean_s, part = totals.downtime_ms / 1000 / totals.runs, totals.downtime_ms / max(1, totals.virtual_ms)
     _line(screen, f"time without writes: {mean_s:.1f} s per run ({part:.1%} of the virtual time)")
 

@@ -171,6 +171,8 @@ class Cluster:
         self.is_repaired = False
         self.under_serve = False
         """Whether the servers run under ``serve``."""
+        self.read_until_ms: dict[str, int] = {}
+        """Until when a sentinel reads each server process for a salvage."""
         self.pings_a_second, self.many_masters = 0, MANY_MASTERS
         """See `Options`."""
         self.extras = ExtraSettings()

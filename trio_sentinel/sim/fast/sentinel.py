@@ -20,6 +20,7 @@ from trio_sentinel.model.values import Address, Channel, Epoch, Hello, LinkId, P
 from trio_sentinel.sim.fast.crash_points import PlannedCrash
 from trio_sentinel.sim.fast.name_service import DEADLINE_MS
 from trio_sentinel.sim.fast.network import REFUSED, Connection, Delivery
+from trio_sentinel.sim.fast.salvage import Salvaging
 from trio_sentinel.sim.fast.saver import LATE_SHARE, ConfigFile, Saver
 from trio_sentinel.sim.fast.server import FakeServer
 from trio_sentinel.sim.fast.world import WorldRandom
@@ -76,6 +77,8 @@ class SimSentinel:
         self.commands: dict[LinkId, Connection] = {}
         """... and those of them that carry commands."""
         self.answers: dict[int, Callable[[Any], None]] = {}
+        self.salvaging: set[LinkId] = set()
+        """The servers that it is salvaging."""
         self.requests = 0
         self.stalled: list[tuple[Callable[..., None], tuple[Any, ...]]] = []
         self.engine: Engine | StockEngine
@@ -150,7 +153,7 @@ class SimSentinel:
         self.links, self.commands, self.answers, self.stalled = {}, {}, {}, []
         self._computing, self._backlog = False, deque()
         self._saver = Saver(self)
-        self._asked, self.current_input = set(), None
+        self._asked, self.salvaging, self.current_input = set(), set(), None
         self.engine = self._new_engine()
         self.checker.started(self)
         self._carry_out(self._begin())
@@ -584,7 +587,10 @@ class SimSentinel:
         ):
             self._send_apart(effect)
             return
-        self._send_item(effect.link, effect)
+        if isinstance(effect, fx.Repoint) and effect.salvage is not None and self.cluster.under_serve:
+            Salvaging(self, effect, effect.salvage).start()
+        else:
+            self._send_item(effect.link, effect)
         self._send_item(effect.link, fx.PollInfo(effect.link))
 
     def _send_apart(self, effect: fx.PauseWriters | fx.Repoint) -> None:

@@ -20,6 +20,7 @@ from trio_sentinel.serve.rules import (
     Start,
     Vote,
     can_take_over,
+    master_has,
     next_step,
 )
 from trio_sentinel.serve.saved import Saved
@@ -79,10 +80,33 @@ class ServedServer(FakeServer):
             f"serve starts {self.address} {'detached' if step.master and not step.master.port else role}"
         )
         self.is_waiting, self.configured_master = False, step.master
-        if self.disk.mode is Persistence.AOF and hasattr(self, "tail_is_counted"):
+        if self.disk.mode is Persistence.AOF:
             self.tail_is_counted = True
+        if step.master is not None:
+            self._keep_files(step.master)
         start()
         self._end_drain()
+
+    def _keep_files(self, master: Address) -> None:
+        """Salvage the files, unless the master is known to have all their data (``serve/salvage.py``)."""
+        server, info = self._cluster.servers.get(master), {}
+        if server is not None and server.runs and self.network.connects(self.address.host, master.host):
+            reading = server.info()
+            info = {
+                "master_replid": reading.replid or "",
+                "master_repl_offset": str(server.stream.offset),
+                "master_replid2": reading.replid2 or "",
+                "second_repl_offset": str(reading.replid2_until),
+            }
+        saved, file, meter = self._saved(), self.disk.file, self.network.meter
+        if saved.any and not master_has(info, saved) and file is not None and meter is not None:
+            meter.salvaged(self, file.data.has)
+
+    def _saved(self) -> Saved:
+        file = self.disk.file
+        history, offset = (file and file.position) or ("", 0)
+        is_log = self.disk.mode is Persistence.AOF
+        return Saved(any=bool(file and file.data.keys), is_log=is_log, history=history, offset=offset)
 
     def _step(self, *, starting: bool) -> Start | AwaitMajority | AwaitReplica | None:
         """Decide once, and request a failover if that is due. None if no sentinel answers."""
@@ -90,12 +114,10 @@ class ServedServer(FakeServer):
         if not views:
             return None
         sentinel, master = views[0]
-        named, file = master.current_address, self.disk.file
-        history, offset = (file and file.position) or ("", 0)
-        is_log = self.disk.mode is Persistence.AOF
+        named = master.current_address
         step = next_step(
             self._standing(sentinel, master) if named == self.address else named,
-            Saved(any=bool(file and file.data.keys), is_log=is_log, history=history, offset=offset),
+            self._saved(),
             votes=[self._vote(one) for _, one in views] if starting else None,
             now_s=self.world.now_ms / 1000,
             since_s=self._since_s,

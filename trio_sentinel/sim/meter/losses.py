@@ -70,6 +70,10 @@ class Loss(OldFields):
     """How many of them WAIT had confirmed, although a server kept them until it was overwritten, or to the end."""
     only_in_files: int = 0
     """How many of those were lost in a choice between servers that had all restarted from append-only files."""
+    salvaged: int = 0
+    """How many of the lost writes a resynchronisation overwrote, and a salvage has ..."""
+    not_salvaged: int = 0
+    """... and how many it overwrote that no salvage has."""
 
     def text(self, short: Callable[[Address], str] = str) -> str:
         """One line, with `short` names of servers."""
@@ -108,6 +112,7 @@ def losses(record: Record, final_master: Address, final: Tenure) -> Iterator[Los
         first_ms, last_ms = lost[0].at_ms, lost[-1].at_ms
         confirmed = [servers for one in lost if one.confirmed and (servers := _keepers(record, one))]
         winner = _winner(record, verdict)
+        overwritten = [one for one in lost if _was_overwritten(record, one)]
         yield Loss(
             name=record.name,
             count=len(lost),
@@ -119,7 +124,18 @@ def losses(record: Record, final_master: Address, final: Tenure) -> Iterator[Los
             verdict=verdict,
             confirmed=len(confirmed),
             only_in_files=sum(not any(one.has_position for one in (*servers, *winner)) for servers in confirmed),
+            salvaged=sum(one.salvaged for one in overwritten),
+            not_salvaged=sum(not one.salvaged for one in overwritten),
         )
+
+
+def _was_overwritten(record: Record, write: Accepted) -> bool:
+    """Whether a resynchronisation removed it from any server."""
+    return any(
+        record.moments[one.position - 1].servers[one.address].has(write)
+        and not record.moments[one.position].servers[one.address].has(write)
+        for one in record.overwrites
+    )
 
 
 def _winner(record: Record, verdict: Verdict) -> list[ServerState]:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from typing import Any, Final
 
@@ -74,6 +74,11 @@ class Meter:
         """As many replicas have a write as its client waits for."""
         if (entry := self._unconfirmed.pop(id(write), None)) is not None:
             entry.confirmed = True
+
+    def salvaged(self, server: Server, has: Callable[[Any], bool]) -> None:
+        """A salvage of `server` is on disk. `has` returns whether it contains a write."""
+        for entry in self._record_of[server].writes:
+            entry.salvaged = entry.salvaged or has(entry.write)
 
     def commanded(self, server: Server, command: str) -> None:
         """A sentinel sends a command that changes a server, and the server accepts it."""

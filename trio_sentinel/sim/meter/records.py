@@ -100,6 +100,7 @@ class Accepted:
     acknowledged: bool = False
     confirmed: bool = False
     """Whether WAIT can have returned for it."""
+    salvaged: bool = False
 
 
 @frozen(kw_only=True)

@@ -13,7 +13,7 @@ from attrs import Factory, define, evolve
 
 from trio_sentinel.sim.meter.losses import LossClass
 from trio_sentinel.sim.search.loss_totals import LossTotals
-from trio_sentinel.sim.search.options import MEMBERS, NAME_FAULTS, OURS, Options
+from trio_sentinel.sim.search.options import MEMBERS, NAME_FAULTS, OURS, Options, draw_without_serve
 from trio_sentinel.sim.search.report import Report
 from trio_sentinel.sim.search.soaks import Simulation, run_quietly
 
@@ -32,7 +32,10 @@ STOCK: Final = tuple(member for member in MEMBERS if member != OURS)
 
 
 def pair(options: Options) -> tuple[Options, Options]:
-    """The options of the run with our sentinels, and of the one with stock sentinels."""
+    """The options of the run with our sentinels, and of the one with stock sentinels. A seed of the profile
+    "init" runs with one of the other profiles."""
+    if options.serve:
+        options = draw_without_serve(options.seed)
     weights = tuple(weight for weight in options.weights if weight[0] not in NOT_FOR_STOCK)
     ours = evolve(options, weights=weights, named=False, members=())
     return ours, evolve(ours, members=(STOCK[options.seed % len(STOCK)],) * options.sentinels)

@@ -20,7 +20,7 @@ from trio_sentinel.sim.full.cluster import DaemonCluster, ExtraOptions
 from trio_sentinel.sim.full.hostile_clients import ATTACKS, Attacker
 from trio_sentinel.sim.full.world import EPOCH_MS, TrioWorld, repeatable
 from trio_sentinel.sim.properties.broken import Broken
-from trio_sentinel.sim.search.options import Options, Profile, draw
+from trio_sentinel.sim.search.options import Options, Profile, draw, draw_without_serve
 from trio_sentinel.sim.search.report import Report, checking, fill, found
 from trio_sentinel.sim.search.runs import WARM_UP_MS, play, populate
 
@@ -59,7 +59,7 @@ def draw_full(seed: int, profile: Profile | None = None) -> Options:
     rng = random.Random(f"full stage {seed}")
     sentinels = rng.choice((1, 2, 3, 3, 3, 3, 3, 4, 5))
     majority = sentinels // 2 + 1
-    options = draw(seed, profile)
+    options = draw_without_serve(seed) if profile is None else draw(seed, profile)
     quick = random.Random(f"pings {seed}").random() < QUICK_PINGS_SHARE
     crashes = rng.random() < CRASH_POINT_SHARE and options.profile == "mixed"
     planned_crashes = (("crash sentinel at a point", 20),) if crashes else ()

@@ -36,6 +36,10 @@ class LossTotals:
     """... and those in which only dead or unreachable servers had one."""
     operator_seeds: list[int] = Factory(list)
     """The seeds that needed an operator after the repair."""
+    salvaged: int = 0
+    """Lost writes that a resynchronisation overwrote, and a salvage has."""
+    not_salvaged: Counter[int] = Factory(Counter)
+    """By seed: those that no salvage has."""
     virtual_ms: int = 0
     downtime_ms: int = 0
 
@@ -57,6 +61,9 @@ class LossTotals:
             self.operator_seeds.append(seed)
         causes: Counter[str] = Counter()
         for loss in report.losses:
+            self.salvaged += loss.salvaged
+            if loss.not_salvaged:
+                self.not_salvaged[seed] += loss.not_salvaged
             if loss.verdict is not None and loss.verdict.kind is LossClass.AVOIDABLE:
                 causes[loss.verdict.explanation] += loss.count
             elif loss.verdict is not None and CAME_BACK in loss.verdict.remarks:

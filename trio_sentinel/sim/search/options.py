@@ -20,6 +20,8 @@ Profile: TypeAlias = Literal["mixed", "servers", "durable", "init"]
 PROFILES: tuple[Profile, ...] = get_args(Profile)
 SERVERS_SHARE = 1 / 3
 """How many of the runs have the profile "servers"."""
+INIT_SHARE = 0.1
+"""How many seeds have the profile "init" instead of one of the first two."""
 STABLE_MS = 25_000
 """How long everything must stay in order at the end of a thorough run."""
 OURS = "ours"
@@ -261,10 +263,15 @@ def _frozen(value: Any) -> Any:
 
 def draw(seed: int, profile: Profile | None = None) -> Options:
     """The options for a seed. `profile` overrides the seed's own choice."""
-    if profile == "durable":
-        return _in_durable_mode(draw(seed))
-    if profile == "init":
+    if profile == "init" or (profile is None and random.Random(f"profile init {seed}").random() < INIT_SHARE):
         return _as_init_sets_up(seed)
+    return draw_without_serve(seed, profile)
+
+
+def draw_without_serve(seed: int, profile: Profile | None = None) -> Options:
+    """Like `draw`, but no seed picks the profile "init": whole daemons and stock sentinels cannot run it."""
+    if profile == "durable":
+        return _in_durable_mode(draw_without_serve(seed))
     rng = random.Random(f"options {seed}")
     sentinels = rng.choice((1, 2, *[3] * 14, 4, 4, 5, 5, 5, 5, 5, 7))
     majority = sentinels // 2 + 1

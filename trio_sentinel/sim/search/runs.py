@@ -8,7 +8,7 @@ from typing import TypeAlias
 
 from msgspec.structs import replace
 
-from trio_sentinel.model.settings import Detect, ExtraSettings, MasterSettings
+from trio_sentinel.model.settings import Detect, ExtraSettings, MasterSettings, Salvage
 from trio_sentinel.model.values import Address
 from trio_sentinel.sim.fast.cluster import Cluster
 from trio_sentinel.sim.fast.following_client import add_following_client
@@ -55,6 +55,7 @@ def populate(cluster: Cluster, options: Options) -> None:
     cluster.network.proven = options.proven
     if options.serve:
         cluster.under_serve, cluster.server_class = True, ServedServer
+        cluster.extras = replace(cluster.extras, salvage=Salvage(dir="salvage"))
     masters: dict[str, Address] = {}
     for n in range(options.masters):
         name = "mymaster" if n == 0 else f"master{n + 1}"
