@@ -12,6 +12,8 @@ import redis
 
 from tests.lab.harness.lab import Flavour, Kind, Lab, Monitor, Sentinel
 from tests.lab.harness.servers import DataServer, redis7_missing
+from trio_sentinel.model.values import Position
+from trio_sentinel.wire import marker
 
 pytestmark = pytest.mark.real
 
@@ -102,3 +104,48 @@ def test_status_and_doctor_say_where_the_promise_does_not_hold(lab: Lab) -> None
     findings = run("doctor", str(sentinels[0].conf_path), "--json")["findings"]
     problems = {(one["code"], one["about"]) for one in findings if one["level"] == "problem"}
     assert problems == {("no-fence", f"127.0.0.1:{servers[1].port}"), ("not-durable", f"127.0.0.1:{sentinels[2].port}")}
+
+
+def with_files(lab: Lab, servers) -> None:
+    for one in servers:
+        one.ask("CONFIG", "SET", "appendonly", "yes")
+    lab.wait_until(lambda: all(one.client.info().get("aof_current_size") for one in servers), "the files are written")
+
+
+def marker_of(server: DataServer) -> Position | None:
+    with redis.Redis(port=server.port, db=marker.DATABASE) as client:
+        return marker.parse(client.get(marker.KEY) or b"")
+
+
+@BOTH
+def test_after_a_restart_of_all_servers_the_file_with_the_highest_marker_wins(lab: Lab, flavour: Flavour) -> None:
+    servers, sentinels = fenced(lab, flavour)
+    first, confirming, lagging = servers
+    with_files(lab, servers)
+    for one in (confirming, lagging):
+        one.ask("CONFIG", "REWRITE")
+    before = lab.wait_until(lambda: marker_of(lagging), "the replicas have a marker")
+    lagging.ask("CONFIG", "SET", "masteruser", "nobody", "masterauth", "wrong")
+    lagging.ask("CLIENT", "KILL", "TYPE", "master")
+    confirm(lab, first, "confirmed")
+    lab.wait_until(lambda: marker_of(confirming) > max(before, marker_of(lagging)), "a marker follows the write")
+    for one in (*sentinels, *servers):
+        one.kill()
+    lab.start(*servers, *sentinels)
+    master, _ = lab.wait_agreement(sentinels, servers)
+    lab.wait_until(lambda: master.role == "master" and marker_of(master).epoch > before.epoch, "it is promoted")
+    assert master is confirming
+    assert [one.ask("GET", "key") for one in servers] == ["confirmed"] * 3
+
+
+def test_status_and_doctor_name_the_permissions_for_the_marker(lab: Lab) -> None:
+    servers, sentinels = fenced(lab, Flavour.VALKEY9)
+    servers[0].ask("ACL", "SETUSER", "default", "-eval")
+    with_files(lab, servers)
+    lab.wait_until(lambda: "no-marker" in [one["code"] for one in master_of(sentinels[0])["problems"]], "status warns")
+    findings = run("doctor", str(sentinels[0].conf_path), "--json")["findings"]
+    (found,) = (one for one in findings if one["code"] == "no-marker")
+    assert found["about"] == f"127.0.0.1:{servers[0].port}"
+    assert marker.PERMISSIONS in found["hint"]
+    servers[0].kill()
+    lab.wait_event(sentinels[0], "+switch-master")

@@ -13,7 +13,7 @@ from trio_sentinel.model import inputs as i
 from trio_sentinel.model.durable import marks
 from trio_sentinel.model.operator.override_kinds import Forget, Pause
 from trio_sentinel.model.settings import ExtraSettings
-from trio_sentinel.model.values import Address, Origin
+from trio_sentinel.model.values import Address, Origin, Position
 from trio_sentinel.reports.cluster import best_informed
 from trio_sentinel.reports.status import MasterReport, status
 from trio_sentinel.sim import Deployment
@@ -585,6 +585,57 @@ def test_files_from_before_the_last_failover_are_no_power_failure() -> None:
     start(made, *(one for one, _ in stale))
     made.advance(60)
     assert not any(one.accepts_writes for one in servers(made))
+
+
+@pytest.mark.parametrize("phase_s", [0, 0.3, 0.6, 0.9, 1.5])
+def test_a_running_replica_that_lags_loses_to_the_files_of_two_crashed_servers(phase_s: float) -> None:
+    made = with_files()
+    first, second, third = servers(made)
+    made.advance(phase_s)
+    cut(made, first.address.host, third.address.host)
+    made.advance(0.06)
+    for one in (first, second):
+        made.kill(one.address)
+    made.heal()
+    for one in (first, second):
+        made.restart(one.address)
+    assert_recovers(made)
+
+
+@pytest.mark.parametrize("marker", [None, Position(0, 1)], ids=["evicted", "restored"])
+def test_the_higher_marker_of_a_superseded_file_does_not_count(marker: Position | None) -> None:
+    made, first, second, third = without_one_replica()
+    made.kill(first.address)
+    first.disk.file = first.disk.file._replace(data=first.data._replace(marker=marker))
+    second.data = second.data._replace(marker=marker)
+    for one in (third, first):
+        made.restart(one.address)
+    assert_recovers(made)
+
+
+def test_a_promotion_raises_the_epoch_above_that_of_a_restored_marker() -> None:
+    made = with_files()
+    first = master(made)
+    first.data = first.data._replace(marker=Position(50, 1))
+    made.advance(3)
+    made.kill(first.address)
+    made.advance_until(lambda: master(made) is not first)
+    assert master(made).data.marker.epoch == 51
+
+
+def test_where_markers_have_stopped_the_count_of_an_older_master_does_not_win(monkeypatch: pytest.MonkeyPatch) -> None:
+    made = with_files()
+    first, *others = servers(made)
+    monkeypatch.setattr(FakeServer, "write_marker", lambda *_, **__: None)
+    made.advance(3)
+    made.kill(first.address, power=True)
+    made.advance(20)
+    for one in others:
+        one._rewrite_aof()
+    made.kill(next(one for one in others if one is not master(made)).address)
+    lose_power(made, *servers(made))
+    start(made, *servers(made))
+    assert_recovers(made)
 
 
 def test_an_idle_master_gets_no_marker_and_neither_does_one_with_dumps() -> None:

@@ -225,6 +225,7 @@ class WriteMarker(Struct, frozen=True):
     audible: ClassVar[bool] = True
     link: ServerLink
     epoch: Epoch
+    is_promoted: bool = False
     fence: int = 0
     """For a master without replicas: its ``min-replicas-to-write``, which is lifted within the same transaction."""
 

@@ -91,6 +91,8 @@ def _promotion_published(s: Situation, event: e.PromotionPublished) -> Iterator[
         yield KillClients(master.link())
         old = s.server(master).failover_state is None
         yield KillClients(master.link(failover.promoted), keeps_clients=old, saves_role=not s.confirmations(master))
+        if not old:
+            yield from _marker(s, master, failover.promoted, failover.epoch)
     elif belonging.is_ours(s.server(master)) and _may_demote(s, master, failover.promoted):
         # Nothing can stop the switch now, so the old master must not accept another write if it still runs: stock
         # lets it go on for eight seconds and more, and all these writes are lost. The order also closes the connections
@@ -128,7 +130,6 @@ def _master_reinstated(s: Situation, event: e.MasterReinstated) -> Iterator[Effe
 
 
 def _marker(s: Situation, master: Master, promoted: Address, epoch: Epoch) -> Iterator[Effect]:
-    """A switchover needs none at once: the new master continues the old one's stream, with all of its data."""
     if s.confirmations(master) and markers.are_needed(s, master):
         yield markers.for_promotion(s, master, promoted, epoch)
 

@@ -233,6 +233,16 @@ class Position(NamedTuple):
     offset: int
 
 
+class Marker(NamedTuple):
+    """A server's position marker, and what ``serve`` found out about the file that the server has started from."""
+
+    position: Position
+    tail_bytes: int | None = None
+    """The writes after the marker; None if they were not counted."""
+    is_whole: bool = False
+    """Whether ``serve`` saw the last process exit, so that no power failure has cut the file."""
+
+
 class InfoReading(Struct, frozen=True, kw_only=True):
     """What a sentinel reads in an INFO reply; None where the line is absent (protocol/monitoring.md 5.1)."""
 

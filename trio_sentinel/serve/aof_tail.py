@@ -49,12 +49,12 @@ class _CutOff(Exception):
     """The file ends inside a command."""
 
 
-async def position_note(conf: ServerConf) -> str:
+async def position_note(conf: ServerConf, *, is_whole: bool = False) -> str:
     """The note for the title of a server that is about to load its files; empty if their position is unknown."""
     with trio.move_on_after(TIMEOUT_S):
         tail = await trio.to_thread.run_sync(read_tail, conf, trio.from_thread.check_cancelled, abandon_on_cancel=True)
         if tail is not None:
-            return marker.title_note(tail.marker, tail.size)
+            return marker.title_note(tail.marker, tail.size, is_whole=is_whole)
     return ""
 
 

@@ -150,6 +150,11 @@ def note_stop(conf: ServerConf) -> None:
         _note_aof_unused(conf)
 
 
+def was_stop_noted(conf: ServerConf) -> bool:
+    """Whether `serve` saw the last server exit. After a power failure it did not. `note_start` ends that."""
+    return bool(_head(_stop_file(conf)))
+
+
 def _stop_file(conf: ServerConf) -> Path:
     """Records since when the append-only file is not in use. A later dump was written without it."""
     return Path(f"{conf.aof_file}.stopped")

@@ -20,7 +20,7 @@ from trio_sentinel.model.durable import marks
 from trio_sentinel.model.settings import Salvage
 from trio_sentinel.model.values import Address, Level
 from trio_sentinel.serve.aof_tail import position_note
-from trio_sentinel.serve.data_files import BACKUP_FILE, exists, note_stop
+from trio_sentinel.serve.data_files import BACKUP_FILE, exists, note_stop, was_stop_noted
 from trio_sentinel.serve.machine import (
     CANNOT_START,
     ended_with,
@@ -99,8 +99,9 @@ class Supervisor:
         async with open_sentinels(plan.settings, plan.sentinels, plan.servers) as sentinels:
             try:
                 with self._preparing:
+                    is_whole = was_stop_noted(plan.conf)
                     master = await self._prepare(sentinels)
-                    note = "" if master is None else await position_note(plan.conf)
+                    note = "" if master is None else await position_note(plan.conf, is_whole=is_whole)
             except StartupError as error:
                 self._log(Level.WARNING, str(error))
                 return REFUSED

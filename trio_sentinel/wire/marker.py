@@ -10,7 +10,7 @@ from __future__ import annotations
 import re
 from typing import Final
 
-from trio_sentinel.model.values import Position
+from trio_sentinel.model.values import Marker, Position
 
 KEY: Final = "__trio_sentinel__:position"
 DATABASE: Final = 15
@@ -20,7 +20,7 @@ TITLE_SETTING: Final = "proc-title-template"
 """``serve`` adds a note to this setting: the only free text that a server accepts at its start and reports later."""
 
 # A script that has written once may go on at `maxmemory`, and DEL is always allowed. An idle master gets no marker,
-# or it would save its data forever.
+# or it would save its data forever. A promotion (ARGV[2]) raises the epoch even above that of a restored backup.
 WRITE: Final = f"""\
 redis.pcall('SELECT', {DATABASE})
 local function info(section, name) return string.match(redis.call('INFO', section), name .. ':(%d+)') end
@@ -28,6 +28,7 @@ local function changes() return tonumber(info('persistence', 'rdb_changes_since_
 local saved = info('persistence', 'rdb_last_save_time') .. ':'
 local epoch, stamp = string.match(redis.call('GET', KEYS[1]) or '', '^(%d+) %d+ (.*)$')
 if not epoch or tonumber(epoch) < tonumber(ARGV[1]) then epoch = ARGV[1]
+elseif ARGV[2] then epoch = string.format('%d', epoch + 1)
 elseif changes() == 0 or stamp == saved .. changes() then return 0 end
 local offset = info('replication', 'master_repl_offset')
 if redis.call('DEL', KEYS[1]) == 0 then redis.call('SET', KEYS[1], '') end
@@ -35,7 +36,7 @@ redis.call('SET', KEYS[1], epoch .. ' ' .. offset .. ' ' .. saved .. (changes() 
 return 1"""
 
 _VALUE: Final = re.compile(rb"([0-9]{1,19}) ([0-9]{1,19}) [!-~]*")
-_NOTE: Final = re.compile(rb"position=([0-9]{1,19}):([0-9]{1,19})\+([0-9]{1,19})")
+_NOTE: Final = re.compile(rb"position=([0-9]{1,19}):([0-9]{1,19})\+([0-9]{1,19})(,whole)?")
 
 
 def parse(value: bytes) -> Position | None:
@@ -44,14 +45,14 @@ def parse(value: bytes) -> Position | None:
     return None if found is None else Position(int(found[1]), int(found[2]))
 
 
-def title_note(marker: Position, tail_bytes: int) -> str:
+def title_note(marker: Position, tail_bytes: int, *, is_whole: bool = False) -> str:
     """The note for a server whose file has `tail_bytes` of writes after `marker`."""
-    return f"position={marker.epoch}:{marker.offset}+{tail_bytes}"
+    return f"position={marker.epoch}:{marker.offset}+{tail_bytes}" + (",whole" if is_whole else "")
 
 
-def with_tail(marker: Position, title: bytes) -> Position:
-    """The position of a file, by its marker and the server's title. A note about another marker is out of date."""
+def with_note(marker: Position, title: bytes) -> Marker:
+    """A marker with the note in the server's title. A note about another marker is out of date."""
     found = _NOTE.search(title)
     if found is None or (int(found[1]), int(found[2])) != marker:
-        return marker
-    return Position(marker.epoch, marker.offset + int(found[3]))
+        return Marker(marker)
+    return Marker(marker, int(found[3]), is_whole=found[4] is not None)

@@ -224,7 +224,7 @@ def read_marker(renamed: Renamed | None) -> Order:
 
 def write_marker(effect: WriteMarker, renamed: Renamed | None) -> Order:
     """Write the position marker. No client can write while the fence is lifted for it: that is one transaction."""
-    script = ("EVAL", marker.WRITE, "1", marker.KEY, str(effect.epoch))
+    script = ("EVAL", marker.WRITE, "1", marker.KEY, str(effect.epoch), *(["promoted"] if effect.is_promoted else []))
     if not effect.fence:
         return Order(commands(renamed, script), (Awaited.MARKED,))
     lift, restore = (("CONFIG", "SET", REQUIRED, str(replicas)) for replicas in (0, effect.fence))

@@ -14,7 +14,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from trio_sentinel.model.diagnosis.hosts import shown
-from trio_sentinel.model.values import MAX_EPOCH, Address, Epoch, Hello, InfoReading, Position, Role, RunId
+from trio_sentinel.model.values import MAX_EPOCH, Address, Epoch, Hello, InfoReading, Marker, Role, RunId
 from trio_sentinel.wire import marker
 from trio_sentinel.wire.replies import ErrorReply, Reply
 
@@ -338,15 +338,13 @@ def setting(reply: Reply) -> tuple[str, str, str] | None:
     return None
 
 
-def position(reply: Reply) -> tuple[Position | None, bool]:
-    """Read the reply to ``orders.read_marker``: the position if there is a marker, and whether it was refused."""
-    if not isinstance(reply, list) or len(reply) != 4 or isinstance(reply[1], ErrorReply):
-        return None, True
-    _, value, title, _ = reply
-    found = marker.parse(value) if isinstance(value, bytes) else None
-    if found is not None and isinstance(title, list) and len(title) == 2 and isinstance(title[1], bytes):
-        return marker.with_tail(found, title[1]), False
-    return found, False
+def position_marker(reply: Reply) -> Marker | None:
+    """Read the reply to ``orders.read_marker``; None if there is no marker, or the server refuses to report it."""
+    match reply:
+        case [_, bytes(value), [_, bytes(title)], _] if (position := marker.parse(value)) is not None:
+            return marker.with_note(position, title)
+        case _:
+            return None
 
 
 _PASSING: Final = (b"NOREPLICAS", b"READONLY", b"MISCONF", b"LOADING", b"BUSY")

@@ -94,9 +94,8 @@ def _holders(s: Situation, master: Master, detached: Collection[Address]) -> dic
 def _condition(master: Master, observed: ServerObservation) -> Holder:
     if observed.durability.intact:
         return Holder.INTACT
-    position = markers.position(master, observed) if markers.is_from_file(master, observed) else None
-    newest_epoch = master.ledger.entries[-1].epoch if master.ledger.entries else 0
-    return Holder.FROM_FILE if position is not None and position.epoch >= newest_epoch else Holder.DAMAGED
+    is_marked_file = markers.is_from_file(master, observed) and markers.is_current(master, observed)
+    return Holder.FROM_FILE if is_marked_file else Holder.DAMAGED
 
 
 def _has_waited(s: Situation, master: Master, holders: Mapping[Address, Holder]) -> bool:
@@ -129,31 +128,18 @@ def _complete(s: Situation, master: Master, detached: Collection[Address]) -> li
     if unknown <= s.confirmations(master):  # what only the others have was not confirmed
         witnesses = [one for one in intact if not membership.is_blank(s, master, one)]
         return streams.covering(s, master, running, witnesses, unknown)
-    with_data = [one for one in running if one.keys != 0]
-    if files:
-        if not all(map(markers.is_read, (*files, *with_data))):
+    holders = _holders(s, master, detached)
+    with_data = [one for one in servers if one.keys != 0]
+    compared = [one for one in with_data if one.address in holders] or with_data  # a rescue may have no holder
+    if any(one in files for one in compared):
+        if not all(map(markers.is_read, compared)):
             return []
-        if (highest := _highest(s, master, files, with_data, unknown)) is not None:
+        if (highest := markers.highest(s, master, compared, unknown)) is not None:
             return highest
-        if not rule.has_a_witness(_holders(s, master, detached).values(), s.confirmations(master)):
+        if not rule.has_a_witness(holders.values(), s.confirmations(master)):
             # Without markers files cannot be compared. The replicas' files were copied from the master's.
-            return [master.address] if s.server(master) in files and not with_data else []
-    return streams.covering(s, master, running, with_data, unknown)
-
-
-def _highest(
-    s: Situation, master: Master, files: list[ServerObservation], running: list[ServerObservation], unknown: int
-) -> list[Address] | None:
-    """The servers with the highest position; None without markers. Of files with the same position, the master's may
-    have writes that nobody has counted."""
-    at = {one: position for one in (*files, *running) if (position := markers.position(master, one)) is not None}
-    if len(at) < len(files) + len(running) or (highest := max(at.values())).epoch == markers.UNMARKED.epoch:
-        return None
-    if any(at[one] == highest for one in running):
-        newest = [one for one in running if at[one].epoch == highest.epoch]
-        return streams.covering(s, master, newest, newest, unknown)
-    best = [one.address for one in files if at[one] == highest]
-    return [master.address] if master.address in best else best
+            return [master.address] if s.server(master) in compared and set(compared) <= set(files) else []
+    return streams.covering(s, master, running, [one for one in with_data if one in running], unknown)
 
 
 def _best(s: Situation, master: Master, detached: Collection[Address], complete: list[Address]) -> Choice:

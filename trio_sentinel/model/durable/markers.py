@@ -6,17 +6,18 @@ while its data changes. A file is a prefix of one master's stream, so the higher
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import Final
 
-from trio_sentinel.model.durable import fence, membership
+from trio_sentinel.model.durable import fence, marks, membership, streams
 from trio_sentinel.model.effects import WriteMarker
 from trio_sentinel.model.observations import NEVER_SYNCED_MS, ServerObservation
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master
-from trio_sentinel.model.values import Address, Epoch, Position
+from trio_sentinel.model.values import Address, Epoch, Marker
 
-UNMARKED: Final = Position(-1, 0)
-"""Data from before the first marker, or from just after FLUSHALL."""
+MARKER_BYTES: Final = 137
+"""A marker's own transaction adds at least this much to the stream."""
 
 
 def are_needed(s: Situation, master: Master) -> bool:
@@ -28,7 +29,7 @@ def are_needed(s: Situation, master: Master) -> bool:
 def for_promotion(s: Situation, master: Master, address: Address, epoch: Epoch) -> WriteMarker:
     """The marker of a server that has just become the master, and has no replica yet."""
     fenced = fence.is_set(s, master, s.server(master, address))
-    return WriteMarker(master.link(address), epoch, s.confirmations(master) if fenced else 0)
+    return WriteMarker(master.link(address), epoch, is_promoted=True, fence=s.confirmations(master) if fenced else 0)
 
 
 def is_from_file(master: Master, observed: ServerObservation) -> bool:
@@ -41,14 +42,45 @@ def is_from_file(master: Master, observed: ServerObservation) -> bool:
 
 
 def is_read(observed: ServerObservation) -> bool:
-    """Whether a server has answered the request for its marker, under its present replication ID."""
-    read = observed.durability.marker_read_at
-    return read is not None and observed.data is not None and read.replid == observed.data.point.replid
+    """Whether a server has answered the request for its marker: for exactly its data once it is detached."""
+    read, point = observed.durability.marker_read_at, observed.point
+    if read is None or point is None:
+        return False
+    return read == point if marks.is_detached(observed) else read.replid == point.replid
 
 
-def position(master: Master, observed: ServerObservation) -> Position | None:
-    """The marker's epoch, with the server's own offset if it has one; None if the marker cannot be read."""
-    marker, point = observed.durability.marker, observed.point
-    if marker is None or point is None or not is_read(observed):
+def is_current(master: Master, observed: ServerObservation) -> bool:
+    """Whether a server has a marker from the epoch of the last master that had W replicas, or a later one."""
+    marker, entries = observed.durability.marker, master.ledger.entries
+    return marker is not None and is_read(observed) and (not entries or marker.position.epoch >= entries[-1].epoch)
+
+
+def highest(s: Situation, master: Master, servers: Sequence[ServerObservation], unknown: int) -> list[Address] | None:
+    """The servers with the highest position; None if one has no marker. A higher marker proves that a server has all
+    the data of a lower one. With the same marker, the writes after it decide."""
+    found = {one: marker for one in servers if (marker := one.durability.marker) is not None}
+    if len(found) < len(servers):
         return None
-    return marker if is_from_file(master, observed) else Position(marker.epoch, point.offset)
+    top = max(marker.position for marker in found.values())
+    equal = {one: marker for one, marker in found.items() if marker.position == top}
+    files = {one: _length(master, one, marker) for one, marker in equal.items() if is_from_file(master, one)}
+    running = [one for one in equal if one not in files]
+    longest = [one for one, length in files.items() if length == max(files.values())]
+    if running and not (longest and _is_ahead(equal[longest[0]], longest[0].is_master, running)):
+        return streams.covering(s, master, running, running, unknown)
+    return [one.address for one in longest]
+
+
+def _length(master: Master, observed: ServerObservation, marker: Marker) -> tuple[bool, int, bool]:
+    """Orders files with the same marker. The master's comes first where the count cannot decide: it is equal, or it is
+    missing and the markers have stopped, so that the others may have counted an older master's writes."""
+    is_undecided = marker.tail_bytes is None and not is_current(master, observed)
+    return observed.is_master and is_undecided, marker.tail_bytes or 0, observed.is_master
+
+
+def _is_ahead(file: Marker, is_master: bool, running: Sequence[ServerObservation]) -> bool:
+    """Whether a file has all the data of running servers with the same marker. Their offsets include hellos and PINGs,
+    so a count can prove that only if they lack more than those. The master's whole file needs no count."""
+    at_least = file.position.offset + MARKER_BYTES + (file.tail_bytes or 0)
+    is_longer = all(one.point is not None and one.point.offset < at_least for one in running)
+    return is_longer or (is_master and file.is_whole)

@@ -17,7 +17,7 @@ REFUSED_MS: Final = 30_000
 
 
 def write(s: Situation, master: Master, observed: ServerObservation, effects: list[Effect]) -> None:
-    """Call it just before a hello. A pause of writes delays both, and ``links.close_blocked_command`` sees to that."""
+    """Call it just after a hello. A pause of writes delays both, and ``links.close_blocked_command`` sees to that."""
     known = observed.durability
     serves = observed.is_master and belonging.is_ours(observed) and fence.is_writable(s, master, observed)
     if not serves or observed.replid != master.ledger.newest or not markers.are_needed(s, master):
@@ -50,7 +50,6 @@ def heard(s: Situation, told: i.MarkerHeard) -> tuple[str, ...] | None:
     if observed is None:
         return None
     known = observed.durability
-    known.marker = None if told.refused else told.position or markers.UNMARKED
-    known.marker_read_at, known.marker_asked_at = known.marker_asked_at, None
+    known.marker, known.marker_read_at, known.marker_asked_at = told.marker, known.marker_asked_at, None
     s.due_sooner.append(observed)  # its data may have changed meanwhile
     return observed.masters

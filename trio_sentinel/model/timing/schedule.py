@@ -191,9 +191,9 @@ def _run_server_timer(s: Situation, observed: ServerObservation, effects: list[E
         if hello_ms <= s.now_ms:
             if hellos.is_left_paused(s, master, observed):
                 effects.append(UnpauseWriters(observed.link, abort_handover=False))
-            if s.confirmations(master):
-                markers.write(s, master, observed, effects)
             hello_ms = hellos.say(s, master, observed, observed, effects)
+            if s.confirmations(master) and observed.greeting.in_flight:
+                markers.write(s, master, observed, effects)
         idle_until_ms = min(idle_until_ms, poll_ms, hello_ms)
     observed.rules_due_ms = _server_rules_due_ms(s, master, observed)
     well = observed.command.open and observed.pending < links.PENDING_LIMIT and not in_tilt

@@ -13,7 +13,7 @@ from typing import ClassVar
 
 from attrs import Factory, define, evolve, field, frozen
 
-from trio_sentinel.model.values import Address, Epoch, Position
+from trio_sentinel.model.values import Address, Epoch, Marker, Position
 from trio_sentinel.sim.fast.data import Dataset, Write
 from trio_sentinel.sim.fast.network import Network
 from trio_sentinel.sim.fast.persistence import Disk, Dump, Persistence
@@ -134,8 +134,9 @@ class Node:
     """How many keys the dump had that it loaded at its start, or the snapshot in its append-only file."""
     tail_is_counted: bool = False
     """Whether ``serve`` starts it, and counts the writes after the marker in its append-only file."""
-    tail: tuple[Position, int] | None = None
-    """The marker that this process has started with, and that count in bytes."""
+    note: Marker | None = None
+    """What ``serve`` has found out about the file that this process has started with."""
+    _file_is_whole: bool = False
     _load: Load | None = None
     _rewritten: tuple[int, int] = (0, 0)
     """As in `Dump`."""
@@ -229,11 +230,13 @@ class Node:
         if self.master is None and self.stream.has_backlog and self.load is None:
             self._advance(Progress(self.data, self.stream.offset + size))
 
-    def write_marker(self, epoch: Epoch) -> None:
+    def write_marker(self, epoch: Epoch, *, is_promoted: bool = False) -> None:
         """The script in ``wire/marker.py``."""
         data, stream = self.data, self.stream
-        if data.marker is None or data.marker.epoch < epoch or data.marked_at != data.offset:
-            marker = Position(max(epoch, 0 if data.marker is None else data.marker.epoch), stream.offset)
+        last = -1 if data.marker is None else data.marker.epoch
+        epoch = max(epoch, last + is_promoted)
+        if epoch > last or data.marked_at != data.offset:
+            marker = Position(epoch, stream.offset)
             size = MARKER_BYTES if stream.has_backlog else 0
             self._advance(Progress(data._replace(marker=marker, marked_at=data.offset), stream.offset + size))
 
@@ -504,6 +507,7 @@ class Node:
         """SIGKILL, or a power failure of the host."""
         if self.up and self.disk.survives(power_failure=with_host):
             self.save()
+        self._file_is_whole = not with_host if self.up else self._file_is_whole
         self.up, self.host_up, self.frozen, self._load = False, not with_host, False, None
         self.touched_at_ms = self.world.now_ms
         for feed in self.feeds.values():
@@ -551,10 +555,11 @@ class Node:
     def _read_file(self) -> None:
         file, self.stream = self.disk.file, self._new_stream()
         self._earlier.clear()
-        self.tail = None
+        self.note = None
         if self.tail_is_counted and file is not None and file.data.marker is not None:
             if file.data.marked_at >= file.rewritten[0]:  # else a rewrite has moved the marker into the base file
-                self.tail = file.data.marker, (file.data.offset - file.data.marked_at) * WRITE_BYTES
+                tail_bytes = (file.data.offset - file.data.marked_at) * WRITE_BYTES
+                self.note = Marker(file.data.marker, tail_bytes, self._file_is_whole)
         self._rewritten = (0, 0) if file is None else file.rewritten
         self.loaded_keys = 0 if file is None else file.data.keys
         if self.disk.mode is Persistence.AOF:

@@ -184,18 +184,20 @@ class FakeServer(Node):
     @property
     def title(self) -> bytes:
         """``proc-title-template``"""
-        return b"" if self.tail is None else marker.title_note(*self.tail).encode()
+        if self.note is None:
+            return b""
+        return marker.title_note(self.note.position, self.note.tail_bytes or 0, is_whole=self.note.is_whole).encode()
 
     def _read_marker(self, connection: Connection, item: fx.ReadMarker) -> None:
         refused = not self.obeys or self.refuses_marker
-        found = None if refused or self.data.marker is None else marker.with_tail(self.data.marker, self.title)
-        self.network.send(connection, i.MarkerHeard(item.link, found, refused), back=True)
+        found = None if refused or self.data.marker is None else marker.with_note(self.data.marker, self.title)
+        self.network.send(connection, i.MarkerHeard(item.link, found), back=True)
 
     def _write_marker(self, connection: Connection, item: fx.WriteMarker) -> Delivery:
         if self.paused:
             return Delivery.BLOCKED
         if not self.refuses_marker and (self.writable and self.obeys if item.fence else self.accepts_writes):
-            self.write_marker(item.epoch)
+            self.write_marker(item.epoch, is_promoted=item.is_promoted)
         if not item.fence:
             error = "NOPERM No permissions to run the 'eval' command" if self.refuses_marker else ""
             self.network.send(connection, i.MarkerWritten(item.link, error), back=True)

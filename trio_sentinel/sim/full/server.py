@@ -415,7 +415,7 @@ def _eval(client: ClientConnection, argv: Argv) -> Reply:
     """The only script is the one that writes the position marker."""
     if not client.server.accepts_writes:
         return error(NO_REPLICAS if client.server.master is None else READONLY)
-    client.server.write_marker(int(argv[-1]))
+    client.server.write_marker(int(argv[4]), is_promoted=len(argv) > 5)
     return integer(1)
 
 

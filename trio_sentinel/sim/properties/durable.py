@@ -12,8 +12,9 @@ if TYPE_CHECKING:
 
 LOOK_EVERY_MS: Final = 100
 CAUGHT_UP_MS: Final = 2500
-AOF_LIMIT: Final = "a confirmed write is lost in a choice between append-only files"
-"""A known limit (docs/durability.md): such files have no replication position."""
+AOF_LIMIT: Final = "without serve, a choice between append-only files loses the writes since the last marker"
+MARKER_MS: Final = 2000
+"""The stated bound of that loss (docs/durability.md)."""
 
 
 def begin(cluster: Cluster) -> None:
@@ -49,10 +50,8 @@ def why_no_failover(cluster: Cluster, name: str, deciding: Sequence[SimSentinel]
         return "a replica that the master has listed does not exist"
     if len(clear) < len(servers) and len(servers) - sum(map(_is_intact, clear)) > replicas:
         return "confirmed writes may be only on servers that are unreachable or have restarted"
-    if sum(not _is_intact(server) for server in clear) > replicas and len({server.replid for server in clear}) > 1:
-        return "too many servers have restarted, with different replication IDs"
-    if any(server.priority == 0 for server in clear):
-        return "the only server with all confirmed writes may have priority 0"
+    if all(server.priority == 0 for server in clear if server.master is not None):
+        return "no replica may be promoted"
     return None
 
 
@@ -67,8 +66,11 @@ def end(cluster: Cluster) -> None:
     meter = cluster.network.meter
     if cluster.extras.durable and meter is not None:
         lost = [loss for loss in meter.losses() if loss.confirmed and cluster.extras.confirmations(loss.name)]
-        if any(loss.only_in_files for loss in lost):
+        bounded = [
+            one for one in lost if one.only_in_files == one.confirmed and one.last_ms - one.first_ms <= MARKER_MS
+        ]
+        if bounded:
             cluster.coverage[AOF_LIMIT] += 1
             abstain(46, AOF_LIMIT)
-        lost = [loss for loss in lost if loss.confirmed > loss.only_in_files]
+        lost = [loss for loss in lost if loss not in bounded]
         require(not lost, 46, "; ".join(f"{loss.confirmed} confirmed, {loss.text()}" for loss in lost))

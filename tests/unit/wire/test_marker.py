@@ -1,0 +1,55 @@
+"""What durable mode reads from servers and saves: position markers, tools that read the stream, and the holders."""
+
+from __future__ import annotations
+
+import pytest
+from msgspec.structs import replace
+
+from trio_sentinel.model.data.ledger import Entry, Ledger
+from trio_sentinel.model.settings import MasterSettings
+from trio_sentinel.model.snapshot import MasterSnapshot
+from trio_sentinel.model.values import Address, Marker, Position
+from trio_sentinel.wire import marker, readings
+from trio_sentinel.wire.conf import ledger
+from trio_sentinel.wire.replies import ErrorReply
+
+AT = Position(3, 1200)
+
+
+@pytest.mark.parametrize(
+    ("value", "note", "expected"),
+    [
+        (b"3 1200 17:5", "", Marker(AT)),
+        (b"3 1200 17:5", marker.title_note(AT, 61), Marker(AT, 61)),
+        (b"3 1200 17:5", marker.title_note(AT, 0, is_whole=True), Marker(AT, 0, is_whole=True)),
+        (b"3 1200 17:5", marker.title_note(Position(3, 900), 61, is_whole=True), Marker(AT)),
+        (b"a value of an application", "", None),
+        (None, "", None),
+        (ErrorReply(b"WRONGTYPE"), "", None),
+    ],
+)
+def test_a_marker_is_read_with_the_note_about_it(value, note: str, expected: Marker | None) -> None:
+    title = [marker.TITLE_SETTING.encode(), f"{{title}} {note}".encode()]
+    assert readings.position_marker([b"OK", value, title, b"OK"]) == expected
+
+
+@pytest.mark.parametrize(("error", "lasts"), [(b"NOPERM no", True), (b"NOREPLICAS Not enough script: 1", False)])
+def test_only_a_lasting_refusal_of_the_marker_is_reported(error: bytes, lasts: bool) -> None:
+    assert bool(readings.marker_error(ErrorReply(error))) is lasts
+
+
+def test_a_tool_counts_once_it_is_online_and_a_backup_never() -> None:
+    lines = ["role:master", "slave0:ip=10.0.0.8,port=0,state=online,offset=9,lag=0"]
+    lines += ["slave1:ip=10.0.0.9,port=0,state=send_bulk,offset=0,lag=0"]
+    lines += ["slave2:ip=10.0.0.2,port=6379,state=online,offset=9,lag=0"]
+    assert readings.info("\r\n".join(lines).encode()).readers == (Address("10.0.0.8", 0),)
+
+
+def test_the_holders_are_saved_and_a_replica_that_an_earlier_version_saw_return_is_one_again() -> None:
+    gone, tool = Address("10.0.0.3", 6379), Address("10.0.0.8", 0)
+    saved = Ledger((Entry("a" * 40, 1),), ((gone, None),), 7, superseded=(gone,), readers=(tool,))
+    bare = MasterSnapshot(name="m", address=Address("10.0.0.1", 6379), settings=MasterSettings(quorum=2))
+    lines = [line for _, _, line in ledger.lines(replace(bare, histories=saved.replids, ledger=saved))]
+    assert ledger.with_ledgers([bare], lines)[0].ledger == saved
+    in_sync = [line for line in lines if ledger.OUT_OF_SYNC.encode() not in line]
+    assert ledger.with_ledgers([bare], in_sync)[0].ledger.superseded == ()
