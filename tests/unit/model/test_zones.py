@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
-from tests.sim.test_durable import override, with_a_lagging_replica
+from tests.sim.test_durable import happened, override, with_a_lagging_replica
 from tests.unit.model.given import MASTER, ME, NAME, P1, P2, R1, R2, R3, given, peer_address, replica_info
 from trio_sentinel.errors import ConfigError
 from trio_sentinel.model import effects as fx
@@ -14,6 +14,7 @@ from trio_sentinel.model import inputs as i
 from trio_sentinel.model import zones
 from trio_sentinel.model.diagnosis import preflight, zone_loss
 from trio_sentinel.model.diagnosis.reasons import Code
+from trio_sentinel.model.events import PromotionSent
 from trio_sentinel.model.operator.override_kinds import Drain
 from trio_sentinel.model.settings import ExtraSettings, MasterSettings, Zones
 from trio_sentinel.model.snapshot import MasterSnapshot
@@ -131,14 +132,15 @@ def test_a_failover_does_not_wait_for_a_replica_in_an_excluded_zone(exclude, wai
 @pytest.mark.parametrize("exclude", [(), ("b",)])
 def test_durable_mode_falls_back_on_a_drained_replica_unless_its_zone_is_excluded(exclude, monkeypatch):
     monkeypatch.setattr(standing, "is_drained", lambda *_: False)  # this is the exception to safety property 41
-    made, first, confirming, _ = with_a_lagging_replica()
+    made, first, confirming, lagging = with_a_lagging_replica()
     for name in ("s1", "s2", "s3"):
         state = made._sentinel(name).engine.state
         state.extras = replace(state.extras, zones=Zones(hosts={confirming.address.host: "b"}, exclude=exclude))
     override(made, Drain(host=confirming.address.host))
     made.kill(first.address)
     made.advance(8)
-    assert (made.master_address("s2") == first.address) is bool(exclude)
+    promoted = [event.address for event in happened(made, PromotionSent)]
+    assert promoted == [lagging.address if exclude else confirming.address]
 
 
 def test_zones_in_the_file_and_on_a_host_go_by_resolved_names():
