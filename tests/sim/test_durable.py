@@ -600,6 +600,7 @@ def test_a_running_replica_that_lags_loses_to_the_files_of_two_crashed_servers(p
     for one in (first, second):
         made.restart(one.address)
     assert_recovers(made)
+    assert not any("last second" in one.loss.summary for one in happened(made, e.DataLossAssessed))
 
 
 @pytest.mark.parametrize("marker", [None, Position(0, 1)], ids=["evicted", "restored"])

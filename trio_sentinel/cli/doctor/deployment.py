@@ -139,7 +139,7 @@ async def _all_servers(
         asked = await at_once(ask, wanted)
         found |= {server.address: server for server in asked}
         told = [server.reading for server in found.values()]
-        named = [address for reading in told for address in reading.replicas]
+        named = [address for reading in told for address in reading.replicas if address.port]  # 0: a tool
         named += [
             Address(reading.master_host, reading.master_port)
             for reading in told

@@ -142,7 +142,7 @@ def _promote(s: Situation, master: Master, running: Failover, detached: list[Add
         why = f"{found.address} first copies confirmed writes from {found.source}, which may not be promoted"
         yield _abort(s, master, running, Abort.NO_GOOD_REPLICA, why)
     else:
-        if markers.is_from_file(master, promoted := s.server(master, found.address)):
+        if markers.may_be_cut(master, promoted := s.server(master, found.address)):
             yield divergence.of_file(s, master, promoted)
         yield _promotion(s, master, running, found, found.address)
 

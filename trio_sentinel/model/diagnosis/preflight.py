@@ -239,6 +239,8 @@ def about_durable_mode(master: MasterSnapshot, servers: Sequence[Server], replic
                 yield finding("warning", server.address, reason)
     if fileless := [str(server.address) for server in reached if not server.reading.has_config_file]:
         yield finding("problem", master.name, because(Code.NO_CONFIG_FILE, servers=", ".join(fileless)))
+    if tools := [tool.host for server in reached if server.is_master for tool in server.reading.readers]:
+        yield finding("problem", master.name, because(Code.STREAM_READER, hosts=", ".join(tools)))
     count = len(reached) - 1
     if 0 <= count < replicas:
         yield finding(
