@@ -10,7 +10,8 @@ from msgspec.structs import replace
 from trio_sentinel.model import effects as fx
 from trio_sentinel.model import events as e
 from trio_sentinel.model import inputs as i
-from trio_sentinel.model.durable import marks
+from trio_sentinel.model.diagnosis.explain import situation_at
+from trio_sentinel.model.durable import fence, marks
 from trio_sentinel.model.operator.override_kinds import Forget, Pause
 from trio_sentinel.model.settings import ExtraSettings
 from trio_sentinel.model.values import Address, Origin, Position
@@ -147,6 +148,16 @@ def test_a_sentinel_on_the_minority_side_closes_them_before_the_fence_closes() -
     with mock.patch.object(FakeServer, "dismiss_replicas", autospec=True) as dismiss:
         made.advance_until(lambda: mock.call(old) in dismiss.call_args_list, 4)
     assert old.accepts_writes
+
+
+def test_a_master_that_refuses_connections_is_not_taken_for_dead_while_a_replica_has_its_link() -> None:
+    """A firewall may refuse the sentinels."""
+    made = deployment()
+    engine = made._sentinel("s1").engine
+    s = situation_at(engine.state, engine.observations, made._sentinel("s1").clock_ms())
+    known = s.state.masters[made.name]
+    s.server(known).durability.refuses_connections = True
+    assert not fence.have_masters_stopped(s, known, [*known.replicas])
 
 
 def test_a_master_whose_process_is_gone_is_not_waited_for() -> None:
@@ -606,12 +617,103 @@ def test_a_running_replica_that_lags_loses_to_the_files_of_two_crashed_servers(p
 @pytest.mark.parametrize("marker", [None, Position(0, 1)], ids=["evicted", "restored"])
 def test_the_higher_marker_of_a_superseded_file_does_not_count(marker: Position | None) -> None:
     made, first, second, third = without_one_replica()
-    made.kill(first.address)
+    made.advance(60)
+    for place in (*made.sentinels, first.address):
+        made.kill(place)
     first.disk.file = first.disk.file._replace(data=first.data._replace(marker=marker))
     second.data = second.data._replace(marker=marker)
-    for one in (third, first):
+    start(made, third, first)
+    assert_recovers(made)
+
+
+def test_a_file_without_a_marker_is_not_taken_for_an_older_one() -> None:
+    made = with_files()
+    first, _, third = servers(made)
+    cut(made, first.address.host, third.address.host)
+    made.advance(1)
+    lose_power(made, *servers(made))
+    for one in servers(made)[:2]:
+        one.disk.file = one.disk.file._replace(data=one.data._replace(marker=None))
+    made.heal()
+    start(made, *servers(made))
+    assert_recovers(made)
+
+
+def test_a_file_wins_by_its_count_over_a_running_replica_that_lags(monkeypatch: pytest.MonkeyPatch) -> None:
+    made = with_files()
+    first, second, third = servers(made)
+    first.write_marker(0)
+    monkeypatch.setattr(FakeServer, "write_marker", lambda *_, **__: None)
+    made.advance(0.01)
+    cut(made, first.address.host, third.address.host)
+    made.advance(1)
+    for one in (first, second):
+        one.save()
+        made.kill(one.address, power=True)
+    monkeypatch.undo()
+    made.heal()
+    for one in (first, second):
         made.restart(one.address)
     assert_recovers(made)
+
+
+def test_a_restarted_sentinel_does_not_take_a_restarted_replica_for_intact() -> None:
+    made, first, confirming, _ = with_a_lagging_replica()
+    old = confirming.copy()
+    made.advance(1)
+    for place in (*made.sentinels, first.address, confirming.address):
+        made.kill(place)
+    confirming.put_back(old)
+    made.restart(confirming.address)
+    confirming.never_linked = False  # as if its resynchronisation had just begun
+    start(made)
+    made.advance(30)
+    assert not happened(made, e.PromotionSent)
+
+
+def test_the_masters_whole_file_wins_over_a_replica_whose_offset_is_only_messages(monkeypatch) -> None:
+    made = with_files()
+    first, second, third = servers(made)
+    first.write_marker(0)
+    monkeypatch.setattr(FakeServer, "write_marker", lambda *_, **__: None)
+    first.propagate(100_000)
+    made.advance(0.01)
+    cut(made, first.address.host, third.address.host)
+    made.advance(0.5)
+    for one in (first, second):
+        made.kill(one.address)
+    monkeypatch.undo()
+    made.heal()
+    for one in (first, second):
+        made.restart(one.address)
+    assert_recovers(made)
+
+
+def test_no_file_is_chosen_before_all_markers_are_read(monkeypatch: pytest.MonkeyPatch) -> None:
+    made = with_files()
+    lose_power(made, servers(made)[1])
+    monkeypatch.setattr(FakeServer, "_read_marker", lambda *_: None)
+    start(made, *servers(made))
+    made.advance(10)
+    assert not any(one.accepts_writes for one in servers(made))
+
+
+def test_a_sentinel_that_has_missed_the_return_of_a_replica_counts_it_as_its_peers_do() -> None:
+    made, first, second, third = without_one_replica()
+    made.advance(60)
+    made.kill("s1")
+    made.restart(third.address)
+    made.advance(3)
+    cut(made, first.address.host, second.address.host)
+    made.advance(1)
+    made.kill(third.address)
+    made.kill(first.address)
+    made.heal()
+    made.restart("s1")
+    made.advance(90)
+    assert ledger(made).superseded == (third.address,)
+    assert "No action" not in report(made).next_step
+    assert not happened(made, e.PromotionSent)
 
 
 def test_a_promotion_raises_the_epoch_above_that_of_a_restored_marker() -> None:
