@@ -828,6 +828,24 @@ def test_only_a_leader_attaches_what_a_leader_has_detached() -> None:
     assert all(event.to != old.address for event in happened(made, e.ServerAttached))
 
 
+def test_a_sentinel_that_has_missed_a_failover_attaches_no_unassigned_server() -> None:
+    made = with_files()
+    old, *others = servers(made)
+    made.partition([old.address, "s1"])
+    made.advance(15)
+    for place in ("s2", "s3", *(one.address for one in others)):
+        made.kill(place)
+    made.heal()
+    for one in others:
+        one.configured_master = marks.UNASSIGNED
+        made.restart(one.address)
+    made.advance(20)
+    assert [one.master for one in others] == [marks.UNASSIGNED] * 2
+    made.restart("s2")
+    made.restart("s3")
+    assert_recovers(made)
+
+
 def test_sentinels_that_have_lost_their_epochs_continue_above_those_of_the_servers() -> None:
     made = deployment()
     for server in servers(made):

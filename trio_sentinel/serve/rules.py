@@ -13,7 +13,7 @@ import enum
 from collections.abc import Iterable, Sequence
 from typing import Final
 
-from attrs import frozen
+from attrs import evolve, frozen
 
 from trio_sentinel.model.data.ledger import Fork, Point, Timeline, note_fork
 from trio_sentinel.model.durable import marks
@@ -25,6 +25,9 @@ SLACK_S: Final = 3.0
 """Servers count whole seconds, and a sentinel sends a PING each second."""
 FORCED_MS: Final = 3000
 """After this time every stock sentinel knows of a forced failover."""
+MAJORITY_S: Final = 5.0
+"""Without a majority for this long, a server starts detached: sentinels with new addresses find each other only on a
+running server."""
 AWAY_S: Final = 10.0
 """How long a master with a dump waits for a replica that stopped together with it."""
 
@@ -233,11 +236,12 @@ class Start:
 
 @frozen(kw_only=True)
 class AwaitMajority:
-    """Ask again, because too few sentinels advertise the master. Starting detached would not be safe: a sentinel that
-    missed a failover attaches servers that are detached in its own epoch to the old master."""
+    """Ask again, because too few sentinels advertise the master."""
 
     agreeing: int
     needed: int
+    since_s: float | None = None
+    """When the time limit began, if there is one. The next step needs it."""
 
 
 @frozen(kw_only=True)
@@ -278,14 +282,18 @@ def next_step(
         standing: the master's address if it is another server.
         votes: one for each sentinel that answers. None if the server has exited, and only its replacement matters.
         forced: whether an operator has told this master to start.
-        since_s: that of the last `AwaitReplica`.
+        since_s: that of the last step.
         timeout_s: how long to wait for a replica that only may have more data.
     """
     if forced and isinstance(standing, Standing):
         return Start(master=None)
     named = standing.address if isinstance(standing, Standing) else standing
     if votes is not None and (missing := missing_majority(named, votes)) is not None:
-        return missing
+        is_known = isinstance(standing, Standing) or saved.any  # no sentinel would find a new server that is detached
+        if not (is_known and any(one.durable for one in votes)):
+            return missing
+        since_s = now_s if since_s is None else since_s
+        return Start(master=marks.UNASSIGNED) if now_s - since_s >= MAJORITY_S else evolve(missing, since_s=since_s)
     if not isinstance(standing, Standing):
         return Start(master=named)
     if votes is not None and standing.durable and standing.replicas:

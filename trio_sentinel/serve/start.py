@@ -43,13 +43,13 @@ async def find_master(
             if warning := _warning_for(step, sentinels.name):
                 log(Level.WARNING, warning)
             return step.master
+        since_s = step.since_s
         if isinstance(step, AwaitMajority):
             if now_s >= warn_at:
                 log(Level.WARNING, _why_no_majority(named, step, await sentinels.problems()))
                 warn_at = now_s + TELL_S
         else:
             assert isinstance(standing, Standing)
-            since_s = step.since_s
             text = _why_it_waits(sentinels.name, conf, standing, step.replica, step.lead, empty=not saved.any)
             if text != said:
                 log(Level.WARNING if step.lead is Lead.CERTAIN else Level.NOTICE, said := text)

@@ -8,8 +8,10 @@ from attrs import evolve
 from trio.testing import MockClock
 
 from tests.unit.serve.fakes import CONF, FOLLOWER, ME, OTHER, THIRD, FakeSentinels
+from trio_sentinel.model.durable import marks
 from trio_sentinel.model.values import Address
-from trio_sentinel.serve.rules import Standing, Vote, missing_majority
+from trio_sentinel.serve.rules import AwaitMajority, Standing, Start, Vote, missing_majority, next_step
+from trio_sentinel.serve.saved import Saved
 from trio_sentinel.serve.server_conf import ServerConf
 from trio_sentinel.serve.start import find_master
 
@@ -125,6 +127,18 @@ def test_durable_mode_needs_a_majority(votes: list[Vote], accepted: bool) -> Non
     assert (missing_majority(OTHER, votes) is None) == accepted
 
 
+async def test_without_a_majority_a_server_starts_detached_so_that_the_sentinels_can_meet(autojump_clock) -> None:
+    sentinels = FakeSentinels(now=Standing(address=ME, durable=True, replicas=(FOLLOWER,)), polled=[vote(ME)])
+    sentinels.name_master(ME)
+    assert await find_master(sentinels, CONF, 60, sentinels.write, starting=True) == marks.UNASSIGNED
+
+
+@pytest.mark.parametrize(("has_data", "kind"), [(True, Start), (False, AwaitMajority)])
+def test_but_not_a_replica_that_they_may_never_have_seen(has_data: bool, kind: type) -> None:
+    step = next_step(OTHER, Saved(any=has_data), votes=[vote(OTHER)], now_s=100, since_s=0, timeout_s=60)
+    assert isinstance(step, kind)
+
+
 @pytest.mark.parametrize("stale", [ME, THIRD])
 async def test_in_durable_mode_a_stale_sentinel_assigns_no_role(autojump_clock: MockClock, stale: Address) -> None:
     sentinels = FakeSentinels(now=Standing(address=ME, durable=True, replicas=(FOLLOWER,)), polled=[vote(stale)])
@@ -132,12 +146,12 @@ async def test_in_durable_mode_a_stale_sentinel_assigns_no_role(autojump_clock: 
     async with trio.open_nursery() as nursery:
 
         async def start_the_others() -> None:
-            await trio.sleep(100)
+            await trio.sleep(4)
             sentinels.polled = [vote(stale), vote(OTHER, 1), vote(OTHER, 1)]
             sentinels.name_master(OTHER)
 
         nursery.start_soon(start_the_others)
         assert await find_master(sentinels, CONF, 60, sentinels.write, starting=True) == OTHER
-    assert len(sentinels.log) == 4
+    assert len(sentinels.log) == 1
     assert f"1 of the required 2 report {stale}" in sentinels.log[0]
     assert not sentinels.orders

@@ -23,6 +23,11 @@ def mark(epoch: Epoch) -> Address:
     return Address("127." + ".".join(map(str, (epoch % EPOCHS).to_bytes(3))), 0)
 
 
+UNASSIGNED: Final = mark(-1)
+"""For a server that no leader has compared with the master. Only an election attaches it, or a sentinel whose master
+has W replicas. With the mark of its own epoch, a sentinel that has missed a failover would attach it."""
+
+
 def is_mark(address: Address) -> bool:
     """Whether a server that replicates from `address` is detached."""
     return address.port == 0 and _HOST.fullmatch(address.host) is not None

@@ -123,11 +123,11 @@ class ServedServer(FakeServer):
             since_s=self._since_s,
             timeout_s=FAILOVER_TIMEOUT_S,
         )
-        if isinstance(step, AwaitReplica):
+        if not isinstance(step, Start):
             self._since_s = step.since_s
-            if step.requests_failover:
-                self._cluster.note(f"serve at {self.address} requests a failover")
-                sentinel.ask(lambda n: i.FailoverAsked(n, master.name, False, SERVE))
+        if isinstance(step, AwaitReplica) and step.requests_failover:
+            self._cluster.note(f"serve at {self.address} requests a failover")
+            sentinel.ask(lambda n: i.FailoverAsked(n, master.name, False, SERVE))
         return step
 
     # ------------------------------------------------------------ exit
