@@ -192,3 +192,11 @@ def test_a_master_that_changes_its_id_for_its_first_replica_has_lost_nothing() -
     kit.info(MASTER, old_master(0))
     kit.info(MASTER, old_master(0, replid="C", replicas=(R1,)))
     assert not losses(kit)
+
+
+def test_the_amount_is_exact_if_a_salvage_promoted_the_replica_between_two_infos() -> None:
+    kit = healthy()
+    kit.info(R2, replica_info(run_id=SECOND, replid="A", repl_offset=50_000, keys=9))
+    demoted = follower("C", 50_000, run_id=SECOND, replid2="A", replid2_until=50_001)
+    loss = after(replace_master(kit), demoted, follower("B", 5000, run_id=SECOND), server=R2)
+    assert (loss.verdict, loss.bytes, loss.exact) == ("lost", 49_000, True)

@@ -63,6 +63,7 @@ def note(s: Situation, master: Master, observed: ServerObservation, reading: Inf
         held.counted, held.final = held.counted or not held.wrote, False
         held.restarted = held.restarted and held.wrote
     else:
+        held.counted = held.counted or (reading.replid2 is not None and not held.restarted)
         held.final = held.wrote or s.follows(observed, master.current_address)
 
 
