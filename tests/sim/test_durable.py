@@ -21,6 +21,8 @@ from trio_sentinel.sim import Deployment
 from trio_sentinel.sim.fast.persistence import Persistence
 from trio_sentinel.sim.fast.server import Copy, FakeServer
 from trio_sentinel.sim.properties import durable
+from trio_sentinel.sim.search.options import draw
+from trio_sentinel.sim.search.runs import run_options
 
 
 def deployment(*, replicas: int = 2, durable_replicas: int = 1, **options) -> Deployment:
@@ -437,7 +439,6 @@ def without_one_replica(**options) -> tuple[Deployment, FakeServer, FakeServer, 
 @pytest.mark.parametrize("sentinels_restart", [False, True])
 def test_a_replica_that_others_have_passed_does_not_prevent_a_failover(sentinels_restart: bool) -> None:
     made, first, second, _ = without_one_replica()
-    made.advance(60)
     for name in made.sentinels if sentinels_restart else ():
         made.kill(name)
     made.kill(first.address)
@@ -584,6 +585,48 @@ def test_after_a_power_failure_one_missing_server_is_awaited_for_a_limited_time(
     assert_recovers(made)
 
 
+def test_the_wait_for_a_missing_server_begins_when_the_others_answer() -> None:
+    made = with_files()
+    first, second, third = servers(made)
+    lose_power(made, third)
+    for one in (first, second):
+        made.restart(one.address)
+    made.advance(30)
+    start(made)
+    made.advance(8)
+    made.restart(third.address)
+    assert_recovers(made)
+
+
+def test_the_writes_after_a_rewrite_count(monkeypatch: pytest.MonkeyPatch) -> None:
+    made = with_files()
+    second = servers(made)[1]
+    monkeypatch.setattr(FakeServer, "write_marker", lambda *_, **__: None)
+    master(made).write()
+    made.advance(0.01)
+    for one in servers(made):
+        one._rewrite_aof()
+    lose_power(made, second)
+    monkeypatch.undo()
+    start(made, *servers(made))
+    assert_recovers(made)
+
+
+def test_the_masters_whole_file_wins_whatever_a_rewrite_has_left_to_count(monkeypatch: pytest.MonkeyPatch) -> None:
+    made = with_files()
+    first, *others = servers(made)
+    monkeypatch.setattr(FakeServer, "write_marker", lambda *_, **__: None)
+    made.advance(0.5)
+    first._rewrite_aof()
+    for one in servers(made):
+        made.kill(one.address)
+    monkeypatch.undo()
+    for one in (first, *others):
+        made.restart(one.address)
+    assert_recovers(made)
+    assert not any("last second" in one.loss.summary for one in happened(made, e.DataLossAssessed))
+
+
 def test_files_from_before_the_last_failover_are_no_power_failure() -> None:
     made = with_files()
     old = [one.copy() for one in servers(made)]
@@ -657,7 +700,8 @@ def test_a_file_wins_by_its_count_over_a_running_replica_that_lags(monkeypatch: 
     assert_recovers(made)
 
 
-def test_a_restarted_sentinel_does_not_take_a_restarted_replica_for_intact() -> None:
+@pytest.mark.parametrize("away_s", [0, 90])
+def test_a_restarted_sentinel_does_not_take_a_restarted_replica_for_intact(away_s: float) -> None:
     made, first, confirming, _ = with_a_lagging_replica()
     old = confirming.copy()
     made.advance(1)
@@ -666,6 +710,12 @@ def test_a_restarted_sentinel_does_not_take_a_restarted_replica_for_intact() -> 
     confirming.put_back(old)
     made.restart(confirming.address)
     confirming.never_linked = False  # as if its resynchronisation had just begun
+    if away_s:  # the sentinels see it, and return when its uptime no longer shows the restart
+        start(made)
+        made.advance(5)
+        for name in made.sentinels:
+            made.kill(name)
+        made.advance(away_s)
     start(made)
     made.advance(30)
     assert not happened(made, e.PromotionSent)
@@ -739,6 +789,12 @@ def test_where_markers_have_stopped_the_count_of_an_older_master_does_not_win(mo
     lose_power(made, *servers(made))
     start(made, *servers(made))
     assert_recovers(made)
+
+
+def test_an_election_that_keeps_the_master_attaches_every_server_that_it_has_compared() -> None:
+    """Else that server is a reason for the next election, which interrupts the resynchronisations of the others."""
+    result = run_options(draw(9500034, "durable"))
+    assert not result.broken
 
 
 def test_an_idle_master_gets_no_marker_and_neither_does_one_with_dumps() -> None:

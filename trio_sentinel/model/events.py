@@ -11,7 +11,7 @@ from typing import ClassVar, TypeAlias
 
 from msgspec import Struct
 
-from trio_sentinel.model.data.ledger import Ledger, Point
+from trio_sentinel.model.data.ledger import Ledger, Point, Process
 from trio_sentinel.model.data.loss import Loss
 from trio_sentinel.model.operator.override_kinds import Known, StandingOrder
 from trio_sentinel.model.settings import ExtraSettings, GlobalSettings, MasterSettings, PeerRules, Timing
@@ -312,6 +312,14 @@ class HoldersChanged(Struct, frozen=True, kw_only=True):
     subject: Subject
     superseded: tuple[Address, ...]
     readers: tuple[Address, ...]
+
+
+class ProcessesChanged(Struct, frozen=True, kw_only=True):
+    """Durable mode: a server has restarted, or has caught up."""
+
+    durable: ClassVar[bool] = False
+    subject: Subject
+    processes: tuple[Process, ...]
 
 
 class DataLossAssessed(Struct, frozen=True, kw_only=True):
@@ -783,6 +791,7 @@ Event: TypeAlias = (
     | HistoryFound
     | InSyncChanged
     | HoldersChanged
+    | ProcessesChanged
     | DataLossAssessed
     | RebootOver
     | RoleReported
@@ -836,6 +845,7 @@ SAVED_SOON: frozenset[type[Event]] = frozenset(
         HistoryFound,
         InSyncChanged,
         HoldersChanged,
+        ProcessesChanged,
         StandingOrderExpired,
     }
 )

@@ -260,6 +260,11 @@ def _holders_changed(state: SentinelState, event: e.HoldersChanged) -> None:
     master.ledger = replace(master.ledger, superseded=event.superseded, readers=event.readers)
 
 
+def _processes_changed(state: SentinelState, event: e.ProcessesChanged) -> None:
+    master = _master(state, event)
+    master.ledger = replace(master.ledger, processes=event.processes)
+
+
 def _reboot_over(state: SentinelState, event: e.RebootOver) -> None:
     _master(state, event).rebooting_since_ms = None
 
@@ -498,6 +503,7 @@ EVOLVE: dict[type[e.Event], Callable[[SentinelState, Any], None]] = {
     e.HistoryFound: _history_found,
     e.InSyncChanged: _in_sync_changed,
     e.HoldersChanged: _holders_changed,
+    e.ProcessesChanged: _processes_changed,
     e.DataLossAssessed: _nothing,
     e.RebootOver: _reboot_over,
     e.RoleReported: _role_reported,

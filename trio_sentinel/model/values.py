@@ -241,6 +241,8 @@ class Marker(NamedTuple):
     """The writes after the marker; None if they were not counted."""
     is_whole: bool = False
     """Whether ``serve`` saw the last process exit, so that no power failure has cut the file."""
+    is_rewritten: bool = False
+    """Whether the file was rewritten after the marker, so that only the writes since then were counted."""
 
 
 class InfoReading(Struct, frozen=True, kw_only=True):

@@ -394,6 +394,14 @@ def _master_demoted(s: Situation, event: e.MasterDemoted) -> Iterator[Effect]:
     return iter(())
 
 
+def _positions_frozen(s: Situation, event: e.PositionsFrozen) -> Iterator[Effect]:
+    master = s.state.masters[event.subject.master]
+    assert master.failover is not None
+    for address in event.servers:
+        s.server(master, address).durability.compared_in = master.failover.epoch
+    return iter(())
+
+
 def _server_detached(s: Situation, event: e.ServerDetached) -> Iterator[Effect]:
     expect_info(s, event.subject.master, event.address)
     s.observations.servers[event.subject.master, event.address].durability.commanded_in = event.epoch
@@ -471,6 +479,7 @@ OBSERVATION_UPDATES: dict[type[e.Event], Callable[[Situation, Any], Iterator[Eff
     e.ReplicaRepointed: _corrected,
     e.WritersPaused: _writers_paused,
     e.ServerDetached: _server_detached,
+    e.PositionsFrozen: _positions_frozen,
     e.ServerAttached: _server_attached,
     e.CopyOrdered: _copy_ordered,
     e.MasterReinstated: _master_reinstated,

@@ -27,6 +27,8 @@ TIMEOUT_S: Final = 5.0
 CHUNK_BYTES: Final = 1024 * 1024
 MAX_WORD: Final = 256
 """Longer arguments are skipped, and longer lines are damage."""
+MAX_UNMARKED_BYTES: Final = 1024 * 1024
+"""The count after the base file stops here. It is only a lower bound, and most such files never had a marker."""
 MAX_CANDIDATES: Final = 8
 """What looks like the last marker may be in an unfinished transaction, or inside a client's value."""
 _SET_MARKER: Final = b"*3\r\n$3\r\nSET\r\n$%d\r\n%b\r\n" % (len(marker.KEY), marker.KEY.encode())
@@ -36,9 +38,10 @@ _CUT_LENGTH: Final = re.compile(rb"[0-9]{0,18}\r?")
 class Tail(NamedTuple):
     """The end of an append-only file."""
 
-    marker: Position
+    marker: Position | None
+    """None if a rewrite has moved it into the base file."""
     size: int
-    """Of the writes after the marker, in RESP."""
+    """Of the writes after the marker, or at least that much after the base file, in RESP."""
 
 
 class _Damaged(Exception):
@@ -59,12 +62,14 @@ async def position_note(conf: ServerConf, *, is_whole: bool = False) -> str:
 
 
 def read_tail(conf: ServerConf, checkpoint: Callable[[], None] = lambda: None) -> Tail | None:
-    """None if the incremental files have no marker, or on any doubt. `checkpoint` may raise to end the work."""
-    with suppress(OSError):
-        paths = incremental_paths(conf)
+    """None on any doubt. `checkpoint` may raise to end the work."""
+    with suppress(OSError, _Damaged):
+        paths, index = incremental_paths(conf), None
         for index, start in islice(_candidates(paths, checkpoint), MAX_CANDIDATES):
             with suppress(_Damaged):
                 return _count(paths[index:], start, checkpoint)
+        if paths and index is None:
+            return _count(paths, None, checkpoint)
     return None
 
 
@@ -82,11 +87,12 @@ def _candidates(paths: Sequence[Path], checkpoint: Callable[[], None]) -> Iterat
                     yield index, start + at
 
 
-def _count(paths: Sequence[Path], start: int, checkpoint: Callable[[], None]) -> Tail | None:
-    """Parse from a marker, which is always written in a transaction. Raises _Damaged, also if that has no EXEC."""
+def _count(paths: Sequence[Path], marker_at: int | None, checkpoint: Callable[[], None]) -> Tail | None:
+    """Parse from a marker, which is always written in a transaction, or else from the start. Raises _Damaged, also if
+    the marker has no EXEC."""
     position: Position | None = None
-    total, in_transaction = 0, True
-    applied: tuple[Position | None, int] | None = None
+    total, in_transaction, start = 0, marker_at is not None, marker_at or 0
+    applied = None if in_transaction else Tail(None, 0)
     for path in paths:
         is_last = path == paths[-1]
         for words, size in _commands(path, start, checkpoint, may_be_cut=is_last):
@@ -100,13 +106,15 @@ def _count(paths: Sequence[Path], start: int, checkpoint: Callable[[], None]) ->
             elif name != b"SELECT":
                 total += size
             if not in_transaction:
-                applied = position, total
+                applied = Tail(position, total)
+                if marker_at is None and total >= MAX_UNMARKED_BYTES:
+                    return applied
         if in_transaction and not is_last:
             raise _Damaged
         start = 0
     if applied is None:
         raise _Damaged
-    return None if applied[0] is None else Tail(applied[0], applied[1])
+    return None if applied.marker is None and marker_at is not None else applied
 
 
 def _commands(

@@ -22,7 +22,7 @@ EVERYWHERE: Final = ("", "*", "::*", "0.0.0.0", "::")
 DETACHED: Final = marks.mark(0)
 """What a master with a ``replicaof`` line replicates from until it is promoted. No election has this epoch."""
 TITLE: Final = "{title} {listen-addr} {server-mode}"
-_POSITION_NOTE: Final = re.compile(r" ?position=[0-9]+:[0-9]+\+[0-9]+(,whole)?")
+_POSITION_NOTE: Final = re.compile(r" ?position=([0-9]+:[0-9]+|base)\+[0-9]+(,whole)?")
 MAX_INCLUDED: Final = 200
 """Ends a cycle of files that include each other."""
 INFORMS: Final = frozenset({"-v", "--version", "-h", "--help", "--test-memory", "--check-system"})

@@ -36,7 +36,7 @@ redis.call('SET', KEYS[1], epoch .. ' ' .. offset .. ' ' .. saved .. (changes() 
 return 1"""
 
 _VALUE: Final = re.compile(rb"([0-9]{1,19}) ([0-9]{1,19}) [!-~]*")
-_NOTE: Final = re.compile(rb"position=([0-9]{1,19}):([0-9]{1,19})\+([0-9]{1,19})(,whole)?")
+_NOTE: Final = re.compile(rb"position=(?:([0-9]{1,19}):([0-9]{1,19})|base)\+([0-9]{1,19})(,whole)?")
 
 
 def parse(value: bytes) -> Position | None:
@@ -45,14 +45,15 @@ def parse(value: bytes) -> Position | None:
     return None if found is None else Position(int(found[1]), int(found[2]))
 
 
-def title_note(marker: Position, tail_bytes: int, *, is_whole: bool = False) -> str:
-    """The note for a server whose file has `tail_bytes` of writes after `marker`."""
-    return f"position={marker.epoch}:{marker.offset}+{tail_bytes}" + (",whole" if is_whole else "")
+def title_note(marker: Position | None, tail_bytes: int, *, is_whole: bool = False) -> str:
+    """The note for a server whose file has `tail_bytes` of writes after `marker`, or with None, after its base file."""
+    start = "base" if marker is None else f"{marker.epoch}:{marker.offset}"
+    return f"position={start}+{tail_bytes}" + (",whole" if is_whole else "")
 
 
 def with_note(marker: Position, title: bytes) -> Marker:
     """A marker with the note in the server's title. A note about another marker is out of date."""
     found = _NOTE.search(title)
-    if found is None or (int(found[1]), int(found[2])) != marker:
+    if found is None or (found[1] is not None and (int(found[1]), int(found[2])) != marker):
         return Marker(marker)
-    return Marker(marker, int(found[3]), is_whole=found[4] is not None)
+    return Marker(marker, int(found[3]), is_whole=found[4] is not None, is_rewritten=found[1] is None)

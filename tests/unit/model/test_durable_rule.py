@@ -87,9 +87,9 @@ def elections(count, w, length):
     found = defaultdict(lambda: (False, False))
     for world, answers in product(worlds, product((True, False), repeat=count)):
         pairs = list(zip(world.servers, answers, strict=True))
-        if any(answers):
+        if any(answer for one, answer in pairs if one.is_holder):
             seen = tuple(sorted(one.known_as if answer else 3 for one, answer in pairs if one.is_holder))
-            chosen = max(one.data for one, answer in pairs if answer)
+            chosen = max(one.data for one, answer in pairs if answer and one.is_holder)
             kept = max(one.data for one in world.servers if one.is_holder)
             loses, loses_old = found[seen]
             found[seen] = loses or chosen < min(kept, world.confirmed), loses_old or chosen < min(kept, world.settled)
@@ -112,7 +112,7 @@ def test_no_confirmed_write_is_overwritten_but_the_last_second_before_a_power_fa
 
 def test_three_servers_are_never_refused_needlessly() -> None:
     refused = {one: loses for one, (loses, _) in elections(*THREE).items() if not rule.may_choose(one, 1, waited=True)}
-    assert len(refused) == 10
+    assert len(refused) == 9
     assert [one for one, loses in refused.items() if not loses] == []
 
 

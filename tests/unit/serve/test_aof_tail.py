@@ -10,7 +10,7 @@ import pytest
 from tests.unit.wire.test_replication_stream import stream
 from trio_sentinel.model.values import Position
 from trio_sentinel.serve import aof_tail
-from trio_sentinel.serve.aof_tail import Tail, position_note, read_tail
+from trio_sentinel.serve.aof_tail import MAX_UNMARKED_BYTES, Tail, position_note, read_tail
 from trio_sentinel.serve.server_conf import ServerConf
 from trio_sentinel.wire.marker import KEY
 from trio_sentinel.wire.replication_stream import encoded
@@ -88,8 +88,14 @@ def test_nothing_is_reported_with_a_damaged_manifest(tmp_path: Path, manifest: b
     assert read_tail(conf) is None
 
 
-def test_nothing_is_reported_without_a_marker_in_files_that_the_server_loads(tmp_path: Path) -> None:
-    assert read_tail(files(tmp_path, WRITE)) is None
+def test_without_a_marker_the_writes_after_the_base_file_count_up_to_a_limit(tmp_path: Path) -> None:
+    assert read_tail(files(tmp_path, b"")) == Tail(None, 0)
+    assert read_tail(files(tmp_path, WRITE, WRITE + stream("MULTI,SET a 1"))) == Tail(None, 2 * len(WRITE))
+    assert read_tail(files(tmp_path, WRITE + bytes(4096))) is None
+    assert 0 <= read_tail(files(tmp_path, WRITE * 100_000)).size - MAX_UNMARKED_BYTES < len(WRITE)
+
+
+def test_nothing_is_reported_about_files_that_the_server_does_not_load(tmp_path: Path) -> None:
     conf = files(tmp_path, marked(FIRST))
     assert read_tail(ServerConf(aof_dir=conf.aof_dir, aof_file=conf.aof_file)) is None
     Path(conf.aof_file).touch()  # after a downgrade to Redis 6

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
-from trio_sentinel.model.data.ledger import Entry, Ledger
+from trio_sentinel.model.data.ledger import Entry, Ledger, Process
 from trio_sentinel.model.settings import MasterSettings
 from trio_sentinel.model.snapshot import MasterSnapshot
 from trio_sentinel.model.values import Address, Marker, Position
@@ -23,6 +23,7 @@ AT = Position(3, 1200)
         (b"3 1200 17:5", marker.title_note(AT, 61), Marker(AT, 61)),
         (b"3 1200 17:5", marker.title_note(AT, 0, is_whole=True), Marker(AT, 0, is_whole=True)),
         (b"3 1200 17:5", marker.title_note(Position(3, 900), 61, is_whole=True), Marker(AT)),
+        (b"3 1200 17:5", marker.title_note(None, 61), Marker(AT, 61, is_rewritten=True)),
         (b"a value of an application", "", None),
         (None, "", None),
         (ErrorReply(b"WRONGTYPE"), "", None),
@@ -48,6 +49,7 @@ def test_a_tool_counts_once_it_is_online_and_a_backup_never() -> None:
 def test_the_holders_are_saved_and_a_replica_that_an_earlier_version_saw_return_is_one_again() -> None:
     gone, tool = Address("10.0.0.3", 6379), Address("10.0.0.8", 0)
     saved = Ledger((Entry("a" * 40, 1),), ((gone, None),), 7, superseded=(gone,), readers=(tool,))
+    saved = replace(saved, processes=(Process(gone, "b" * 40, False), Process(tool, "c" * 40, True)))
     bare = MasterSnapshot(name="m", address=Address("10.0.0.1", 6379), settings=MasterSettings(quorum=2))
     lines = [line for _, _, line in ledger.lines(replace(bare, histories=saved.replids, ledger=saved))]
     assert ledger.with_ledgers([bare], lines)[0].ledger == saved

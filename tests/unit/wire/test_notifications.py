@@ -232,6 +232,7 @@ CASES: list[tuple[e.Event, list[Line]]] = [
     (e.ServerDetached(subject=REPLICA, address=TWO, epoch=1), [(N, "+detach", REPLICA_TEXT)]),
     (e.ServerAttached(subject=REPLICA, address=TWO, to=TWO, epoch=1), [(N, "+attach", REPLICA_TEXT)]),
     (e.CopyOrdered(subject=REPLICA, address=TWO, source=TWO, epoch=1), [(N, "+attach", REPLICA_TEXT)]),
+    (e.ProcessesChanged(subject=MASTER, processes=()), []),
     (e.HoldersChanged(subject=MASTER, superseded=(TWO,), readers=()), []),
     (e.MasterReinstated(subject=MASTER, epoch=1, retry_at_ms=0), [(W, "+reinstate-master", MASTER_TEXT)]),
     (e.ReplicaConverted(subject=REPLICA, address=TWO), [(N, "+convert-to-slave", REPLICA_TEXT)]),

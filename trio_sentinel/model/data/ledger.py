@@ -51,6 +51,14 @@ class Entry(NamedTuple):
     fork: Fork | None = None
 
 
+class Process(NamedTuple):
+    """The process of a server, and whether it has had every write that earlier ones may have confirmed."""
+
+    address: Address
+    run_id: str
+    has_caught_up: bool
+
+
 class Ledger(Struct, frozen=True):
     """What is saved about the data of one master. A healthy deployment does not change it."""
 
@@ -64,6 +72,8 @@ class Ledger(Struct, frozen=True):
     """Durable mode: the out-of-sync replicas whose writes are all on W others."""
     readers: tuple[Address, ...] = ()
     """Durable mode: the tools with port 0 that may have confirmed a write which W replicas do not have yet."""
+    processes: tuple[Process, ...] = ()
+    """Durable mode: the last known process of each server."""
 
     @property
     def replids(self) -> tuple[str, ...]:

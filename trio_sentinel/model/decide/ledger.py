@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from trio_sentinel.model.data import positions, restarts
 from trio_sentinel.model.data.ledger import Point, ancestry
 from trio_sentinel.model.durable import fence, membership
-from trio_sentinel.model.events import Event, HistoryFound, HoldersChanged, InSyncChanged
+from trio_sentinel.model.events import Event, HistoryFound, HoldersChanged, InSyncChanged, ProcessesChanged
 from trio_sentinel.model.identity import belonging
 from trio_sentinel.model.observations import NEVER_SYNCED_MS, ServerObservation
 from trio_sentinel.model.operator.overrides import pause_of
@@ -24,6 +24,8 @@ def hear_info(s: Situation, master: Master, observed: ServerObservation, reading
     running, at_master = master.failover, s.server(master)
     if observed.data is None or observed.replid is None or observed.loading or not belonging.is_ours(observed):
         return
+    if s.confirmations(master) and (processes := membership.processes(master, observed)) != master.ledger.processes:
+        yield ProcessesChanged(subject=s.state.subject_of_master(master), processes=processes)
     if observed.is_master and observed.data.as_master:
         yield from _record_holders(s, master, observed, reading)
     if s.confirmations(master) and master.ledger.entries and not fence.is_writable(s, master, observed):

@@ -99,9 +99,10 @@ def _condition(master: Master, observed: ServerObservation) -> Holder:
 
 
 def _has_waited(s: Situation, master: Master, holders: Mapping[Address, Holder]) -> bool:
-    """By the servers' uptimes, which are the same for a sentinel that has restarted."""
+    """Since this sentinel has seen the restarted servers. Uptimes would not do: after a partition, the missing server
+    may be back for all other sentinels, or for this one in a moment."""
     restarted = (s.server(master, one) for one, holder in holders.items() if holder is Holder.FROM_FILE)
-    return all(s.now_ms - (one.started_at_ms or 0) >= POWER_FAILURE_MS for one in restarted)
+    return all(s.now_ms - one.durability.seen_at_ms >= POWER_FAILURE_MS for one in restarted)
 
 
 def _too_few(s: Situation, master: Master, holders: Mapping[Address, Holder]) -> Reason:

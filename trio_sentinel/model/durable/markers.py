@@ -78,10 +78,11 @@ def highest(s: Situation, master: Master, servers: Sequence[ServerObservation], 
 
 
 def _length(master: Master, observed: ServerObservation, marker: Marker) -> tuple[bool, int, bool]:
-    """Orders files with the same marker. The master's comes first where the count cannot decide: it is equal, or it is
-    missing and the markers have stopped, so that the others may have counted an older master's writes."""
-    is_undecided = marker.tail_bytes is None and not is_current(master, observed)
-    return observed.is_master and is_undecided, marker.tail_bytes or 0, observed.is_master
+    """Orders files with the same marker. The master's comes first if it is whole, and where the count cannot decide: it
+    is equal, or it is not exact and the markers have stopped, so that the others may have counted older writes."""
+    is_exact = marker.tail_bytes is not None and not marker.is_rewritten
+    is_first = marker.is_whole or not (is_exact or is_current(master, observed))
+    return observed.is_master and is_first, marker.tail_bytes or 0, observed.is_master
 
 
 def _is_ahead(file: Marker, is_master: bool, running: Sequence[ServerObservation]) -> bool:

@@ -2,7 +2,7 @@
 
 Whatever the master counts as a replica may have confirmed a write, so it is a *holder* until W others have passed the
 position at which it disconnected. The ledger records that. A server that has restarted may have lost what it confirmed:
-it is not *intact* until it has caught up.
+it is not *intact* until it has caught up, which the ledger records too.
 """
 
 from __future__ import annotations
@@ -11,7 +11,7 @@ from collections.abc import Iterator
 from typing import Final
 
 from trio_sentinel.model.data import positions
-from trio_sentinel.model.data.ledger import Point, ancestry
+from trio_sentinel.model.data.ledger import Point, Process, ancestry
 from trio_sentinel.model.durable import fence, marks
 from trio_sentinel.model.observations import NEVER_SYNCED_MS, Opinion, ServerObservation
 from trio_sentinel.model.situation import Situation
@@ -79,9 +79,11 @@ def note_process(s: Situation, master: Master, observed: ServerObservation, read
     if known.process != reading.run_id:
         had_a_process = known.process is not None or observed.came_at_ms is None  # the file may have named it
         restarted = had_a_process and (reading.uptime_ms or 0) < CAUGHT_UP_MS
-        known.process, known.intact, known.has_restarted, known.owes = reading.run_id, False, restarted, None
-        known.seen_at_ms = s.now_ms
-        if restarted and not observed.is_master:
+        saved = next((one for one in master.ledger.processes if one.run_id == reading.run_id), None)
+        known.intact = saved is not None and saved.has_caught_up
+        known.has_restarted = restarted if saved is None else not saved.has_caught_up
+        known.process, known.owes, known.seen_at_ms = reading.run_id, None, s.now_ms
+        if known.has_restarted and not observed.is_master:
             s.server(master).polling.make_due()
             s.due_sooner.append(s.server(master))
     elif reading.role is Role.MASTER and reading.replid:
@@ -107,6 +109,16 @@ def note_data(s: Situation, master: Master, observed: ServerObservation) -> None
                 replica.owes = data.point
     elif not (known.intact or data.as_master or observed.master_link_down_ms == NEVER_SYNCED_MS):
         known.intact = not known.has_restarted or has_reached(s, master, observed, known.owes)
+
+
+def processes(master: Master, observed: ServerObservation) -> tuple[Process, ...]:
+    """The processes in the ledger after an INFO of one server."""
+    known, saved = observed.durability, master.ledger.processes
+    caught_up = Process(observed.address, known.process or "", has_caught_up=True)
+    if caught_up in saved or known.process is None or not (known.intact or known.has_restarted):
+        return saved
+    others = (one for one in saved if one.address != observed.address and one.address in members(master))
+    return tuple(sorted((*others, caught_up._replace(has_caught_up=known.intact))))
 
 
 def is_blank(s: Situation, master: Master, observed: ServerObservation) -> bool:
@@ -151,7 +163,8 @@ def may_attach(s: Situation, master: Master, server: Address, to: Address) -> bo
     if (detached_in := marks.detached_in(observed, epoch)) is not None:
         if detached_in > epoch:
             return False
-        if detached_in == epoch and (leads or not _has_unknown_data(s, master, observed)):
+        is_compared = leads or observed.durability.compared_in == epoch
+        if detached_in == epoch and (is_compared or not _has_unknown_data(s, master, observed)):
             return True  # the leader of this epoch has compared it with the master
     elif not observed.durability.as_master and s.follows(observed, to):
         return True

@@ -557,9 +557,9 @@ class Node:
         self._earlier.clear()
         self.note = None
         if self.tail_is_counted and file is not None and file.data.marker is not None:
-            if file.data.marked_at >= file.rewritten[0]:  # else a rewrite has moved the marker into the base file
-                tail_bytes = (file.data.offset - file.data.marked_at) * WRITE_BYTES
-                self.note = Marker(file.data.marker, tail_bytes, self._file_is_whole)
+            counted_from = max(file.data.marked_at, file.rewritten[0])
+            tail_bytes = (file.data.offset - counted_from) * WRITE_BYTES
+            self.note = Marker(file.data.marker, tail_bytes, self._file_is_whole, counted_from > file.data.marked_at)
         self._rewritten = (0, 0) if file is None else file.rewritten
         self.loaded_keys = 0 if file is None else file.data.keys
         if self.disk.mode is Persistence.AOF:

@@ -186,7 +186,8 @@ class FakeServer(Node):
         """``proc-title-template``"""
         if self.note is None:
             return b""
-        return marker.title_note(self.note.position, self.note.tail_bytes or 0, is_whole=self.note.is_whole).encode()
+        start = None if self.note.is_rewritten else self.note.position
+        return marker.title_note(start, self.note.tail_bytes or 0, is_whole=self.note.is_whole).encode()
 
     def _read_marker(self, connection: Connection, item: fx.ReadMarker) -> None:
         refused = not self.obeys or self.refuses_marker

@@ -52,7 +52,7 @@ class Orders:
                 knows = not pauses or not self.told.get(event.candidate, set()).isdisjoint(pauses)
                 require(knows, 39, f"{sentinel.name} votes for {event.candidate}, which is unaware of the pause")
             case e.ReplicaSelected():
-                drained = is_drained(state, event.address, now_ms)
+                drained = is_drained(state, event.address, now_ms) and not self._is_needed(sentinel, event)
                 require(not drained, 41, f"{sentinel.name} selects {event.address}, which is being drained")
             case e.ReplicaFound():
                 for what in _forgotten(state, event.subject.master, now_ms):
@@ -67,6 +67,21 @@ class Orders:
                 require(alive, 40, f"{sentinel.name} treats a dead member as alive: {ended}")
             case _:
                 pass
+
+    def _is_needed(self, leader: SimSentinel, event: e.ReplicaSelected) -> bool:
+        """Whether durable mode has no other replica with as much data that it could promote."""
+        cluster, name = self.cluster, event.subject.master
+        chosen, state = cluster.servers.get(event.address), leader.engine.state
+        if chosen is None or not cluster.extras.confirmations(name):
+            return False
+        others = (cluster.servers.get(one) for one in state.masters[name].replicas)
+        return not any(
+            one is not None
+            and (one.runs and one.obeys and one.priority != 0 and one.data.offset >= chosen.data.offset)
+            and cluster.network.is_clear(leader.address.host, one.address.host)
+            and not is_drained(state, one.address, leader.clock_ms())
+            for one in others
+        )
 
     def _note_death(self, what: Forget) -> None:
         life = self._life(what)

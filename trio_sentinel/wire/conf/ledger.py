@@ -5,12 +5,13 @@
     # trio-sentinel out of sync: NAME HOST PORT REPLICA-HOST REPLICA-PORT [ID OFFSET]
     # trio-sentinel superseded: NAME HOST PORT REPLICA-HOST REPLICA-PORT
     # trio-sentinel reader: NAME HOST PORT TOOL-HOST 0
+    # trio-sentinel process: NAME HOST PORT SERVER-HOST SERVER-PORT RUN-ID caught-up|restarted
 
 1. They are comments, which redis-sentinel and valkey-sentinel keep and ignore. These read a line in pieces of 1024
    bytes, so it must be shorter (as in ``wire/overrides.py``): the oldest IDs are left out.
 2. They hold for one address of the master. If an operator or another program has changed that since, they are ignored.
 3. The first line is all that format 2 has. It says which entries there are, and the second one adds to them.
-4. Earlier versions keep the last two unchanged. So a replica is superseded only while it is also out of sync.
+4. Earlier versions keep the last three unchanged. So a replica is superseded only while it is also out of sync.
 """
 
 from __future__ import annotations
@@ -21,14 +22,15 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
-from trio_sentinel.model.data.ledger import Entry, Fork, Ledger, Point
+from trio_sentinel.model.data.ledger import Entry, Fork, Ledger, Point, Process
 from trio_sentinel.model.snapshot import MasterSnapshot
 from trio_sentinel.model.values import Address
 from trio_sentinel.wire import lexer
 from trio_sentinel.wire.resp import decode
 
 IDS, TIMELINE, OUT_OF_SYNC = "replication ids", "timeline", "out of sync"
-SUPERSEDED, READER = "superseded", "reader"
+SUPERSEDED, READER, PROCESS = "superseded", "reader", "process"
+CAUGHT_UP, RESTARTED = "caught-up", "restarted"
 _ID: Final = "[0-9a-f]{40}"
 _NUMBER: Final = "-?[0-9]{1,20}"
 _FORMS: Final = {
@@ -37,6 +39,7 @@ _FORMS: Final = {
     OUT_OF_SYNC: re.compile(f"[^ ]+ [0-9]{{1,5}}( {_ID} {_NUMBER})?"),
     SUPERSEDED: re.compile("[^ ]+ [0-9]{1,5}"),
     READER: re.compile("[^ ]+ 0"),
+    PROCESS: re.compile(f"[^ ]+ [0-9]{{1,5}} [^ ]+ ({CAUGHT_UP}|{RESTARTED})"),
 }
 _STARTS: Final = {kind: f"# trio-sentinel {kind}: ".encode() for kind in _FORMS}
 COMMENTS: Final = tuple(_STARTS.values())
@@ -54,7 +57,7 @@ class Comment(NamedTuple):
     @property
     def item(self) -> str:
         """What differs between lines of one kind about one master."""
-        return " ".join(self.words[:2]) if self.kind in (OUT_OF_SYNC, SUPERSEDED, READER) else ""
+        return "" if self.kind in (IDS, TIMELINE) else " ".join(self.words[:2])
 
 
 def lines(master: MasterSnapshot) -> Iterator[tuple[str, str, bytes]]:
@@ -67,6 +70,8 @@ def lines(master: MasterSnapshot) -> Iterator[tuple[str, str, bytes]]:
         wanted.append((OUT_OF_SYNC, [*map(str, (*address, *has))], []))
     for kind, addresses in ((SUPERSEDED, ledger.superseded), (READER, ledger.readers)):
         wanted += [(kind, [*map(str, address)], []) for address in addresses]
+    for address, run_id, has_caught_up in ledger.processes:
+        wanted.append((PROCESS, [*map(str, address), run_id, CAUGHT_UP if has_caught_up else RESTARTED], []))
     for kind, first, optional in wanted if master.histories else ():
         start = _STARTS[kind] + b"%s %s %d" % (
             lexer.word(master.name),
@@ -120,6 +125,7 @@ def _with_ledger(master: MasterSnapshot, comments: Sequence[Comment]) -> MasterS
         head=int(head),
         superseded=tuple([address for address, _ in out_of_sync if address in superseded]),
         readers=tuple(sorted(readers)),
+        processes=tuple(sorted(_process(*one.words) for one in comments if one.kind == PROCESS)),
     )
     return replace(master, histories=histories, ledger=ledger)
 
@@ -127,6 +133,10 @@ def _with_ledger(master: MasterSnapshot, comments: Sequence[Comment]) -> MasterS
 def _entry(word: str) -> Entry:
     replid, epoch, *fork = word.split(":")
     return Entry(replid, int(epoch), Fork(fork[0], int(fork[1]), int(fork[2])) if fork else None)
+
+
+def _process(host: str, port: str, run_id: str, condition: str) -> Process:
+    return Process(Address(host, int(port)), run_id, condition == CAUGHT_UP)
 
 
 def _replica(host: str, port: str, replid: str = "", offset: str = "0") -> tuple[Address, Point | None]:
