@@ -10,6 +10,7 @@ from contextlib import suppress
 from typing import Final
 
 import trio
+from trio_util import move_on_when
 
 from trio_sentinel.client.connection import NoAnswer
 from trio_sentinel.interfaces import Log
@@ -27,13 +28,21 @@ LINGER_S: Final = 8.0
 
 async def step_down(sentinels: Sentinels, conf: ServerConf, log: Log) -> None:
     """Return when the server can stop. The caller has a deadline."""
-    with trio.move_on_after(ANSWER_S):
-        await wait_named(sentinels)
+    async with move_on_when(wait_named, sentinels):
+        await _wait_unanswered(sentinels)
     if not await _is_named(sentinels, conf):
         with trio.move_on_after(LINGER_S):
             await _linger(sentinels, conf)
     if await _is_named(sentinels, conf):  # also a replica that was promoted just now
         await hand_over(sentinels, conf, log)
+
+
+async def _wait_unanswered(sentinels: Sentinels) -> None:
+    """Return once no sentinel answers. If only a minority does, a name for the master takes until the connections to
+    the others have timed out, and those may be restarting."""
+    await trio.sleep(ANSWER_S)
+    while await sentinels.named_by_all():  # noqa: ASYNC110
+        await trio.sleep(AGAIN_S)
 
 
 async def _is_named(sentinels: Sentinels, conf: ServerConf) -> bool:

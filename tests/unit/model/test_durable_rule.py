@@ -110,9 +110,11 @@ def test_no_confirmed_write_is_overwritten_but_the_last_second_before_a_power_fa
     assert list(violations(size)) == []
 
 
-def test_three_servers_are_never_refused_needlessly() -> None:
-    refused = {one: loses for one, (loses, _) in elections(*THREE).items() if not rule.may_choose(one, 1, waited=True)}
-    assert len(refused) == 9
+@pytest.mark.parametrize(("size", "refusals"), [(THREE, 9), (FIVE, 45)])
+def test_no_choice_is_refused_needlessly(size, refusals: int) -> None:
+    outcomes = elections(*size).items()
+    refused = {one: loses for one, (loses, _) in outcomes if not rule.may_choose(one, size[1], waited=True)}
+    assert len(refused) == refusals
     assert [one for one, loses in refused.items() if not loses] == []
 
 

@@ -24,6 +24,7 @@ class FakeSentinels:
 
     told: Told = field(factory=lambda: Told(named=ME))
     now: Standing | None = field(factory=lambda: Standing(address=ME, replicas=(FOLLOWER,)))
+    named_by_a_minority: Address | None = None
     polled: list[Vote] | None = None
     """None: a single sentinel in the default mode advertises the master."""
     obey: Callable[[str], str] = lambda _: ""
@@ -68,9 +69,9 @@ class FakeSentinels:
         self.drained.append(server)
         return True
 
-    async def named_by_all(self) -> set[Address | None]:
+    async def named_by_all(self) -> set[Address]:
         await trio.lowlevel.checkpoint()
-        return {self.told.named}
+        return {*filter(None, (self.told.named, self.named_by_a_minority))}
 
     async def tell(self, server: Address, *words: str) -> Any:
         await trio.lowlevel.checkpoint()

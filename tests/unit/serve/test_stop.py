@@ -51,6 +51,24 @@ async def test_a_replica_that_is_promoted_while_it_stops_switches_over(autojump_
     assert sentinels.told.named == THIRD
 
 
+async def test_a_master_waits_for_the_sentinels_while_one_of_them_answers(autojump_clock: MockClock) -> None:
+    sentinels = FakeSentinels(now=None, named_by_a_minority=ME)
+    sentinels.name_master(None)
+    sentinels.obey = lambda _: sentinels.name_master(OTHER) or ""
+    async with trio.open_nursery() as nursery:
+        nursery.start_soon(seconds, sentinels)
+        await trio.sleep(5)
+        sentinels.now = Standing(address=ME, replicas=(FOLLOWER,))
+        sentinels.name_master(ME)
+    assert sentinels.told.named == OTHER
+
+
+async def test_a_master_stops_soon_if_no_sentinel_answers(autojump_clock: MockClock) -> None:
+    sentinels = FakeSentinels(now=None)
+    sentinels.name_master(None)
+    assert await seconds(sentinels) == 2
+
+
 async def test_a_master_is_drained_after_its_switchover(autojump_clock: MockClock) -> None:
     sentinels = FakeSentinels()
     sentinels.obey = lambda _: sentinels.name_master(OTHER) or ""
