@@ -627,6 +627,16 @@ def test_the_masters_whole_file_wins_whatever_a_rewrite_has_left_to_count(monkey
     assert not any("last second" in one.loss.summary for one in happened(made, e.DataLossAssessed))
 
 
+def test_a_cut_file_is_not_whole_after_a_clean_exit() -> None:
+    made = with_files()
+    first, second, _ = servers(made)
+    lose_power(made, second)
+    made.restart(first.address)
+    made.kill(first.address)
+    start(made, *servers(made))
+    assert_recovers(made)
+
+
 def test_files_from_before_the_last_failover_are_no_power_failure() -> None:
     made = with_files()
     old = [one.copy() for one in servers(made)]

@@ -240,7 +240,7 @@ class Marker(NamedTuple):
     tail_bytes: int | None = None
     """The writes after the marker; None if they were not counted."""
     is_whole: bool = False
-    """Whether ``serve`` saw the last process exit, so that no power failure has cut the file."""
+    """Whether ``serve`` has seen every exit since the last write, so that no power failure has cut the file."""
     is_rewritten: bool = False
     """Whether the file was rewritten after the marker, so that only the writes since then were counted."""
 

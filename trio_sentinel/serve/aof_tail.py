@@ -17,7 +17,7 @@ from typing import BinaryIO, Final, NamedTuple
 import trio
 
 from trio_sentinel.model.values import Position
-from trio_sentinel.serve.data_files import incremental_paths
+from trio_sentinel.serve.data_files import incremental_paths, is_whole
 from trio_sentinel.serve.server_conf import ServerConf
 from trio_sentinel.wire import marker
 from trio_sentinel.wire.replication_stream import Words, is_marker_command
@@ -52,12 +52,12 @@ class _CutOff(Exception):
     """The file ends inside a command."""
 
 
-async def position_note(conf: ServerConf, *, is_whole: bool = False) -> str:
+async def position_note(conf: ServerConf, *, saw_exit: bool = False) -> str:
     """The note for the title of a server that is about to load its files; empty if their position is unknown."""
     with trio.move_on_after(TIMEOUT_S):
         tail = await trio.to_thread.run_sync(read_tail, conf, trio.from_thread.check_cancelled, abandon_on_cancel=True)
         if tail is not None:
-            return marker.title_note(tail.marker, tail.size, is_whole=is_whole)
+            return marker.title_note(*tail, is_whole=is_whole(conf, marker.title_note(*tail), saw_exit=saw_exit))
     return ""
 
 

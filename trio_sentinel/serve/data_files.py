@@ -155,6 +155,17 @@ def was_stop_noted(conf: ServerConf) -> bool:
     return bool(_head(_stop_file(conf)))
 
 
+def is_whole(conf: ServerConf, position: str, *, saw_exit: bool) -> bool:
+    """Whether no power failure has cut the append-only file, which ends at `position`. A cut outlasts clean exits,
+    until the server has written or replicated again, so its position is remembered."""
+    path = Path(f"{conf.aof_file}.cut")
+    if saw_exit:
+        return _head(path) != position.encode()
+    with suppress(OSError):
+        path.write_text(position)
+    return False
+
+
 def _stop_file(conf: ServerConf) -> Path:
     """Records since when the append-only file is not in use. A later dump was written without it."""
     return Path(f"{conf.aof_file}.stopped")

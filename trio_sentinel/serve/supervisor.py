@@ -99,9 +99,9 @@ class Supervisor:
         async with open_sentinels(plan.settings, plan.sentinels, plan.servers) as sentinels:
             try:
                 with self._preparing:
-                    is_whole = was_stop_noted(plan.conf)
+                    saw_exit = was_stop_noted(plan.conf)
                     master = await self._prepare(sentinels)
-                    note = "" if master is None else await position_note(plan.conf, is_whole=is_whole)
+                    note = "" if master is None else await position_note(plan.conf, saw_exit=saw_exit)
             except StartupError as error:
                 self._log(Level.WARNING, str(error))
                 return REFUSED

@@ -102,6 +102,14 @@ def test_nothing_is_reported_about_files_that_the_server_does_not_load(tmp_path:
     assert read_tail(conf) is None
 
 
+async def test_a_file_that_may_be_cut_is_whole_again_only_after_a_write(tmp_path: Path) -> None:
+    conf = files(tmp_path, marked(FIRST))
+    assert await position_note(conf, saw_exit=True) == "position=3:100+0,whole"
+    assert await position_note(conf, saw_exit=False) == "position=3:100+0"
+    assert await position_note(conf, saw_exit=True) == "position=3:100+0"
+    assert (await position_note(files(tmp_path, marked(FIRST) + WRITE), saw_exit=True)).endswith(",whole")
+
+
 def test_memory_is_bounded(tmp_path: Path) -> None:
     size = 64 * 1024 * 1024
     head = b"*3\r\n$3\r\nSET\r\n$1\r\na\r\n$%d\r\n" % size

@@ -136,7 +136,8 @@ class Node:
     """Whether ``serve`` starts it, and counts the writes after the marker in its append-only file."""
     note: Marker | None = None
     """What ``serve`` has found out about the file that this process has started with."""
-    _file_is_whole: bool = False
+    _saw_exit: bool = False
+    _cut_at: Marker | None = None
     _load: Load | None = None
     _rewritten: tuple[int, int] = (0, 0)
     """As in `Dump`."""
@@ -507,7 +508,7 @@ class Node:
         """SIGKILL, or a power failure of the host."""
         if self.up and self.disk.survives(power_failure=with_host):
             self.save()
-        self._file_is_whole = not with_host if self.up else self._file_is_whole
+        self._saw_exit = not with_host if self.up else self._saw_exit
         self.up, self.host_up, self.frozen, self._load = False, not with_host, False, None
         self.touched_at_ms = self.world.now_ms
         for feed in self.feeds.values():
@@ -559,7 +560,9 @@ class Node:
         if self.tail_is_counted and file is not None and file.data.marker is not None:
             counted_from = max(file.data.marked_at, file.rewritten[0])
             tail_bytes = (file.data.offset - counted_from) * WRITE_BYTES
-            self.note = Marker(file.data.marker, tail_bytes, self._file_is_whole, counted_from > file.data.marked_at)
+            found = Marker(file.data.marker, tail_bytes, is_rewritten=counted_from > file.data.marked_at)
+            self._cut_at = self._cut_at if self._saw_exit else found
+            self.note = found._replace(is_whole=found != self._cut_at)
         self._rewritten = (0, 0) if file is None else file.rewritten
         self.loaded_keys = 0 if file is None else file.data.keys
         if self.disk.mode is Persistence.AOF:
