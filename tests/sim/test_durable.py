@@ -627,6 +627,15 @@ def test_the_masters_whole_file_wins_whatever_a_rewrite_has_left_to_count(monkey
     assert not any("last second" in one.loss.summary for one in happened(made, e.DataLossAssessed))
 
 
+def test_a_master_that_has_started_before_the_sentinels_is_recognised_without_delay() -> None:
+    made = with_files()
+    first = master(made)
+    lose_power(made, first)
+    first.configured_master = marks.UNASSIGNED
+    start(made, *servers(made))
+    assert made.advance_until(lambda: first.accepts_writes) < 4
+
+
 def test_a_cut_file_is_not_whole_after_a_clean_exit() -> None:
     made = with_files()
     first, second, _ = servers(made)

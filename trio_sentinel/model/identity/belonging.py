@@ -396,12 +396,12 @@ def _compare_with_file(s: Situation, master: Master, observed: ServerObservation
 
 def _members_call_it_master(s: Situation, master: Master, reading: InfoReading) -> bool:
     """Whether most of the members that are known say so: the other sentinels name it, and the replicas have its data.
-    Some of them may only repeat what is in their files. In durable mode a master restarts detached in its own epoch,
-    and no replica can have its data before an election."""
+    Some of them may only repeat what is in their files. In durable mode a master restarts detached, in its own epoch
+    or in none, and no replica can have its data before an election."""
     timer, members = s.observations.masters[master.name], len(master.peers) + len(master.replicas)
     named = [one.known_hello for one in timer.opinions.values() if one.known_hello is not None]
     count = sum(s.state.same_address(one.named, master.address) for one in named)
-    if s.confirmations(master) and _leader(reading) == marks.mark(master.config_epoch):
+    if s.confirmations(master) and _leader(reading) in (marks.mark(master.config_epoch), marks.UNASSIGNED):
         return 1 + count > master.voters // 2
     for replica in (s.server(master, address) for address in master.replicas):
         count += replica.identified and replica.master_link_up and replica.replid == reading.replid
