@@ -53,7 +53,7 @@ def test_a_replica_reports_the_writes_after_the_marker_in_its_file(lab: Lab, fla
 
     server.ask("BGREWRITEAOF")
     lab.wait_until(lambda: not server.info("persistence")["aof_rewrite_in_progress"], "the marker is in the base file")
-    assert title_after_restart(lab, server) == "{title} mine"
+    assert title_after_restart(lab, server) == "{title} mine position=base+0"
 
 
 def test_the_sentinels_user_of_init_can_use_the_marker_and_no_other_key(lab: Lab, flavour: Flavour) -> None:
