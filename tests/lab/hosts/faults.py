@@ -266,8 +266,8 @@ async def switchover(job: Job) -> None:
     job.tell(f"the switchover at {job.other.name} answers: {text}")
     if NO_LOSS in text:
         names = {one.address: one.name for one in job.site.machines.values()}
-        new, old, *_ = (names[host] for host in re.findall(r"([\d.]+):\d+", text))
-        job.records.claims.append(Claim(time.time(), old, new))
+        ((old, new),) = re.findall(r"changed from ([\d.]+):\d+ to ([\d.]+):\d+", text)
+        job.records.claims.append(Claim(time.time(), names[old], names[new]))
 
 
 KINDS: dict[str, tuple[Callable[[Job], Awaitable[None]], int]] = {
