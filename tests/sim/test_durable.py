@@ -472,6 +472,20 @@ def test_it_is_a_holder_again_when_it_is_back() -> None:
     assert not happened(made, e.PromotionSent)
 
 
+def test_a_replica_is_a_holder_once_the_master_hears_it_whatever_it_has_last_reported() -> None:
+    made = deployment()
+    first, _, third = servers(made)
+    cut(made, first.address.host, third.address.host)
+    made.advance(90)
+    assert ledger(made).superseded == (third.address,)
+    made.heal()
+    for name in made.sentinels:
+        cut(made, made._sentinel(name).address.host, third.address.host)
+    made.advance_until(lambda: third.link_up, 30)
+    made.advance(3)
+    assert ledger(made).superseded == ()
+
+
 def test_a_replica_stays_a_holder_while_no_other_has_its_writes() -> None:
     made, _, confirming, _ = with_a_lagging_replica()
     made.kill(confirming.address)
@@ -807,6 +821,27 @@ def test_where_markers_have_stopped_the_count_of_an_older_master_does_not_win(mo
     made.kill(next(one for one in others if one is not master(made)).address)
     lose_power(made, *servers(made))
     start(made, *servers(made))
+    assert_recovers(made)
+
+
+def test_where_markers_have_stopped_the_masters_rewritten_file_wins(monkeypatch: pytest.MonkeyPatch) -> None:
+    made = with_files()
+    monkeypatch.setattr(FakeServer, "write_marker", lambda *_, **__: None)
+    made.failover()
+    made.advance(5)
+    master(made)._rewrite_aof()
+    lose_power(made, master(made))
+    start(made, *servers(made))
+    assert_recovers(made)
+
+
+def test_restarted_sentinels_know_that_a_detached_master_is_intact() -> None:
+    made = deployment()
+    first, second, _ = servers(made)
+    for place in (*made.sentinels, second.address):
+        made.kill(place)
+    first.follow(marks.mark(0))
+    start(made)
     assert_recovers(made)
 
 
