@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import gc
+import warnings
 from collections.abc import Generator, Iterator
 from pathlib import Path
 from typing import Any
@@ -27,6 +29,16 @@ def lab(tmp_path: Path) -> Iterator[Lab]:
         yield opened
         complaints = opened.complaints()
     assert not complaints, "\n".join(complaints)
+
+
+@pytest.fixture
+def refused_clients() -> Iterator[None]:
+    """Client libraries can leave a socket open when its TLS handshake is refused. Its warning must not fail whichever
+    test is running when it is collected."""
+    with warnings.catch_warnings():
+        warnings.simplefilter("ignore", ResourceWarning)
+        yield
+        gc.collect()
 
 
 @pytest.hookimpl(hookwrapper=True)

@@ -89,6 +89,7 @@ def test_a_failover_over_tls_with_client_certificates(lab: Lab, tmp_path: Path) 
 
 
 @pytest.mark.parametrize("way", ["signal", "interval"])
+@pytest.mark.usefixtures("refused_clients")
 def test_certificates_are_renewed_without_a_restart(lab: Lab, tmp_path: Path, way: str) -> None:
     """Open connections stay; later ones meet the new certificate and need one of the new authority."""
     certificates = Certificates(tmp_path)
