@@ -244,7 +244,7 @@ def test_the_tasks_of_the_table(site: Deployment) -> None:
     site.wait("it is down", "trio-sentinel status", lambda told: bool(re.search(r"0\.1:6379 .*DOWN", told)))
     (forget,) = recipe("Removing a dead server or sentinel")
     site.type(forget.replace("10.0.0.2", "10.0.0.1"))
-    assert "10.0.0.1:6379" not in site.wait_well(replicas=1)
+    assert not re.search(r"10\.0\.0\.1:6379 +(master|replica)", site.wait_well(replicas=1))  # a loss report may name it
 
 
 def test_there_is_a_master_again_where_none_may_be_promoted(site: Deployment) -> None:
