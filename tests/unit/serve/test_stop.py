@@ -25,6 +25,15 @@ async def seconds(sentinels: FakeSentinels) -> float:
     return trio.current_time() - began
 
 
+async def stop_until_named(sentinels: FakeSentinels, after_s: float) -> None:
+    """The server begins to stop, and the sentinels advertise it as the master only later."""
+    async with trio.open_nursery() as nursery:
+        nursery.start_soon(seconds, sentinels)
+        await trio.sleep(after_s)
+        sentinels.now = Standing(address=ME, replicas=(FOLLOWER,))
+        sentinels.name_master(ME)
+
+
 async def test_a_replica_is_drained_and_outlasts_a_master_that_stops_too(autojump_clock: MockClock) -> None:
     sentinels = as_replica()
     assert TOGETHER_S <= await seconds(sentinels) < 2
@@ -43,11 +52,7 @@ async def test_a_replica_that_is_promoted_while_it_stops_switches_over(autojump_
     sentinels = as_replica()
     sentinels.now = evolve(sentinels.now, failing_over=True)
     sentinels.obey = lambda _: sentinels.name_master(THIRD) or ""
-    async with trio.open_nursery() as nursery:
-        nursery.start_soon(seconds, sentinels)
-        await trio.sleep(3)
-        sentinels.now = Standing(address=ME, replicas=(FOLLOWER,))
-        sentinels.name_master(ME)
+    await stop_until_named(sentinels, after_s=3)
     assert sentinels.told.named == THIRD
 
 
@@ -55,11 +60,7 @@ async def test_a_master_waits_for_the_sentinels_while_one_of_them_answers(autoju
     sentinels = FakeSentinels(now=None, named_by_a_minority=ME)
     sentinels.name_master(None)
     sentinels.obey = lambda _: sentinels.name_master(OTHER) or ""
-    async with trio.open_nursery() as nursery:
-        nursery.start_soon(seconds, sentinels)
-        await trio.sleep(5)
-        sentinels.now = Standing(address=ME, replicas=(FOLLOWER,))
-        sentinels.name_master(ME)
+    await stop_until_named(sentinels, after_s=5)
     assert sentinels.told.named == OTHER
 
 
