@@ -500,8 +500,11 @@ def with_a_tool(made: Deployment, monkeypatch: pytest.MonkeyPatch) -> None:
     made.advance(3)
 
 
-def test_a_tool_that_counts_for_wait_prevents_a_failover_without_the_master(monkeypatch: pytest.MonkeyPatch) -> None:
-    made = deployment()
+@pytest.mark.parametrize("w", [1, 2])
+def test_a_tool_that_counts_for_wait_prevents_a_failover_without_the_master(
+    monkeypatch: pytest.MonkeyPatch, w: int
+) -> None:
+    made = deployment(replicas=2 * w, durable_replicas=w)
     with_a_tool(made, monkeypatch)
     first = master(made)
     for name in made.sentinels:
@@ -578,6 +581,9 @@ def test_a_longer_file_of_an_older_epoch_loses() -> None:
     made = with_files()
     first, *others = servers(made)
     made.partition([first.address])
+    for _ in range(100):
+        first.write()
+    first.write_marker(0)
     made.advance_until(lambda: any(one.accepts_writes for one in others))
     next(one for one in others if one.accepts_writes).write()
     made.advance(0.005)
@@ -660,6 +666,52 @@ def test_a_cut_file_is_not_whole_after_a_clean_exit() -> None:
     assert_recovers(made)
 
 
+def test_a_longer_file_beats_the_masters_whole_one() -> None:
+    """A server postpones writes to its file while an fsync is slow."""
+    made = with_files()
+    first = master(made)
+    with mock.patch.object(FakeServer, "write_marker"):
+        made.advance(0.1)
+        postponed = first.copy()
+        made.advance(1)
+        for address in made.servers:
+            made.kill(address)
+    first.put_back(Copy(first.configured_master, postponed.dump))
+    for address in made.servers:
+        made.restart(address)
+    assert_recovers(made)
+
+
+def test_empty_holders_wait_for_a_superseded_replica() -> None:
+    made, first, second, third = without_one_replica()
+    for server in (first, second):
+        made.kill(server.address)
+    for server in (first, second):
+        made.restart(server.address, empty=True)
+    made.advance(30)
+    assert not any(one.accepts_writes for one in servers(made))
+    made.restart(third.address)
+    made.advance_until(lambda: third.accepts_writes)
+
+
+def test_a_sentinel_that_never_saw_a_superseded_replica_counts_it_for_the_fence() -> None:
+    made = with_files()
+    first = master(made)
+    made.kill("s2")
+    added = made._add_server(4, first.address, 0)
+    made.advance(20)
+    made.kill(added.address, power=True)
+    made.advance(10)
+    made.restart("s2")
+    made.advance(60)
+    assert ledger(made).superseded == (added.address,)
+    made.partition([first.address, added.address])
+    made.restart(added.address)
+    made.advance(40)
+    assert first.accepts_writes
+    assert not happened(made, e.PromotionSent)
+
+
 def test_files_from_before_the_last_failover_are_no_power_failure() -> None:
     made = with_files()
     old = [one.copy() for one in servers(made)]
@@ -733,8 +785,8 @@ def test_a_file_wins_by_its_count_over_a_running_replica_that_lags(monkeypatch: 
     assert_recovers(made)
 
 
-@pytest.mark.parametrize("away_s", [0, 90])
-def test_a_restarted_sentinel_does_not_take_a_restarted_replica_for_intact(away_s: float) -> None:
+@pytest.mark.parametrize(("seen", "away_s"), [(False, 0), (True, 90), (False, 90)])
+def test_a_restarted_sentinel_does_not_take_a_restarted_replica_for_intact(seen: bool, away_s: float) -> None:
     made, first, confirming, _ = with_a_lagging_replica()
     old = confirming.copy()
     made.advance(1)
@@ -743,12 +795,12 @@ def test_a_restarted_sentinel_does_not_take_a_restarted_replica_for_intact(away_
     confirming.put_back(old)
     made.restart(confirming.address)
     confirming.never_linked = False  # as if its resynchronisation had just begun
-    if away_s:  # the sentinels see it, and return when its uptime no longer shows the restart
+    if seen:
         start(made)
         made.advance(5)
         for name in made.sentinels:
             made.kill(name)
-        made.advance(away_s)
+    made.advance(away_s)  # until its uptime no longer shows the restart
     start(made)
     made.advance(30)
     assert not happened(made, e.PromotionSent)

@@ -224,6 +224,8 @@ class Members(Struct, frozen=True):
     master: str
     confirmations: int
     servers: tuple[Address, ...]
+    superseded: tuple[Address, ...] = ()
+    """Those of `servers` that are no holders. They still count for the fence."""
 
 
 class Position(NamedTuple):

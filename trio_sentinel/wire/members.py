@@ -15,20 +15,22 @@ from trio_sentinel.wire.resp import decode, encode
 
 _MESSAGE: Final = b"durable-members,,,,,,,,,"
 MAX_MESSAGE: Final = 65_536
+_Server = Annotated[str, msgspec.Meta(pattern=r"\A[!-~]{3,270}\Z")]
 
 
-class _Message(msgspec.Struct):
+class _Message(msgspec.Struct, omit_defaults=True):
     sender: Annotated[str, msgspec.Meta(max_length=64)]
     master: bytes
     confirmations: Annotated[int, msgspec.Meta(ge=1, le=MOST_CONFIRMATIONS)]
-    servers: list[Annotated[str, msgspec.Meta(pattern=r"\A[!-~]{3,270}\Z")]]
+    servers: list[_Server]
+    superseded: list[_Server] = []
 
 
 def message(members: Members) -> bytes:
     """The payload for PUBLISH."""
-    servers = [*map(str, members.servers)]
+    servers, superseded = [*map(str, members.servers)], [*map(str, members.superseded)]
     return _MESSAGE + msgspec.json.encode(
-        _Message(members.sender, encode(members.master), members.confirmations, servers)
+        _Message(members.sender, encode(members.master), members.confirmations, servers, superseded)
     )
 
 
@@ -40,5 +42,5 @@ def in_message(payload: bytes) -> Members | None:
         told = msgspec.json.decode(payload.removeprefix(_MESSAGE), type=_Message)
     except (msgspec.DecodeError, RecursionError, UnicodeDecodeError):
         return None
-    servers = tuple(address for one in told.servers if (address := Address.read(one)) is not None)
-    return Members(RunId(told.sender), decode(told.master), told.confirmations, servers)
+    servers, superseded = (tuple(filter(None, map(Address.read, texts))) for texts in (told.servers, told.superseded))
+    return Members(RunId(told.sender), decode(told.master), told.confirmations, servers, superseded)

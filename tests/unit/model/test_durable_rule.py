@@ -61,10 +61,11 @@ def steps(world, w):
             ]
             written = changed(world._replace(servers=servers), ())
             yield written._replace(confirmed=master.data + 1, is_cut=False) if len(linked) >= w else written
-        for at in replicas:  # a sentinel sees that W others have passed a replica
-            others = (world.servers[one] for one in replicas if one != at)
+        for left in (some for count in replicas for some in combinations(replicas, count)):
+            # A sentinel sees that W others have passed these replicas.
+            others = (world.servers[one] for one in replicas if one not in left)
             if sum(one.is_holder and one.known_as == 0 and one.data >= master.data for one in others) >= w:
-                yield changed(world, {at}, is_holder=False)
+                yield changed(world, left, is_holder=False)
     synced = tuple(one._replace(synced=one.data) for one in world.servers)  # a second passes
     yield world._replace(servers=synced, settled=world.settled if world.is_cut else world.confirmed)
     for at, one in enumerate(world.servers):
@@ -77,28 +78,57 @@ def steps(world, w):
 
 
 @cache
-def elections(count, w, length):
-    """For what a sentinel can see of the holders: whether a choice among those that answer can overwrite a confirmed
-    write that a missing server has, and whether that write can be older than a second."""
+def sights(count, w, length):
+    """What a sentinel can see of the holders and of the superseded servers -> for a choice among the holders, and for
+    one among all servers: whether it can overwrite a confirmed write that one of them has, and whether one that is
+    older than a second, on any server."""
     worlds = last = {World((Server(),) * count)}
     for _ in range(length):
         last = {after for world in last for after in steps(world, w)} - worlds
         worlds = worlds | last
-    found = defaultdict(lambda: (False, False))
+    found = defaultdict(lambda: [[False, False], [False, False]])
     for world, answers in product(worlds, product((True, False), repeat=count)):
         pairs = list(zip(world.servers, answers, strict=True))
-        if any(answer for one, answer in pairs if one.is_holder):
-            seen = tuple(sorted(one.known_as if answer else 3 for one, answer in pairs if one.is_holder))
-            chosen = max(one.data for one, answer in pairs if answer and one.is_holder)
-            kept = max(one.data for one in world.servers if one.is_holder)
-            loses, loses_old = found[seen]
-            found[seen] = loses or chosen < min(kept, world.confirmed), loses_old or chosen < min(kept, world.settled)
-    return {tuple(list(Holder)[one] for one in seen): outcome for seen, outcome in found.items()}
+        holders, others = ([pair for pair in pairs if pair[0].is_holder is wanted] for wanted in (True, False))
+        if any(answer for _, answer in holders):
+            seen = (tuple(sorted(one.known_as if answer else 3 for one, answer in some)) for some in (holders, others))
+            kept = max(one.data for one in world.servers)
+            for outcome, compared in zip(found[tuple(seen)], (holders, pairs), strict=True):
+                chosen = max(one.data for one, answer in compared if answer)
+                outcome[0] |= chosen < min(max(one.data for one, _ in compared), world.confirmed)
+                outcome[1] |= chosen < min(kept, world.settled)
+    waiting = list(found)
+    while waiting:  # any number of crashes may follow, which change no data
+        for worse in _less_known(seen := waiting.pop()):
+            merged = [
+                [a or b for a, b in zip(*pair, strict=True)] for pair in zip(found[seen], found[worse], strict=True)
+            ]
+            if merged != found[worse]:
+                found[worse] = merged
+                waiting.append(worse)
+    return {tuple(tuple(list(Holder)[one] for one in some) for some in seen): loses for seen, loses in found.items()}
+
+
+def _less_known(seen):
+    for group, some in enumerate(seen):
+        for at in (at for at, one in enumerate(some) if one < 2):
+            worse = tuple(sorted((*some[:at], some[at] + 1, *some[at + 1 :])))
+            yield (worse, seen[1]) if group == 0 else (seen[0], worse)
+
+
+def elections(count, w, length):
+    """The same for the servers that the rule counts."""
+    found = defaultdict(lambda: (False, False))
+    for (holders, superseded), (among_holders, among_all) in sights(count, w, length).items():
+        again = rule.need_superseded(holders, w)
+        seen, outcome = ((holders, superseded), among_all) if again else ((holders, ()), among_holders)
+        found[seen] = found[seen][0] or outcome[0], found[seen][1] or outcome[1]
+    return [((*holders, *superseded), outcome) for (holders, superseded), outcome in found.items()]
 
 
 def violations(size):
     w = size[1]
-    for holders, (loses, loses_old) in elections(*size).items():
+    for holders, (loses, loses_old) in elections(*size):
         if loses and rule.may_choose(holders, w, waited=False):
             yield holders
         if loses_old and rule.may_choose(holders, w, waited=True):
@@ -110,12 +140,11 @@ def test_no_confirmed_write_is_overwritten_but_the_last_second_before_a_power_fa
     assert list(violations(size)) == []
 
 
-@pytest.mark.parametrize(("size", "refusals"), [(THREE, 9), (FIVE, 45)])
+@pytest.mark.parametrize(("size", "refusals"), [(THREE, 16), (FIVE, 140)])
 def test_no_choice_is_refused_needlessly(size, refusals: int) -> None:
-    outcomes = elections(*size).items()
-    refused = {one: loses for one, (loses, _) in outcomes if not rule.may_choose(one, size[1], waited=True)}
+    refused = [(one, loses) for one, (loses, _) in elections(*size) if not rule.may_choose(one, size[1], waited=True)]
+    assert [one for one, loses in refused if not loses] == []
     assert len(refused) == refusals
-    assert [one for one, loses in refused.items() if not loses] == []
 
 
 @pytest.mark.parametrize(
@@ -124,6 +153,8 @@ def test_no_choice_is_refused_needlessly(size, refusals: int) -> None:
         ("has_a_witness", lambda holders, w: sum(one is not INTACT for one in holders) <= w + 1),
         ("has_a_witness", lambda holders, w: sum(one is MISSING for one in holders) <= w),
         ("has_a_witness", lambda holders, w: sum(one in (MISSING, DAMAGED) for one in holders) <= w),
+        ("need_superseded", lambda holders, w: False),
+        ("need_superseded", lambda holders, w: sum(one is DAMAGED for one in holders) > w),
         ("is_power_failure", lambda holders, w: sum(one is MISSING for one in holders) <= w),
         ("may_choose", lambda holders, w, waited: rule.is_power_failure(holders, w)),
     ],

@@ -30,9 +30,7 @@ IS_DOWN: Final = "the server has not come back"
 RESTARTED: Final = "the server restarted, and its in-memory data is unknown"
 RESTARTED_EMPTY: Final = "the master restarted without any data"
 UNPLACED: Final = "its data cannot be compared with the master's"
-FROM_FILE: Final = (
-    "the new master has the longest append-only file, but after a power failure every file can lack the last second"
-)
+FROM_FILE: Final = "the new master has only its append-only file, which can lack the last second before a power failure"
 UNSEEN: Final = "this sentinel did not see its last offset"
 
 

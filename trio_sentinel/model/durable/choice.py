@@ -21,7 +21,7 @@ from trio_sentinel.model.diagnosis.reasons import Code, Reason, because, listed
 from trio_sentinel.model.durable import fence, markers, marks, membership, rule, streams
 from trio_sentinel.model.durable.rule import Holder
 from trio_sentinel.model.identity import belonging
-from trio_sentinel.model.observations import NEVER_MS, ServerObservation
+from trio_sentinel.model.observations import NEVER_MS
 from trio_sentinel.model.operator.overrides import pause_of
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master
@@ -68,7 +68,8 @@ def expected(s: Situation, master: Master, *, master_lost: bool = False) -> Choi
 def choose(s: Situation, master: Master, detached: Collection[Address]) -> Choice:
     """The choice among servers whose positions no longer change."""
     replicas, holders = s.confirmations(master), _holders(s, master, detached)
-    if not detached or not rule.may_choose(holders.values(), replicas, waited=_has_waited(s, master, holders)):
+    conditions = _counted(holders, replicas)
+    if not detached or not rule.may_choose(conditions, replicas, waited=_has_waited(s, master, holders)):
         return Choice(None, _too_few(s, master, holders))
     away = [one for one in membership.everyone(s, master) if one not in detached]
     if len(away) > replicas and not fence.have_masters_stopped(s, master, detached):
@@ -82,20 +83,25 @@ def choose(s: Situation, master: Master, detached: Collection[Address]) -> Choic
 
 def _holders(s: Situation, master: Master, detached: Collection[Address]) -> dict[Address, Holder]:
     """What is known of each server that may have a confirmed write which the others lack."""
-    found = {}
-    for address in membership.holders(master) + membership.held_by_peers_only(s, master):
-        if address in detached:
-            found[address] = _condition(master, s.server(master, address))
-        else:  # nothing can be had from a tool, so there is no point in waiting for it
-            found[address] = Holder.MISSING if address.port else Holder.DAMAGED
+    found = {one: _condition(s, master, one, detached) for one in membership.all_holders(s, master)}
+    replicas = s.confirmations(master)
+    if rule.need_superseded(_counted(found, replicas), replicas):
+        return {one: _condition(s, master, one, detached) for one in membership.everyone(s, master)}
     return found
 
 
-def _condition(master: Master, observed: ServerObservation) -> Holder:
+def _condition(s: Situation, master: Master, address: Address, detached: Collection[Address]) -> Holder:
+    if address not in detached:  # nothing can be had from a tool, so there is no point in waiting for it
+        return Holder.MISSING if address.port else Holder.DAMAGED
+    observed = s.server(master, address)
     if observed.durability.intact:
         return Holder.INTACT
     is_marked_file = markers.is_from_file(master, observed) and markers.is_current(master, observed)
     return Holder.FROM_FILE if is_marked_file else Holder.DAMAGED
+
+
+def _counted(holders: Mapping[Address, Holder], replicas: int) -> list[Holder]:
+    return [holder for one, holder in holders.items() for _ in range(membership.weight(one, replicas))]
 
 
 def _has_waited(s: Situation, master: Master, holders: Mapping[Address, Holder]) -> bool:
@@ -106,6 +112,7 @@ def _has_waited(s: Situation, master: Master, holders: Mapping[Address, Holder])
 
 
 def _too_few(s: Situation, master: Master, holders: Mapping[Address, Holder]) -> Reason:
+    replicas = s.confirmations(master)
     doubted = {one: holder for one, holder in holders.items() if holder is not Holder.INTACT}
     missing = [one for one, holder in doubted.items() if holder is Holder.MISSING or not one.port]
     named = [str(one) for one in missing if one != master.address]
@@ -114,7 +121,7 @@ def _too_few(s: Situation, master: Master, holders: Mapping[Address, Holder]) ->
         Code.MISSING_REPLICA,
         servers=listed(named or [str(master.address)]),
         count=len(holders) - len(doubted),
-        needed=max(1, len(holders) - s.confirmations(master)),
+        needed=max(1, len(_counted(holders, replicas)) - replicas),
         master=master.name,
     )
 
@@ -125,8 +132,9 @@ def _complete(s: Situation, master: Master, detached: Collection[Address]) -> li
     files = [one for one in servers if markers.is_from_file(master, one)]
     running = [one for one in servers if one not in files]
     intact = [one for one in running if one.durability.intact]
-    unknown = len(membership.everyone(s, master)) - len(intact)
-    if unknown <= s.confirmations(master):  # what only the others have was not confirmed
+    replicas = s.confirmations(master)
+    unknown = sum(membership.weight(one, replicas) for one in membership.everyone(s, master)) - len(intact)
+    if unknown <= replicas:  # what only the others have was not confirmed
         witnesses = [one for one in intact if not membership.is_blank(s, master, one)]
         return streams.covering(s, master, running, witnesses, unknown)
     holders = _holders(s, master, detached)
@@ -137,7 +145,7 @@ def _complete(s: Situation, master: Master, detached: Collection[Address]) -> li
             return []
         if (highest := markers.highest(s, master, compared, unknown)) is not None:
             return highest
-        if not rule.has_a_witness(holders.values(), s.confirmations(master)):
+        if not rule.has_a_witness(_counted(holders, replicas), replicas):
             # Without markers files cannot be compared. The replicas' files were copied from the master's.
             return [master.address] if s.server(master) in compared and set(compared) <= set(files) else []
     return streams.covering(s, master, running, [one for one in with_data if one in running], unknown)

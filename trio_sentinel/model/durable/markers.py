@@ -78,10 +78,10 @@ def highest(s: Situation, master: Master, servers: Sequence[ServerObservation], 
 
 
 def _length(master: Master, observed: ServerObservation, marker: Marker) -> tuple[bool, int, bool]:
-    """Orders files with the same marker. The master's comes first if it is whole, and where the count cannot decide: it
-    is equal, or it is not exact and the markers have stopped, so that the others may have counted older writes."""
+    """Orders files with the same marker by their counts, and then the master's first. If the master's count is not
+    exact, the others may have counted older writes: then it wins if its file is whole, or the markers have stopped."""
     is_exact = marker.tail_bytes is not None and not marker.is_rewritten
-    is_first = marker.is_whole or not (is_exact or is_current(master, observed))
+    is_first = not is_exact and (marker.is_whole or not is_current(master, observed))
     return observed.is_master and is_first, marker.tail_bytes or 0, observed.is_master
 
 

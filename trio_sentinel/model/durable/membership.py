@@ -7,7 +7,7 @@ it is not *intact* until it has caught up, which the ledger records too.
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from typing import Final
 
 from trio_sentinel.model.data import positions
@@ -16,7 +16,7 @@ from trio_sentinel.model.durable import fence, marks
 from trio_sentinel.model.observations import NEVER_SYNCED_MS, Opinion, ServerObservation
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master
-from trio_sentinel.model.values import Address, InfoReading, Millis, Role
+from trio_sentinel.model.values import Address, InfoReading, Members, Millis, Role, RunId
 
 ANNOUNCE_MS: Final = 10_000
 """A sentinel tells the others its members at least this often (``probes/members.py``) ..."""
@@ -24,7 +24,7 @@ ANNOUNCED_MS: Final = 25_000
 """... and what it has told counts for this long."""
 INFORMED_MS: Final = 3000
 CAUGHT_UP_MS: Final = 60_000
-"""A replica that has run for this long when it is first seen, and has had a link, has caught up."""
+"""A replica of which no process is saved has caught up if it has run for this long, and has had a link."""
 MAX_PROMOTIONS: Final = 64
 """At most this many replication IDs are remembered as started by a promotion."""
 
@@ -34,29 +34,39 @@ def members(master: Master) -> list[Address]:
     return [master.address, *(one.address for one in master.replicas.values() if not one.upstream)]
 
 
-def holders(master: Master) -> list[Address]:
-    """The servers and tools that may have a confirmed write which the others lack."""
+def all_holders(s: Situation, master: Master) -> list[Address]:
+    """The servers and tools that may have a confirmed write which the others lack, for this sentinel or another one.
+    A peer that is down does not know which servers have been superseded since."""
     ledger = master.ledger
-    return [*(one for one in members(master) if one == master.address or one not in ledger.superseded), *ledger.readers]
-
-
-def held_by_peers_only(s: Situation, master: Master) -> list[Address]:
-    """The holders that other sentinels count, and this one does not. A peer that is down does not know which servers
-    have been superseded since."""
-    told: dict[Address, None] = {}
-    for run_id, opinion in s.observations.masters[master.name].opinions.items():
-        if opinion.members is not None and is_announced(s, opinion):
-            known = members(master) if master.peers[run_id].s_down else ()
-            places = {place for one in (*known, *holders(master)) for place in s.state.address_keys(one)}
-            told |= dict.fromkeys(
-                one for one in opinion.members.servers if places.isdisjoint(s.state.address_keys(one))
-            )
-    return list(told)
+    own = [*(one for one in members(master) if one == master.address or one not in ledger.superseded), *ledger.readers]
+    found = dict.fromkeys(own)
+    for run_id, told in _announced(s, master):
+        known = [*own, *members(master)] if master.peers[run_id].s_down else own
+        found |= dict.fromkeys(_others(s, known, (one for one in told.servers if one not in told.superseded)))
+    return list(found)
 
 
 def everyone(s: Situation, master: Master) -> list[Address]:
     """All that could confirm a write if they were connected to a master."""
-    return list(dict.fromkeys([*members(master), *master.ledger.readers, *held_by_peers_only(s, master)]))
+    own = [*members(master), *master.ledger.readers]
+    told = (one for _, told in _announced(s, master) for one in told.servers)
+    return list(dict.fromkeys([*own, *_others(s, own, told)]))
+
+
+def weight(address: Address, replicas: int) -> int:
+    """How many confirmations can come from one address. All tools on a host have port 0, so they may be W."""
+    return 1 if address.port else replicas
+
+
+def _announced(s: Situation, master: Master) -> Iterator[tuple[RunId, Members]]:
+    for run_id, opinion in s.observations.masters[master.name].opinions.items():
+        if opinion.members is not None and is_announced(s, opinion):
+            yield run_id, opinion.members
+
+
+def _others(s: Situation, known: Iterable[Address], told: Iterable[Address]) -> list[Address]:
+    places = {place for one in known for place in s.state.address_keys(one)}
+    return [one for one in told if places.isdisjoint(s.state.address_keys(one))]
 
 
 def is_announced(s: Situation, opinion: Opinion) -> bool:
@@ -79,6 +89,7 @@ def note_process(s: Situation, master: Master, observed: ServerObservation, read
     if known.process != reading.run_id:
         had_a_process = known.process is not None or observed.came_at_ms is None  # the file may have named it
         restarted = had_a_process and (reading.uptime_ms or 0) < CAUGHT_UP_MS
+        restarted = restarted or any(one.address == observed.address for one in master.ledger.processes)
         saved = next((one for one in master.ledger.processes if one.run_id == reading.run_id), None)
         known.intact = saved is not None and saved.has_caught_up
         known.has_restarted = restarted if saved is None else not saved.has_caught_up

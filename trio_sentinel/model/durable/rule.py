@@ -24,6 +24,12 @@ def has_a_witness(holders: Collection[Holder], replicas: int) -> bool:
     return sum(one is not Holder.INTACT for one in holders) <= replicas
 
 
+def need_superseded(holders: Collection[Holder], replicas: int) -> bool:
+    """Whether superseded servers count as holders again. Others have passed them only in memory, so that takes a
+    witness, or the files of all holders."""
+    return not has_a_witness(holders, replicas) and any(one in (Holder.MISSING, Holder.DAMAGED) for one in holders)
+
+
 def is_power_failure(holders: Collection[Holder], replicas: int) -> bool:
     """Whether each confirmed write was on a server that answers with its memory or its file, and more than W have only
     their files. The last second may then be lost on every server, so the missing ones may not have it either."""

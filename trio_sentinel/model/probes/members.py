@@ -1,4 +1,4 @@
-"""In durable mode sentinels tell each other their W and the holders that they know. A sentinel that was away when a
+"""In durable mode sentinels tell each other their W and the servers that they know. A sentinel that was away when a
 replica was added must not fail over without it, and while the settings differ, the lowest W counts."""
 
 from __future__ import annotations
@@ -21,7 +21,10 @@ FIRST_REPEAT_MS: Final = 250
 def tell(s: Situation, master: Master, peer: PeerObservation, opinion: Opinion, effects: list[Effect]) -> Millis:
     """Tell a peer when something has changed, and repeat it; returns when to look again."""
     own = s.state.extras.confirmations(master.name)
-    members = Members(s.state.my_id, master.name, own, tuple(membership.holders(master)))
+    superseded = tuple(one for one in master.ledger.superseded if one != master.address)
+    members = Members(
+        s.state.my_id, master.name, own, (*membership.members(master), *master.ledger.readers), superseded
+    )
     opened_at_ms, told_at_ms = peer.command.opened_at_ms or 0, opinion.told_members_at_ms
     gap_ms = min(max(FIRST_REPEAT_MS, told_at_ms - opened_at_ms), membership.ANNOUNCE_MS)
     if members == opinion.told_members and opened_at_ms <= told_at_ms and s.now_ms < told_at_ms + gap_ms:
