@@ -18,6 +18,7 @@ import tempfile
 import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
+from datetime import datetime
 from pathlib import Path
 from typing import Final
 
@@ -167,13 +168,15 @@ class Draft:
             while data := file.read(CHUNK):
                 self.write(name, data)
 
-    def commit(self) -> str:
-        """Complete it; returns its path. The same data of the same server get the same name, and are kept once."""
+    def commit(self, changed_at: datetime | None = None) -> str:
+        """Complete it; returns its path. The same data of the same server get the same name, and are kept once. Data
+        without a replication ID are known by the time of their last change."""
         record = self._record
         self.write(RECORD, msgspec.json.format(msgspec.json.encode(record)) + b"\n")
         for path in (*self._path.rglob("*"), self._path):
             sync(path)
-        which = f"{record.replid[:8]}-{record.offset}" if record.replid else f"{record.at:%Y%m%dT%H%M%S.%f}"
+        at = changed_at or record.at
+        which = f"{record.replid[:8]}-{record.offset}" if record.replid else f"{at:%Y%m%dT%H%M%S.%f}"
         name = re.sub(r"[^\w.-]|^[.-]", "_", f"{record.master[:64]}-{record.server[:96]}-{which}", flags=re.ASCII)
         final = self._path.with_name(f"{name}-{record.kind}")
         try:

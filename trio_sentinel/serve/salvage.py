@@ -54,4 +54,4 @@ def _keep(directory: SalvageDirectory, record: SalvageRecord, conf: ServerConf, 
     drafts.append(draft := directory.begin(record, sum(path.stat().st_size for path in files.values())))
     for name, path in files.items():  # a server appends to its log; it replaces dumps and base files by renaming
         draft.add(name, path, is_immutable=path == Path(conf.dump) or name.endswith((".base.rdb", ".base.aof")))
-    return draft.commit()
+    return draft.commit(datetime.fromtimestamp(max(path.stat().st_mtime for path in files.values()), UTC))
