@@ -143,7 +143,7 @@ async def _all_servers(
         named += [
             Address(reading.master_host, reading.master_port)
             for reading in told
-            if reading.master_host is not None and reading.master_port is not None
+            if reading.master_host is not None and reading.master_port  # 0: it is detached
         ]
         wanted = [address for address in dict.fromkeys(named) if address not in {*found, *foreign}][
             : MAX_SERVERS - len(found)
