@@ -52,9 +52,9 @@ def report(made: Deployment, name: str = "s1") -> MasterReport:
     return status(sentinel.engine.state, sentinel.engine.observations, sentinel.clock_ms()).masters[0]
 
 
-def override(made: Deployment, what) -> None:
+def override(made: Deployment, what, length_ms: int = 600_000) -> None:
     ask = made._sentinel("s1").ask
-    ask(lambda n: i.StandingOrderAsked(request=n, what=what, length_ms=600_000, origin=Origin(), wall_ms=1))
+    ask(lambda n: i.StandingOrderAsked(request=n, what=what, length_ms=length_ms, origin=Origin(), wall_ms=1))
 
 
 def happened(made: Deployment, kind: type) -> list:
@@ -680,6 +680,28 @@ def test_a_longer_file_beats_the_masters_whole_one() -> None:
     for address in made.servers:
         made.restart(address)
     assert_recovers(made)
+
+
+def test_a_replica_that_missed_a_restore_does_not_undo_it() -> None:
+    made = with_files()
+    first, second, third = servers(made)
+    backup = first.copy()
+    made.advance(60)
+    made.kill(third.address)
+    override(made, Pause(master=made.name), length_ms=11_000)
+    made.advance(1)
+    first.shut_down()
+    first.put_back(Copy(None, backup.dump))
+    made.restart(first.address)
+    made.advance(15)
+    written = first.write()
+    made.advance(1)
+    for address in (first.address, second.address):
+        made.kill(address)
+    for address in (second.address, third.address):
+        made.restart(address)
+    made.advance_until(lambda: second.accepts_writes or third.accepts_writes, 60)
+    assert master(made).has(written)
 
 
 def test_empty_holders_wait_for_a_superseded_replica() -> None:

@@ -229,10 +229,17 @@ class Members(Struct, frozen=True):
 
 
 class Position(NamedTuple):
-    """How far a server's data reaches in durable mode, like the term and index of a Raft log. Higher is better."""
+    """How far a server's data reaches in durable mode, like the term and index of a Raft log."""
 
     epoch: Epoch
     offset: int
+    since_s: int = 0
+    """Since when the master's process has run, by its own clock. A restore keeps the epoch, and resets the offset."""
+
+    @property
+    def rank(self) -> tuple[int, int, int]:
+        """Higher is better."""
+        return self.epoch, self.since_s, self.offset
 
 
 class Marker(NamedTuple):

@@ -1,8 +1,9 @@
 """The position marker of durable mode: one key that records how far a server's data reaches (docs/durability.md).
 
 An append-only file has no replication offset. The marker is written through the master like any other key, so every
-copy of the data has one. Its value is ``EPOCH OFFSET STAMP``: the master's configuration epoch, its replication offset,
-and its count of changes, by which the next script sees that nothing was written since.
+copy of the data has one. Its value is ``EPOCH OFFSET SINCE/PROCESS/STAMP``: the master's configuration epoch, its
+replication offset, a time in the life of its process and the start of its run ID, and its count of changes, by which
+the next script sees that nothing was written since.
 """
 
 from __future__ import annotations
@@ -25,24 +26,27 @@ WRITE: Final = f"""\
 redis.pcall('SELECT', {DATABASE})
 local function info(section, name) return string.match(redis.call('INFO', section), name .. ':(%d+)') end
 local function changes() return tonumber(info('persistence', 'rdb_changes_since_last_save')) end
-local saved = info('persistence', 'rdb_last_save_time') .. ':'
-local epoch, stamp = string.match(redis.call('GET', KEYS[1]) or '', '^(%d+) %d+ (.*)$')
+local saved = info('persistence', 'rdb_last_save_time')
+local process = string.match(redis.call('INFO', 'server'), 'run_id:(%x%x%x%x%x%x%x%x)')
+local last = redis.call('GET', KEYS[1]) or ''
+local epoch = string.match(last, '^(%d+) %d+ ')
+local since, stamp = string.match(last, ' (%d+)/' .. process .. '/(.*)$')
 if not epoch or tonumber(epoch) < tonumber(ARGV[1]) then epoch = ARGV[1]
 elseif ARGV[2] then epoch = string.format('%d', epoch + 1)
-elseif changes() == 0 or stamp == saved .. changes() then return 0 end
-local offset = info('replication', 'master_repl_offset')
+elseif since and (changes() == 0 or stamp == saved .. ':' .. changes()) then return 0 end
+local position = epoch .. ' ' .. info('replication', 'master_repl_offset') .. ' ' .. (since or saved)
 if redis.call('DEL', KEYS[1]) == 0 then redis.call('SET', KEYS[1], '') end
-redis.call('SET', KEYS[1], epoch .. ' ' .. offset .. ' ' .. saved .. (changes() + 1))
+redis.call('SET', KEYS[1], position .. '/' .. process .. '/' .. saved .. ':' .. (changes() + 1))
 return 1"""
 
-_VALUE: Final = re.compile(rb"([0-9]{1,19}) ([0-9]{1,19}) [!-~]*")
+_VALUE: Final = re.compile(rb"([0-9]{1,19}) ([0-9]{1,19}) (?:([0-9]{1,19})/)?[!-~]*")
 _NOTE: Final = re.compile(rb"position=(?:([0-9]{1,19}):([0-9]{1,19})|base)\+([0-9]{1,19})(,whole)?")
 
 
 def parse(value: bytes) -> Position | None:
     """The position in the value of the key; None if it is not a marker."""
     found = _VALUE.fullmatch(value)
-    return None if found is None else Position(int(found[1]), int(found[2]))
+    return None if found is None else Position(int(found[1]), int(found[2]), int(found[3] or 0))
 
 
 def title_note(marker: Position | None, tail_bytes: int, *, is_whole: bool = False) -> str:
@@ -54,6 +58,6 @@ def title_note(marker: Position | None, tail_bytes: int, *, is_whole: bool = Fal
 def with_note(marker: Position, title: bytes) -> Marker:
     """A marker with the note in the server's title. A note about another marker is out of date."""
     found = _NOTE.search(title)
-    if found is None or (found[1] is not None and (int(found[1]), int(found[2])) != marker):
+    if found is None or (found[1] is not None and (int(found[1]), int(found[2])) != (marker.epoch, marker.offset)):
         return Marker(marker)
     return Marker(marker, int(found[3]), is_whole=found[4] is not None, is_rewritten=found[1] is None)

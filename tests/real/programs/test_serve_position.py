@@ -56,6 +56,18 @@ def test_a_replica_reports_the_writes_after_the_marker_in_its_file(lab: Lab, fla
     assert title_after_restart(lab, server) == "{title} mine position=base+0"
 
 
+def test_a_later_process_writes_a_higher_marker_at_a_lower_offset(lab: Lab, flavour: Flavour) -> None:
+    (server,) = served_servers(lab, "appendonly yes", "appendfsync always", count=1, flavour=flavour)
+    server.spawn()
+    lab.wait_until(lambda: server.role == "master", "it runs")
+    assert [server.ask("EVAL", marker.WRITE, "1", marker.KEY, "7") for _ in range(2)] == [1, 0]
+    before = read_position(server.client)._replace(offset=10**9)
+    lab.wait_until(lambda: server.ask("TIME")[0] > before.since_s, "a second has passed")
+    title_after_restart(lab, server)
+    assert [server.ask("EVAL", marker.WRITE, "1", marker.KEY, "7") for _ in range(2)] == [1, 0]
+    assert read_position(server.client).rank > before.rank
+
+
 def test_the_sentinels_user_of_init_can_use_the_marker_and_no_other_key(lab: Lab, flavour: Flavour) -> None:
     user = permissions.user_line("sentinel", ["secret"], permissions.ON_SERVERS[permissions.SENTINEL])
     (server,) = served_servers(lab, user, count=1, flavour=flavour)
@@ -65,7 +77,7 @@ def test_the_sentinels_user_of_init_can_use_the_marker_and_no_other_key(lab: Lab
     with redis.Redis("127.0.0.1", server.port, username="sentinel", password="secret", decode_responses=True) as client:
         for epoch in (7, 8):
             assert client.eval(marker.WRITE, 1, marker.KEY, epoch) == 1
-            assert read_position(client) == Position(epoch, 0)
+            assert read_position(client)[:2] == (epoch, 0)
         assert server.info("keyspace").keys() == {"db0", f"db{marker.DATABASE}"}
         for words in (("GET", "a"), ("SET", "a", "2"), ("DEL", "a"), ("DEL", marker.KEY, "a"), ("FLUSHALL",)):
             with pytest.raises(redis.exceptions.NoPermissionError):

@@ -20,7 +20,7 @@ FIRST, SECOND = Position(3, 100), Position(3, 200)
 
 
 def marked(position: Position, before: str = f"DEL {KEY}") -> bytes:
-    value = b"%d %d 17:5" % position
+    value = b"%d %d 17:5" % position[:2]
     return stream(f"MULTI,SELECT 15,{before}") + encoded((b"SET", KEY.encode(), value)) + stream("EXEC")
 
 

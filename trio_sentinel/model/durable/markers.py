@@ -67,8 +67,8 @@ def highest(s: Situation, master: Master, servers: Sequence[ServerObservation], 
     found = {one: marker for one in servers if (marker := one.durability.marker) is not None}
     if len(found) < len(servers):
         return None
-    top = max(marker.position for marker in found.values())
-    equal = {one: marker for one, marker in found.items() if marker.position == top}
+    top = max(marker.position.rank for marker in found.values())
+    equal = {one: marker for one, marker in found.items() if marker.position.rank == top}
     files = {one: _length(master, one, marker) for one, marker in equal.items() if is_from_file(master, one)}
     running = [one for one in equal if one not in files]
     longest = [one for one, length in files.items() if length == max(files.values())]

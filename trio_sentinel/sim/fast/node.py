@@ -236,8 +236,8 @@ class Node:
         data, stream = self.data, self.stream
         last = -1 if data.marker is None else data.marker.epoch
         epoch = max(epoch, last + is_promoted)
-        if epoch > last or data.marked_at != data.offset:
-            marker = Position(epoch, stream.offset)
+        marker = Position(epoch, stream.offset, self.started_at_ms // 1000)
+        if data.marker is None or data.marker.rank[:2] != marker.rank[:2] or data.marked_at != data.offset:
             size = MARKER_BYTES if stream.has_backlog else 0
             self._advance(Progress(data._replace(marker=marker, marked_at=data.offset), stream.offset + size))
 
