@@ -408,7 +408,7 @@ def _select(client: ClientConnection, argv: Argv) -> Reply:
 def _get(client: ClientConnection, argv: Argv) -> Reply:
     """Only the position marker has a value."""
     found = client.server.data.marker
-    return bulk(b"%d %d 0" % found) if found is not None and decode(argv[1]) == marker.KEY else NO_VALUE
+    return bulk(b"%d %d %d/0" % found) if found is not None and decode(argv[1]) == marker.KEY else NO_VALUE
 
 
 def _eval(client: ClientConnection, argv: Argv) -> Reply:
