@@ -11,7 +11,7 @@ from trio_sentinel.model import effects as fx
 from trio_sentinel.model import events as e
 from trio_sentinel.model import inputs as i
 from trio_sentinel.model.diagnosis.explain import situation_at
-from trio_sentinel.model.durable import fence, marks
+from trio_sentinel.model.durable import fence, marks, membership
 from trio_sentinel.model.operator.override_kinds import Forget, Pause
 from trio_sentinel.model.settings import ExtraSettings
 from trio_sentinel.model.values import Address, Origin, Position
@@ -594,6 +594,7 @@ def test_a_longer_file_of_an_older_epoch_loses() -> None:
     made.heal()
     start(made, *servers(made))
     assert_recovers(made)
+    assert master(made) is not first
 
 
 def test_after_a_power_failure_one_missing_server_is_awaited_for_a_limited_time() -> None:
@@ -688,12 +689,12 @@ def test_a_replica_that_missed_a_restore_does_not_undo_it() -> None:
     backup = first.copy()
     made.advance(60)
     made.kill(third.address)
-    override(made, Pause(master=made.name), length_ms=11_000)
+    override(made, Pause(master=made.name), length_ms=30_000)
     made.advance(1)
     first.shut_down()
     first.put_back(Copy(None, backup.dump))
     made.restart(first.address)
-    made.advance(15)
+    made.advance(35)
     written = first.write()
     made.advance(1)
     for address in (first.address, second.address):
@@ -701,7 +702,7 @@ def test_a_replica_that_missed_a_restore_does_not_undo_it() -> None:
     for address in (second.address, third.address):
         made.restart(address)
     made.advance_until(lambda: second.accepts_writes or third.accepts_writes, 60)
-    assert master(made).has(written)
+    assert second.accepts_writes and second.has(written)
 
 
 def test_empty_holders_wait_for_a_superseded_replica() -> None:
@@ -826,6 +827,12 @@ def test_a_restarted_sentinel_does_not_take_a_restarted_replica_for_intact(seen:
     start(made)
     made.advance(30)
     assert not happened(made, e.PromotionSent)
+
+
+def test_without_saved_processes_a_short_uptime_reveals_a_restart() -> None:
+    """As after an upgrade from a version that saved none."""
+    with mock.patch.object(membership, "processes", return_value=()):
+        test_a_restarted_sentinel_does_not_take_a_restarted_replica_for_intact(seen=False, away_s=0)
 
 
 def test_the_masters_whole_file_wins_over_a_replica_whose_offset_is_only_messages(monkeypatch) -> None:
