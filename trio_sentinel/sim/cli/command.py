@@ -96,9 +96,9 @@ def _parsed(argv: Sequence[str]) -> argparse.Namespace:
     for option in ("full", "coverage"):
         if {"against_stock", option} <= given:
             parser.error(f"argument --against-stock: not allowed with --{option}")
-    for option in ("full", "against_stock"):
-        if args.profile == "init" and option in given:
-            parser.error(f"argument {_option(option)}: not allowed with --profile init")
+    for option, profiles in (("full", ("serve", "init")), ("against_stock", ("init",))):
+        if args.profile in profiles and option in given:
+            parser.error(f"argument {_option(option)}: not allowed with --profile {args.profile}")
     if {"runs", "seeds"} <= given:
         parser.error("argument --runs: not allowed with --seeds")
     if args.zones is not None and not args.zones.isdecimal():
@@ -164,8 +164,9 @@ def _add_search(group: argparse._ArgumentGroup) -> None:
     add(
         "--profile",
         choices=PROFILES,
-        help="faults of all kinds, server faults in quick succession, either in durable mode, or host faults in the "
-        "deployment that init sets up (default: each seed picks mixed, servers or init); also with --seed",
+        help="faults of all kinds, server faults in quick succession, the same under serve, either in durable mode, or "
+        "host faults in the deployment that init sets up (default: each seed picks mixed, servers or init); also with "
+        "--seed",
     )
     add(
         "--against-stock",

@@ -6,6 +6,7 @@ from collections.abc import Mapping, Sequence
 
 from trio_sentinel.sim.cli.screen import Screen
 from trio_sentinel.sim.meter.losses import LossClass
+from trio_sentinel.sim.meter.promotions import Flaw
 from trio_sentinel.sim.search.against_stock import Comparison
 from trio_sentinel.sim.search.loss_totals import LossTotals
 from trio_sentinel.terminal import counted, wrapped
@@ -32,6 +33,9 @@ def show_losses(by_profile: Mapping[str, LossTotals], screen: Screen, whose: str
         for cause, seeds in sorted(totals.seeds_by_cause.items(), key=lambda item: (-len(item[1]), item[0])):
             size = f"{counted(len(seeds), 'run')}, {counted(totals.writes_by_cause[cause], 'write')}"
             _line(screen, f"- {size}: {cause}. Seeds: {_listed(seeds)}")
+        for flaw in Flaw:
+            _share_line(screen, flaw.value, totals.seeds_by_flaw.get(flaw, []), totals.runs)
+        _line(screen, f"all lost writes: {totals.writes_by_class.total():,} of {totals.acknowledged:,}")
         if totals.came_back:
             size = f"{counted(len(totals.came_back), 'run')}, {counted(totals.came_back.total(), 'write')}"
             most = ", ".join(f"{writes:,} in seed {seed}" for seed, writes in totals.came_back.most_common(LARGEST))
@@ -54,9 +58,7 @@ def _show_durability(totals: LossTotals, screen: Screen) -> None:
         ("confirmed writes lost that only dead or unreachable servers had", totals.overwritten_later_seeds),
         ("an operator is needed although all servers are back", totals.operator_seeds),
     ):
-        share = f"{counted(len(seeds), 'run')} ({len(seeds) / totals.runs:.1%})"
-        _line(screen, f"{what}: {share}" + (f". Seeds: {_listed(sorted(seeds))}" if seeds else ""))
-    _line(screen, f"all lost writes: {totals.writes_by_class.total():,} of {totals.acknowledged:,}")
+        _share_line(screen, what, seeds, totals.runs)
     missing = totals.not_salvaged
     counts = f"{totals.salvaged:,} salvaged, {missing.total():,} not salvaged"
     listed = f". Seeds: {_listed(sorted(missing))}" if missing else ""
@@ -84,6 +86,11 @@ def show_comparison(comparison: Comparison, screen: Screen) -> None:
         largest = (f"{writes:,} in seed {seed}" for writes, seed in sorted(comparison.excess, reverse=True)[:LARGEST])
         _line(screen, f"in {counted(len(comparison.excess), 'run')}; worst: {', '.join(largest)}")
     screen.say("")
+
+
+def _share_line(screen: Screen, what: str, seeds: Sequence[int], runs: int) -> None:
+    share = f"{counted(len(seeds), 'run')} ({len(seeds) / runs:.1%})"
+    _line(screen, f"{what}: {share}" + (f". Seeds: {_listed(sorted(seeds))}" if seeds else ""))
 
 
 def _seeds_line(screen: Screen, what: str, seeds: Sequence[int], most: int | None = MOST_SEEDS) -> None:

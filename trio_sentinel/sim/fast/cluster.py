@@ -8,12 +8,13 @@ from collections.abc import Callable
 
 from attrs import define, frozen
 
-from trio_sentinel.model.events import Event, MasterSwitched, TiltEntered
+from trio_sentinel.model.events import Event, FailoverStarted, MasterSwitched, TiltEntered
 from trio_sentinel.model.settings import ExtraSettings, GlobalSettings, MasterSettings
 from trio_sentinel.model.situation import MANY_MASTERS
 from trio_sentinel.model.snapshot import MasterSnapshot, Snapshot
 from trio_sentinel.model.state import FailoverMode, Master
 from trio_sentinel.model.values import Address, RunId
+from trio_sentinel.model.values import Origin as Requester
 from trio_sentinel.sim.fast.network import Network
 from trio_sentinel.sim.fast.sentinel import SimSentinel
 from trio_sentinel.sim.fast.server import FakeServer, Write
@@ -39,6 +40,7 @@ report is too old when the last one arrives."""
 STOCK_BLIND_MS = 500
 """At a promotion, stock's own CLIENT KILL disconnects it from the server for some hundred ms. When it calls the server
 down in that time, and the quorum is 1, each failover leads to the next."""
+SERVE = Requester(name="serve")
 PROMOTIONS = {
     FailoverMode.AUTOMATIC: Origin.FAILOVER,
     FailoverMode.FORCED: Origin.FORCED,
@@ -169,8 +171,8 @@ class Cluster:
         self.checker = Checker(self)
         self.stock_checker = StockChecker(self.checker)
         self.is_repaired = False
-        self.under_serve = False
-        """Whether the servers run under ``serve``."""
+        self.is_recommended = False
+        """Whether it is the deployment of ``init``: durable mode, salvage, and servers under ``serve``."""
         self.read_until_ms: dict[str, int] = {}
         """Until when a sentinel reads each server process for a salvage."""
         self.pings_a_second, self.many_masters = 0, MANY_MASTERS
@@ -178,6 +180,8 @@ class Cluster:
         self.extras = ExtraSettings()
         self.false_failovers = 0
         self._branches = [0]
+        self._asked_by_serve: set[tuple[SimSentinel, str]] = set()
+        """The sentinels and masters whose last failover ``serve`` forced."""
         self.tenants: dict[Address, FakeServer] = {}
         """Servers of others that were given the address of one of ours."""
         self.outsiders: dict[Address, FakeServer] = {}
@@ -276,6 +280,10 @@ class Cluster:
             self.event_log.append(RecordedEvent(now_ms, sentinel.name, event))
             if type(event) is TiltEntered:
                 self.coverage["TILT"] += 1
+            elif type(event) is FailoverStarted:
+                self._asked_by_serve.discard((sentinel, event.subject.name))
+                if event.origin == SERVE:
+                    self._asked_by_serve.add((sentinel, event.subject.name))
             for hear in self.subscribers:
                 hear(sentinel, event)
         sentinel.checker.events(sentinel, events)
@@ -283,7 +291,8 @@ class Cluster:
     def leader_elected(self, sentinel: SimSentinel, master: Master, mode: FailoverMode) -> None:
         """Count the failovers of healthy masters."""
         if self.network.meter is not None:
-            self.network.meter.failover_begins(master.name, PROMOTIONS[mode])
+            kind = Origin.SERVE if (sentinel, master.name) in self._asked_by_serve else PROMOTIONS[mode]
+            self.network.meter.failover_begins(master.name, kind, master.address)
         if mode is not FailoverMode.AUTOMATIC or self.network.cut or self.network.slow or self.network.hanging:
             return
         quiet_ms = 2 * master.settings.down_after_ms + WELL_FOR_MS

@@ -587,7 +587,7 @@ class SimSentinel:
         ):
             self._send_apart(effect)
             return
-        if isinstance(effect, fx.Repoint) and effect.salvage is not None and self.cluster.under_serve:
+        if isinstance(effect, fx.Repoint) and effect.salvage is not None and self.cluster.is_recommended:
             Salvaging(self, effect, effect.salvage).start()
         else:
             self._send_item(effect.link, effect)

@@ -11,7 +11,7 @@ from trio_sentinel.model import inputs as i
 from trio_sentinel.model.data.ledger import Point
 from trio_sentinel.model.operator.override_kinds import Drain
 from trio_sentinel.model.state import Master
-from trio_sentinel.model.values import Address, Origin
+from trio_sentinel.model.values import Address
 from trio_sentinel.serve.rules import (
     AwaitMajority,
     AwaitReplica,
@@ -24,7 +24,7 @@ from trio_sentinel.serve.rules import (
     next_step,
 )
 from trio_sentinel.serve.saved import Saved
-from trio_sentinel.sim.fast.cluster import Cluster, FakeServer, SimSentinel
+from trio_sentinel.sim.fast.cluster import SERVE, Cluster, FakeServer, SimSentinel
 from trio_sentinel.sim.fast.persistence import Persistence
 from trio_sentinel.sim.properties.standing import is_drained, is_paused
 
@@ -40,7 +40,6 @@ HANDOVER_MS, SWITCH_MS, TOGETHER_MS = 20_000, 10_000, 1000
 CATCH_UP_MS: Final = 20
 """The time between the pause of a master's writes and its exit."""
 DRAIN_MS: Final = 3_600_000
-SERVE: Final = Origin(name="serve")
 
 
 @define(eq=False, kw_only=True)

@@ -7,8 +7,20 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from typing import Any, Final
 
+from trio_sentinel.model.values import Address
 from trio_sentinel.sim.meter.losses import Loss, losses
-from trio_sentinel.sim.meter.records import Accepted, Moment, Origin, Overwrite, Record, ServerState, Tenure
+from trio_sentinel.sim.meter.promotions import FlawedPromotion, flawed_promotions
+from trio_sentinel.sim.meter.records import (
+    JUST_BACK,
+    Accepted,
+    Moment,
+    Origin,
+    Overwrite,
+    Promotion,
+    Record,
+    ServerState,
+    Tenure,
+)
 from trio_sentinel.sim.meter.truth import Change, Server, Truth, is_reachable
 
 SAMPLE_MS: Final = 200
@@ -33,7 +45,7 @@ class Meter:
         self._newest_rank = 0
         self._unacknowledged: dict[int, Accepted] = {}
         self._unconfirmed: dict[int, Accepted] = {}
-        self._failover_kinds: dict[str, Origin] = {}
+        self._failovers: dict[str, tuple[Origin, Address | None]] = {}
         self._in_office: dict[str, list[Server]] = {name: list(reversed(servers[name])) for name in servers}
         """The servers in the order in which they last accepted a write or were promoted by a sentinel."""
         self._last_changed_by: dict[Server, Change] = {}
@@ -85,9 +97,9 @@ class Meter:
         if server not in self._record_of:
             self.foreign_commands[f"{command} to {server.address}"] += 1
 
-    def failover_begins(self, name: str, kind: Origin) -> None:
-        """Whether an operator has requested the next promotion. This only names the cause of a loss."""
-        self._failover_kinds[name] = kind
+    def failover_begins(self, name: str, kind: Origin, replaced: Address | None = None) -> None:
+        """Who has requested the next promotion, and which master it replaces. This does not affect any loss."""
+        self._failovers[name] = kind, replaced
 
     @contextmanager
     def changing(self, server: Server, change: Change) -> Iterator[None]:
@@ -116,7 +128,7 @@ class Meter:
         for name, servers in self._servers.items():
             current = self._in_office[name][-1]
             for server in servers:
-                if not is_reachable(self._truth, server):
+                if not is_reachable(self._truth, server) or server.loading:
                     self._unreachable_at_ms[server] = now_ms
                 elif server.accepts_writes and current.accepts_writes and 0 <= self._rank(server) < self._rank(current):
                     since_ms = self._replaced_since_ms[server] = before.get(server, now_ms)
@@ -137,6 +149,10 @@ class Meter:
             final = self.final_master(name)
             found += losses(record, final.address, self._tenures[final])
         return found
+
+    def flawed_promotions(self) -> list[FlawedPromotion]:
+        """The needless promotions, and those of the wrong server."""
+        return [one for record in self._records.values() for one in flawed_promotions(record)]
 
     # ------------------------------------------------------------ looking
 
@@ -170,14 +186,14 @@ class Meter:
 
     def _state(self, server: Server, record: Record) -> ServerState:
         reachable, now_ms = is_reachable(self._truth, server), self._truth.now_ms
-        if not reachable:
+        if not reachable or server.loading:
             self._unreachable_at_ms[server] = now_ms
         remarks = {
             "was a master": server.master is None,
             "had priority 0": server.priority == 0,
             "was loading": server.loading,
             "refused commands": not server.obeys and not server.loading,
-            "had just become reachable": now_ms - self._unreachable_at_ms.get(server, -JUST_BACK_MS) < JUST_BACK_MS,
+            JUST_BACK: now_ms - self._unreachable_at_ms.get(server, -JUST_BACK_MS) < JUST_BACK_MS,
         }
         return ServerState(
             address=server.address,
@@ -185,6 +201,7 @@ class Meter:
             up=server.up,
             is_master=server.master is None,
             reachable=reachable,
+            serves=server.obeys and not server.loading,
             has_position=server.has_position,
             writes=sum(1 << entry.number for entry in record.writes if server.has(entry.write)),
             remarks=tuple(remark for remark, holds in remarks.items() if holds),
@@ -197,7 +214,11 @@ class Meter:
         earlier = self._tenures[server]
         if was_master and earlier.origin.is_promotion and not earlier.used and earlier.parent is not None:
             self._tenures[server] = earlier.parent
-        self._begin_tenure(server, self._failover_kinds.get(self._record_of[server].name, Origin.FAILOVER))
+        record = self._record_of[server]
+        kind, replaced = self._failovers.get(record.name, (Origin.FAILOVER, None))
+        if kind in (Origin.FAILOVER, Origin.SERVE):
+            record.promotions.append(Promotion(before=record.moments[-2], promoted=server.address, replaced=replaced))
+        self._begin_tenure(server, kind)
         self._takes_office(server)
 
     def _begin_tenure(self, server: Server, origin: Origin) -> None:

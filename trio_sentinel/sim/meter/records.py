@@ -4,11 +4,13 @@ from __future__ import annotations
 
 import enum
 from collections.abc import Iterator
-from typing import Any
+from typing import Any, Final
 
 from attrs import Factory, define, frozen
 
 from trio_sentinel.model.values import Address
+
+JUST_BACK: Final = "had just become reachable"
 
 
 class Origin(enum.Enum):
@@ -16,6 +18,7 @@ class Origin(enum.Enum):
 
     FIRST = "the first master"
     FAILOVER = "a failover"
+    SERVE = "a failover that serve requested"
     FORCED = "an operator's forced failover"
     SWITCHOVER = "an operator's switchover"
     REPLICAOF = "an operator's REPLICAOF NO ONE"
@@ -26,7 +29,7 @@ class Origin(enum.Enum):
     @property
     def is_promotion(self) -> bool:
         """Whether a command made it the master."""
-        return self in (Origin.FAILOVER, Origin.FORCED, Origin.SWITCHOVER, Origin.REPLICAOF)
+        return self in (Origin.FAILOVER, Origin.SERVE, Origin.FORCED, Origin.SWITCHOVER, Origin.REPLICAOF)
 
 
 @frozen(kw_only=True)
@@ -38,6 +41,8 @@ class ServerState:
     up: bool
     is_master: bool
     reachable: bool
+    serves: bool = True
+    """Whether it has finished loading, and accepts commands."""
     has_position: bool = True
     writes: int
     """A bit for each write that it has, by `Accepted.number`."""
@@ -115,6 +120,16 @@ class Overwrite:
     """Whether an operator had pointed the server at that master."""
 
 
+@frozen(kw_only=True)
+class Promotion:
+    """A promotion by a sentinel that no operator requested."""
+
+    before: Moment
+    promoted: Address
+    replaced: Address | None
+    """The master that the leader knew."""
+
+
 @define(eq=False)
 class Record:
     """The history of one master name."""
@@ -123,3 +138,4 @@ class Record:
     writes: list[Accepted] = Factory(list)
     moments: list[Moment] = Factory(list)
     overwrites: list[Overwrite] = Factory(list)
+    promotions: list[Promotion] = Factory(list)

@@ -36,7 +36,7 @@ def why_no_failover(cluster: Cluster, name: str, deciding: Sequence[SimSentinel]
     replicas = cluster.extras.confirmations(name)
     if not replicas:
         return None
-    if cluster.under_serve:
+    if cluster.is_recommended:
         return "the time without writes is measured instead"
     servers = [cluster.servers[address] for address, home in cluster.master_names.items() if home == name]
     listed = {address for one in deciding for address in one.engine.state.masters[name].replicas}

@@ -32,13 +32,13 @@ STOCK: Final = tuple(member for member in MEMBERS if member != OURS)
 
 
 def pair(options: Options) -> tuple[Options, Options]:
-    """The options of the run with our sentinels, and of the one with stock sentinels. A seed of the profile
-    "init" runs with one of the other profiles."""
-    if options.serve:
+    """The options of the run with our sentinels, and of the one with stock sentinels and without ``serve``. A seed
+    of the profile "init" runs with one of the other profiles."""
+    if options.is_recommended:
         options = draw_without_serve(options.seed)
     weights = tuple(weight for weight in options.weights if weight[0] not in NOT_FOR_STOCK)
     ours = evolve(options, weights=weights, named=False, members=())
-    return ours, evolve(ours, members=(STOCK[options.seed % len(STOCK)],) * options.sentinels)
+    return ours, evolve(ours, serve=False, members=(STOCK[options.seed % len(STOCK)],) * options.sentinels)
 
 
 def run_pair(simulation: Simulation, seed: int) -> tuple[Report, Report]:

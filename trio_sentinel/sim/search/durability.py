@@ -14,7 +14,7 @@ from trio_sentinel.sim.search.faults.hosts import POWER_FAILURE
 def judge_writes(cluster: Cluster, *, recovered: bool) -> None:
     """A confirmed write may be given up only if no reachable server has it, and only a power failure can cause that.
     Runs without ``serve`` have the exemptions of ``properties/durable.py``."""
-    if not cluster.under_serve:
+    if not cluster.is_recommended:
         if recovered:
             durable.end(cluster)
     elif cluster.extras.durable and (meter := cluster.network.meter) is not None:

@@ -7,6 +7,7 @@ from collections import Counter
 from attrs import Factory, define
 
 from trio_sentinel.sim.meter.losses import CAME_BACK, LossClass
+from trio_sentinel.sim.meter.promotions import Flaw
 from trio_sentinel.sim.search.durability import was_reachable
 from trio_sentinel.sim.search.report import NEEDS_OPERATOR, Report
 
@@ -23,6 +24,7 @@ class LossTotals:
     seeds_by_cause: dict[str, list[int]] = Factory(dict)
     """The seeds with avoidable loss, by `Verdict.explanation`. A seed can have several causes."""
     writes_by_cause: Counter[str] = Factory(Counter)
+    seeds_by_flaw: dict[Flaw, list[int]] = Factory(dict)
     came_back: Counter[int] = Factory(Counter)
     """By seed: lost writes that only dead or unreachable servers had, and one of these became reachable later."""
     foreign_seeds: list[int] = Factory(list)
@@ -73,6 +75,8 @@ class LossTotals:
             self.seeds_by_cause.setdefault(cause, []).append(seed)
         if causes:
             self.avoidable_seeds.append(seed)
+        for flaw in {one.flaw for one in report.flawed_promotions}:
+            self.seeds_by_flaw.setdefault(flaw, []).append(seed)
         if report.foreign_commands:
             self.foreign_seeds.append(seed)
         if report.cut_short:

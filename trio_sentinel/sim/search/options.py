@@ -16,7 +16,7 @@ from trio_sentinel.model.situation import MANY_MASTERS
 from trio_sentinel.model.timing.pace import PINGS_A_SECOND
 from trio_sentinel.sim.search.faults.injector import FAULT_ACTIONS
 
-Profile: TypeAlias = Literal["mixed", "servers", "durable", "init"]
+Profile: TypeAlias = Literal["mixed", "servers", "serve", "durable", "init"]
 PROFILES: tuple[Profile, ...] = get_args(Profile)
 SERVERS_SHARE = 1 / 3
 """How many of the runs have the profile "servers"."""
@@ -216,7 +216,7 @@ class Options:
     durable: int = 0
     """How many replicas must confirm a write in durable mode. 0: it is off."""
     serve: bool = False
-    """Whether the servers run under ``serve``, and each sentinel shares a host with one."""
+    """Whether the servers run under ``serve``."""
     unannounced: bool = False
     """Whether each master's first replica has ``replica-announced no``."""
     old_servers: bool = False
@@ -232,6 +232,11 @@ class Options:
     def mixed(self) -> bool:
         """Whether a stock sentinel is among them."""
         return any(member != OURS for member in self.members)
+
+    @property
+    def is_recommended(self) -> bool:
+        """Whether it is the deployment of ``init``, in which each sentinel shares a host with a server."""
+        return self.serve and bool(self.durable)
 
     @property
     def proven(self) -> bool:
@@ -265,6 +270,8 @@ def draw(seed: int, profile: Profile | None = None) -> Options:
     """The options for a seed. `profile` overrides the seed's own choice."""
     if profile == "init" or (profile is None and random.Random(f"profile init {seed}").random() < INIT_SHARE):
         return _as_init_sets_up(seed)
+    if profile == "serve":
+        return evolve(draw_without_serve(seed, "servers"), profile=profile, serve=True, members=(), cutover_ms=0)
     return draw_without_serve(seed, profile)
 
 

@@ -17,6 +17,7 @@ from trio_sentinel.deprecated import OldFields
 from trio_sentinel.model.values import Address
 from trio_sentinel.sim.fast.cluster import Cluster, RecordedEvent
 from trio_sentinel.sim.meter.losses import Loss, LossClass
+from trio_sentinel.sim.meter.promotions import FlawedPromotion
 from trio_sentinel.sim.properties.broken import Broken, Judgements, judging
 from trio_sentinel.sim.search.durability import overwritten
 from trio_sentinel.sim.search.options import Options
@@ -56,6 +57,7 @@ class Report(OldFields):
     lost: int = 0
     losses: list[Loss] = Factory(list)
     """The lost writes, grouped by the server that accepted them and by the cause."""
+    flawed_promotions: list[FlawedPromotion] = Factory(list)
     foreign_commands: Counter[str] = Factory(Counter)
     """Commands of sentinels that changed a server outside the deployment."""
     split_brain_ms: int = 0
@@ -204,6 +206,6 @@ def fill(report: Report, cluster: Cluster) -> None:
         report.downtime_ms += sum(end - begin for begin, end in pairwise(times) if end - begin >= OUTAGE_MS)
     if (meter := cluster.network.meter) is not None:
         report.losses, report.foreign_commands = meter.losses(), meter.foreign_commands
-        report.split_brain_ms = meter.split_brain_ms
+        report.split_brain_ms, report.flawed_promotions = meter.split_brain_ms, meter.flawed_promotions()
         report.overwritten = overwritten(report.losses, cluster.world.now_ms if report.recovery_ms is None else None)
     report.lost = sum(loss.count for loss in report.losses)

@@ -54,7 +54,9 @@ def populate(cluster: Cluster, options: Options) -> None:
         cluster.extras = replace(cluster.extras, durable={"*": options.durable})
     cluster.network.proven = options.proven
     if options.serve:
-        cluster.under_serve, cluster.server_class = True, ServedServer
+        cluster.server_class = ServedServer
+    if options.is_recommended:
+        cluster.is_recommended = True
         cluster.extras = replace(cluster.extras, salvage=Salvage(dir="salvage"))
     masters: dict[str, Address] = {}
     for n in range(options.masters):
@@ -99,7 +101,7 @@ def server_host(options: Options, group: int, number: int) -> str:
 
 def sentinel_host(options: Options, number: int) -> str:
     """The host of a sentinel. The first has the number 1."""
-    return server_ip(0, number) if options.serve else f"10.9.1.{number}"
+    return server_ip(0, number) if options.is_recommended else f"10.9.1.{number}"
 
 
 def run(seed: int) -> Report:
@@ -163,7 +165,7 @@ def _help_itself(cluster: Cluster, options: Options) -> Iterator[int]:
     late_ms = cluster.world.now_ms + options.quiet_ms
     while cluster.world.now_ms < late_ms:
         yield min(HELPED_MS, options.quiet_ms)
-        if accepts_writes(cluster) if options.serve else not cluster.checker.availability.gaps:
+        if accepts_writes(cluster) if options.is_recommended else not cluster.checker.availability.gaps:
             return
 
 
