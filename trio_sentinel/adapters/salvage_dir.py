@@ -10,17 +10,16 @@ Everything here blocks, and raises OSError.
 from __future__ import annotations
 
 import errno
-import mmap
 import os
 import re
 import shutil
 import tempfile
 import time
-from collections.abc import Callable, Iterator
-from contextlib import contextmanager, suppress
+from collections.abc import Callable
+from contextlib import suppress
 from datetime import datetime
 from pathlib import Path
-from typing import Final
+from typing import BinaryIO, Final
 
 import msgspec
 from attrs import define, frozen
@@ -28,7 +27,7 @@ from attrs import define, frozen
 from trio_sentinel.files import read_small, sync
 from trio_sentinel.model.settings import Salvage
 from trio_sentinel.reports.salvage import FILE_NAMES, SalvageRecord
-from trio_sentinel.wire.replication_stream import transactions
+from trio_sentinel.wire.replication_stream import Count, count
 
 RECORD: Final = "salvage.json"
 DRAFT: Final = ".unfinished-salvage-"
@@ -60,20 +59,14 @@ class Salvaged:
         """Of its data, in bytes."""
         return _size(self.path)
 
-    @contextmanager
-    def stream(self) -> Iterator[bytes | mmap.mmap]:
-        """The replication stream, without reading it into memory."""
-        with (self.path / FILE_NAMES["stream"]).open("rb") as file:
-            if not os.fstat(file.fileno()).st_size:
-                yield b""
-                return
-            with mmap.mmap(file.fileno(), 0, access=mmap.ACCESS_READ) as mapped:
-                yield mapped
+    def stream(self) -> BinaryIO:
+        """Open the replication stream."""
+        return (self.path / FILE_NAMES["stream"]).open("rb")
 
-    def count(self) -> int:
+    def count(self) -> Count:
         """How many writes its stream has. Raises ProtocolError too."""
         with self.stream() as stream:
-            return sum(map(len, transactions(stream)))
+            return count(stream)
 
 
 def salvages_in(directory: Path) -> list[Salvaged]:
@@ -133,13 +126,14 @@ class SalvageDirectory:
                 shutil.rmtree(one.path, ignore_errors=True)
                 excess -= size
 
-    def count(self, path: str) -> int:
+    def count(self, path: str) -> Count:
         """How many writes a salvaged stream has. One without any is removed."""
-        salvaged = Salvaged.read(Path(path))
-        count = 0 if salvaged is None else salvaged.count()  # a sentinel that shares the directory has removed it
-        if salvaged is not None and not count:
+        if (salvaged := Salvaged.read(Path(path))) is None:  # a sentinel that shares the directory has removed it
+            return Count()
+        counted = salvaged.count()
+        if not counted.writes:
             shutil.rmtree(path, ignore_errors=True)
-        return count
+        return counted
 
 
 @define(eq=False)

@@ -8,7 +8,7 @@ import sys
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from pathlib import Path
-from typing import Final
+from typing import BinaryIO, Final
 
 import msgspec
 
@@ -18,7 +18,7 @@ from trio_sentinel.adapters.system import NAME
 from trio_sentinel.cli.client import access
 from trio_sentinel.errors import ConfigError, ProtocolError, StartupError
 from trio_sentinel.terminal import counted, print_error, printable
-from trio_sentinel.wire.replication_stream import Write, encoded, quoted, replay, transactions
+from trio_sentinel.wire.replication_stream import Write, encoded, quoted, replay, writes_in
 
 ABOUT: Final = """\
 List the writes that were salvaged before servers were overwritten, show them,
@@ -30,10 +30,14 @@ Examples:
   {NAME} salvage /var/lib/salvage/NAME --keys
   {NAME} salvage /var/lib/salvage/NAME --pipe | redis-cli --pipe
 
-A replay overwrites newer values of the same keys.
+A replay overwrites newer values of the same keys. It also repeats the server's
+own expiry and eviction, unless you add --deletions skip.
 
 Exit status: 0 done; 1 not found, damaged, or refused.
 """
+ONLY_DELETIONS: Final = """\
+This salvage has only deletions. If expiry or eviction caused them, a replay
+deletes live keys. See --keys; to replay them anyway, add --deletions keep"""
 HOW_TO_LOAD: Final = """\
 This is a whole dataset, not a list of writes. To read it, start a temporary
 server of the same version on a copy, and compare its keys with the master's:
@@ -59,6 +63,8 @@ def make_parser() -> access.Parser:
     what.add_argument("--pipe", action="store_true", help="the commands in RESP, for redis-cli --pipe")
     what.add_argument("--json", action="store_true", help="the list as JSON")
     parser.add_argument("--db", metavar="N", type=int, help="the database of the writes before the first SELECT")
+    about = "keep or skip DEL, UNLINK and HDEL, which include expiry and eviction"
+    parser.add_argument("--deletions", choices=("keep", "skip"), help=about)
     return parser
 
 
@@ -117,7 +123,7 @@ def _all(path: Path) -> list[Salvaged]:
 def _count(one: Salvaged) -> int | None:
     """None for a whole dataset or a damaged stream."""
     try:
-        return one.count() if one.record.kind == "stream" else None
+        return one.count().writes if one.record.kind == "stream" else None
     except (ProtocolError, FileNotFoundError):
         return None
 
@@ -157,19 +163,25 @@ def _export(one: Salvaged, given: argparse.Namespace) -> None:
     if database is None and len(one.record.databases) < 2:
         database = (*one.record.databases, 0)[0]
     with one.stream() as stream:
-        unplaced = sum(write.database is None for writes in transactions(stream) for write in writes)  # and damage
+        unplaced = sum(write.database is None for write in _chosen(stream, given))  # and damage
         if given.keys:
-            _print_keys((write for writes in transactions(stream) for write in writes), database)
+            _print_keys(_chosen(stream, given), database)
             return
         if unplaced and database is None:
             had = ", ".join(map(str, one.record.databases))
             text = f"The stream's initial database is unknown ({counted(unplaced, 'write')})"
             raise _Unusable(f"{text}. The server had keys in {had}: see --keys, and choose one with --db N")
-        for command in replay(transactions(stream), database or 0):
+        if given.pipe and given.deletions is None and (total := one.count()).writes == total.deletions > 0:
+            raise _Unusable(ONLY_DELETIONS)
+        for command in replay(_chosen(stream, given), database or 0):
             if given.pipe:
                 sys.stdout.buffer.write(encoded(command))
             else:
                 print(*map(quoted, command))
+
+
+def _chosen(stream: BinaryIO, given: argparse.Namespace) -> Iterator[Write]:
+    return (write for write in writes_in(stream) if not (given.deletions == "skip" and write.is_deletion))
 
 
 def _print_keys(writes: Iterator[Write], first_database: int | None) -> None:

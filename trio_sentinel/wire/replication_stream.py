@@ -8,20 +8,39 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Iterator
-from mmap import mmap
-from typing import Final, NamedTuple, TypeAlias
+from functools import cache, lru_cache
+from io import SEEK_CUR
+from itertools import chain, groupby, islice
+from typing import BinaryIO, Final, Literal, NamedTuple, TypeAlias
 
 from trio_sentinel.errors import ProtocolError
 from trio_sentinel.wire import marker
 
 Words: TypeAlias = tuple[bytes, ...]
+_Kind: TypeAlias = Literal["write", "deletion", "multi", "exec", "select", "no write"]
 
-NO_WRITES: Final = frozenset({b"PING", b"PUBLISH", b"SPUBLISH", b"REPLCONF"})
+_KINDS: Final[dict[bytes, _Kind]] = {
+    **dict.fromkeys(b"PING PUBLISH SPUBLISH REPLCONF".split(), "no write"),
+    **dict.fromkeys(b"DEL UNLINK HDEL".split(), "deletion"),
+    b"MULTI": "multi",
+    b"EXEC": "exec",
+    b"SELECT": "select",
+}
+"""Any other command is a write. The deletions of expiry and eviction look exactly like those of a client."""
+WINDOW_BYTES: Final = 16 * 1024
+"""How much of a stream is counted in one step."""
 _MARKER_KEY: Final = marker.KEY.encode()
 _MARKER_COMMANDS: Final = frozenset({(b"SET", 3), (b"DEL", 2), (b"UNLINK", 2)})
 """Names and numbers of words. Eviction may use UNLINK."""
 _ARRAY: Final = re.compile(rb"\*([1-9][0-9]{0,9})\r\n")
 _BULK: Final = re.compile(rb"\$([0-9]{1,12})\r\n")
+_MAX_HEADER: Final = 16
+_MAX_HEAD: Final = 128
+_HEAD: Final = re.compile(
+    rb"\*[1-9][0-9]{0,9}\r\n(?:\$[0-9]\r\n[A-Za-z]{1,9}\r\n(?:\$%d\r\n%b\r\n)?)?"
+    % (len(_MARKER_KEY), re.escape(_MARKER_KEY))
+)
+"""What decides the kind of a command: its number of words, its name if short, and its key if that is the marker."""
 _KEYS: Final[dict[bytes, slice]] = {
     **dict.fromkeys(b"DEL UNLINK".split(), slice(1, None)),
     **dict.fromkeys(b"MSET MSETNX".split(), slice(1, None, 2)),
@@ -38,6 +57,13 @@ class Write(NamedTuple):
     database: int | None
     """None before the first SELECT."""
     words: Words
+    transaction: int = 0
+    """Writes with the same number were applied atomically."""
+
+    @property
+    def is_deletion(self) -> bool:
+        """Whether expiry or eviction may have caused it."""
+        return _KINDS.get(self.words[0].upper()) == "deletion"
 
     @property
     def keys(self) -> Words:
@@ -48,65 +74,128 @@ class Write(NamedTuple):
         return words[_KEYS.get(name, slice(1, 2))]
 
 
-def transactions(stream: bytes | mmap) -> Iterator[list[Write]]:
-    """The writes, grouped as they were applied atomically. Raises ProtocolError where the stream is damaged."""
-    database: int | None = None
-    open_writes: list[Write] | None = None
-    for words in _commands(stream):
-        name = words[0].upper()
-        if name == b"SELECT" and len(words) == 2 and _is_number(words[1]):
+class Count(NamedTuple):
+    """How many writes a stream has, and how many of those are deletions."""
+
+    writes: int = 0
+    deletions: int = 0
+
+
+def count(stream: BinaryIO) -> Count:
+    """Count in constant memory, leaving out a transaction that does not end. Raises ProtocolError for damage."""
+    writes = deletions = 0
+    before_transaction: Count | None = None
+    stream.seek(0)
+    for kind in map(_kind_of_head, chain.from_iterable(_heads(stream))):
+        if kind == "write":
+            writes += 1
+        elif kind == "deletion":
+            writes, deletions = writes + 1, deletions + 1
+        elif kind == "multi":
+            before_transaction = Count(writes, deletions)
+        elif kind == "exec":
+            before_transaction = None
+    return Count(writes, deletions) if before_transaction is None else before_transaction
+
+
+def writes_in(stream: BinaryIO) -> Iterator[Write]:
+    """The writes that `count` counts, one in memory at a time. Raises ProtocolError for damage."""
+    total = count(stream).writes
+    stream.seek(0)
+    database, transaction, is_open = None, 0, False
+    while total:
+        words = _next_command(stream)
+        kind = _kind(words, len(words))
+        if kind == "select" and len(words) == 2 and _is_number(words[1]):
             database = int(words[1])
-        elif name == b"MULTI":
-            open_writes = []
-        elif name == b"EXEC":
-            if open_writes:
-                yield open_writes
-            open_writes = None
-        elif name not in NO_WRITES and not is_marker_command(words):
-            if open_writes is None:
-                yield [Write(database, words)]
-            else:
-                open_writes.append(Write(database, words))
+        elif kind in ("multi", "exec"):
+            is_open = kind == "multi"
+        elif kind in ("write", "deletion"):
+            total -= 1
+            yield Write(database, words, transaction)
+        transaction += not is_open
 
 
-def is_marker_command(words: Words) -> bool:
-    """Whether it sets or deletes the position marker, and nothing else."""
-    return len(words) > 1 and words[1] == _MARKER_KEY and (words[0].upper(), len(words)) in _MARKER_COMMANDS
+def is_marker_command(words: Words, length: int | None = None) -> bool:
+    """Whether it sets or deletes the position marker, and nothing else. With `length`, two words are enough."""
+    return words[1:2] == (_MARKER_KEY,) and (words[0].upper(), length or len(words)) in _MARKER_COMMANDS
+
+
+def _kind(first_words: Words, length: int) -> _Kind:
+    return "no write" if is_marker_command(first_words, length) else _KINDS.get(first_words[0].upper(), "write")
+
+
+@lru_cache(maxsize=256)
+def _kind_of_head(head: bytes) -> _Kind:
+    length, *first_words = head.split()[::2]
+    return _kind(tuple(first_words), int(length[1:])) if first_words else "write"
 
 
 def _is_number(word: bytes) -> bool:
     return word.isdigit() and len(word) < 10
 
 
-def _commands(stream: bytes | mmap) -> Iterator[Words]:
-    at = 0
-    while at < len(stream):
-        if (array := _ARRAY.match(stream, at)) is None:
-            raise ProtocolError(f"expected a command at byte {at}")
-        at, words = array.end(), []
-        for _ in range(int(array[1])):
-            bulk = _BULK.match(stream, at)
-            end = at if bulk is None else bulk.end() + int(bulk[1])
-            if bulk is None or stream[end : end + 2] != b"\r\n":
-                raise ProtocolError(f"malformed argument at byte {at}")
-            words.append(stream[bulk.end() : end])
-            at = end + 2
-        yield tuple(words)
+def _heads(stream: BinaryIO) -> Iterator[list[bytes]]:
+    """The heads of all commands, in batches. One regular expression takes the short commands of a window, which is
+    several times faster than a loop. The command at which it stops is skipped word by word."""
+    while window := stream.read(WINDOW_BYTES):
+        *short, (_, rest) = _short_commands().findall(window)
+        yield [head for head, _ in short]
+        start = stream.seek(-len(rest), SEEK_CUR)
+        head = _HEAD.match(stream.read(_MAX_HEAD))
+        stream.seek(start)
+        _next_command(stream, skip=True)
+        assert head is not None  # or the command was damaged
+        yield [head[0]]
 
 
-def replay(groups: Iterable[list[Write]], first_database: int) -> Iterator[Words]:
+@cache
+def _short_commands() -> re.Pattern[bytes]:
+    """Matches a command whose words are below 1,000 bytes, if another one follows; otherwise all the rest."""
+
+    def sized(size: int) -> bytes:
+        """After the digits of `size`: that many bytes, or one more digit."""
+        longer = [b"%d%b" % (digit, sized(10 * size + digit)) for digit in range(10) if size < 100]
+        return b"(?:%b)" % b"|".join([rb"\r\n.{%d}" % size, *longer])
+
+    word = rb"\$(?:0\r\n|%b)\r\n" % b"|".join(b"%d%b" % (digit, sized(digit)) for digit in range(1, 10))
+    return re.compile(rb"(%b)(?:%b)*(?=\*)|(.+)" % (_HEAD.pattern, word), re.DOTALL)
+
+
+def _next_command(stream: BinaryIO, *, skip: bool = False) -> Words:
+    words = []
+    for _ in range(_number(stream, _ARRAY, "expected a command")):
+        size = _number(stream, _BULK, "malformed argument")
+        if skip:
+            stream.seek(size, SEEK_CUR)
+        else:
+            words.append(stream.read(size))
+        if stream.read(2) != b"\r\n":
+            raise ProtocolError(f"malformed argument before byte {stream.tell()}")
+    return tuple(words)
+
+
+def _number(stream: BinaryIO, header: re.Pattern[bytes], problem: str) -> int:
+    line = stream.readline(_MAX_HEADER)
+    if (found := header.fullmatch(line)) is None:
+        raise ProtocolError(f"{problem} at byte {stream.tell() - len(line)}")
+    return int(found[1])
+
+
+def replay(writes: Iterable[Write], first_database: int) -> Iterator[Words]:
     """The commands that repeat these writes. Those without a database go to `first_database`."""
     selected = None
-    for writes in groups:
-        if len(writes) > 1:
+    for _, together in groupby(writes, lambda write: write.transaction):
+        first = list(islice(together, 2))
+        if len(first) > 1:
             yield (b"MULTI",)
-        for write in writes:
+        for write in chain(first, together):
             database = first_database if write.database is None else write.database
             if database != selected:
                 selected = database
                 yield b"SELECT", b"%d" % database
             yield write.words
-        if len(writes) > 1:
+        if len(first) > 1:
             yield (b"EXEC",)
 
 
@@ -116,12 +205,13 @@ def encoded(words: Words) -> bytes:
 
 
 _PLAIN: Final = re.compile(rb"[!#-&(-\[\]-~]+")
-_SPECIAL: Final = re.compile(rb"[^ !#-\[\]-~]")
-_ESCAPES: Final = {b"\\": b"\\\\", b'"': b'\\"', b"\n": b"\\n", b"\r": b"\\r", b"\t": b"\\t"}
+_ESCAPES: Final = {byte: chr(byte) if 0x20 <= byte < 0x7F else f"\\x{byte:02x}" for byte in range(256)} | str.maketrans(
+    {"\\": "\\\\", '"': '\\"', "\n": "\\n", "\r": "\\r", "\t": "\\t"}
+)
 
 
 def quoted(word: bytes) -> str:
     """A word in printable ASCII, with the quotes and escapes that ``redis-cli`` reads."""
     if _PLAIN.fullmatch(word):
         return word.decode("ascii")
-    return '"' + _SPECIAL.sub(lambda found: _ESCAPES.get(found[0], b"\\x%02x" % found[0][0]), word).decode() + '"'
+    return f'"{word.decode("latin-1").translate(_ESCAPES)}"'

@@ -48,6 +48,22 @@ def test_the_first_database_is_not_guessed_among_several(tmp_path: Path, capsysb
     assert run(capsysbinary, path, "--pipe", "--db", 5)[1].startswith(stream("SELECT 5,SET a 1,SELECT 2").decode())
 
 
+def test_a_replay_can_leave_deletions_out(tmp_path: Path, capsysbinary: Capture) -> None:
+    path = save(
+        directory(tmp_path), record(), stream("DEL a,MULTI,UNLINK b,INCR b,INCR c,EXEC,MULTI,HDEL h f,DEL d,EXEC")
+    )
+    replayed = stream("MULTI,SELECT 0,INCR b,INCR c,EXEC").decode()
+    assert run(capsysbinary, path, "--pipe", "--deletions", "skip") == (0, replayed)
+    assert "UNLINK" in run(capsysbinary, path, "--pipe")[1]
+
+
+def test_nothing_but_deletions_is_replayed_only_on_request(tmp_path: Path, capsysbinary: Capture) -> None:
+    path = save(directory(tmp_path), record(), stream("PING,DEL a"))
+    status, text = run(capsysbinary, path, "--pipe")
+    assert status == 1 and "--deletions keep" in text and "DEL" not in text
+    assert run(capsysbinary, path, "--pipe", "--deletions", "keep") == (0, stream("SELECT 0,DEL a").decode())
+
+
 def test_nothing_of_a_damaged_stream_is_written(tmp_path: Path, capsysbinary: Capture) -> None:
     path = save(directory(tmp_path), record(), STREAM[:-3])
     status, text = run(capsysbinary, path, "--pipe")

@@ -2,12 +2,18 @@
 
 from __future__ import annotations
 
+import tracemalloc
+from collections.abc import Callable
+from io import BytesIO
+
 import pytest
+from hypothesis import given as for_all
+from hypothesis import strategies as st
 
 from trio_sentinel.errors import ProtocolError
 from trio_sentinel.wire.lexer import split_line
 from trio_sentinel.wire.marker import KEY
-from trio_sentinel.wire.replication_stream import Write, encoded, quoted, replay, transactions
+from trio_sentinel.wire.replication_stream import WINDOW_BYTES, Count, Write, count, encoded, quoted, replay, writes_in
 
 
 def stream(text: str) -> bytes:
@@ -29,14 +35,71 @@ def stream(text: str) -> bytes:
     ids=["empty", "no writes", "databases", "a transaction", "cut transactions", "a marker", "after a marker"],
 )
 def test_a_replay_has_the_writes_with_their_databases(given: str, replayed: str) -> None:
-    assert b"".join(map(encoded, replay(transactions(stream(given)), 7))) == stream(replayed)
+    assert b"".join(map(encoded, replay(writes_in(BytesIO(stream(given))), 7))) == stream(replayed)
+
+
+@pytest.mark.parametrize(
+    ("given", "expected"),
+    [
+        ("SET a 1,DEL a,unlink b c,HDEL h f,DELEX a,HSET h DEL 1", Count(6, 3)),
+        ("MULTI,SELECT 0,DEL a,UNLINK b,EXEC,PING", Count(2, 2)),
+        (f"DEL {KEY},UNLINK {KEY},DEL {KEY} a,DEL {KEY}x", Count(2, 2)),
+        ("DEL a,MULTI,DEL b,SET c 1", Count(1, 1)),
+    ],
+    ids=["alone", "in a transaction", "the marker", "a cut transaction"],
+)
+def test_deletions_are_counted_among_the_writes(given: str, expected: Count) -> None:
+    assert count(BytesIO(stream(given))) == expected
+
+
+SIZES = st.sampled_from([0, 9, 10, 99, 100, 999, 1000]) | st.integers(WINDOW_BYTES - 120, WINDOW_BYTES)
+VALUES = SIZES.map(lambda size: (stream("DEL a,PING") * size)[:size])
+NAMES = st.sampled_from([b"SET", b"del", b"PUBLISH", b"JSON.SET", b"ZREMRANGEBYSCORE"])
+
+
+@for_all(st.lists(st.tuples(NAMES, st.just(KEY.encode()) | VALUES, VALUES), max_size=8))
+def test_values_of_any_size_may_look_like_commands(commands: list[tuple[bytes, bytes, bytes]]) -> None:
+    data = BytesIO(b"".join(map(encoded, commands)))
+    writes = [words for words in commands if words[0] != b"PUBLISH" and words[:2] != (b"SET", KEY.encode())]
+    assert count(data) == (len(writes), sum(words[0] == b"del" for words in writes))
+    assert [write.words for write in writes_in(data)] == writes
+
+
+def peak_bytes(work: Callable[[], object]) -> int:
+    count(BytesIO(stream("PING")))  # compiles the regular expression
+    tracemalloc.start()
+    try:
+        work()
+        return tracemalloc.get_traced_memory()[1]
+    finally:
+        tracemalloc.stop()
+
+
+@pytest.mark.parametrize("shape", ["a transaction", "a value", "a command"])
+def test_counting_takes_constant_memory(shape: str) -> None:
+    data = {
+        "a transaction": stream("MULTI") + stream("SET key value") * 50_000 + stream("EXEC"),
+        "a value": encoded((b"SET", b"key", bytes(5_000_000))),
+        "a command": encoded((b"DEL", *[b"key"] * 50_000)),
+    }[shape]
+    assert peak_bytes(lambda: count(BytesIO(data))) < 1_000_000
+
+
+def test_a_replay_does_not_hold_a_transaction_in_memory() -> None:
+    data = BytesIO(stream("MULTI") + stream("SET key value") * 10_000 + stream("EXEC"))
+    assert peak_bytes(lambda: sum(1 for _ in replay(writes_in(data), 0))) < 1_000_000
+
+
+def test_quoting_takes_memory_in_proportion_to_its_result() -> None:
+    value = b"\xff" * 100_000
+    assert peak_bytes(lambda: quoted(value)) < 12 * len(value)
 
 
 def test_a_stream_that_ends_inside_a_command_is_damaged() -> None:
     whole = stream("SET key value")
     for damaged in (*(whole[:end] for end in range(1, len(whole))), b"*0\r\n", b"*1\r\n$-1\r\n", b"*9999999999\r\n"):
         with pytest.raises(ProtocolError):
-            list(transactions(damaged))
+            count(BytesIO(damaged))
 
 
 @pytest.mark.parametrize(

@@ -34,6 +34,7 @@ from trio_sentinel.model.values import Address, InfoReading, Level, Role
 from trio_sentinel.reports.salvage import FILE_NAMES, SalvageRecord
 from trio_sentinel.runtime.links.conversation import Conversation, ConversationError
 from trio_sentinel.wire import marker, orders, readings
+from trio_sentinel.wire.replication_stream import Count
 from trio_sentinel.wire.replies import ErrorReply
 
 ANSWER_S: Final = 2.0
@@ -71,7 +72,7 @@ class SalvageStore(Protocol):
     def begin(self, record: SalvageRecord, size: int) -> SalvageDraft:
         """Begin a salvage of `size` bytes, if the limits allow it."""
 
-    def count(self, path: str) -> int:
+    def count(self, path: str) -> Count:
         """How many writes a salvaged stream has. One without any is removed."""
 
 
@@ -93,6 +94,7 @@ class Salvaging:
     timeout_s: float
     log: Log
     _result: SalvageResult = field(init=False, factory=SalvageResult)
+    _deletions: int = field(init=False, default=0)
     _deadline: float = field(init=False, default=0.0)
     _replid: str = field(init=False, default=Factory(lambda self: self.plan.replid, takes_self=True))
     """The server's replication ID, with the changes that this task has caused."""
@@ -126,7 +128,8 @@ class Salvaging:
         scope.cancel()
 
     def _report(self, result: SalvageResult, *, unreachable: bool = False) -> None:
-        self.model.hear(SalvageEnded(self.effect.link, result, unreachable))
+        deletions = 0 if result.commands is None else self._deletions
+        self.model.hear(SalvageEnded(self.effect.link, result, unreachable, deletions))
 
     @property
     def _settings(self) -> MasterSettings:
@@ -229,7 +232,8 @@ class Salvaging:
         self._result = replace(self._result, path=path)
         if record.kind == "stream":
             count = await self._in_thread(self.store.count, path)
-            self._result = replace(self._result, path=path if count else "", commands=count)
+            self._result = replace(self._result, path=path if count.writes else "", commands=count.writes)
+            self._deletions = count.deletions
         if self._result.path:
             self.log(Level.WARNING, f"Salvaged the diverged data of {record.server} of {record.master} to {path}")
 
