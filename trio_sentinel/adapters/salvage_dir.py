@@ -15,7 +15,7 @@ import re
 import shutil
 import tempfile
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from contextlib import suppress
 from datetime import datetime
 from pathlib import Path
@@ -27,7 +27,7 @@ from attrs import define, frozen
 from trio_sentinel.files import read_small, sync
 from trio_sentinel.model.settings import Salvage
 from trio_sentinel.reports.salvage import FILE_NAMES, SalvageRecord
-from trio_sentinel.wire.replication_stream import Count, count
+from trio_sentinel.wire.replication_stream import Count, count, running_counts
 
 RECORD: Final = "salvage.json"
 DRAFT: Final = ".unfinished-salvage-"
@@ -126,14 +126,16 @@ class SalvageDirectory:
                 shutil.rmtree(one.path, ignore_errors=True)
                 excess -= size
 
-    def count(self, path: str) -> Count:
-        """How many writes a salvaged stream has. One without any is removed."""
+    def running_counts(self, path: str) -> Iterator[Count]:
+        """Count the writes of a salvaged stream in short steps. One without any is removed."""
         if (salvaged := Salvaged.read(Path(path))) is None:  # a sentinel that shares the directory has removed it
-            return Count()
-        counted = salvaged.count()
-        if not counted.writes:
+            return
+        so_far = Count()
+        with salvaged.stream() as stream:
+            for so_far in running_counts(stream):
+                yield so_far
+        if not so_far.writes:
             shutil.rmtree(path, ignore_errors=True)
-        return counted
 
 
 @define(eq=False)

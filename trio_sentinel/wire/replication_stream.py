@@ -27,8 +27,9 @@ _KINDS: Final[dict[bytes, _Kind]] = {
     b"SELECT": "select",
 }
 """Any other command is a write. The deletions of expiry and eviction look exactly like those of a client."""
-WINDOW_BYTES: Final = 16 * 1024
-"""How much of a stream is counted in one step."""
+STEP_BYTES: Final = 256 * 1024
+"""Counting this much takes a few milliseconds."""
+WINDOW_BYTES: Final = 4096
 _MARKER_KEY: Final = marker.KEY.encode()
 _MARKER_COMMANDS: Final = frozenset({(b"SET", 3), (b"DEL", 2), (b"UNLINK", 2)})
 """Names and numbers of words. Eviction may use UNLINK."""
@@ -81,21 +82,29 @@ class Count(NamedTuple):
     deletions: int = 0
 
 
-def count(stream: BinaryIO) -> Count:
-    """Count in constant memory, leaving out a transaction that does not end. Raises ProtocolError for damage."""
+def running_counts(stream: BinaryIO) -> Iterator[Count]:
+    """Count in constant memory and in short steps. The last count is that of the whole stream, without a transaction
+    that does not end. Raises ProtocolError for a damaged word; only `writes_in` notices a missing one."""
     writes = deletions = 0
     before_transaction: Count | None = None
     stream.seek(0)
-    for kind in map(_kind_of_head, chain.from_iterable(_heads(stream))):
-        if kind == "write":
-            writes += 1
-        elif kind == "deletion":
-            writes, deletions = writes + 1, deletions + 1
-        elif kind == "multi":
-            before_transaction = Count(writes, deletions)
-        elif kind == "exec":
-            before_transaction = None
-    return Count(writes, deletions) if before_transaction is None else before_transaction
+    while stream.read(1):
+        step_end = stream.seek(-1, SEEK_CUR) + STEP_BYTES
+        for kind in map(_kind_of_head, chain.from_iterable(_heads(stream, step_end))):
+            if kind == "write":
+                writes += 1
+            elif kind == "deletion":
+                writes, deletions = writes + 1, deletions + 1
+            elif kind == "multi":
+                before_transaction = Count(writes, deletions)
+            elif kind == "exec":
+                before_transaction = None
+        yield Count(writes, deletions) if before_transaction is None else before_transaction
+
+
+def count(stream: BinaryIO) -> Count:
+    """The last of the `running_counts`, which never decrease."""
+    return max(running_counts(stream), default=Count())
 
 
 def writes_in(stream: BinaryIO) -> Iterator[Write]:
@@ -104,7 +113,7 @@ def writes_in(stream: BinaryIO) -> Iterator[Write]:
     stream.seek(0)
     database, transaction, is_open = None, 0, False
     while total:
-        words = _next_command(stream)
+        words = tuple([_word(stream) for _ in range(_number(stream, _ARRAY, "expected a command"))])
         kind = _kind(words, len(words))
         if kind == "select" and len(words) == 2 and _is_number(words[1]):
             database = int(words[1])
@@ -135,44 +144,44 @@ def _is_number(word: bytes) -> bool:
     return word.isdigit() and len(word) < 10
 
 
-def _heads(stream: BinaryIO) -> Iterator[list[bytes]]:
-    """The heads of all commands, in batches. One regular expression takes the short commands of a window, which is
-    several times faster than a loop. The command at which it stops is skipped word by word."""
-    while window := stream.read(WINDOW_BYTES):
-        *short, (_, rest) = _short_commands().findall(window)
-        yield [head for head, _ in short]
-        start = stream.seek(-len(rest), SEEK_CUR)
-        head = _HEAD.match(stream.read(_MAX_HEAD))
-        stream.seek(start)
-        _next_command(stream, skip=True)
-        assert head is not None  # or the command was damaged
-        yield [head[0]]
+def _heads(stream: BinaryIO, until: int) -> Iterator[list[bytes]]:
+    """The heads of the commands up to about byte `until`, in batches. A regular expression takes most of a window,
+    which is several times faster than a loop. The head or word at which it stops is read from the stream."""
+    while stream.tell() < until and (window := stream.read(WINDOW_BYTES)):
+        found = _short_pieces().findall(window)
+        yield [head for head, _ in found if head]
+        if rest := found[-1][1]:
+            start = stream.seek(-len(rest), SEEK_CUR)
+            if rest.startswith(b"*") and (head := _HEAD.match(stream.read(_MAX_HEAD))):
+                stream.seek(start + head.end())
+                yield [head[0]]
+            else:
+                stream.seek(start)
+                _word(stream, skip=True)
 
 
 @cache
-def _short_commands() -> re.Pattern[bytes]:
-    """Matches a command whose words are below 1,000 bytes, if another one follows; otherwise all the rest."""
+def _short_pieces() -> re.Pattern[bytes]:
+    """Matches a head that cannot be cut off, if there is one, and words below 1,000 bytes; otherwise all the rest."""
 
     def sized(size: int) -> bytes:
-        """After the digits of `size`: that many bytes, or one more digit."""
+        """What follows the digits of `size`: that many bytes, or one more digit."""
         longer = [b"%d%b" % (digit, sized(10 * size + digit)) for digit in range(10) if size < 100]
         return b"(?:%b)" % b"|".join([rb"\r\n.{%d}" % size, *longer])
 
     word = rb"\$(?:0\r\n|%b)\r\n" % b"|".join(b"%d%b" % (digit, sized(digit)) for digit in range(1, 10))
-    return re.compile(rb"(%b)(?:%b)*(?=\*)|(.+)" % (_HEAD.pattern, word), re.DOTALL)
+    return re.compile(rb"(?=.{%d})(%b)?(?:%b)*|(.+)" % (_MAX_HEAD, _HEAD.pattern, word), re.DOTALL)
 
 
-def _next_command(stream: BinaryIO, *, skip: bool = False) -> Words:
-    words = []
-    for _ in range(_number(stream, _ARRAY, "expected a command")):
-        size = _number(stream, _BULK, "malformed argument")
-        if skip:
-            stream.seek(size, SEEK_CUR)
-        else:
-            words.append(stream.read(size))
-        if stream.read(2) != b"\r\n":
-            raise ProtocolError(f"malformed argument before byte {stream.tell()}")
-    return tuple(words)
+def _word(stream: BinaryIO, *, skip: bool = False) -> bytes:
+    size, word = _number(stream, _BULK, "malformed argument"), b""
+    if skip:
+        stream.seek(size, SEEK_CUR)
+    else:
+        word = stream.read(size)
+    if stream.read(2) != b"\r\n":
+        raise ProtocolError(f"malformed argument before byte {stream.tell()}")
+    return word
 
 
 def _number(stream: BinaryIO, header: re.Pattern[bytes], problem: str) -> int:

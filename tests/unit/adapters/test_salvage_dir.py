@@ -92,6 +92,6 @@ def test_the_name_of_a_master_cannot_leave_the_directory(tmp_path: Path) -> None
 
 def test_a_stream_without_writes_is_not_kept(tmp_path: Path) -> None:
     store = directory(tmp_path)
-    assert store.count(str(save(store, record(1), stream("PING,PUBLISH a b")))) == (0, 0)
-    assert store.count(str(save(store, record(2), stream("PING,SET a b")))) == (1, 0)
+    assert [*store.running_counts(str(save(store, record(1), stream("PING,PUBLISH a b"))))] == [(0, 0)]
+    assert [*store.running_counts(str(save(store, record(2), stream("PING,SET a b"))))] == [(1, 0)]
     assert offsets(tmp_path) == [2]

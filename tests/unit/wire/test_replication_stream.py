@@ -5,6 +5,7 @@ from __future__ import annotations
 import tracemalloc
 from collections.abc import Callable
 from io import BytesIO
+from itertools import pairwise
 
 import pytest
 from hypothesis import given as for_all
@@ -13,7 +14,18 @@ from hypothesis import strategies as st
 from trio_sentinel.errors import ProtocolError
 from trio_sentinel.wire.lexer import split_line
 from trio_sentinel.wire.marker import KEY
-from trio_sentinel.wire.replication_stream import WINDOW_BYTES, Count, Write, count, encoded, quoted, replay, writes_in
+from trio_sentinel.wire.replication_stream import (
+    STEP_BYTES,
+    WINDOW_BYTES,
+    Count,
+    Write,
+    count,
+    encoded,
+    quoted,
+    replay,
+    running_counts,
+    writes_in,
+)
 
 
 def stream(text: str) -> bytes:
@@ -76,13 +88,16 @@ def peak_bytes(work: Callable[[], object]) -> int:
 
 
 @pytest.mark.parametrize("shape", ["a transaction", "a value", "a command"])
-def test_counting_takes_constant_memory(shape: str) -> None:
+def test_counting_takes_constant_memory_and_short_steps(shape: str) -> None:
     data = {
         "a transaction": stream("MULTI") + stream("SET key value") * 50_000 + stream("EXEC"),
         "a value": encoded((b"SET", b"key", bytes(5_000_000))),
         "a command": encoded((b"DEL", *[b"key"] * 50_000)),
     }[shape]
     assert peak_bytes(lambda: count(BytesIO(data))) < 1_000_000
+    file = BytesIO(data)
+    ends = [0, *(file.tell() for _ in running_counts(file))]
+    assert shape == "a value" or all(end - start < STEP_BYTES + 2 * WINDOW_BYTES for start, end in pairwise(ends))
 
 
 def test_a_replay_does_not_hold_a_transaction_in_memory() -> None:
@@ -99,7 +114,7 @@ def test_a_stream_that_ends_inside_a_command_is_damaged() -> None:
     whole = stream("SET key value")
     for damaged in (*(whole[:end] for end in range(1, len(whole))), b"*0\r\n", b"*1\r\n$-1\r\n", b"*9999999999\r\n"):
         with pytest.raises(ProtocolError):
-            count(BytesIO(damaged))
+            list(writes_in(BytesIO(damaged)))
 
 
 @pytest.mark.parametrize(

@@ -14,7 +14,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Iterator
 from contextlib import suppress
 from datetime import UTC, datetime
 from typing import Final, Protocol, TypeVar
@@ -72,8 +72,8 @@ class SalvageStore(Protocol):
     def begin(self, record: SalvageRecord, size: int) -> SalvageDraft:
         """Begin a salvage of `size` bytes, if the limits allow it."""
 
-    def count(self, path: str) -> Count:
-        """How many writes a salvaged stream has. One without any is removed."""
+    def running_counts(self, path: str) -> Iterator[Count]:
+        """Count the writes of a salvaged stream in short steps. One without any is removed."""
 
 
 class _Refused(Exception):
@@ -231,11 +231,19 @@ class Salvaging:
             raise
         self._result = replace(self._result, path=path)
         if record.kind == "stream":
-            count = await self._in_thread(self.store.count, path)
+            count = await self._count(path)
             self._result = replace(self._result, path=path if count.writes else "", commands=count.writes)
             self._deletions = count.deletions
         if self._result.path:
             self.log(Level.WARNING, f"Salvaged the diverged data of {record.server} of {record.master} to {path}")
+
+    async def _count(self, path: str) -> Count:
+        """A thread that computes without a break keeps the interpreter lock from the loop, for seconds if it also
+        reads a file. So the loop starts each step, and nothing goes on counting after the deadline."""
+        count, steps = Count(), self.store.running_counts(path)
+        while (so_far := await self._in_thread(lambda: next(steps, None))) is not None:
+            count = so_far
+        return count
 
     async def _in_thread(self, work: Callable[..., T], *args: object) -> T:
         return await trio.to_thread.run_sync(work, *args, abandon_on_cancel=True, limiter=self.threads)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
@@ -16,12 +16,13 @@ from tests.unit.model.given import P1, R1
 from tests.unit.model.test_divergence import FORK, OLD
 from tests.unit.model.test_salvage import LINK, planned
 from tests.unit.wire.test_replication_stream import stream
-from trio_sentinel.adapters.salvage_dir import Salvaged
+from trio_sentinel.adapters.salvage_dir import Salvaged, SalvageDirectory
 from trio_sentinel.model.effects import Repoint
 from trio_sentinel.model.inputs import SalvageEnded
 from trio_sentinel.runtime.links.conversation import Conversation
 from trio_sentinel.runtime.links.salvage import Salvaging
 from trio_sentinel.wire.marker import KEY
+from trio_sentinel.wire.replication_stream import Count
 from trio_sentinel.wire.resp import RequestReader
 
 LOST = stream("SET a 1,PING,DEL b")
@@ -180,6 +181,19 @@ async def test_a_salvage_that_fails_leaves_no_file_and_still_demotes(
     assert problem in server.heard[-1].result.problem
     assert server.is_demoted
     assert not [*await trio.Path(tmp_path).iterdir()]
+
+
+async def test_counting_ends_at_the_deadline_and_keeps_the_salvage(
+    server: OldMaster, autojump_clock: MockClock, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def one_step_a_second(self: SalvageDirectory, path: str) -> Iterator[Count]:
+        for step in range(100):
+            autojump_clock.jump(1)
+            yield Count(step)
+
+    monkeypatch.setattr(SalvageDirectory, "running_counts", one_step_a_second)
+    await server.salvaging.run()
+    assert server.heard[-1].result.path and server.heard[-1].result.commands is None and server.is_demoted
 
 
 async def test_a_bug_in_the_store_does_not_stop_the_demotion(server: OldMaster, autojump_clock: MockClock) -> None:
