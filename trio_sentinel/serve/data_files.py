@@ -18,7 +18,15 @@ from tempfile import mkdtemp
 from typing import Final
 
 from trio_sentinel.files import sync
-from trio_sentinel.serve.saved import HEAD_BYTES, TAIL_BYTES, Saved, facts_of, has_no_keys, is_whole_dump
+from trio_sentinel.serve.saved import (
+    HEAD_BYTES,
+    TAIL_BYTES,
+    Saved,
+    delimiter_bytes,
+    facts_of,
+    has_no_keys,
+    is_whole_dump,
+)
 from trio_sentinel.serve.server_conf import ServerConf
 from trio_sentinel.wire.fields import number
 from trio_sentinel.wire.lexer import Unbalanced, split_line
@@ -99,6 +107,7 @@ def convert_dump(conf: ServerConf) -> Path | None:
     dump, draft = Path(conf.dump), Path(f"{conf.aof_file}.tmp")
     try:
         shutil.copyfile(dump, draft)  # not a hard link: Redis 6 appends to it
+        os.truncate(draft, draft.stat().st_size - delimiter_bytes(_tail(draft)))
         _adopt(draft, like=dump)
         aside = _move_aside(conf, _aof_files(conf))
         _stop_file(conf).unlink(missing_ok=True)
@@ -112,11 +121,16 @@ def convert_dump(conf: ServerConf) -> Path | None:
 
 def has_whole_backup(conf: ServerConf) -> bool:
     """Whether `BACKUP_FILE` looks like a complete dump."""
-    with suppress(OSError), path_of(conf, BACKUP_FILE).open("rb") as file:
-        head = file.read(HEAD_BYTES)
-        file.seek(-TAIL_BYTES, os.SEEK_END)
-        return is_whole_dump(head, file.read())
+    backup = path_of(conf, BACKUP_FILE)
+    with suppress(OSError):
+        return is_whole_dump(_head(backup), _tail(backup))
     return False
+
+
+def _tail(path: Path) -> bytes:
+    with path.open("rb") as file:
+        file.seek(max(0, file.seek(0, os.SEEK_END) - TAIL_BYTES))
+        return file.read()
 
 
 def install_backup(conf: ServerConf) -> Path | None:

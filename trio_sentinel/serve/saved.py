@@ -2,19 +2,20 @@
 
 from __future__ import annotations
 
+import re
 from typing import Final
 
 from attrs import frozen
 
 HEAD_BYTES: Final = 4096
 """The metadata of a dump is at its beginning."""
-TAIL_BYTES: Final = 9
-"""A dump ends with a marker and a checksum."""
+TAIL_BYTES: Final = 49
+_ENDING: Final = re.compile(rb"\xff.{8}([0-9a-f]{40})?\Z", re.DOTALL)
+"""A dump ends with a marker and a checksum. ``redis-cli --rdb -`` leaves the delimiter of the transfer after them."""
 _MAGIC: Final = (b"REDIS", b"VALKEY")
 _VERSION: Final = 9
 """The length of the format's name and version."""
 _FACT: Final = 0xFA
-_END: Final = b"\xff"
 _INTEGERS: Final = {0xC0: 1, 0xC1: 2, 0xC2: 4}
 
 
@@ -38,13 +39,18 @@ def facts_of(head: bytes) -> dict[str, str]:
 
 def has_no_keys(head: bytes) -> bool:
     """Whether the file that begins with `head` is empty, or a dump with nothing but metadata."""
-    rest = _header(head)[1]
-    return not head or (rest.startswith(_END) and len(rest) <= TAIL_BYTES)
+    return not head or _ENDING.match(_header(head)[1]) is not None
 
 
 def is_whole_dump(head: bytes, tail: bytes) -> bool:
     """Whether a file begins and ends like a dump. The server verifies the checksum."""
-    return head.startswith(_MAGIC) and tail[-TAIL_BYTES:].startswith(_END)
+    return head.startswith(_MAGIC) and _ENDING.search(tail) is not None
+
+
+def delimiter_bytes(tail: bytes) -> int:
+    """How many bytes follow the checksum of a dump. A server ignores them there, but not in an append-only file."""
+    found = _ENDING.search(tail)
+    return len(found[1] or b"") if found else 0
 
 
 def _header(head: bytes) -> tuple[dict[str, str], bytes]:

@@ -103,10 +103,11 @@ def test_the_files_of_another_server_in_the_same_directory_stay(conf: ServerConf
     assert saved_data(conf) == Saved(is_log=True)
 
 
-def test_a_backup_replaces_all_data_files_and_deletes_none(conf: ServerConf, tmp_path: Path) -> None:
+@pytest.mark.parametrize("delimiter", [b"", b"5e" * 20], ids=["--rdb FILE", "--rdb -"])
+def test_a_backup_replaces_all_data_files_and_deletes_none(conf: ServerConf, tmp_path: Path, delimiter: bytes) -> None:
     write_aof(conf)
     Path(conf.dump).write_bytes(EMPTY)
-    (tmp_path / "restore.rdb").write_bytes(backup := dump(-3600))
+    (tmp_path / "restore.rdb").write_bytes((backup := dump(-3600)) + delimiter)
     restore_backup("m", conf, PAUSED, lambda level, text: None)
     prepare(conf)
     assert (tmp_path / "force-master.signal").exists(), "the first start may crash"
@@ -120,9 +121,10 @@ def test_a_backup_replaces_all_data_files_and_deletes_none(conf: ServerConf, tmp
         (OTHER, dump(), "the master is two:7000"),
         (evolve(PAUSED, paused=False), dump(), "trio-sentinel pause m"),
         (PAUSED, dump()[:-20], "not a complete RDB file"),
+        (PAUSED, dump()[:-20] + b"5e" * 20, "not a complete RDB file"),
         (PAUSED, b"", "not a complete RDB file"),
     ],
-    ids=["replica", "not paused", "truncated", "empty"],
+    ids=["replica", "not paused", "truncated", "truncated in a value", "empty"],
 )
 def test_a_backup_that_cannot_be_restored_now_is_never_restored(
     conf: ServerConf, tmp_path: Path, standing: Standing | Address, backup: bytes, reason: str
