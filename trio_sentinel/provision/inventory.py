@@ -26,6 +26,8 @@ NAME: Final = re.compile(r"[A-Za-z0-9][A-Za-z0-9_.-]{0,62}")
 HOST_NAME: Final = re.compile(r"(?=.{1,253}\Z)[a-z0-9][a-z0-9-]{0,62}(\.[a-z0-9][a-z0-9-]{0,62})*")
 DEFAULT_GROUP: Final = "main"
 MIN_HOSTS: Final = 3
+MAX_HOSTS: Final = 100
+"""In one group. The files of each host list all the others."""
 WRITE_PORT_OFFSET, READ_PORT_OFFSET = 1000, 2000
 MANAGED: Final = re.compile(
     r"(tls-)?port|tls-(cert-file|key-file|ca-cert-file|replication|auth-clients)|aclfile|user|requirepass|dir|daemonize"
@@ -158,8 +160,13 @@ def _group_of(name: str, entry: MasterEntry, hosts: Sequence[HostEntry]) -> str:
 
 def _group(name: str, inventory: Inventory, hosts: Sequence[HostEntry], owners: dict[str, str]) -> Group:
     addresses = tuple(host.address for host in hosts)
+    where = "" if len(hosts) == len(inventory.hosts) else f" in the group {name}"
+    if len(hosts) > MAX_HOSTS:
+        raise Refused(
+            f"At most {MAX_HOSTS} hosts are allowed{where}, not {len(hosts):,}: each runs a sentinel that connects to "
+            "all the others. Split them into groups (see 'hosts' in docs/inventory.md)"
+        )
     if len(hosts) < MIN_HOSTS:
-        where = "" if len(hosts) == len(inventory.hosts) else f" in the group {name}"
         raise Refused(
             f"At least three hosts are needed{where}, not {len(hosts)}: when one fails, the others must still be a "
             "majority. The third one can be small and run only a sentinel (see 'servers' in docs/inventory.md)"

@@ -25,6 +25,9 @@ _TYPES: Final = {
     "array": "a list in [brackets]",
     "object": "a table",
 }
+MAX_DEPTH: Final = 32
+_TOO_DEEP: Final = "invalid TOML: lists or tables are nested too deeply"
+_TOO_LARGE: Final = "invalid TOML: an integer has more than 64 bits"
 _QUOTE_DOTS: Final = 'A key with a dot in it must be in quotes, as in "10.0.0.1"'
 
 
@@ -48,11 +51,28 @@ def parse_toml(content: bytes, *, example: str) -> dict[str, Any]:
         line = error.object.count(b"\n", 0, error.start) + 1
         raise Invalid(f"line {line} is not UTF-8", "Save the file as UTF-8") from None
     try:
-        return tomllib.loads(text)
+        table = tomllib.loads(text)
     except tomllib.TOMLDecodeError as error:
         odd = odd_sign(_character_at(str(error), text))
         hint = f"That character {odd}" if odd else f"Write lines like: {example}"
         raise Invalid(f"invalid TOML: {error}", hint) from None
+    except RecursionError:
+        raise Invalid(_TOO_DEEP) from None
+    except ValueError:  # Python's limit on the digits of an integer
+        raise Invalid(_TOO_LARGE) from None
+    _check_size(table, MAX_DEPTH)
+    return table
+
+
+def _check_size(value: Any, depth_left: int) -> None:
+    """Dotted keys and hexadecimal numbers get past those limits of Python, and would meet them in an error message."""
+    if isinstance(value, int) and value.bit_length() > 64:
+        raise Invalid(_TOO_LARGE)
+    if isinstance(value, dict | list):
+        if not depth_left:
+            raise Invalid(_TOO_DEEP)
+        for inner in value.values() if isinstance(value, dict) else value:
+            _check_size(inner, depth_left - 1)
 
 
 def _character_at(error: str, text: str) -> str:

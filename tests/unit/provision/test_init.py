@@ -45,6 +45,7 @@ def accepts(acl: str, user: str, password: str) -> bool:
     ("words", "message"),
     [
         (("shop", *HOSTS[:2]), "At least three hosts"),
+        (("shop", *(f"10.0.0.{n}" for n in range(1, 102))), "At most 100 hosts are allowed, not 101"),
         (("shop", *HOSTS, "10.0.0.1"), "10.0.0.1 is listed more than once"),
         (("shop", "fd00::1", "[FD00:0::1]", "fd00::2"), "fd00::1 is listed more than once"),
         (("shop", "a.example", "A.example.", "b.example"), "a.example is listed more than once"),
