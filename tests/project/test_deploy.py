@@ -19,6 +19,7 @@ from tests.project.haproxy_examples import examples
 from tests.real.files.test_places import PLACES
 from trio_sentinel.haproxy import Service, render_haproxy
 from trio_sentinel.model.values import Address
+from trio_sentinel.provision import units
 
 ROOT: Final = Path(__file__).parents[2]
 DEPLOY: Final = ROOT / "docs" / "deploy"
@@ -67,6 +68,14 @@ def test_systemd_understands_what_is_added_for_servers(name: str, tmp_path: Path
     added = text.replace("/opt/trio-sentinel/bin/trio-sentinel", sys.executable)
     unit.write_text(f"[Service]\nType=notify\nPIDFile=/run/valkey.pid\nExecStart=/bin/false\n{added}")
     assert said(program("systemd-analyze"), "verify", "--man=no", str(unit)) == (0, "")
+
+
+@pytest.mark.parametrize(
+    "text", [(DEPLOY / "trio-sentinel.service").read_text(), *units.TEXTS.values()], ids=["by hand", *units.TEXTS]
+)
+def test_systemd_never_stops_restarting_a_service(text: str) -> None:
+    unit, _, service = text.partition("\n[Service]\n")
+    assert "StartLimitIntervalSec=0" in unit.splitlines() and "Restart=always" in service.splitlines()
 
 
 def test_the_unit_leaves_little_open() -> None:

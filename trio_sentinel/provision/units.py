@@ -11,6 +11,9 @@ SENTINEL_UNIT, SERVER_UNIT = "trio-sentinel.service", "trio-sentinel-server@.ser
 HAPROXY_UNIT: Final = "trio-sentinel-haproxy.service"
 
 _HEADER: Final = "# Written by `trio-sentinel init`. Put your own settings into a drop-in: systemctl edit UNIT"
+_NO_START_LIMIT: Final = """\
+# By default, systemd gives up after five starts in ten seconds, as when the host's address is not up yet.
+StartLimitIntervalSec=0"""
 _COMMON: Final = """\
 Restart=always
 RestartSec=1
@@ -53,6 +56,7 @@ TEXTS: Final = {
 Description=Sentinel for Redis and Valkey
 Wants=network-online.target
 After=network-online.target
+{_NO_START_LIMIT}
 
 [Service]
 Type=notify
@@ -71,6 +75,7 @@ Description=Redis or Valkey server for %i
 Wants=network-online.target
 # At shutdown it stops first, so a master can hand over while the network and its sentinel are still up.
 After=network-online.target {SENTINEL_UNIT}
+{_NO_START_LIMIT}
 
 [Service]
 Type=exec
@@ -93,6 +98,7 @@ TimeoutStopSec=10min
 Description=HAProxy for Redis and Valkey clients without Sentinel support
 Wants=network-online.target
 After=network-online.target {SENTINEL_UNIT}
+{_NO_START_LIMIT}
 
 [Service]
 Type=notify
