@@ -289,6 +289,8 @@ class InfoReading(Struct, frozen=True, kw_only=True):
     """Replicas whose addresses nobody could use, as they are written there."""
     aof_bytes: int | None = None
     """The length of its append-only file (`aof_current_size`); None without one."""
+    aof_pending_bytes: int = 0
+    """What the offset includes, and is not written to that file yet (`aof_buffer_length`)."""
     aof_rewriting: bool = False
     """Whether that file is about to be replaced, as after a full resynchronisation."""
     master_silent_ms: Millis = 0
@@ -308,3 +310,15 @@ class InfoReading(Struct, frozen=True, kw_only=True):
     """Of a master: how many full resynchronisations it has begun (`sync_full`)."""
     readers: tuple[Address, ...] = ()
     """Of a master: the online replicas with port 0. They are tools that read the stream, and WAIT counts them."""
+    acknowledged_offset: int | None = None
+    """Of a master: the lowest offset that an online replica has acknowledged."""
+    backlog_from: int | None = None
+    """The offset at which its backlog begins; None without one."""
+    backlog_bytes: int | None = None
+    """``repl-backlog-size``"""
+    expiring_keys: int = 0
+    """How many of its keys have an expiry time."""
+    removed_keys: int = 0
+    """How many keys the process has expired or evicted, also while it loaded them."""
+    aof_base_bytes: int = 0
+    """The length of its append-only file after the last rewrite (`aof_base_size`)."""

@@ -36,7 +36,8 @@ _RUN_ID: Final = re.compile(rb"[0-9A-Za-z._-]{1,64}")
 _NUMBER: Final = re.compile(rb"-?[0-9]{1,19}")
 _COUNT: Final = re.compile(rb"[0-9]{1,19}")
 _PORT: Final = re.compile(rb"[0-9]{1,5}")
-_KEYS: Final = re.compile(rb"\r\ndb[0-9]{1,9}:keys=([0-9]{1,18}),")
+_KEYS: Final = re.compile(rb"\r\ndb[0-9]{1,9}:keys=([0-9]{1,18}),(?:expires=([0-9]{1,18}))?")
+_ACKNOWLEDGED: Final = re.compile(rb",state=online,offset=([0-9]{1,19})")
 _REPLICA: Final = re.compile(rb"ip=([^,]*),port=([^,]*)")
 _SECOND_CHANNEL: Final = b",type=rdb-channel"
 """The end of the line about a second connection, over which a replica of Valkey 8.0 and later copies all data. It has
@@ -46,6 +47,9 @@ _OLD_REPLICA: Final = re.compile(rb"([^,=]*),([0-9]{1,5}),")
 _HEADER: Final = b"# Replication\r\n"
 _LOADING_KEY: Final = b"\r\nloading:"
 _AOF_KEY: Final = b"\r\naof_current_size:"
+_AOF_BASE_KEY: Final = b"\r\naof_base_size:"
+_AOF_PENDING_KEY: Final = b"\r\naof_buffer_length:"
+_REMOVED_KEYS: Final = (b"\r\nrdb_last_load_keys_expired:", b"\r\nexpired_keys:", b"\r\nevicted_keys:")
 _REWRITE_KEYS: Final = (b"\r\naof_rewrite_in_progress:", b"\r\naof_rewrite_scheduled:")
 _LOADED_KEY: Final = b"\r\nrdb_last_load_keys_loaded:"
 _SAVED_KEY: Final = b"\r\nrdb_last_save_time:"
@@ -76,6 +80,7 @@ def info(text: bytes, max_replicas: int = MAX_REPLICAS) -> InfoReading:
     replicas: dict[Address, int] = {}
     unusable: dict[str, None] = {}
     readers: dict[Address, None] = {}
+    acknowledged: list[int] = []
     wanted = _OF_MASTERS
     max_lines = OTHER_LINES + max_replicas
     for line in section.split(b"\r\n", max_lines)[:max_lines]:
@@ -90,9 +95,10 @@ def info(text: bytes, max_replicas: int = MAX_REPLICAS) -> InfoReading:
                 unusable[_shown_replica(value)] = None
             elif len(replicas) < max_replicas:
                 replicas[address] = _lag_ms(value)
+                acknowledged += map(int, _ACKNOWLEDGED.findall(value))
                 if not address.port and b",state=online," in value:
                     readers[address] = None
-    reading = _reading(fields, replicas, text)
+    reading = _reading(fields, replicas, min(acknowledged, default=None), text)
     if unusable or readers:
         return replace(reading, unusable=tuple(unusable)[:MAX_UNUSABLE], readers=tuple(readers))
     return reading
@@ -113,6 +119,8 @@ _OF_ALL: Final = frozenset(
         b"master_replid2",
         b"second_repl_offset",
         b"min_slaves_good_slaves",
+        b"repl_backlog_size",
+        b"repl_backlog_first_byte_offset",
     }
 )
 _OF_MASTERS: Final = _OF_ALL | {b"master_repl_offset"}
@@ -131,7 +139,9 @@ _OF_REPLICAS: Final = _OF_ALL | {
 _ROLES: Final = {b"master": Role.MASTER, b"slave": Role.REPLICA}
 
 
-def _reading(fields: dict[bytes, bytes], replicas: dict[Address, int], text: bytes) -> InfoReading:
+def _reading(
+    fields: dict[bytes, bytes], replicas: dict[Address, int], acknowledged: int | None, text: bytes
+) -> InfoReading:
     status = fields.get(b"master_link_status")
     announced = _number(fields.get(b"replica_announced"))
     state = fields.get(b"master_failover_state")
@@ -140,6 +150,8 @@ def _reading(fields: dict[bytes, bytes], replicas: dict[Address, int], text: byt
     persistence = text.find(_LOADING_KEY)
     aof_bytes = _persisted(text, persistence, _AOF_KEY)
     saved, changes = _persisted(text, persistence, _SAVED_KEY), _persisted(text, persistence, _CHANGES_KEY)
+    first_byte = _number(fields.get(b"repl_backlog_first_byte_offset"))
+    keys, expiring_keys = _keys(text)
     return InfoReading(
         run_id=_run_id(text),
         role=_ROLES.get(fields.get(b"role", b"")),
@@ -157,7 +169,7 @@ def _reading(fields: dict[bytes, bytes], replicas: dict[Address, int], text: byt
         replid=_history(fields.get(b"master_replid", b"")),
         replid2=_history(fields.get(b"master_replid2", b"")),
         replid2_until=-1 if until is None else until,
-        keys=_keys(text),
+        keys=keys,
         uptime_ms=_uptime_ms(text),
         loading=None if persistence < 0 else text.startswith(b"1", persistence + len(_LOADING_KEY)),
         aof_bytes=aof_bytes,
@@ -170,6 +182,13 @@ def _reading(fields: dict[bytes, bytes], replicas: dict[Address, int], text: byt
         changes=None if saved is None or changes is None else (saved, changes),
         syncing=fields.get(b"master_sync_in_progress") == b"1",
         full_syncs=None if host is not None else _persisted(text, persistence, _FULL_SYNCS_KEY),
+        acknowledged_offset=acknowledged,
+        backlog_from=first_byte - 1 if first_byte else None,
+        backlog_bytes=_number(fields.get(b"repl_backlog_size")),
+        expiring_keys=expiring_keys,
+        removed_keys=sum(_persisted(text, persistence, key) or 0 for key in _REMOVED_KEYS),
+        aof_base_bytes=(aof_bytes and _persisted(text, persistence, _AOF_BASE_KEY)) or 0,
+        aof_pending_bytes=(aof_bytes and _persisted(text, persistence, _AOF_PENDING_KEY)) or 0,
     )
 
 
@@ -191,12 +210,13 @@ def _uptime_ms(text: bytes) -> int | None:
     return None if found is None else int(found[1]) * 1000
 
 
-def _keys(text: bytes) -> int | None:
-    """All keys by ``# Keyspace``, which has a line for each database with keys. It is the last section."""
+def _keys(text: bytes) -> tuple[int | None, int]:
+    """All keys, and those with an expiry time. ``# Keyspace``, the last section, has a line for each database."""
     begin = text.rfind(_KEYSPACE)
     if begin < 0:
-        return None
-    return sum(map(int, _KEYS.findall(text, begin + len(_KEYSPACE) - 2)))
+        return None, 0
+    databases = _KEYS.findall(text, begin + len(_KEYSPACE) - 2)
+    return sum(int(keys) for keys, _ in databases), sum(int(expiring or 0) for _, expiring in databases)
 
 
 _NO_HISTORY: Final = b"0" * 40

@@ -562,7 +562,7 @@ def test_the_file_tells_the_history_of_a_master_that_has_been_a_replica_since_th
     kit.info(MASTER, master_info(replid="mine"))
     kit.servers[MASTER].info = replica_info(R1, replid="mine", **UNLINKED)
     kit.servers[R1].info = replica_info(replid="fork", repl_offset=9000, **UNLINKED)
-    kit.servers[R2].info = replica_info(replid="mine")
+    kit.servers[R2].info = replica_info(replid="mine", repl_offset=1100)
     kit.restart()
     kit.wait(1000)
     assert ranking(kit)[0] == R2

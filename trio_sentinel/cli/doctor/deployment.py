@@ -14,7 +14,7 @@ from trio_sentinel.adapters.tls import make_contexts
 from trio_sentinel.cli.check import Checked
 from trio_sentinel.cli.client.cluster import MAX_ASKED
 from trio_sentinel.cli.doctor.sentinels import SILENT, about_itself, ask_peer, foreign_servers, is_running
-from trio_sentinel.cli.doctor.servers import ask_server, hear_hellos, refused_logins
+from trio_sentinel.cli.doctor.servers import ask_server, hear_hellos, refused_logins, stream_rate
 from trio_sentinel.cli.doctor.trust import Trust
 from trio_sentinel.client.access import Access
 from trio_sentinel.client.connection import at_once
@@ -22,7 +22,7 @@ from trio_sentinel.errors import StartupError
 from trio_sentinel.model.diagnosis import preflight
 from trio_sentinel.model.diagnosis.preflight import Finding, Login, Server, finding
 from trio_sentinel.model.diagnosis.reasons import Code, Reason, because
-from trio_sentinel.model.settings import Zones
+from trio_sentinel.model.settings import MasterSettings, Zones
 from trio_sentinel.model.snapshot import MasterSnapshot
 from trio_sentinel.model.values import Address, Hello, Role, RunId, canonical_ip
 
@@ -75,7 +75,7 @@ async def _about_master(
     logins = list(dict.fromkeys(filter(None, map(preflight.login_of, known))))[:MAX_LOGINS]
     refused = await refused_logins([server.address for server in known], logins, login)
     reached = [server.address for server in known if server.unreachable is None]
-    hellos = await hear_hellos(reached[0], settings, login, trust.hello) if reached else ()
+    hellos, rate = await _listen(known, settings, login, trust)
     ready = [server.address for server in known if server.unreachable is None and not server.reading.loading]
     replicas = [server.address for server in known if server.reading.role is Role.REPLICA]
     durable = checked.extras.confirmations(master.name)
@@ -98,6 +98,7 @@ async def _about_master(
     found += preflight.about_differences(master, known)
     found += preflight.about_masterauth(master, known, refused)
     found += preflight.about_data(master, known, durable=durable > 0)
+    found += preflight.about_backlog(master, known, rate)
     found += preflight.about_durable_mode(master, known, durable) if durable else ()
     found += preflight.about_ids(master, snapshot.my_id, hellos, running=bool(answer))  # also if it does not let us in
     poor = {one.about for one in found if one.level != "ok"}
@@ -119,6 +120,24 @@ async def _about_master(
         lambda peer: ask_peer(master.name, peer, snapshot.my_id, peers, trust, running=running, durable=durable),
         others.items(),
     )
+
+
+async def _listen(
+    servers: Sequence[Server], settings: MasterSettings, login: Access, trust: Trust
+) -> tuple[Sequence[Hello], float]:
+    """The sentinels' hellos, and the growth of the master's stream meanwhile."""
+    reached = [server for server in servers if server.unreachable is None]
+    rates = [0.0]
+
+    async def measure(address: Address) -> None:
+        rates.append(await stream_rate(address, settings, login))
+
+    async with trio.open_nursery() as nursery:
+        for server in reached:
+            if server.is_master:
+                nursery.start_soon(measure, server.address)
+        hellos = await hear_hellos(reached[0].address, settings, login, trust.hello) if reached else ()
+    return hellos, max(rates)
 
 
 def _resolve(hosts: Collection[str], timeout_s: float) -> dict[str, str]:

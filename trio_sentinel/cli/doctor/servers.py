@@ -28,7 +28,7 @@ from trio_sentinel.model.comparison.profile import Profile, read_profile
 from trio_sentinel.model.diagnosis.preflight import NO_INFO, Login, Server
 from trio_sentinel.model.diagnosis.reasons import Code
 from trio_sentinel.model.settings import MasterSettings
-from trio_sentinel.model.values import Address, Hello
+from trio_sentinel.model.values import Address, Hello, InfoReading
 from trio_sentinel.wire import marker, readings, resp
 from trio_sentinel.wire.fields import fields_of
 from trio_sentinel.wire.orders import HELLO_CHANNEL, TRIED
@@ -207,6 +207,24 @@ async def refused_logins(
     attempts = list(product(addresses, logins))
     refusals = zip(attempts, await at_once(refusal, attempts), strict=True)
     return {attempt: text for attempt, text in refusals if text is not None}
+
+
+async def stream_rate(address: Address, settings: MasterSettings, access: Access) -> float:
+    """By how many bytes a second a master's replication stream grows; 0 if it does not report that."""
+    samples: list[tuple[InfoReading, float]] = []
+    try:
+        async with open_connection(address, access, resp3=False, longest=FOUND_SERVER) as connection:
+            for wait_s in (0, HELLOS_S):
+                await trio.sleep(wait_s)
+                info = await connection.ask(settings.renamed("INFO"))
+                samples.append(
+                    (readings.info(resp.encode(info) if isinstance(info, str) else b""), trio.current_time())
+                )
+    except NoAnswer:
+        return 0  # reported elsewhere
+    (first, began), (last, ended) = samples
+    grown = (last.written_offset or 0) - (first.written_offset or 0)
+    return max(0, grown) / (ended - began) if first.replid == last.replid else 0
 
 
 async def hear_hellos(

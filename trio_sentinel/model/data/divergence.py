@@ -10,21 +10,19 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Final
 
-from trio_sentinel.model.data import positions
+from trio_sentinel.model.data import positions, writes
 from trio_sentinel.model.data.ledger import MAX_ENTRIES, NO_END, NO_REPLID, Entry, Point, ancestry
-from trio_sentinel.model.data.loss import Holding, Loss, SalvageResult, Verdict
+from trio_sentinel.model.data.loss import Holding, Loss, Mark, SalvageResult, Verdict
 from trio_sentinel.model.events import DataLossAssessed, Event
 from trio_sentinel.model.observations import ServerObservation
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master
-from trio_sentinel.model.values import InfoReading, Millis, Role
+from trio_sentinel.model.values import InfoReading, Role
 
 MAX_MARKS: Final = 6
 """The times of this many offsets are remembered for each replication ID."""
 GONE_MS: Final = 2000
 """A server without a connection for this long is down. A demotion closes connections for a moment."""
-SIGNED_HELLOS: Final = 3
-"""With a shared secret, a hello is published twice, and once with signatures."""
 
 IS_DOWN: Final = "the server has not come back"
 RESTARTED: Final = "the server restarted, and its in-memory data is unknown"
@@ -48,7 +46,7 @@ def note(s: Situation, master: Master, observed: ServerObservation, reading: Inf
     offset = data.point.offset
     if offset < held.offset:
         return  # it restarted from an older file, or has begun a full resynchronisation
-    _note_changes(held, offset, reading.changes)
+    writes.note_counters(held, offset, reading)
     if offset > held.offset:
         held.offset, held.reached_at_ms = offset, s.now_ms
     held.had_keys = held.had_keys or not data.empty
@@ -56,7 +54,7 @@ def note(s: Situation, master: Master, observed: ServerObservation, reading: Inf
         held.wrote, held.final = True, False
         held.counted = held.counted or bool(reading.replicas) or reading.replid2 is not None  # it has a backlog
         if min(reading.heard_ago_ms or (0,)) <= positions.MAX_LAG_MS and reading.replicas:
-            _mark(s, master, data.point, observed.info_asked_at_ms)
+            _mark(s, master, reading.replid, Mark(offset, observed.info_asked_at_ms, reading.removed_keys))
     elif reading.master_link_up:
         held.counted, held.final = held.counted or not held.wrote, False
         held.restarted = held.restarted and held.wrote
@@ -86,19 +84,10 @@ def _begin(s: Situation, observed: ServerObservation, replid: str, reading: Info
     return held
 
 
-def _note_changes(held: Holding, offset: int, changes: tuple[int, int] | None) -> None:
-    """Hellos and PINGs move the offset, but not the server's count of changes. A save resets that count."""
-    before, held.changes = held.changes, changes
-    if changes is None or changes != before:
-        held.no_writes_after = None if changes is None else offset
-    if changes is not None and before is not None and changes[0] == before[0] and changes[1] > before[1]:
-        held.writes_after = held.offset
-
-
-def _mark(s: Situation, master: Master, point: Point, at_ms: Millis) -> None:
-    """Remember when a master with a replica was at this offset. A later fork is near one of the last such offsets."""
+def _mark(s: Situation, master: Master, replid: str, mark: Mark) -> None:
+    """A later fork is near one of the last marks."""
     marks = s.lineage(master).marks
-    marks[point.replid] = (*marks.get(point.replid, ())[1 - MAX_MARKS :], (point.offset, at_ms))
+    marks[replid] = (*marks.get(replid, ())[1 - MAX_MARKS :], mark)
     if len(marks) > MAX_ENTRIES:
         del marks[next(iter(marks))]
 
@@ -191,10 +180,8 @@ def _loss(s: Situation, master: Master, observed: ServerObservation, newest: str
     final = {replid for replid, one in old.items() if one.final or (salvage.fenced and one.process == observed.process)}
     exact = placed and len(final) == len(old) and all(one.counted for one in old.values())
     marks = s.lineage(master).marks.get(replid, ()) if replid in kept else ()
-    since_ms = max((at_ms for offset, at_ms in marks if offset <= kept[replid]), default=None)
-    verdict = _verdict(s, master, old, kept, size, since_ms, exact=exact)
-    if salvage.commands is not None and (salvage.commands or exact):
-        verdict = "lost" if salvage.commands else "none"
+    mark = max((one for one in marks if one.offset <= kept[replid]), default=None)
+    verdict = _verdict(s, master, old, kept, size, mark, salvage, exact=exact)
     why = IS_DOWN if pending else UNPLACED if not placed else RESTARTED if restarted else UNSEEN
     if size is None and restarted and first.had_keys and _started_empty(observed):
         verdict, why = "lost", RESTARTED_EMPTY
@@ -206,7 +193,7 @@ def _loss(s: Situation, master: Master, observed: ServerObservation, newest: str
         bytes=size,
         exact=exact,
         commands=salvage.commands,
-        since_ms=None if verdict == "none" else since_ms,
+        since_ms=None if verdict == "none" or mark is None else mark.at_ms,
         until_ms=None if verdict == "none" or None in ends else max(filter(None, ends), default=None),
         pending=pending,
         why="" if exact else why,
@@ -217,7 +204,7 @@ def _loss(s: Situation, master: Master, observed: ServerObservation, newest: str
 
 def _started_empty(observed: ServerObservation) -> bool:
     data = observed.data
-    return observed.is_master and data is not None and (data.empty or (data.loaded_nothing and data.aof_bytes is None))
+    return observed.is_master and data is not None and (data.empty or data.had_no_file)
 
 
 def _verdict(
@@ -226,20 +213,22 @@ def _verdict(
     old: dict[str, Holding],
     kept: dict[str, int],
     size: int | None,
-    since_ms: Millis | None,
+    mark: Mark | None,
+    salvage: SalvageResult,
     *,
     exact: bool,
 ) -> Verdict:
+    """A salvage has counted the writes, but cannot tell a client's deletion from expiry."""
+    removed_keys = sum(one.removed_keys for one in old.values()) - (0 if mark is None else mark.removed_keys)
+    if (salvage.commands or 0) > (salvage.deletions if removed_keys else 0):
+        return "lost"
+    if salvage.commands == 0 and exact:
+        return "none"
     if size is None:
         return "unknown"
-    forked = [(kept.get(replid, 0), one) for replid, one in old.items()]
-    idle = [(at, one) for at, one in forked if one.no_writes_after is not None and one.no_writes_after <= at]
-    if size <= sum(max(0, one.offset - at) for at, one in idle):
-        return "none" if exact else "unknown"
-    if any(one.writes_after is not None and one.writes_after >= at for at, one in forked):
-        return "lost"
-    began_ms = since_ms if since_ms is not None else min(one.started_at_ms for one in old.values())
+    began_ms = min(one.started_at_ms for one in old.values()) if mark is None else mark.at_ms
     length_ms = max(one.reached_at_ms for one in old.values()) - began_ms + s.state.timing.publish_period_ms
-    if size > positions.hello_bytes(s, master, length_ms) * (SIGNED_HELLOS if s.state.peer_rules.proves else 1):
+    found = writes.beyond(s, master, old, kept, size=size, length_ms=length_ms, removed_keys=max(0, removed_keys))
+    if found.at_least and not salvage.commands:
         return "lost"
-    return "possible" if exact else "unknown"
+    return "unknown" if not exact else "possible" if found.at_most else "none"

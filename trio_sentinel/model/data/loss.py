@@ -3,16 +3,17 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import Literal, TypeAlias, TypeVar
+from typing import Literal, NamedTuple, TypeAlias, TypeVar
 
 from msgspec import Struct
 
 from trio_sentinel.model.data.ledger import Point
 from trio_sentinel.model.structs import often_set
 from trio_sentinel.model.values import Address, Epoch, Millis
+from trio_sentinel.terminal import counted
 
 Verdict: TypeAlias = Literal["none", "possible", "lost", "unknown"]
-"""``possible``: the amount is known, and is small enough to be only hellos and PINGs."""
+"""``possible``: the amount is known, and may be only hellos, PINGs, expiry and eviction."""
 _Moment = TypeVar("_Moment")
 
 
@@ -46,12 +47,22 @@ class Holding(Struct, eq=False, kw_only=True):
     """Whether it had stopped writing and replicating this ID when it reported `offset`."""
     changes: tuple[int, int] | None = None
     """As in `InfoReading`."""
+    removed_keys: int = 0
+    """Likewise."""
     no_writes_after: int | None = None
     """By `changes`, the stream after this offset has no write ..."""
     writes_after: int | None = None
     """... and the stream after this one has some."""
     announced: bool = False
     """Whether its loss was reported as unknown because the server is down."""
+
+
+class Mark(NamedTuple):
+    """Where a master with a replica was at one moment, and how many keys it had expired or evicted."""
+
+    offset: int
+    at_ms: Millis
+    removed_keys: int
 
 
 class SalvagePlan(Struct, frozen=True, kw_only=True):
@@ -80,6 +91,8 @@ class SalvageResult(Struct, frozen=True, kw_only=True):
     path: str = ""
     commands: int | None = None
     """How many writes it has after the fork; None if they were not counted."""
+    deletions: int = 0
+    """How many of those are DEL, UNLINK or HDEL, which expiry and eviction also put into the stream."""
     problem: str = ""
     """Why nothing was saved."""
 
@@ -115,6 +128,8 @@ class Loss(Struct, frozen=True, kw_only=True):
         stream = f"{self.bytes or 0:,} bytes of replication stream"
         if self.verdict == "none":
             return "none" + (f" (the {stream} that were discarded had no writes)" if self.bytes else "")
+        if self.verdict == "possible" and self.commands:
+            return f"at most {counted(self.commands, 'deletion')}, which may be only expiry or eviction"
         if self.verdict == "possible":
             return f"at most {stream}, which may be only hellos and PINGs"
         if self.verdict == "unknown":
@@ -123,5 +138,5 @@ class Loss(Struct, frozen=True, kw_only=True):
         if not self.bytes:
             return f"an unknown amount was lost: {self.why}"
         if self.commands:
-            stream += f" ({self.commands:,} command{'' if self.commands == 1 else 's'})"
+            stream += f" ({counted(self.commands, 'command')})"
         return f"{stream} lost" if self.exact else f"at least {stream} lost: {self.why}"

@@ -7,6 +7,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from trio_sentinel.model.data.ledger import NO_REPLID, Fork, Point, Timeline, ancestry, note_fork
+from trio_sentinel.model.data.writes import hello_bytes
 from trio_sentinel.model.observations import NEVER_SYNCED_MS, Dataset, ServerObservation
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master, Replica
@@ -18,19 +19,11 @@ LINK_MARGIN_MS: Final = 2000
 """A link that ended with the master may seem this much older than the master's last reply: INFO has whole seconds."""
 MAX_LAG_MS: Final = 5000
 """A replica acknowledges once a second. One that the master has not heard for longer than this is out of sync."""
-HELLO_BYTES: Final = 165
-"""What a hello adds to the replication stream, without the master's name and the two hosts."""
 
 
 def timeline_of(s: Situation, master: Master) -> Timeline:
     """The order of the servers of `master`."""
     return Timeline(master.ledger.replids or (NO_REPLID,), s.lineage(master).forks)
-
-
-def hello_bytes(s: Situation, master: Master, length_ms: Millis) -> int:
-    """How far hellos can move the master's offset in this time, without any write."""
-    count = master.voters * (max(0, length_ms) // s.state.timing.publish_period_ms + 1)
-    return count * (HELLO_BYTES + len(master.name) + 2 * len(master.address.host))
 
 
 # ---------------------------------------------------------------- what INFO reports
@@ -44,8 +37,13 @@ def note_data(s: Situation, master: Master, observed: ServerObservation, reading
         process=reading.run_id,
         as_master=reading.role is Role.MASTER,
         empty=reading.keys == 0,
-        loaded_nothing=reading.loaded_keys == 0,
-        aof_bytes=reading.aof_bytes,
+        is_promoted=reading.replid2 is not None and reading.backlog_from != reading.replid2_until - 1,
+        lasting_keys=(reading.keys or 0) - reading.expiring_keys,
+        loaded_keys=reading.loaded_keys,
+        changes=reading.changes,
+        removed_keys=reading.removed_keys,
+        aof_bytes=None if reading.aof_bytes is None else reading.aof_bytes + reading.aof_pending_bytes,
+        aof_tail_bytes=(reading.aof_bytes or 0) - reading.aof_base_bytes,
         aof_rewriting=reading.aof_rewriting,
         at_ms=s.now_ms,
     )
@@ -61,7 +59,7 @@ def note_data(s: Situation, master: Master, observed: ServerObservation, reading
     if replid is not None and reading.replid2 is not None:
         note_fork(forks, replid, reading.replid2, reading.replid2_until)
     elif replid is not None and replid not in forks:
-        if (fork := _unreported_fork(s, master, observed, data)) is not None:
+        if (fork := _unreported_fork(s, master, observed, data, reading.backlog_from)) is not None:
             forks[replid] = fork
     if len(forks) > MAX_FORKS:
         del forks[next(iter(forks))]
@@ -94,12 +92,15 @@ def has_all_writes(had: Dataset | None, restarted: Dataset, replica: Dataset) ->
     return replica.point.offset - replica.unfiled <= had.point.offset + grown
 
 
-def _unreported_fork(s: Situation, master: Master, observed: ServerObservation, data: Dataset) -> Fork | None:
+def _unreported_fork(
+    s: Situation, master: Master, observed: ServerObservation, data: Dataset, backlog_from: int | None
+) -> Fork | None:
     """The fork of a replication ID for which the server names no parent.
 
     - A running master changes its ID when it creates or frees its backlog. Its data stay the same.
     - A server that starts from an append-only file has what it had at its last INFO, and what the file has grown by.
       A shorter file is an older one, or was rewritten: then nothing is known. Durable mode takes only this lower bound.
+      Its stream begins with its backlog, and not at 0: Redis 8 restores the offset.
     """
     before, (replid, offset) = observed.data, data.point
     if replid in master.ledger.replids or (before is not None and before.point.replid == replid):
@@ -110,7 +111,7 @@ def _unreported_fork(s: Situation, master: Master, observed: ServerObservation, 
     has_copied = not data.as_master and observed.master_link_down_ms != NEVER_SYNCED_MS
     if data.aof_bytes is None or data.empty or has_copied:
         return None
-    base = 0 if data.as_master else offset
+    base = backlog_from if data.as_master and backlog_from is not None else offset
     if before is None:  # this sentinel was restarted too. A master needs better proof than the ledger's lower bound
         recorded = None if observed.is_master or s.confirmations(master) else _recorded_point(master, observed)
         return None if recorded is None else Fork(*recorded, base)
@@ -138,7 +139,8 @@ def is_in_sync(s: Situation, master: Master, replica: Replica) -> bool:
     if observed.data is None:
         return False
     if replica.role is Role.MASTER:
-        if observed.restarted_at_ms is not None:
+        has_written = observed.replid in ledger.replids
+        if observed.restarted_at_ms is not None or not (has_written or observed.data.is_promoted):
             return False
     elif not kept_its_link(s, master, observed):
         return False

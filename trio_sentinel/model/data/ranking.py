@@ -47,6 +47,8 @@ RECONNECTED_MS = 2000
 """A server that works is connected again after this time."""
 REJECTED_MS = 5000
 """A server that has rejected a connection counts as alive for this long. A new one is tried every second."""
+OVERDUE_MS = 1000
+"""A master that leaves a PING unanswered for longer may have stopped."""
 REPOINTED_MS = 5000
 """The leader of a failover has usually repointed all replicas after this time."""
 AWAY = frozenset(
@@ -60,6 +62,8 @@ class Rank(NamedTuple):
     """The smallest is best. Amounts of data are negative."""
 
     no_data: bool
+    is_copy: bool
+    """It has copied the restarted master that is being replaced."""
     keeps_failing: bool
     position: Position
     out_of_sync: bool
@@ -280,12 +284,15 @@ def _rank_of(s: Situation, master: Master, replica: Replica, timeline: Timeline)
     offset = point.offset
     if replica.role is Role.MASTER and observed.replid is not None:
         point = point._replace(offset=NO_END)  # it has all that its own replicas have, whichever INFO is newer
-    streaming = in_sync and observed.master_link_up and not master.s_down  # its offset is out of date
+    at_master = s.server(master)
+    streaming = in_sync and observed.master_link_up and _is_writing(s, master)  # its offset is out of date
+    is_contested = master.s_down and at_master.restart is not None and belonging.is_ours(at_master)
     failures = replica.failures if s.now_ms - (replica.failed_at_ms or -FAILED_MS) < FAILED_MS else 0
     stray = replica.role is Role.MASTER and (observed.replid is None or not timeline.places(point))
     position = timeline.position(None if stray else point)
     return Rank(
         no_data=_lacks_data(s, master, replica),
+        is_copy=is_contested and observed.replid == at_master.replid,
         keeps_failing=failures >= MOST_FAILURES,
         position=(-NO_END,) if streaming else tuple([-offset for offset in position]),
         out_of_sync=not in_sync,
@@ -303,6 +310,14 @@ def _rank_of(s: Situation, master: Master, replica: Replica, timeline: Timeline)
         no_run_id=replica.run_id is None,
         run_id=(replica.run_id or "").lower(),
     )
+
+
+def _is_writing(s: Situation, master: Master) -> bool:
+    """Whether the master's stream is moving. A replica whose packets are dropped reports a link long after that."""
+    observed = s.server(master)
+    serves = belonging.is_ours(observed) and not observed.loading and observed.restart is None
+    answers = s.now_ms - (observed.ping_since_ms or s.now_ms) <= OVERDUE_MS
+    return serves and answers and master.role is Role.MASTER and not master.s_down
 
 
 def _ran_ms(s: Situation, observed: ServerObservation, most: int) -> Millis:

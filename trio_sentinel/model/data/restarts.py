@@ -3,6 +3,8 @@
 A process can be back before anybody marks it as down, with an older file or none. Its replicas still have the writes,
 and will copy the older data within seconds. So its new replication ID does not enter the ledger until the replicas were
 compared with it. If one of them is ahead, the master counts as down and is replaced.
+
+That takes evidence of writes which the master lacks. A master whose position is unknown is not behind.
 """
 
 from __future__ import annotations
@@ -10,7 +12,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Final
 
-from trio_sentinel.model.data import positions
+from trio_sentinel.model.data import positions, writes
+from trio_sentinel.model.data.ledger import ancestry
 from trio_sentinel.model.data.ranking import WAIT_MS, disqualified
 from trio_sentinel.model.observations import Dataset, Restart, ServerObservation
 from trio_sentinel.model.operator.overrides import pause_of
@@ -33,10 +36,11 @@ def note_master(s: Situation, master: Master, observed: ServerObservation, befor
         return
     started_at_ms = observed.started_at_ms or observed.reborn_at_ms or 0
     serves_since_ms = max(started_at_ms, observed.loading_changed_at_ms)
-    empty = data.empty and data.point.replid not in s.lineage(master).forks
-    if empty or (s.now_ms - serves_since_ms <= WAIT_MS and not _was_elected(s, master, started_at_ms)):
+    is_placed = data.point.replid in s.lineage(master).forks
+    can_judge = s.now_ms - serves_since_ms <= WAIT_MS or (is_placed and before is not None)
+    if (data.empty and not is_placed) or (can_judge and not _was_elected(s, master, started_at_ms)):
         had = before if pending is None else pending.had
-        observed.restart = Restart(s.now_ms, serves_since_ms, had)
+        observed.restart = Restart(s.now_ms, serves_since_ms, had, data.changes)
         s.due_sooner += s.observations.masters[master.name].servers.values()
 
 
@@ -48,12 +52,14 @@ def _was_elected(s: Situation, master: Master, started_at_ms: Millis) -> bool:
 
 
 def is_on_trial(s: Situation, master: Master) -> bool:
-    """Whether a restarted master may still be replaced for what it lacks. That ends after WAIT_MS, because its new
-    writes count too; an empty one has nothing to lose. During a pause, the operator has chosen its data."""
+    """Whether a restarted master may still be replaced for what it lacks. Its new writes count too, so that ends after
+    WAIT_MS unless it is empty or idle. During a pause, the operator has chosen its data."""
     observed = s.server(master)
-    if observed.restart is None or pause_of(s, master) is not None:
+    restart, data = observed.restart, observed.data
+    if restart is None or data is None or pause_of(s, master) is not None:
         return False
-    return observed.keys == 0 or s.now_ms - observed.restart.serves_since_ms <= WAIT_MS
+    is_idle = restart.changes is not None and restart.changes == data.changes and not s.confirmations(master)
+    return observed.keys == 0 or is_idle or s.now_ms - restart.serves_since_ms <= WAIT_MS
 
 
 def is_unproven(s: Situation, master: Master) -> bool:
@@ -78,28 +84,65 @@ def is_compared(s: Situation, master: Master, replica: Replica) -> bool:
 
 
 def is_ahead(s: Situation, master: Master, replica: Replica) -> bool:
-    """Whether the restarted master has lost more of what this replica has than it has written since."""
+    """Whether there is evidence that a replica has writes which the restarted master lacks, and they outweigh those
+    that only the master has."""
     at_master, observed = s.server(master), s.server(master, replica.address)
     mine, its, restart = at_master.data, observed.data, at_master.restart
-    if mine is None or its is None or restart is None or observed.foreign:
+    if mine is None or its is None or restart is None or observed.foreign or (mine.empty and its.empty):
         return False
     timeline = positions.timeline_of(s, master)
-    lost = timeline.missing(mine.point, its.point)
-    if lost is None and (mine.empty or its.empty):
-        return not its.empty
-    if timeline.position(its.point) <= timeline.position(mine.point):
+    if timeline.missing(mine.point, its.point) is None:
+        is_placed = timeline.position(its.point) > timeline.position(mine.point)
+        return mine.empty or (is_placed and not its.empty and _shows_a_loss(s, master, replica, mine, its))
+    had, serves_since_ms = restart.had, restart.serves_since_ms
+    lost = _writes(s, master, observed, at_master, serves_since_ms if had is None else had.at_ms)
+    if timeline.position(its.point) > timeline.position(mine.point):
+        is_complete = not mine.empty and positions.has_all_writes(had, mine, its)
+        return not is_complete and lost.at_most > _writes(s, master, at_master, observed, serves_since_ms).at_least
+    # Writes off the timeline count only if nothing is given up for them, as after a promotion by hand.
+    if not its.as_master or not (lost.at_most if its.is_promoted else lost.at_least):
         return False
-    if not mine.empty and positions.has_all_writes(restart.had, mine, its):
+    unseen_ms = 0 if had is None else max(0, (at_master.command.lost_at_ms or 0) - had.at_ms)
+    return not _writes(s, master, at_master, observed, serves_since_ms - unseen_ms).at_least
+
+
+def _writes(
+    s: Situation, master: Master, one: ServerObservation, other: ServerObservation, since_ms: Millis
+) -> writes.Writes:
+    """The writes that one server has, and the other lacks. It got them after `since_ms`."""
+    assert one.data is not None and other.data is not None
+    return writes.beyond(
+        s,
+        master,
+        one.holdings,
+        ancestry(s.lineage(master).forks, other.data.point),
+        size=positions.timeline_of(s, master).missing(other.data.point, one.data.point) or 0,
+        length_ms=one.data.at_ms - since_ms,
+        removed_keys=one.data.removed_keys,
+    )
+
+
+def _shows_a_loss(s: Situation, master: Master, replica: Replica, mine: Dataset, its: Dataset) -> bool:
+    """The evidence against a master that has no position on the timeline, which the replica has."""
+    if mine.had_no_file:
+        return True
+    in_sync = positions.is_in_sync(s, master, replica)
+    if (in_sync or not positions.is_recorded_out_of_sync(master, replica)) and _has_older_file(s, master, mine, its):
+        return True
+    deleted_keys = 0 if mine.changes is None else mine.changes[1]  # at most
+    return in_sync and (its.as_master or its.lasting_keys > mine.lasting_keys + deleted_keys)
+
+
+def _has_older_file(s: Situation, master: Master, mine: Dataset, its: Dataset) -> bool:
+    """Since Redis 7, a master keeps the position of a dump, so this one is from before the timeline. An append-only
+    file is older if it has shrunk without a rewrite. After one, its tail has no more than the stream since then."""
+    if mine.aof_bytes is None:
+        return mine.loaded_keys is not None
+    restart = s.server(master).restart
+    had = None if restart is None else restart.had
+    if had is None or had.aof_rewriting or mine.aof_bytes >= (had.aof_bytes or 0):
         return False
-    if lost is None:
-        # The master cannot be placed. A replica that was in sync is better, and so is any if the master had no file.
-        # But an append-only file whose length this sentinel has never seen is as good as a replica's files.
-        if mine.aof_bytes is not None and restart.had is None:
-            return positions.is_in_sync(s, master, replica)
-        was_in_sync = not positions.is_recorded_out_of_sync(master, replica) or positions.is_in_sync(s, master, replica)
-        return was_in_sync or mine.loaded_nothing
-    hellos = positions.hello_bytes(s, master, s.now_ms - restart.serves_since_ms)
-    return lost > timeline.beyond(mine.point) - hellos
+    return mine.loaded_keys == 0 or mine.aof_tail_bytes > its.point.offset - had.point.offset
 
 
 def is_back(s: Situation, master: Master) -> bool:

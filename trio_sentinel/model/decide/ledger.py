@@ -106,7 +106,7 @@ def _what_is_lost(s: Situation, master: Master) -> str:
     lost = max((gap for gap in gaps if gap is not None), default=None)
     if not master.ledger.entries or lost == 0:
         return ""
-    if observed.data.empty or (lost is None and observed.data.loaded_nothing and observed.data.aof_bytes is None):
+    if observed.data.empty or (lost is None and observed.data.had_no_file):
         what = "without any data"
     elif lost is not None:
         what = f"without at least {lost} bytes of its replication stream"

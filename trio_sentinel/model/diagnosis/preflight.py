@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Final, Literal, TypeAlias
 
@@ -12,7 +13,7 @@ from trio_sentinel.model import zones
 from trio_sentinel.model.comparison import rules
 from trio_sentinel.model.comparison.profile import UNKNOWN, Profile, Users, Version
 from trio_sentinel.model.diagnosis import zone_loss
-from trio_sentinel.model.diagnosis.reasons import LOGIN, Code, Reason, because, hint_about, noted
+from trio_sentinel.model.diagnosis.reasons import LOGIN, Code, Reason, because, hint_about, noted, size
 from trio_sentinel.model.diagnosis.wording import Note
 from trio_sentinel.model.settings import ExtraSettings
 from trio_sentinel.model.snapshot import MasterSnapshot
@@ -22,6 +23,8 @@ Level: TypeAlias = Literal["ok", "warning", "problem"]
 Login: TypeAlias = tuple[str | None, str | None]
 """User and password."""
 NO_INFO: Final = InfoReading()
+BACKLOG_S: Final = 10
+"""The backlog should hold the writes of this many seconds. The advice is twice that, because the rate varies."""
 SWITCHOVER_NEEDS: Final = ("FAILOVER", "CLIENT PAUSE", "CLIENT UNPAUSE")
 SALVAGE_NEEDS: Final = ("PSYNC", "CLIENT PAUSE", "CLIENT UNPAUSE")
 
@@ -202,6 +205,20 @@ def about_data(master: MasterSnapshot, servers: Sequence[Server], *, durable: bo
             yield finding("warning", server.address, because(Code.NO_PERSISTENCE))
     if len(servers) > 1 and not durable and (hasty := [str(one.address) for one in reached if _syncs_immediately(one)]):
         yield finding("warning", master.name, because(Code.NO_SYNC_DELAY, addresses=", ".join(hasty)))
+
+
+def about_backlog(master: MasterSnapshot, servers: Sequence[Server], rate: float) -> Iterator[Finding]:
+    """Whether replicas could continue after a short interruption. The stream grows by `rate` bytes a second."""
+    sizes = {one.address: one.reading.backlog_bytes for one in servers if one.reading.backlog_bytes}
+    if small := {address: length for address, length in sizes.items() if length < rate * BACKLOG_S}:
+        reason = because(
+            Code.SMALL_BACKLOG,
+            rate=size(int(rate)),
+            seconds=f"{min(small.values()) / rate:.1f}",
+            addresses=", ".join(map(str, small)),
+            needed=math.ceil(2 * rate * BACKLOG_S / 2**20),
+        )
+        yield finding("warning", master.name, reason)
 
 
 def about_zones(

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping
 from typing import Final
 
-from trio_sentinel.model.observations import NEVER_SYNCED_MS, Contact, ServerObservation
+from trio_sentinel.model.observations import NEVER_SYNCED_MS, Contact, ServerObservation, Stall
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master
 from trio_sentinel.model.values import Address, InfoReading, Millis, Role
@@ -51,7 +51,7 @@ def is_writable(s: Situation, master: Master, observed: ServerObservation) -> bo
     return observed.durability.as_master and observed.durability.good_replicas >= s.confirmations(master)
 
 
-def note_info(s: Situation, observed: ServerObservation, reading: InfoReading) -> None:
+def note_info(s: Situation, master: Master, observed: ServerObservation, reading: InfoReading) -> None:
     """Note how many replicas a master has, and until when a replica can have been heard by its master. `observed` still
     has the previous INFO."""
     known = observed.durability
@@ -60,10 +60,18 @@ def note_info(s: Situation, observed: ServerObservation, reading: InfoReading) -
     counted = sum(ago_ms <= 1000 * MAX_LAG_S for ago_ms in heard_ago)
     known.good_replicas = counted if reading.good_replicas is None else reading.good_replicas
     synchronising = counted > known.good_replicas  # they are listed without a lag, and do not count
-    punctual = sum(ago_ms < OVERDUE_MS for ago_ms in heard_ago)
-    is_overdue = punctual < len(heard_ago) and not synchronising and reading.good_replicas is not None
-    known.punctual_replicas = punctual if is_overdue else None
+    is_counted = reading.good_replicas is not None and not synchronising
+    known.stall = _stall(reading, s.confirmations(master)) if is_counted else None
     known.contact = None if known.as_master else _contact(s, observed, reading)
+
+
+def _stall(reading: InfoReading, replicas: int) -> Stall | None:
+    """Hellos extend the stream until the replicas are back, so half of the backlog is a reserve."""
+    best = sorted(reading.heard_ago_ms)[:replicas]
+    if not best or best[-1] < OVERDUE_MS:
+        return None
+    behind = (reading.written_offset or 0) - (reading.acknowledged_offset or 0)
+    return Stall(best[-1], is_in_backlog=reading.backlog_bytes is None or 2 * behind <= reading.backlog_bytes)
 
 
 def _contact(s: Situation, observed: ServerObservation, reading: InfoReading) -> Contact | None:

@@ -31,14 +31,18 @@ def ask(s: Situation, observed: ServerObservation, effects: list[Effect]) -> Mil
 
 def keep_closed(s: Situation, master: Master, observed: ServerObservation, effects: list[Effect]) -> None:
     """When a partition heals, TCP delivers the acknowledgements that replicas sent before they were detached. A master
-    would count them and accept writes again, so it is made to close those connections: when it refuses writes, or
-    sooner if this sentinel is on the minority side, where a leader may have detached the replicas already."""
-    punctual, observed.durability.punctual_replicas = observed.durability.punctual_replicas, None
-    if punctual is None or punctual >= s.confirmations(master):
+    would count them and accept writes again, so it is made to close those connections.
+
+    That discards their output buffers. If the backlog cannot replace those, it waits until an election is likely: this
+    sentinel has voted, or the other side of a partition can have marked the master as down."""
+    stall, observed.durability.stall = observed.durability.stall, None
+    if stall is None or not (observed.is_master and belonging.is_ours(observed)):
         return
-    if not (observed.is_master and belonging.is_ours(observed)):
-        return
-    if not fence.is_writable(s, master, observed) or support_of(s, master).in_minority:
+    settings = master.settings
+    may_be_down = stall.length_ms >= settings.down_after_ms - fence.ROUNDING_MS and support_of(s, master).in_minority
+    voted_at_ms = master.attempt_at_ms if master.leader_epoch > master.config_epoch else None
+    has_voted = voted_at_ms is not None and s.now_ms - voted_at_ms <= settings.failover_timeout_ms
+    if may_be_down or (not fence.is_writable(s, master, observed) and (has_voted or stall.is_in_backlog)):
         effects.append(DropReplicas(observed.link))
 
 

@@ -131,7 +131,7 @@ def _info_period_ms(s: Situation, master: Master, observed: ServerObservation) -
         if failover.awaits_catching_up(master):
             return CATCHING_UP_INFO_MS
         well = master.role is Role.MASTER and observed.identified and not s.confirmations(master)
-        well = well and not (observed.handing_over or _may_be_switched(s, master))
+        well = well and not (observed.handing_over or observed.restart is not None or _may_be_switched(s, master))
         return info_period_ms if well else min(FAST_INFO_MS, info_period_ms)
     eager_since_ms = _eager_since_ms(s, master, observed)
     if eager_since_ms is not None:
@@ -212,7 +212,7 @@ def answered(s: Situation, heard: i.InfoHeard) -> tuple[str, ...] | None:
     durable = s.confirmations(master) > 0
     if durable:
         membership.note_process(s, master, observed, reading)
-        fence.note_info(s, observed, reading)
+        fence.note_info(s, master, observed, reading)
     if reading.loading is not None:
         observed.set_loading(reading.loading, s.now_ms)
     belonging.note_info(s, master, observed, reading)

@@ -94,7 +94,6 @@ class Salvaging:
     timeout_s: float
     log: Log
     _result: SalvageResult = field(init=False, factory=SalvageResult)
-    _deletions: int = field(init=False, default=0)
     _deadline: float = field(init=False, default=0.0)
     _replid: str = field(init=False, default=Factory(lambda self: self.plan.replid, takes_self=True))
     """The server's replication ID, with the changes that this task has caused."""
@@ -128,8 +127,7 @@ class Salvaging:
         scope.cancel()
 
     def _report(self, result: SalvageResult, *, unreachable: bool = False) -> None:
-        deletions = 0 if result.commands is None else self._deletions
-        self.model.hear(SalvageEnded(self.effect.link, result, unreachable, deletions))
+        self.model.hear(SalvageEnded(self.effect.link, result, unreachable))
 
     @property
     def _settings(self) -> MasterSettings:
@@ -233,7 +231,7 @@ class Salvaging:
         if record.kind == "stream":
             count = await self._count(path)
             self._result = replace(self._result, path=path if count.writes else "", commands=count.writes)
-            self._deletions = count.deletions
+            self._result = replace(self._result, deletions=count.deletions)
         if self._result.path:
             self.log(Level.WARNING, f"Salvaged the diverged data of {record.server} of {record.master} to {path}")
 

@@ -109,7 +109,7 @@ async def test_writes_are_paused_from_before_the_copy_until_after_the_demotion(
     assert server.commands[:3] == ["CLIENT PAUSE 13000 WRITE", "CLIENT KILL TYPE normal", f"PSYNC A {FORK + 1}"]
     assert server.commands[-2:] == ["EXEC", "CLIENT UNPAUSE"]
     (heard,) = server.heard
-    assert (heard.result.commands, heard.deletions, heard.result.fenced, server.is_demoted) == (2, 1, True, True)
+    assert (heard.result.commands, heard.result.deletions, heard.result.fenced, server.is_demoted) == (2, 1, True, True)
     assert await trio.Path(heard.result.path, "stream.resp").read_bytes() == LOST
 
 
