@@ -2,6 +2,7 @@
 #   make demo    watch three sentinels fail over a killed master
 #   make test    lint, types, import contracts, then every test
 #   make quick   the quick tests only, without real servers
+#   make servers the tests that depend on the server's behaviour, on another version (SERVER=/path/to/redis-server)
 #   make check   lint, types and import contracts only
 #   make bench   compare with the stock sentinels: minutes, figures only (ARGS='--quick --json out.json')
 #   make soak    simulate random deployments in search of bugs (SECONDS=3600, JOBS=2, SEEDS=1..500, ARGS=--full)
@@ -25,7 +26,7 @@ BIN := $(VENV)/bin
 PIP := $(BIN)/python -m pip --disable-pip-version-check --quiet
 SHELL := /bin/sh
 
-.PHONY: help demo test quick check bench soak scopes lab cluster tool lowest lock clean
+.PHONY: help demo test quick servers check bench soak scopes lab cluster tool lowest lock clean
 .DEFAULT_GOAL := help
 
 help:
@@ -39,6 +40,9 @@ test: check
 
 quick: $(VENV)/.dev-ready
 	$(BIN)/python -m pytest -n $(JOBS) -m 'not real and not slow' --hypothesis-profile quick $(ARGS)
+
+servers: $(VENV)/.dev-ready
+	TEST_SERVER='$(SERVER)' $(BIN)/python -m pytest -n $(TEST_JOBS) --maxschedchunk 2 -m any_server tests/real $(ARGS)
 
 check: $(VENV)/.dev-ready
 	$(BIN)/ruff check .

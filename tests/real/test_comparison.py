@@ -8,10 +8,9 @@ import pytest
 import redis
 
 from tests.lab.harness.lab import MASTER, Kind, Lab, Monitor
-from tests.lab.harness.servers import Flavour
 from trio_sentinel.cli import main
 
-pytestmark = pytest.mark.real
+pytestmark = [pytest.mark.real, pytest.mark.any_server]
 
 LEAST = (
     "allchannels +ping +info +publish +subscribe +multi +exec +slaveof +failover +config|rewrite +client|setname "
@@ -22,8 +21,8 @@ LEAST = (
 def test_differences_are_found_and_stop_a_switchover(lab: Lab) -> None:
     if Kind.OURS.runs_as is not Kind.OURS:
         pytest.skip("left out: stock compares nothing")
-    master = lab.server(Flavour.VALKEY9)
-    replica = lab.server(Flavour.VALKEY9, replica_of=master)
+    master = lab.server()
+    replica = lab.server(replica_of=master)
     for number in range(100):  # more than a link would read
         master.ask("ACL", "SETUSER", f"app{number}", "on", ">secret")
     replica.ask("CONFIG", "SET", "maxmemory", "1000")
@@ -44,8 +43,8 @@ def test_doctor_passes_with_the_least_permissions_and_reads_more_with_a_second_l
 ) -> None:
     monkeypatch.setattr("trio_sentinel.cli.doctor.servers.HELLOS_S", 0.0)
     monkeypatch.setattr("trio_sentinel.cli.doctor.command.SLOW_SAVE_MS", 10**6)
-    master = lab.server(Flavour.VALKEY9)
-    for server in (master, lab.server(Flavour.VALKEY9, replica_of=master)):
+    master = lab.server()
+    for server in (master, lab.server(replica_of=master)):
         server.ask("ACL", "SETUSER", "sentinel", "on", ">secret", *LEAST.split())
         server.ask("ACL", "SETUSER", "auditor", "on", ">audit", "+config|get", "+acl|list")
     master.ask("ACL", "SETUSER", "app", "on", ">secret")

@@ -8,6 +8,7 @@ from collections.abc import Sequence
 import pytest
 
 from tests.lab.harness.lab import DataServer, Flavour, Kind, Lab, Monitor, Sentinel
+from tests.lab.harness.servers import DEFAULT
 
 pytestmark = [pytest.mark.real, pytest.mark.ours_only]
 
@@ -32,7 +33,7 @@ def quorum(lab: Lab, master: DataServer, kinds: Sequence[Kind], crash_after: flo
 @pytest.mark.parametrize(
     ("flavour", "kinds"),
     [
-        pytest.param(Flavour.VALKEY9, OURS, id="valkey-9.1"),
+        pytest.param(DEFAULT, OURS, id="default", marks=pytest.mark.any_server),
         pytest.param(Flavour.REDIS70, OURS, id="redis-7.0", marks=pytest.mark.needs_redis7),
         pytest.param(Flavour.VALKEY9, [Kind.OURS, Kind.OURS, Kind.VALKEY], id="with-one-stock-sentinel"),
     ],

@@ -6,12 +6,12 @@ import pytest
 
 from tests.lab.harness.lab import MASTER, DataServer, Flavour, Kind, Lab, Monitor
 from tests.lab.harness.sentinels import Sentinel
+from tests.lab.harness.servers import DEFAULT, FLAVOURS
 from tests.real.test_replica_choice import fall_behind
 
-pytestmark = [pytest.mark.real, pytest.mark.ours_only]
+pytestmark = [pytest.mark.real, pytest.mark.any_server, pytest.mark.ours_only]
 
 OURS = [Kind.OURS] * 3
-FLAVOURS = [Flavour.VALKEY9, pytest.param(Flavour.REDIS70, marks=pytest.mark.needs_redis7)]
 NO_FAILOVER_MS = 600_000
 """With this down-after-milliseconds, only the data of a restarted master can be the reason for a failover."""
 
@@ -67,7 +67,7 @@ def test_a_master_that_restarts_with_all_its_data_stays(lab: Lab, flavour: Flavo
 
 
 def test_a_backup_that_is_restored_during_a_pause_holds(lab: Lab) -> None:
-    servers, sentinels = with_older_dump(lab, Flavour.VALKEY9)
+    servers, sentinels = with_older_dump(lab, DEFAULT)
     master = servers[0]
     sentinels[0].ask("SENTINEL", "PAUSE", MASTER, "10m")
     lab.wait_until(lambda: all(one.ask("SENTINEL", "ORDERS") for one in sentinels), "all sentinels know of the pause")

@@ -11,13 +11,13 @@ import pytest
 import redis
 
 from tests.lab.harness.lab import Flavour, Kind, Lab, Monitor, Sentinel
-from tests.lab.harness.servers import DataServer, redis7_missing
+from tests.lab.harness.servers import DEFAULT, FLAVOURS, DataServer
 from trio_sentinel.model.values import Position
 from trio_sentinel.wire import marker
 
-pytestmark = pytest.mark.real
+pytestmark = [pytest.mark.real, pytest.mark.any_server]
 
-BOTH = pytest.mark.parametrize("flavour", [Flavour.VALKEY9, Flavour.REDIS70], ids=lambda flavour: flavour.value)
+BOTH = pytest.mark.parametrize("flavour", FLAVOURS, ids=lambda flavour: flavour.value)
 
 
 def start(lab: Lab, servers, kinds=(Kind.OURS,) * 3) -> list[Sentinel]:
@@ -30,8 +30,6 @@ def start(lab: Lab, servers, kinds=(Kind.OURS,) * 3) -> list[Sentinel]:
 
 
 def fenced(lab: Lab, flavour: Flavour) -> tuple[tuple[DataServer, ...], list[Sentinel]]:
-    if flavour is Flavour.REDIS70 and (missing := redis7_missing()) is not None:
-        pytest.skip(f"left out: durable mode with Redis 7.0, because {missing}")
     servers = lab.trio_of_servers(flavour)
     sentinels = start(lab, servers)
     lab.wait_until(lambda: all("min-replicas-to-write 1" in one.conf() for one in servers), "the fence is saved")
@@ -139,7 +137,7 @@ def test_after_a_restart_of_all_servers_the_file_with_the_highest_marker_wins(la
 
 
 def test_status_and_doctor_name_the_permissions_for_the_marker(lab: Lab) -> None:
-    servers, sentinels = fenced(lab, Flavour.VALKEY9)
+    servers, sentinels = fenced(lab, DEFAULT)
     servers[0].ask("ACL", "SETUSER", "default", "-eval")
     with_files(lab, servers)
     lab.wait_until(lambda: "no-marker" in [one["code"] for one in master_of(sentinels[0])["problems"]], "status warns")

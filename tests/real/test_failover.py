@@ -8,6 +8,7 @@ from functools import partial
 import pytest
 
 from tests.lab.harness.lab import LOOPBACK, DataServer, Event, Flavour, Kind, Lab, Monitor, Sentinel, check
+from tests.lab.harness.servers import DEFAULT
 from tests.lab.harness.stories import check_one_failover, master_text, replica_text, switch_text
 from tests.lab.harness.writer import Writer
 
@@ -25,8 +26,8 @@ needs_redis7 = pytest.mark.needs_redis7
 @pytest.mark.parametrize(
     ("flavour", "fault"),
     [
-        pytest.param(Flavour.VALKEY9, DataServer.kill, id="valkey-9.1-killed"),
-        pytest.param(Flavour.VALKEY9, DataServer.stop, id="valkey-9.1-stopped"),
+        pytest.param(DEFAULT, DataServer.kill, id="killed", marks=pytest.mark.any_server),
+        pytest.param(DEFAULT, DataServer.stop, id="stopped", marks=pytest.mark.any_server),
         pytest.param(Flavour.REDIS62, DataServer.kill, id="redis-6.2-killed"),
         pytest.param(Flavour.REDIS70, DataServer.stop, id="redis-7.0-stopped", marks=needs_redis7),
     ],

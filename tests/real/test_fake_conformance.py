@@ -12,10 +12,10 @@ from typing import Any
 import pytest
 
 from tests.lab.harness.rigs import FakeRig, Rig, real_rig, shape
-from tests.lab.harness.servers import Flavour
+from tests.lab.harness.servers import ALL_FLAVOURS, Flavour
 from trio_sentinel.model.values import Address, Role
 
-pytestmark = pytest.mark.real
+pytestmark = [pytest.mark.real, pytest.mark.any_server]
 
 HELLO = "__sentinel__:hello"
 KILLS = (("CLIENT", "KILL", "TYPE", "normal"), ("CLIENT", "KILL", "TYPE", "pubsub"))
@@ -361,10 +361,9 @@ SCENARIOS: tuple[Callable[[Rig], Story], ...] = (
 def _cases() -> Iterator[Any]:
     """Every scenario with every flavour; but Redis 6.2 can hardly be asked anything while it loads."""
     for scenario in SCENARIOS:
-        for flavour in Flavour:
-            if scenario not in (loading, loading_copy) or flavour is not Flavour.REDIS62:
-                marks = [pytest.mark.needs_redis7] if flavour is Flavour.REDIS70 else []
-                yield pytest.param(scenario, flavour, marks=marks, id=f"{scenario.__name__}-{flavour.value}")
+        for flavour in ALL_FLAVOURS:
+            if scenario not in (loading, loading_copy) or flavour.release >= (7, 0):
+                yield pytest.param(scenario, flavour, id=f"{scenario.__name__}-{flavour.value}")
 
 
 @pytest.mark.parametrize(("scenario", "flavour"), list(_cases()))

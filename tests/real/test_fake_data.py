@@ -27,17 +27,17 @@ from hypothesis.stateful import (
 
 from tests.lab.harness.processes import LOOPBACK
 from tests.lab.harness.rigs import HOUR_MS, NAMES, FakeRig, Line, RealRig, Rig, shape
-from tests.lab.harness.servers import Flavour
+from tests.lab.harness.servers import FLAVOURS, Flavour
 from trio_sentinel.model.values import Address
 from trio_sentinel.sim.fast.data import Write
 from trio_sentinel.sim.fast.persistence import Persistence
 from trio_sentinel.sim.fast.stream import PING_BYTES
 from trio_sentinel.sim.full.info import NO_REPLID
 
-pytestmark = pytest.mark.real
+pytestmark = [pytest.mark.real, pytest.mark.any_server]
 
 SEED = int(os.environ.get("FAKE_DATA_SEED", "1"))
-RUNS = {Flavour.REDIS70: 10, Flavour.VALKEY9: 4}
+REDIS_RUNS, VALKEY_RUNS = 10, 4
 """A replica of Valkey 9.1 waits for up to a second before it loads a full copy, so its runs take longer."""
 STEPS = 30
 SETTLE_S = 20
@@ -230,10 +230,10 @@ class SameOperations(RuleBasedStateMachine):
             assert kept == set(self.real.ask(name, "KEYS", "*")), f"the data of {name}"
 
 
-@pytest.mark.parametrize("flavour", [Flavour.VALKEY9, pytest.param(Flavour.REDIS70, marks=pytest.mark.needs_redis7)])
+@pytest.mark.parametrize("flavour", FLAVOURS)
 def test_the_same_operations_leave_the_same_data_and_info(flavour: Flavour, tmp_path: Path) -> None:
     limits = settings(
-        max_examples=int(os.environ.get("FAKE_DATA_RUNS", RUNS[flavour])),
+        max_examples=int(os.environ.get("FAKE_DATA_RUNS", VALKEY_RUNS if flavour.is_valkey else REDIS_RUNS)),
         stateful_step_count=STEPS,
         phases=[Phase.generate],  # each attempt to shrink would start real servers
         suppress_health_check=list(HealthCheck),

@@ -8,7 +8,7 @@ from tests.lab.harness.lab import Kind, Lab, Monitor, Sentinel
 from tests.lab.harness.stories import check_one_failover, leader_of, master_text
 from tests.lab.harness.writer import Writer
 
-pytestmark = pytest.mark.real
+pytestmark = [pytest.mark.real, pytest.mark.any_server]
 
 OURS = [Kind.OURS, Kind.OURS, Kind.OURS]
 

@@ -10,7 +10,7 @@ from tests.lab.harness.lab import LOOPBACK, DataServer, Kind, Lab, Monitor
 from tests.lab.harness.sentinels import Sentinel
 from tests.lab.harness.stories import leader_of, replica_text
 
-pytestmark = pytest.mark.real
+pytestmark = [pytest.mark.real, pytest.mark.any_server]
 
 OURS = [Kind.OURS, Kind.OURS, Kind.OURS]
 

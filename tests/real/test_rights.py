@@ -5,12 +5,12 @@ from __future__ import annotations
 import pytest
 
 from tests.lab.harness.lab import MASTER, Kind, Lab, Monitor
-from tests.lab.harness.servers import Flavour
+from tests.lab.harness.servers import ALL_FLAVOURS, Flavour
 
-pytestmark = pytest.mark.real
+pytestmark = [pytest.mark.real, pytest.mark.any_server]
 
 
-@pytest.mark.parametrize("flavour", Flavour)
+@pytest.mark.parametrize("flavour", ALL_FLAVOURS)
 def test_a_missing_right_is_noticed_and_the_server_stays_as_it_was(lab: Lab, flavour: Flavour) -> None:
     if Kind.OURS.runs_as is not Kind.OURS:
         pytest.skip("left out: stock notices it when the master is dead")
@@ -33,7 +33,7 @@ def test_a_missing_right_is_noticed_and_the_server_stays_as_it_was(lab: Lab, fla
     lab.wait_until(lambda: replica.role == "master", "the replica is promoted")
 
 
-@pytest.mark.parametrize("flavour", Flavour)
+@pytest.mark.parametrize("flavour", ALL_FLAVOURS)
 def test_a_server_that_forbids_transactions_is_promoted_all_the_same(lab: Lab, flavour: Flavour) -> None:
     """It carries out each order by itself."""
     master = lab.server(flavour)

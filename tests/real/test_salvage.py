@@ -18,12 +18,12 @@ import redis
 from tests.lab.harness.lab import MASTER, DataServer, Flavour, Kind, Lab, Monitor
 from tests.lab.harness.sentinels import Sentinel
 from tests.lab.harness.served import served_servers
+from tests.lab.harness.servers import DEFAULT, FLAVOURS
 from trio_sentinel.reports.history import HistoryReport
 from trio_sentinel.wire import documents, marker
 
-pytestmark = [pytest.mark.real, pytest.mark.ours_only]
+pytestmark = [pytest.mark.real, pytest.mark.any_server, pytest.mark.ours_only]
 
-FLAVOURS = [Flavour.VALKEY9, pytest.param(Flavour.REDIS70, marks=pytest.mark.needs_redis7)]
 WRITES = 300
 VALUE = "x" * 200
 
@@ -294,7 +294,7 @@ def test_the_fence_ends_by_itself_when_the_sentinel_dies(lab: Lab, flavour: Flav
 
 
 def test_a_salvage_gives_way_when_the_new_master_dies(lab: Lab) -> None:
-    master, replica, sentinel = slow_salvage(lab, Flavour.VALKEY9, 600)
+    master, replica, sentinel = slow_salvage(lab, DEFAULT, 600)
     lab.wait_until(lambda: sentinel.master()["port"] == str(replica.port), "the failover has ended")
     replica.kill()
     with socket.create_connection(master.address, timeout=60) as sock, suppress(ConnectionError):

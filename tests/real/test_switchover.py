@@ -10,10 +10,10 @@ from typing import Any
 import pytest
 
 from tests.lab.harness.lab import Flavour, Kind, Lab, Monitor, Sentinel
-from tests.lab.harness.servers import DataServer, redis7_missing
+from tests.lab.harness.servers import ALL_FLAVOURS, DataServer
 from tests.lab.harness.writer import Writer
 
-pytestmark = pytest.mark.real
+pytestmark = [pytest.mark.real, pytest.mark.any_server]
 
 OURS = [Kind.OURS, Kind.OURS, Kind.OURS]
 TRACES = ("replica-priority", "min-replicas-to-write", "maxclients")
@@ -37,10 +37,8 @@ def traces(servers: tuple[DataServer, ...]) -> list[list[object]]:
     return [[server.ask("CONFIG", "GET", name) for name in TRACES] for server in servers]
 
 
-@pytest.mark.parametrize("flavour", Flavour, ids=lambda flavour: flavour.value)
+@pytest.mark.parametrize("flavour", ALL_FLAVOURS, ids=lambda flavour: flavour.value)
 def test_named_replicas_take_over_without_a_lost_write_and_without_a_trace(lab: Lab, flavour: Flavour) -> None:
-    if flavour is Flavour.REDIS70 and (missing := redis7_missing()) is not None:
-        pytest.skip(f"left out: switchovers of Redis 7.0, because {missing}")
     servers = lab.trio_of_servers(flavour)
     sentinels = lab.quorum(OURS, Monitor(servers[0].port))
     before, copies = traces(servers), full_copies(servers)

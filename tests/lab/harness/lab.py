@@ -18,7 +18,7 @@ from tests.lab.harness.machines import Machine, hosts_missing, open_machines
 from tests.lab.harness.ports import PortClaims
 from tests.lab.harness.processes import LOOPBACK, Child, Command, Node, answers_ping
 from tests.lab.harness.sentinels import MASTER, Event, Kind, Monitor, Sentinel, in_order
-from tests.lab.harness.servers import DataServer, Flavour
+from tests.lab.harness.servers import DEFAULT, DataServer, Flavour
 from tests.lab.harness.waiting import LIMIT_SECONDS, NotYet, check, wait_until
 
 LOG_TAIL_LINES = 80
@@ -61,7 +61,7 @@ class Lab:
     # -- starting
 
     def server(
-        self, flavour: Flavour = Flavour.VALKEY9, *, replica_of: DataServer | None = None, priority: int = 100
+        self, flavour: Flavour = DEFAULT, *, replica_of: DataServer | None = None, priority: int = 100
     ) -> DataServer:
         """Start one data server and wait until it answers, and until its replication link is up."""
         server = self._new_server(flavour, replica_of, priority)
@@ -82,13 +82,13 @@ class Lab:
     def _wait_follows(self, server: DataServer, master: DataServer) -> None:
         self.wait_until(lambda: server.follows(master), f"{server.name} replicates {master.name}")
 
-    def trio_of_servers(self, flavour: Flavour = Flavour.VALKEY9) -> tuple[DataServer, DataServer, DataServer]:
+    def trio_of_servers(self, flavour: Flavour = DEFAULT) -> tuple[DataServer, DataServer, DataServer]:
         """One master and two replicas of it."""
         master = self.server(flavour)
         one, other = self.replicas_of(master, 100, 100, flavour=flavour)
         return master, one, other
 
-    def replicas_of(self, master: DataServer, *priorities: int, flavour: Flavour = Flavour.VALKEY9) -> list[DataServer]:
+    def replicas_of(self, master: DataServer, *priorities: int, flavour: Flavour = DEFAULT) -> list[DataServer]:
         """Start a replica of each priority, side by side: the first second of a replication link is waiting."""
         replicas = [self._new_server(flavour, master, priority) for priority in priorities]
         self.start(*replicas)

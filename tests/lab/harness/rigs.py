@@ -272,7 +272,7 @@ class RealRig(Rig):
     """Servers of one flavour, with `settings` on their command lines."""
 
     def __init__(self, flavour: Flavour, directory: Path, *settings: str) -> None:
-        self.old = flavour is Flavour.REDIS62
+        self.old = flavour.release < (7, 0)
         self._ports = PortClaims()
         self._lines: list[RealLine] = []
         self._busy: list[Line] = []
@@ -458,7 +458,7 @@ class FakeRig(Rig):
     """Servers of the simulator."""
 
     def __init__(self, flavour: Flavour, seed: int = 1) -> None:
-        self.old = flavour is Flavour.REDIS62
+        self.old = flavour.release < (7, 0)
         self.world = World(seed)
         self.network = StreamNetwork(self.world)
         self.network.fragmented = True
@@ -474,7 +474,7 @@ class FakeRig(Rig):
                 run_id=f"{number:040x}",
                 master=None if name == "A" else self.address("A"),
                 link_up=False,
-                valkey=flavour is Flavour.VALKEY9,
+                valkey=flavour.is_valkey,
                 branches=branches,
             )
             self._servers[name] = server

@@ -13,7 +13,7 @@ from threading import Event, Thread
 
 from tests.lab.harness.lab import MASTER, Flavour, Lab
 from tests.lab.harness.processes import LOOPBACK, Child
-from tests.lab.harness.servers import DataServer
+from tests.lab.harness.servers import DEFAULT, DataServer
 
 RESTART_S = 0.1
 """As `RestartSec` of systemd."""
@@ -69,7 +69,7 @@ def _signal(pid: int | None, number: int) -> None:
             os.kill(pid, number)
 
 
-def served_servers(lab: Lab, *lines: str, count: int = 3, flavour: Flavour = Flavour.VALKEY9) -> list[ServedServer]:
+def served_servers(lab: Lab, *lines: str, count: int = 3, flavour: Flavour = DEFAULT) -> list[ServedServer]:
     """Servers that were never started, each with `lines` in its configuration. They need `follow`."""
     made = []
     for number in range(1, count + 1):

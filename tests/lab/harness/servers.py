@@ -1,9 +1,12 @@
-"""Data servers: Valkey 9.1 and Redis 6.2 from their wheels, Redis 7.0 from the system when it is there."""
+"""Data servers: Valkey 9.1 and Redis 6.2 from their wheels, Redis 7.0 from the system when it is there, or
+the program in TEST_SERVER."""
 
 from __future__ import annotations
 
 import enum
 import importlib.util
+import os
+import re
 import shutil
 import subprocess
 from collections.abc import Sequence
@@ -16,6 +19,9 @@ import redis
 
 from tests.lab.harness.processes import LOOPBACK, Command, Node
 
+CHOSEN_PROGRAM = os.environ.get("TEST_SERVER", "")
+"""``make servers SERVER=...`` sets it."""
+
 
 class Flavour(enum.Enum):
     """Which program a data server is."""
@@ -23,6 +29,7 @@ class Flavour(enum.Enum):
     VALKEY9 = "valkey-9.1"
     REDIS62 = "redis-6.2"
     REDIS70 = "redis-7.0"
+    CHOSEN = "chosen"
 
     @property
     def binary(self) -> str:
@@ -32,10 +39,48 @@ class Flavour(enum.Enum):
             case Flavour.REDIS62:
                 return redis62_binary()
             case Flavour.REDIS70:
+                if (missing := redis7_missing()) is not None:
+                    pytest.skip(f"left out: this scenario with Redis 7.0, because {missing}")
                 return redis7_binary("redis-server")
+            case Flavour.CHOSEN:
+                found = shutil.which(CHOSEN_PROGRAM)
+                assert found is not None, f"TEST_SERVER must name a server program, not {CHOSEN_PROGRAM!r}"
+                return os.path.abspath(found)
+
+    @property
+    def _name(self) -> str:
+        """Such as ``redis-7.0``."""
+        if self is not Flavour.CHOSEN:
+            return self.value
+        found = re.match(r"(\w+) server v=(\d+\.\d+)", _version_line(self.binary))
+        assert found is not None, f"{self.binary} is neither Redis nor Valkey"
+        return f"{found[1].lower()}-{found[2]}"
+
+    @property
+    def is_valkey(self) -> bool:
+        return self._name.startswith("valkey")
+
+    @property
+    def release(self) -> tuple[int, int]:
+        """Major and minor version."""
+        major, minor = self._name.partition("-")[2].split(".")
+        return int(major), int(minor)
 
     def command(self, conf: Path) -> list[str]:
         return [self.binary, str(conf)]
+
+
+DEFAULT = Flavour.CHOSEN if CHOSEN_PROGRAM else Flavour.VALKEY9
+"""For a test that names no flavour."""
+FLAVOURS = [DEFAULT] if CHOSEN_PROGRAM else [DEFAULT, Flavour.REDIS70]
+"""For a test whose result depends much on the server ..."""
+ALL_FLAVOURS = FLAVOURS if CHOSEN_PROGRAM else [*FLAVOURS, Flavour.REDIS62]
+"""... and for one of those that is short."""
+
+
+@cache
+def _version_line(program: str) -> str:
+    return subprocess.run([program, "--version"], capture_output=True, text=True, check=False).stdout.strip()
 
 
 @cache
@@ -67,9 +112,8 @@ def redis7_missing() -> str | None:
         path = shutil.which(program)
         if path is None:
             return f"{program} is not installed (Debian: apt-get install redis-server redis-sentinel)"
-        version = subprocess.run([path, "--version"], capture_output=True, text=True, check=False).stdout
-        if "v=7.0." not in version:
-            return f"{path} is not version 7.0 but: {version.strip()}"
+        if "v=7.0." not in _version_line(path):
+            return f"{path} is not version 7.0 but: {_version_line(path)}"
     return None
 
 

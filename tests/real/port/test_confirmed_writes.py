@@ -14,11 +14,12 @@ import pytest
 import redis
 from attrs import frozen
 
-from tests.lab.harness.lab import DataServer, Flavour, Lab, open_lab
+from tests.lab.harness.lab import DataServer, Lab, open_lab
+from tests.lab.harness.servers import FLAVOURS
 from tests.unit.follow.fakes import FakeSentinel
 from trio_sentinel import Address, OutcomeUnknown, SentinelError, WriteRefused, follow_master
 
-pytestmark = pytest.mark.real
+pytestmark = [pytest.mark.real, pytest.mark.any_server]
 
 KINDS = ["redis", "valkey", "redis on asyncio", "valkey on asyncio", "coredis on trio"]
 LONG_S = 60.0
@@ -39,9 +40,7 @@ class Pair:
             self.replica.cont()
 
 
-@pytest.fixture(
-    scope="module", params=[Flavour.VALKEY9, pytest.param(Flavour.REDIS70, marks=pytest.mark.needs_redis7)], ids=str
-)
+@pytest.fixture(scope="module", params=FLAVOURS, ids=str)
 def servers(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Pair]:
     with open_lab(tmp_path_factory.mktemp("confirmed")) as lab:
         master = lab.server(request.param)

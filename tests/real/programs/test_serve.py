@@ -12,9 +12,10 @@ from tests.lab.harness.certificates import Certificates
 from tests.lab.harness.lab import Flavour, Kind, Lab, Monitor, Sentinel, check
 from tests.lab.harness.processes import REPOSITORY, Child, open_client
 from tests.lab.harness.served import ServedServer, served_servers, supervised
+from tests.lab.harness.servers import FLAVOURS
 from tests.lab.harness.writer import Writer
 
-pytestmark = pytest.mark.real
+pytestmark = [pytest.mark.real, pytest.mark.any_server]
 
 DOWN_AFTER_MS = 20_000
 """Nobody waits for that silence here."""
@@ -79,7 +80,7 @@ def test_after_a_power_failure_of_everything_the_master_is_the_same(lab: Lab) ->
     assert master.ask("GET", "before") == "1"
 
 
-@pytest.mark.parametrize("flavour", [Flavour.VALKEY9, pytest.param(Flavour.REDIS70, marks=pytest.mark.needs_redis7)])
+@pytest.mark.parametrize("flavour", FLAVOURS)
 def test_a_master_with_a_replicaof_line_does_not_replicate_from_itself(lab: Lab, flavour: Flavour) -> None:
     (server,) = served_servers(lab, count=1, flavour=flavour)
     server.conf_path.write_text(server.conf_path.read_text() + f"replicaof 127.0.0.1 {server.port}\n")

@@ -7,6 +7,7 @@ import redis
 
 from tests.lab.harness.lab import Flavour, Kind, Lab, Monitor
 from tests.lab.harness.served import ServedServer, served_servers
+from tests.lab.harness.servers import FLAVOURS
 from tests.unit.wire.test_replication_stream import stream
 from trio_sentinel.model.values import Position
 from trio_sentinel.provision import permissions
@@ -14,9 +15,8 @@ from trio_sentinel.wire import marker
 
 pytestmark = [
     pytest.mark.real,
-    pytest.mark.parametrize(
-        "flavour", [Flavour.VALKEY9, pytest.param(Flavour.REDIS70, marks=pytest.mark.needs_redis7)]
-    ),
+    pytest.mark.any_server,
+    pytest.mark.parametrize("flavour", FLAVOURS),
 ]
 
 

@@ -18,7 +18,7 @@ FORK: Final = (7, 2)
 """The last release that Redis and Valkey have in common."""
 _PRODUCTS: Final = {VALKEY: b"valkey", "Kvrocks": b"kvrocks", "Dragonfly": b"dragonfly", REDIS: b"redis"}
 """Redis comes last, because the others also report a ``redis_version``."""
-_RDB_FORMATS: Final = (((7, 4), 12), ((7, 2), 11), ((7, 0), 10), ((0, 0), 9))
+_RDB_FORMATS: Final = (((8, 8), 14), ((8, 6), 13), ((7, 4), 12), ((7, 2), 11), ((7, 0), 10), ((0, 0), 9))
 """The first release with each format. Valkey 9 still sends format 11 to older replicas."""
 _BUILT_IN_MODULES: Final = ("lua",)
 _SERVER_SECTION: Final = 1024  # bytes; versions are in the first lines
