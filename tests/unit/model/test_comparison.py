@@ -55,6 +55,8 @@ def told(heard: Heard) -> str:
         ("redis 7.0.15", "valkey 9.1.2", True, True),
         ("valkey 7.2.5", "redis 7.2.4", True, True),
         ("redis 8.2.0", "redis 8.10.0", True, True),
+        ("redis 8.8.0", "redis 8.6.0", False, False),
+        ("redis 8.6.0", "redis 7.4.7", False, False),
         ("redis 6.2.0", "redis 6.0.9", False, True),
         ("valkey 8.0.0", "redis 8.0.0", False, True),
         ("valkey 9.1.2", "valkey 8.1.0", False, True),
