@@ -141,6 +141,28 @@ def test_a_master_that_refuses_writes_is_made_to_close_its_dead_links() -> None:
     assert_recovers(made)
 
 
+@pytest.mark.parametrize(("down_after_s", "is_dropped"), [(30, False), (5, True)])
+def test_replicas_beyond_the_backlog_are_disconnected_only_if_an_election_is_likely(down_after_s, is_dropped) -> None:
+    made = deployment(down_after_s=down_after_s)
+    old = master(made)
+    old.backlog_writes = 2
+    made.partition([old.address, "s1"])
+    with mock.patch.object(FakeServer, "dismiss_replicas", autospec=True) as dismiss:
+        made.advance(9)
+    assert (mock.call(old) in dismiss.call_args_list) is is_dropped
+
+
+def test_a_sentinel_with_a_majority_does_not_disconnect_replicas_beyond_the_backlog() -> None:
+    made = deployment(down_after_s=5)
+    first, *replicas = servers(made)
+    first.backlog_writes = 2
+    for replica in replicas:
+        cut(made, first.address.host, replica.address.host)
+    with mock.patch.object(FakeServer, "dismiss_replicas", autospec=True) as dismiss:
+        made.advance(9)
+    assert not dismiss.called
+
+
 def test_a_sentinel_on_the_minority_side_closes_them_before_the_fence_closes() -> None:
     made = deployment(down_after_s=3.5)
     old = master(made)

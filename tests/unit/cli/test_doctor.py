@@ -112,6 +112,15 @@ def test_a_resynchronisation_without_delay_is_a_warning_on_any_server(setting: d
     )
 
 
+def test_a_backlog_for_less_than_ten_seconds_of_writes_is_a_warning() -> None:
+    sizes = (64_000_000, 1_000_000, 64_000_000)
+    servers = [evolve(one, reading=replace(one.reading, backlog_bytes=n)) for one, n in zip(GOOD, sizes, strict=True)]
+    assert codes(preflight.about_backlog(MM, servers, 100_000)) == codes(preflight.about_backlog(MM, servers, 0)) == []
+    (found,) = preflight.about_backlog(MM, servers, 2_000_000)
+    assert f"2.0 MB of writes a second, the replication backlog lasts only 0.5 s on {B}." in found.text
+    assert (found.level, "at least 39mb" in found.hint) == ("warning", True)
+
+
 def test_the_master_under_another_address_is_no_second_master() -> None:
     master = evolve(MASTER, reading=InfoReading(role=Role.MASTER, run_id="1" * 40))
     assert preflight.without_mirrors([master, REPLICA, evolve(master, address=C)]) == ([master, REPLICA], [C])

@@ -4,12 +4,13 @@ from __future__ import annotations
 
 import pytest
 
-from tests.unit.model.given import MASTER, P1, P2, R1, R2, Given, given, master_info, replica_info
+from tests.unit.model.given import MASTER, NAME, P1, P2, R1, R2, Given, given, master_info, replica_info
 from trio_sentinel.model import events as e
 from trio_sentinel.model.data import divergence
-from trio_sentinel.model.data.loss import Loss
+from trio_sentinel.model.data.loss import Loss, SalvageResult
+from trio_sentinel.model.inputs import SalvageEnded
 from trio_sentinel.model.settings import ExtraSettings
-from trio_sentinel.model.values import Address, InfoReading
+from trio_sentinel.model.values import Address, InfoReading, ServerLink
 
 OLD, RESTARTED, FIRST, SECOND = (digit * 40 for digit in "1234")
 FORK = 1000
@@ -69,6 +70,27 @@ def test_a_demoted_master_is_reported_with_the_exact_amount_when_it_is_resynchro
     assert (loss.verdict, loss.bytes, loss.exact, loss.replid, loss.epoch) == ("lost", 117_000, True, "A", 0)
     assert loss.since_ms is not None and loss.since_ms < demoted_at_ms == loss.until_ms
     assert loss.summary == "117,000 bytes of replication stream lost"
+
+
+@pytest.mark.parametrize(("removed_keys", "verdict"), [(9000, "lost"), (10_000, "possible")])
+def test_keys_that_expired_since_the_fork_are_no_lost_writes(removed_keys: int, verdict: str) -> None:
+    kit = replace_master(healthy(removed_keys=9000))
+    assert after(kit, follower("A", 118_000, removed_keys=removed_keys), follower("B", 5000)).verdict == verdict
+
+
+@pytest.mark.parametrize(
+    ("removed_keys", "deletions", "summary"),
+    [
+        (500, 500, "at most 500 deletions, which may be only expiry or eviction"),
+        (500, 499, "17,000 bytes of replication stream (500 commands) lost"),
+        (0, 500, "17,000 bytes of replication stream (500 commands) lost"),
+    ],
+)
+def test_salvaged_deletions_are_a_loss_if_no_key_has_expired(removed_keys: int, deletions: int, summary: str) -> None:
+    kit = replace_master(healthy())
+    kit.info(MASTER, follower("A", 18_000, removed_keys=removed_keys))
+    kit.hear(SalvageEnded(ServerLink(NAME, MASTER), SalvageResult(commands=500, deletions=deletions)))
+    assert after(kit, follower("B", 5000)).summary == summary
 
 
 def test_a_sentinel_that_missed_the_demotion_gives_a_lower_bound() -> None:

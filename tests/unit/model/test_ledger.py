@@ -7,12 +7,13 @@ from itertools import pairwise
 import pytest
 from msgspec.structs import replace
 
-from tests.unit.model.given import DOWN_AFTER_MS, MASTER, NAME, R1, R2, Given, given, master_info, replica_info
+from tests.unit.model.given import DOWN_AFTER_MS, MASTER, NAME, P1, P2, R1, R2, Given, given, master_info, replica_info
 from trio_sentinel.model import effects as fx
 from trio_sentinel.model import events as e
 from trio_sentinel.model import inputs as i
 from trio_sentinel.model.data.ledger import Fork, Point, Timeline, note_fork
 from trio_sentinel.model.data.ranking import WAIT_MS
+from trio_sentinel.model.identity.belonging import ACQUAINTED_MS
 from trio_sentinel.model.operator.override_kinds import Pause
 from trio_sentinel.model.values import Address, Origin
 
@@ -127,7 +128,7 @@ def test_the_length_of_its_append_only_file_proves_what_a_master_has(aof_bytes: 
     kit.wait(4000)
     for address in (R1, R2):
         reports(kit, address, repl_offset=101_000, aof_bytes=100_700, **NO_LINK)
-    restarts(kit, MASTER, replid=NEW, written_offset=0, aof_bytes=aof_bytes)
+    restarts(kit, MASTER, replid=NEW, written_offset=0, aof_bytes=aof_bytes, loaded_keys=0)
     assert (promoted(kit), kit.master.ledger.newest) == (([], NEW) if stays else ([R1], OLD))
 
 
@@ -151,6 +152,111 @@ def test_a_master_that_has_written_more_than_it_lost_stays(written: int, stays: 
     reports(kit, R1, **NO_LINK)
     kit.find(R1)
     assert promoted(kit) == ([] if stays else [R1])
+
+
+def went_down(kit: Given) -> bool:
+    kit.wait(3000)
+    return any(isinstance(event, e.WentDown) and event.address == MASTER for event in kit.log)
+
+
+@pytest.mark.parametrize(("base_bytes", "stays"), [(49_000, True), (20_000, False)])
+def test_a_shorter_append_only_file_is_no_evidence_if_it_may_have_been_rewritten(base_bytes: int, stays: bool) -> None:
+    """The stream has grown by 2,000 bytes since the master's last INFO, so a new tail cannot be longer."""
+    kit = deployment(aof_bytes=90_000)
+    for address in (R1, R2):
+        reports(kit, address, repl_offset=3000, **NO_LINK)
+    restarts(kit, MASTER, replid=NEW, written_offset=0, aof_bytes=50_000, aof_base_bytes=base_bytes, loaded_keys=5)
+    assert went_down(kit) is not stays
+
+
+def test_writes_that_wait_for_a_slow_disk_are_not_in_the_file() -> None:
+    kit = deployment(aof_bytes=700, aof_pending_bytes=50_000)
+    for address in (R1, R2):
+        reports(kit, address, **NO_LINK)
+    restarts(kit, MASTER, replid=NEW, written_offset=0, aof_bytes=700, aof_pending_bytes=0, loaded_keys=0)
+    assert promoted(kit) == [R1]
+
+
+@pytest.mark.parametrize(
+    "now",
+    [
+        {"aof_bytes": 700, "written_offset": 2_000_000},
+        {"aof_bytes": 700, "written_offset": 2_000_200, "backlog_from": 2_000_000},
+        {"replid2": OLD, "replid2_until": 1001, "written_offset": 301_000, "removed_keys": 10_000, "changes": (9, 2)},
+        {"replid2": OLD, "replid2_until": 1001, "written_offset": 301_000, "changes": (9, 0)},
+    ],
+    ids=["a restored offset", "a restored offset and a backlog", "expiry and two writes", "Pub/Sub"],
+)
+def test_only_writes_of_clients_keep_a_master_that_lost_some(now: dict[str, object]) -> None:
+    kit = deployment(aof_bytes=now.get("aof_bytes"))
+    for address in (R1, R2):
+        reports(kit, address, repl_offset=101_000, aof_bytes=None, **NO_LINK)
+    restarts(kit, MASTER, replid=NEW, **now)
+    assert promoted(kit) == [R1]
+
+
+@pytest.mark.parametrize("alike", [{"keys": 0}, {"changes": (7, 5)}], ids=["no keys", "no changes"])
+def test_a_master_that_has_lost_only_hellos_stays(alike: dict[str, object]) -> None:
+    kit = deployment(**alike)
+    for address in (R1, R2):
+        reports(kit, address, repl_offset=9000, **NO_LINK)
+    restarts(kit, MASTER, replid=NEW, replid2=OLD, replid2_until=1001)
+    assert not went_down(kit)
+
+
+@pytest.mark.parametrize("stale", [{"aof_bytes": 700}, {"replid2": OLD, "replid2_until": 1001, "backlog_from": 1000}])
+def test_a_replica_that_restarted_as_a_master_is_no_evidence_against_an_unknown_one(stale: dict[str, object]) -> None:
+    """After a cold start, the sentinel has seen neither restart."""
+    kit = deployment()
+    reports(kit, MASTER, run_id="7" * 40, replid=NEW, written_offset=0, aof_bytes=9000, uptime_ms=0)
+    kit.servers[R1].info = master_info(run_id="8" * 40, replid="own", keys=5, uptime_ms=0, **stale)
+    reports(kit, R2, run_id="9" * 40, replid="new", repl_offset=1, aof_bytes=9000, **RESTARTED)
+    kit.restart()
+    kit.wait(ACQUAINTED_MS)
+    assert not went_down(kit)
+
+
+@pytest.mark.parametrize("sentinel_too", [False, True])
+@pytest.mark.parametrize("late_ms", [0, 3 * WAIT_MS])
+def test_a_server_promoted_by_hand_replaces_a_master_that_has_not_written_since(sentinel_too, late_ms) -> None:
+    """R2 has copied the restarted master by the time that R1 is reachable."""
+    kit = deployment(aof_bytes=700, changes=(7, 5))
+    kit.lose(R1)
+    reports(kit, MASTER, run_id="7" * 40, replid=NEW, written_offset=0, aof_bytes=790, uptime_ms=0)
+    reports(kit, R2, replid=NEW, repl_offset=0)
+    if sentinel_too:
+        kit.restart()
+    else:
+        restarts(kit, MASTER)
+    kit.hello(P1)
+    kit.hello(P2)
+    kit.wait(late_ms)
+    kit.agree()
+    by_hand = {"replid": "hand", "replid2": OLD, "replid2_until": 1001, "backlog_from": 0, "written_offset": 1600}
+    kit.servers[R1].info = master_info(run_id=kit.servers[R1].info.run_id, keys=5, **by_hand)
+    kit.find(R1)
+    kit.wait(3000)
+    assert promoted(kit) == [R1]
+
+
+def test_a_server_promoted_by_hand_does_not_replace_a_master_with_writes_that_it_lacks() -> None:
+    kit = deployment()
+    by_hand = {"replid": "hand", "replid2": OLD, "replid2_until": 1001, "backlog_from": 0, "written_offset": 900_000}
+    kit.servers[R1].info = master_info(run_id=kit.servers[R1].info.run_id, keys=5, **by_hand)
+    restarts(kit, MASTER, replid=NEW, replid2=OLD, replid2_until=50_001, written_offset=50_000)
+    assert not went_down(kit)
+
+
+@pytest.mark.parametrize("lagging", [{}, {"priority": 10}])
+def test_a_forced_failover_of_a_dead_master_compares_offsets_and_not_links(lagging: dict[str, object]) -> None:
+    """R1 has not noticed the crash, because its link drops packets."""
+    kit = deployment()
+    reports(kit, R1, **lagging)
+    reports(kit, R2, repl_offset=5000, **NO_LINK)
+    kit.lose(MASTER)
+    kit.hear(i.FailoverAsked(1, NAME, False))
+    kit.wait(500)
+    assert promoted(kit) == [R2]
 
 
 def test_an_empty_master_is_replaced_however_late_the_data_comes_back() -> None:

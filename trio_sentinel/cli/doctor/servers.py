@@ -217,9 +217,8 @@ async def stream_rate(address: Address, settings: MasterSettings, access: Access
             for wait_s in (0, HELLOS_S):
                 await trio.sleep(wait_s)
                 info = await connection.ask(settings.renamed("INFO"))
-                samples.append(
-                    (readings.info(resp.encode(info) if isinstance(info, str) else b""), trio.current_time())
-                )
+                reading = readings.info(resp.encode(info)) if isinstance(info, str) else NO_INFO
+                samples.append((reading, trio.current_time()))
     except NoAnswer:
         return 0  # reported elsewhere
     (first, began), (last, ended) = samples

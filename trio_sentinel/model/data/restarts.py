@@ -103,7 +103,8 @@ def is_ahead(s: Situation, master: Master, replica: Replica) -> bool:
     if not its.as_master or not (lost.at_most if its.is_promoted else lost.at_least):
         return False
     unseen_ms = 0 if had is None else max(0, (at_master.command.lost_at_ms or 0) - had.at_ms)
-    return not _writes(s, master, at_master, observed, serves_since_ms - unseen_ms).at_least
+    since_ms = serves_since_ms - unseen_ms - s.state.timing.publish_period_ms  # its position includes those hellos
+    return not _writes(s, master, at_master, observed, since_ms).at_least
 
 
 def _writes(

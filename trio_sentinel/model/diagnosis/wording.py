@@ -583,8 +583,8 @@ class Code(enum.Enum):
         "replicas can copy that before a sentinel has promoted one of them",
         "Set repl-diskless-sync yes and repl-diskless-sync-delay 5, or start the servers with trio-sentinel serve")
     SMALL_BACKLOG = ("small-backlog",
-        "At the current {rate} of writes a second, the replication backlog lasts only {seconds} s on {addresses}. After a "
-        "longer interruption, replicas need a full resynchronisation",
+        "At the current {rate} of writes a second, the replication backlog lasts only {seconds} s on {addresses}. "
+        "After a longer interruption, replicas need a full resynchronisation",
         "Set repl-backlog-size to at least {needed}mb on every server")
     MASTERAUTH = ("masterauth",
         "It has a wrong masterauth or masteruser: {addresses} would refuse it as a replica",

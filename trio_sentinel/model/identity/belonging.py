@@ -92,8 +92,9 @@ def judge(s: Situation, master: Master, observed: ServerObservation, reading: In
         return ""  # nearly always
     unknown = _unknown_replicas(s, master, reading)
     used_by_others = bool(unknown) and not _follows_ours(s, master, reading)
-    goes_on = reading.replid2 in lineage.histories and not used_by_others and not _ran_before(s, observed, reading)
-    by_history = reading.replid in lineage.histories or goes_on  # else it may be a copy that others made of our data
+    known = {*lineage.histories, *(() if observed.is_master else master.ledger.replids)}
+    goes_on = reading.replid2 in known and not used_by_others and not _ran_before(s, observed, reading)
+    by_history = reading.replid in known or goes_on  # else it may be a copy that others made of our data
     if not (by_history or reading.run_id in lineage.processes):
         elsewhere = _belongs_elsewhere(s, master, reading, lineage)
         if elsewhere and not _follows_ours(s, master, reading):  # else an operator moves it from there to here

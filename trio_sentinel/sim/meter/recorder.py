@@ -188,12 +188,13 @@ class Meter:
         reachable, now_ms = is_reachable(self._truth, server), self._truth.now_ms
         if not reachable or server.loading:
             self._unreachable_at_ms[server] = now_ms
+        is_just_back = now_ms - self._unreachable_at_ms.get(server, -JUST_BACK_MS) < JUST_BACK_MS
         remarks = {
             "was a master": server.master is None,
             "had priority 0": server.priority == 0,
             "was loading": server.loading,
             "refused commands": not server.obeys and not server.loading,
-            JUST_BACK: now_ms - self._unreachable_at_ms.get(server, -JUST_BACK_MS) < JUST_BACK_MS,
+            JUST_BACK: is_just_back and not server.loading,
         }
         return ServerState(
             address=server.address,
