@@ -10,6 +10,9 @@ import os
 import tempfile
 import time
 from collections import defaultdict
+from collections.abc import Iterator
+from contextlib import contextmanager
+from itertools import count
 from pathlib import Path
 from typing import Any
 
@@ -41,9 +44,10 @@ REDIS_RUNS, VALKEY_RUNS = 10, 4
 """A replica of Valkey 9.1 waits for up to a second before it loads a full copy, so its runs take longer."""
 STEPS = 30
 SETTLE_S = 20
+EXPIRING, TTL_MS = 3, 10
 QUIET = (
     *("--repl-ping-replica-period", str(2**31 - 1)),  # Valkey counts the first period from 1970
-    *("--repl-timeout", "3600", "--shutdown-timeout", "0", "--hz", "100"),
+    *("--repl-timeout", "3600", "--shutdown-timeout", "0", "--hz", "100", "--enable-debug-command", "local"),
 )
 """Real servers send their replicas nothing by themselves. One PING can decide between a partial and a full resync."""
 SETTLE_MS = 4000
@@ -92,6 +96,8 @@ class Side:
             "slave_repl_offset": "the same" if replica_offset == offset else replica_offset,
             "backlog": info["repl_backlog_active"],
             "empty": "db0" not in info,
+            "changes": info["rdb_changes_since_last_save"],
+            "expired at load": info["rdb_last_load_keys_expired"],
         }
 
 
@@ -105,6 +111,12 @@ def positions(info: Info) -> list[tuple[str, int]]:
     return [(replid, 0 if offset == PING_BYTES else offset) for replid, offset in both if replid != NO_REPLID]
 
 
+def is_busy_with_keys(info: Info) -> bool:
+    """Whether a server has yet to load its file, or as a master to delete expired keys."""
+    has_expired_keys = "db0" in info and ",expires=0," not in info["db0"]
+    return info["loading"] == "1" or (info["role"] == "master" and has_expired_keys)
+
+
 def has_settled(real: Side, name: str) -> bool:
     """Whether a real server has done all that it will do by itself. This does not look at the simulated ones."""
     info = real.info(name)
@@ -112,8 +124,7 @@ def has_settled(real: Side, name: str) -> bool:
         return False
     master, linked = real.master_of(info), info.get("master_link_status") == "up"
     if master is None:
-        will_ping = "valkey_version" in info and info["connected_slaves"] != "0" and info["master_repl_offset"] == "0"
-        return not will_ping
+        return not (real.rig.pings_early and info["connected_slaves"] != "0" and info["master_repl_offset"] == "0")
     if master not in real.lines:
         return not linked
     source = real.info(master)
@@ -138,6 +149,7 @@ class SameOperations(RuleBasedStateMachine):
             self.fake_rig.server(name).ping_ms = HOUR_MS
         self.real, self.fake = self.sides = Side(self.real_rig), Side(self.fake_rig)
         self.writes: dict[str, Write] = {}
+        self.numbers = count()
 
     def teardown(self) -> None:
         self.real_rig.end()
@@ -160,9 +172,30 @@ class SameOperations(RuleBasedStateMachine):
     @precondition(masters)
     @rule(data=st.data())
     def write(self, data: st.DataObject) -> None:
-        name, key = data.draw(st.sampled_from(self.masters())), f"key{len(self.writes)}"
+        self.write_to(data.draw(st.sampled_from(self.masters())))
+
+    def write_to(self, name: str) -> None:
+        key = f"key{len(self.writes)}"
         self.ask_both(name, "SET", key, key)
         self.writes[key] = self.fake_rig.server(name).writes[key.encode()]
+
+    @precondition(masters)
+    @rule(data=st.data(), save=st.booleans(), cleanly=st.booleans())
+    def stop_before_keys_expire(self, data: st.DataObject, save: bool, cleanly: bool) -> None:
+        """Their deletion is left to the next start, or to a replica that is promoted."""
+        self.leave_expired_keys(data.draw(st.sampled_from(self.masters())), save=save, cleanly=cleanly)
+
+    def leave_expired_keys(self, name: str, *, save: bool, cleanly: bool) -> None:
+        self.real.ask(name, "DEBUG", "SET-ACTIVE-EXPIRE", "0")
+        for _ in range(EXPIRING):
+            self.real.ask(name, "SET", f"cached{next(self.numbers)}", "x", "PX", str(TTL_MS))
+        self.fake_rig.server(name).set_expiring_keys(EXPIRING, TTL_MS)
+        if save:
+            self.real.ask(name, "SAVE")
+            self.fake_rig.server(name).save_dump()
+        self.settle_real_servers()
+        self.stop_one(name, cleanly=cleanly)
+        time.sleep(2 * TTL_MS / 1000)
 
     @precondition(running)
     @rule(data=st.data(), words=st.sampled_from((("SAVE",), ("PUBLISH", "channel", "hello"))))
@@ -172,32 +205,47 @@ class SameOperations(RuleBasedStateMachine):
     @precondition(running)
     @rule(data=st.data(), cleanly=st.booleans())
     def stop(self, data: st.DataObject, cleanly: bool) -> None:
-        self._stop(data.draw(st.sampled_from(self.running())), cleanly=cleanly)
+        self.stop_one(data.draw(st.sampled_from(self.running())), cleanly=cleanly)
 
     @precondition(lambda self: len(self.running()) < len(NAMES))
     @rule(data=st.data(), empty=st.booleans())
     def start(self, data: st.DataObject, empty: bool) -> None:
-        self._start(data.draw(st.sampled_from([name for name in NAMES if name not in self.running()])), empty=empty)
+        self.start_one(data.draw(st.sampled_from([name for name in NAMES if name not in self.running()])), empty=empty)
 
     @precondition(running)
     @rule(data=st.data(), cleanly=st.booleans())
     def restart(self, data: st.DataObject, cleanly: bool) -> None:
-        name = data.draw(st.sampled_from(self.running()))
-        self._stop(name, cleanly=cleanly)
-        self.both_report_and_have_the_same()
-        self._start(name, empty=False)
+        self.restart_one(data.draw(st.sampled_from(self.running())), cleanly=cleanly)
 
-    def _stop(self, name: str, *, cleanly: bool) -> None:
+    def restart_one(self, name: str, *, cleanly: bool) -> None:
+        self.stop_one(name, cleanly=cleanly)
+        self.both_report_and_have_the_same()
+        self.start_one(name, empty=False)
+
+    def stop_one(self, name: str, *, cleanly: bool) -> None:
         for side in self.sides:
             del side.lines[name]
             (side.rig.shut_down if cleanly else side.rig.kill)(name)
 
-    def _start(self, name: str, *, empty: bool) -> None:
-        for side in self.sides:
-            if empty:
-                side.rig.lose_data(name)
-            side.rig.start(name)
-            side.lines[name] = side.rig.line(name)
+    def start_one(self, name: str, *, empty: bool) -> None:
+        with self.expiry_before_replicas(name):
+            for side in self.sides:
+                if empty:
+                    side.rig.lose_data(name)
+                side.rig.start(name)
+                side.lines[name] = side.rig.line(name)
+
+    @contextmanager
+    def expiry_before_replicas(self, name: str) -> Iterator[None]:
+        """If the block makes a real server a master, no replica connects before it has deleted its expired keys.
+        Otherwise timing would decide whether those deletions are in the stream."""
+        others = [other for other in self.running() if other != name]
+        for other in others:
+            self.real_rig.stop(other)
+        yield
+        self.real_rig.wait(lambda: not is_busy_with_keys(self.real.info(name)))
+        for other in others:
+            self.real_rig.cont(other)
 
     @precondition(running)
     @rule(data=st.data(), rewrite=st.booleans())
@@ -205,8 +253,10 @@ class SameOperations(RuleBasedStateMachine):
         """Without CONFIG REWRITE, the next start has the earlier role."""
         name = data.draw(st.sampled_from(self.running()))
         master = data.draw(st.sampled_from([None, *(other for other in NAMES if not self.leads_to(other, name))]))
-        for side in self.sides:
-            assert side.ask(name, "REPLICAOF", *(side.rig.target(master) if master else ("NO", "ONE"))).startswith("OK")
+        with self.expiry_before_replicas(name):
+            for side in self.sides:
+                target = side.rig.target(master) if master else ("NO", "ONE")
+                assert side.ask(name, "REPLICAOF", *target).startswith("OK")
         if rewrite:
             self.ask_both(name, "CONFIG", "REWRITE")
 
@@ -216,13 +266,16 @@ class SameOperations(RuleBasedStateMachine):
         masters = {self.fake_rig.called(one) for one in (server.master, server.configured_master) if one is not None}
         return name == end or any(self.leads_to(master, end) for master in masters)
 
-    @invariant()
-    def both_report_and_have_the_same(self) -> None:
-        self.fake_rig.world.run_for(SETTLE_MS)
+    def settle_real_servers(self) -> None:
         late = time.monotonic() + SETTLE_S
         while not all(has_settled(self.real, name) for name in 2 * self.running()):
             assert time.monotonic() < late, f"the real servers do not settle: {self.real.reports()}"
             time.sleep(0.01)
+
+    @invariant()
+    def both_report_and_have_the_same(self) -> None:
+        self.fake_rig.world.run_for(SETTLE_MS)
+        self.settle_real_servers()
         simulated, real = self.fake.reports(), self.real.reports()
         for name in self.running():
             assert simulated[name] == real[name], f"the INFO of {name}: {simulated[name]}, in reality {real[name]}"
@@ -230,7 +283,65 @@ class SameOperations(RuleBasedStateMachine):
             assert kept == set(self.real.ask(name, "KEYS", "*")), f"the data of {name}"
 
 
-@pytest.mark.parametrize("flavour", FLAVOURS)
+@pytest.fixture(params=FLAVOURS, ids=lambda flavour: flavour.value)
+def flavour(request: pytest.FixtureRequest) -> Flavour:
+    chosen: Flavour = request.param
+    if chosen.release < (7, 0):
+        pytest.skip("left out: the simulated server has the files and replication IDs of Redis 7.0 and later")
+    return chosen
+
+
+@pytest.fixture
+def both(flavour: Flavour, tmp_path: Path) -> Iterator[SameOperations]:
+    """For sequences that a few random runs may miss."""
+    made = SameOperations(flavour, tmp_path)
+    yield made
+    made.teardown()
+
+
+def with_one_write(both: SameOperations, mode: Persistence) -> None:
+    both.configure((mode,) * len(NAMES))
+    both.both_report_and_have_the_same()
+    both.write_to("A")
+    both.both_report_and_have_the_same()
+
+
+@pytest.mark.parametrize("cleanly", [True, False], ids=["shutdown", "crash"])
+def test_a_start_from_an_append_only_file_gives_the_same_offset(both: SameOperations, cleanly: bool) -> None:
+    with_one_write(both, Persistence.AOF)
+    both.ask_both("A", "PUBLISH", "channel", "in the stream, but not in the file")
+    both.both_report_and_have_the_same()
+    before = [int(side.info("A")["master_repl_offset"]) for side in both.sides]
+    both.stop_one("B", cleanly=True)
+    both.stop_one("C", cleanly=True)
+    both.restart_one("A", cleanly=cleanly)
+    both.both_report_and_have_the_same()
+    after = [int(side.info("A")["master_repl_offset"]) for side in both.sides]
+    real, simulated = ((new > 0, new < old) for old, new in zip(before, after, strict=True))
+    assert simulated == real
+
+
+@pytest.mark.parametrize("mode", [Persistence.RDB, Persistence.AOF], ids=lambda mode: mode.value)
+def test_keys_that_expire_in_a_file_leave_the_same_data_and_info(both: SameOperations, mode: Persistence) -> None:
+    with_one_write(both, mode)
+    both.leave_expired_keys("A", save=True, cleanly=False)
+    both.both_report_and_have_the_same()
+    both.start_one("A", empty=False)
+    both.both_report_and_have_the_same()
+    assert both.real.info("A")["rdb_last_load_keys_expired"] == str(EXPIRING * (mode is Persistence.RDB))
+
+
+def test_keys_that_expire_in_a_dump_without_a_position_leave_the_same_info(both: SameOperations) -> None:
+    with_one_write(both, Persistence.RDB)
+    for name in NAMES:
+        both.stop_one(name, cleanly=False)
+    both.start_one("A", empty=True)
+    both.leave_expired_keys("A", save=True, cleanly=False)
+    both.both_report_and_have_the_same()
+    both.start_one("A", empty=False)
+    both.both_report_and_have_the_same()
+
+
 def test_the_same_operations_leave_the_same_data_and_info(flavour: Flavour, tmp_path: Path) -> None:
     limits = settings(
         max_examples=int(os.environ.get("FAKE_DATA_RUNS", VALKEY_RUNS if flavour.is_valkey else REDIS_RUNS)),

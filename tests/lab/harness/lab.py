@@ -271,7 +271,8 @@ class Lab:
             if sentinel.conf_path.is_file():
                 yield f"configuration of {sentinel.name}", sentinel.conf()
         for server in self.servers:
-            yield f"log of {server.name}", "\n".join(server.log_path.read_text(errors="replace").splitlines()[-15:])
+            if server.log_path.exists():
+                yield f"log of {server.name}", "\n".join(server.log_path.read_text(errors="replace").splitlines()[-15:])
 
     # -- ending
 

@@ -73,8 +73,11 @@ class Line(ABC):
 class Rig(ABC):
     """The servers A (a master), B and C (its replicas)."""
 
-    old = False
-    """Whether it is Redis 6.2, where CLIENT PAUSE and FAILOVER share one pause, and a stale replica says PONG."""
+    def __init__(self, flavour: Flavour) -> None:
+        self.old = flavour.release < (7, 0)
+        """Whether it is Redis 6.2, where CLIENT PAUSE and FAILOVER share one pause, and a stale replica says PONG."""
+        self.pings_early = flavour.is_valkey and flavour.release >= (9, 1)
+        """Whether a master sends its replicas a PING as long as its offset is 0."""
 
     @abstractmethod
     def line(self, name: str) -> Line:
@@ -272,7 +275,7 @@ class RealRig(Rig):
     """Servers of one flavour, with `settings` on their command lines."""
 
     def __init__(self, flavour: Flavour, directory: Path, *settings: str) -> None:
-        self.old = flavour.release < (7, 0)
+        super().__init__(flavour)
         self._ports = PortClaims()
         self._lines: list[RealLine] = []
         self._busy: list[Line] = []
@@ -458,7 +461,7 @@ class FakeRig(Rig):
     """Servers of the simulator."""
 
     def __init__(self, flavour: Flavour, seed: int = 1) -> None:
-        self.old = flavour.release < (7, 0)
+        super().__init__(flavour)
         self.world = World(seed)
         self.network = StreamNetwork(self.world)
         self.network.fragmented = True
@@ -474,7 +477,8 @@ class FakeRig(Rig):
                 run_id=f"{number:040x}",
                 master=None if name == "A" else self.address("A"),
                 link_up=False,
-                valkey=flavour.is_valkey,
+                valkey=self.pings_early,
+                release=(7, 2) if flavour.is_valkey else flavour.release,
                 branches=branches,
             )
             self._servers[name] = server
@@ -535,6 +539,8 @@ class FakeRig(Rig):
     def persist(self, name: str, mode: Persistence) -> None:
         server = self._servers[name]
         server.disk.mode, server.disk.period_ms = mode, HOUR_MS
+        if mode is Persistence.AOF:
+            server.rewrite_aof()
 
     def expire_backlog(self, name: str) -> None:
         self._servers[name].backlog_ttl_ms = 1000

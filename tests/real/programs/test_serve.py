@@ -92,11 +92,13 @@ def test_a_master_with_a_replicaof_line_does_not_replicate_from_itself(lab: Lab,
 
 
 def test_a_server_that_cannot_start_says_why_and_its_status_is_passed_on(lab: Lab) -> None:
-    servers, sentinels = prepared(lab, Kind.OURS, "no-such-directive 1")
+    servers, sentinels = prepared(
+        lab, Kind.OURS, "maxmemory no-such-size"
+    )  # Redis 8 reports an unknown name in its log
     lab.start(sentinels[0])
     servers[0].spawn()
     assert servers[0].wait_exit() == 1
-    assert "no-such-directive" in servers[0].output()
+    assert "no-such-size" in servers[0].output()
 
 
 def test_a_server_waits_for_sentinels_and_can_be_stopped_meanwhile(lab: Lab) -> None:

@@ -37,11 +37,34 @@ class Dataset(NamedTuple):
     """Durable mode's position marker ..."""
     marked_at: int = 0
     """... and the number of the last write before it."""
+    markers: int = 0
+    """How often the marker was written."""
+    expiring: int = 0
+    """Further keys, with a time to live. They are a cache, so no `Write` stands for them ..."""
+    expires_at_ms: int = 0
+    """... and all expire together."""
+    expiry_commands: int = 0
+    """How many commands have set or deleted such keys."""
 
     @classmethod
     def empty(cls, branch: int) -> Dataset:
         """That of a server that starts without a file."""
         return cls(branch, 0, {}, 0)
+
+    @property
+    def all_keys(self) -> int:
+        """As INFO counts them."""
+        return self.keys + self.expiring
+
+    @property
+    def commands(self) -> int:
+        """How many commands have made it, apart from markers."""
+        return self.offset + self.expiry_commands
+
+    @property
+    def changes(self) -> int:
+        """How many changes a server counts when it applies all commands. A marker is deleted and set."""
+        return self.commands + 2 * self.markers
 
     def has(self, write: Write) -> bool:
         """Whether `write` is part of it."""
@@ -57,4 +80,12 @@ class Dataset(NamedTuple):
         low, high = key_range
         scattered = (self.offset * 2654435761 + self.branch * 40503) >> 7
         keys = low + scattered % (high - low + 1)
-        return Dataset(self.branch, self.offset + 1, self.lineage, keys, self.marker, self.marked_at)
+        return self._replace(offset=self.offset + 1, keys=keys)
+
+    def with_expiring(self, count: int) -> Dataset:
+        """After the commands that leave `count` keys with a time to live."""
+        return self._replace(expiring=count, expiry_commands=self.expiry_commands + abs(count - self.expiring))
+
+    def expired(self, now_ms: int) -> int:
+        """How many keys a master would delete now."""
+        return self.expiring if now_ms >= self.expires_at_ms else 0

@@ -16,7 +16,7 @@ from attrs import Factory, define, evolve, field, frozen
 from trio_sentinel.model.values import Address, Epoch, Marker, Position
 from trio_sentinel.sim.fast.data import Dataset, Write
 from trio_sentinel.sim.fast.network import Network
-from trio_sentinel.sim.fast.persistence import Disk, Dump, Persistence
+from trio_sentinel.sim.fast.persistence import Disk, Dump, Persistence, Rewrite
 from trio_sentinel.sim.fast.replication import Feed, Progress, ReplicationData, Start
 from trio_sentinel.sim.fast.stream import MARKER_BYTES, PING_BYTES, WRITE_BYTES, Stream
 from trio_sentinel.sim.fast.world import World
@@ -94,8 +94,10 @@ class Node:
     disk: Disk = Factory(Disk)
     stream: Stream = Factory(lambda self: self._new_stream(), takes_self=True)
     valkey: bool = False
-    """Valkey 9.1 differs from Redis 7.0 in two ways. With an append-only file and no backlog, each write adds 1 to the
-    offset. And at offset 0 it sends its replicas a PING within a second."""
+    """Valkey 9.1 behaves like Redis 7.2, but at offset 0 it sends its replicas a PING within a second."""
+    release: tuple[int, int] = (7, 0)
+    """Of Redis. Since 7.2, with an append-only file and no backlog, each write adds 1 to the offset. Since 8.0, a start
+    from an append-only file restores the offset, under a new replication ID."""
     link_up: bool = True
     never_linked: bool = True
     """Whether the link was never up since the start. INFO shows -1 seconds then."""
@@ -132,6 +134,8 @@ class Node:
     history: list[tuple[int, Address | None]] = Factory(list)
     loaded_keys: int = 0
     """How many keys the dump had that it loaded at its start, or the snapshot in its append-only file."""
+    expired_at_load: int = 0
+    """``rdb_last_load_keys_expired``"""
     tail_is_counted: bool = False
     """Whether ``serve`` starts it, and counts the writes after the marker in its append-only file."""
     note: Marker | None = None
@@ -139,8 +143,9 @@ class Node:
     _saw_exit: bool = False
     _cut_at: Marker | None = None
     _load: Load | None = None
-    _rewritten: tuple[int, int] = (0, 0)
-    """As in `Dump`."""
+    _rewrite: Rewrite = Factory(Rewrite)
+    _unsaved_changes: int = 0
+    _dumped_at_ms: int = Factory(lambda self: self.world.now_ms, takes_self=True)
     _pinged_at_ms: int = Factory(lambda self: self.world.now_ms, takes_self=True)
     _backlog_used_at_ms: int = Factory(lambda self: self.world.now_ms, takes_self=True)
     _earlier: deque[Dump] = Factory(lambda: deque(maxlen=MOST_UNSAVED))
@@ -222,9 +227,26 @@ class Node:
     # ------------------------------------------------------------ as a master
 
     def _apply_write(self) -> Write:
-        size = WRITE_BYTES if self.stream.has_backlog else int(self.valkey and self.disk.mode is Persistence.AOF)
-        self._advance(Progress(self.data.written(self.key_range), self.stream.offset + size))
+        self._apply(self.data.written(self.key_range))
         return Write(self.world.now_ms, self.branch, self.offset)
+
+    def set_expiring_keys(self, count: int, ttl_ms: int) -> None:
+        """A client sets `count` more keys with a time to live."""
+        data = self.data.with_expiring(self.data.expiring + count)
+        self._apply(data._replace(expires_at_ms=self.world.now_ms + ttl_ms))
+
+    def _expire_keys(self) -> None:
+        """A master does not count its own deletions as changes, but its replicas do."""
+        if self.master is None and self.data.expired(self.world.now_ms):
+            unsaved = self._unsaved_changes
+            self._apply(self.data.with_expiring(0))
+            self._unsaved_changes = unsaved
+
+    def _apply(self, data: Dataset) -> None:
+        """Run the commands that lead to `data`."""
+        counts_commands = (self.valkey or self.release >= (7, 2)) and self.disk.mode is Persistence.AOF
+        size = WRITE_BYTES if self.stream.has_backlog else int(counts_commands)
+        self._advance(Progress(data, self.stream.offset + size * (data.commands - self.data.commands)))
 
     def propagate(self, size: int) -> None:
         """A master sends its replicas `size` bytes that change no data: PUBLISH or PING."""
@@ -239,17 +261,23 @@ class Node:
         marker = Position(epoch, stream.offset, self.started_at_ms // 1000)
         if data.marker is None or data.marker.rank[:2] != marker.rank[:2] or data.marked_at != data.offset:
             size = MARKER_BYTES if stream.has_backlog else 0
-            self._advance(Progress(data._replace(marker=marker, marked_at=data.offset), stream.offset + size))
+            marked = data._replace(marker=marker, marked_at=data.offset, markers=data.markers + 1)
+            self._advance(Progress(marked, stream.offset + size))
 
     def _advance(self, progress: Progress) -> None:
         idle = progress.data.offset == self.data.offset
         if not idle:
             self._earlier.append(self._dump())
+        self._count_changes(progress.data)
         self.data, self.stream.offset = progress
-        if self.offset - self._rewritten[0] >= REWRITE_WRITES:
-            self._rewrite_aof()
+        if self.offset - self._rewrite.data.offset >= REWRITE_WRITES:
+            self.rewrite_aof()
         for feed in self.feeds.values():
             feed.send(progress, idle=idle)
+
+    def _count_changes(self, data: Dataset) -> None:
+        if data is not self.data:
+            self._unsaved_changes += max(0, data.changes - self.data.changes)
 
     def answer_psync(self, replica: Node) -> Start:
         """The answer to PSYNC. A replica gets only what it has missed when it has a beginning of this stream, and the
@@ -284,6 +312,7 @@ class Node:
 
     def _master_cron(self) -> None:
         now_ms = self.world.now_ms
+        self._expire_keys()
         if self.feeds:
             self._backlog_used_at_ms = now_ms
             due = now_ms - self._pinged_at_ms >= self.ping_ms or (self.valkey and not self.stream.offset)
@@ -344,6 +373,7 @@ class Node:
             return  # the cron tries again
         if master.master is not None and not master.link_up:
             return  # -NOMASTERLINK
+        master._expire_keys()  # a real one does that ten times a second, so usually before a replica is back
         self.master_seen_at_ms = self.world.now_ms
         self.feed = master.feeds[self.address] = Feed(master, self, master.life)
         start = master.answer_psync(self)
@@ -389,10 +419,13 @@ class Node:
             self._begin_load(start.loading_ms, before, at_start=False)
         if start.full:
             self._earlier.clear()
+        else:
+            self._count_changes(start.data)
         self.data = start.data
-        if start.full:
-            self._rewrite_aof()
         self.stream.resync(start.replid, start.repl_offset, full=start.full)
+        if start.full:
+            self.expired_at_load = 0
+            self.rewrite_aof()
         for feed in self.feeds.values():
             feed.send(Progress(start.data, start.repl_offset))
         if start.full and (self.disk.mode is not Persistence.AOF or self.load is None):
@@ -439,22 +472,39 @@ class Node:
     def _dump(self) -> Dump:
         stream = self.stream
         placed = stream.has_backlog if self.master is None else stream.resumable
-        return Dump(self.data, (stream.replid, stream.offset) if placed else None, self._rewritten)
+        return Dump(self.data, (stream.replid, stream.offset) if placed else None, self._rewrite)
 
     @property
     def aof_bytes(self) -> int | None:
         """``aof_current_size``; None without an append-only file."""
-        offset, length = self._rewritten
-        return length + (self.offset - offset) * WRITE_BYTES if self.disk.mode is Persistence.AOF else None
+        if self.disk.mode is not Persistence.AOF:
+            return None
+        return self._rewrite.data.all_keys * KEY_BYTES + self._appended_bytes
 
-    def _rewrite_aof(self) -> None:
-        self._rewritten = self.offset, self.data.keys * KEY_BYTES
+    @property
+    def _appended_bytes(self) -> int:
+        return (self.data.commands - self._rewrite.data.commands) * WRITE_BYTES
+
+    @property
+    def changes(self) -> tuple[int, int]:
+        """``rdb_last_save_time`` and ``rdb_changes_since_last_save``"""
+        return self._dumped_at_ms // 1000, self._unsaved_changes
+
+    def rewrite_aof(self) -> None:
+        """BGREWRITEAOF"""
+        self._rewrite = Rewrite(self.data, self.stream.offset)
 
     def save(self) -> None:
-        """SAVE, or an fsync of the append-only file. A server that loads does neither."""
+        """Bring the file up to date. A server that loads cannot."""
         if self.load is None:
             self.disk.put(self._dump())
             self.disk.saved_at_ms = self.world.now_ms
+
+    def save_dump(self) -> None:
+        """SAVE. Only this resets the count of changes: an fsync, a rewrite or a full copy does not."""
+        self.save()
+        if self.load is None:
+            self._dumped_at_ms, self._unsaved_changes = self.world.now_ms, 0
 
     def copy(self) -> Copy:
         """A backup of this moment."""
@@ -495,7 +545,7 @@ class Node:
         if self.frozen:
             return
         if self.disk.is_due(self.world.now_ms):
-            self.save()
+            (self.save if self.disk.mode is Persistence.AOF else self.save_dump)()
         if self.master is not None:
             self._replica_cron()
         elif self.load is None:
@@ -521,9 +571,12 @@ class Node:
 
     def shut_down(self) -> None:
         """SIGTERM: save, unless persistence is off, and exit. It does not wait for replicas that lag."""
-        if self.up and self.disk.mode is not Persistence.NONE:
+        saves = self.up and self.load is None and self.disk.mode is not Persistence.NONE
+        if saves:
             self.save()
         self.kill()
+        if saves and self.disk.file is not None:
+            self.disk.put(self.disk.file._replace(end_offset=self.stream.offset))
 
     @metered(Change.START)
     def restart(self, run_id: str, *, empty: bool = False, loading_ms: int = 0, unsaved: int = 0) -> None:
@@ -540,7 +593,7 @@ class Node:
         self.life += 1
         self.condition, self._load, self.handing_over = Condition.WELL, None, False
         self.started_at_ms = self.touched_at_ms = self.link_lost_at_ms = now_ms
-        self._backlog_used_at_ms = self._pinged_at_ms = self.disk.saved_at_ms = now_ms
+        self._backlog_used_at_ms = self._pinged_at_ms = self.disk.saved_at_ms = self._dumped_at_ms = now_ms
         self._set_master(self.configured_master)
         self._close_feed()
         self.never_linked = True
@@ -558,18 +611,36 @@ class Node:
         self._earlier.clear()
         self.note = None
         if self.tail_is_counted and file is not None and file.data.marker is not None:
-            counted_from = max(file.data.marked_at, file.rewritten[0])
+            counted_from = max(file.data.marked_at, file.rewrite.data.offset)
             tail_bytes = (file.data.offset - counted_from) * WRITE_BYTES
             found = Marker(file.data.marker, tail_bytes, is_rewritten=counted_from > file.data.marked_at)
             self._cut_at = self._cut_at if self._saw_exit else found
             self.note = found._replace(is_whole=found != self._cut_at)
-        self._rewritten = (0, 0) if file is None else file.rewritten
-        self.loaded_keys = 0 if file is None else file.data.keys
-        if self.disk.mode is Persistence.AOF:
-            self.loaded_keys = self._rewritten[1] // KEY_BYTES
+        self._rewrite = Rewrite() if file is None else file.rewrite
+        self.loaded_keys = self.expired_at_load = self._unsaved_changes = 0
         if file is None:
             self.data = Dataset.empty(self._new_branch())
             return
         self.data = file.data.forked(self._new_branch()) if self.master is None else file.data
         if file.position is not None:
             self.stream.load(*file.position, as_master=self.master is None)
+        if self.disk.mode is Persistence.AOF:
+            self._replay_aof(file)
+        else:
+            self._drop_expired_keys()
+            self.loaded_keys = self.data.all_keys
+
+    def _replay_aof(self, file: Dump) -> None:
+        """The commands after the snapshot count as changes. Expired keys stay until the master's cron finds them."""
+        self.loaded_keys = file.rewrite.data.all_keys
+        self._unsaved_changes = file.data.changes - file.rewrite.data.changes
+        if self.release >= (8, 0) and not self.valkey:
+            estimate = file.rewrite.start_offset + self._appended_bytes  # hellos and PINGs are missing
+            self.stream.offset = estimate if file.end_offset is None else file.end_offset
+            self.disk.put(file._replace(end_offset=None))
+
+    def _drop_expired_keys(self) -> None:
+        """A master adds a DEL to its stream for each expired key of its dump. A replica keeps those keys."""
+        if self.master is None and (count := self.data.expired(self.world.now_ms)):
+            self.data, self.expired_at_load = self.data.with_expiring(0), count
+            self.stream.offset += count * WRITE_BYTES

@@ -22,14 +22,23 @@ class Persistence(enum.Enum):
     AOF = "aof"
 
 
+class Rewrite(NamedTuple):
+    """The last rewrite of an append-only file."""
+
+    data: Dataset = Dataset.empty(0)
+    start_offset: int = 0
+    """The replication offset at that moment, which Redis 8 keeps in the manifest."""
+
+
 class Dump(NamedTuple):
     """The content of a file."""
 
     data: Dataset
     position: tuple[str, int] | None = None
     """The replication ID and offset, if the server had them when it saved."""
-    rewritten: tuple[int, int] = (0, 0)
-    """Of an append-only file: the number of the last write at its last rewrite, and its length then."""
+    rewrite: Rewrite = Rewrite()
+    end_offset: int | None = None
+    """Of an append-only file: the replication offset at a clean shutdown, until the next start."""
 
 
 @define(eq=False)

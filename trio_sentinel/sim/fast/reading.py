@@ -36,7 +36,7 @@ class Shown(NamedTuple):
     aof_bytes: int | None
     lags_ms: tuple[int, ...]
     """For how long it had not heard from each of `replicas`."""
-    writes: int
+    changes: tuple[int, int]
 
 
 def look(server: FakeServer) -> Shown:
@@ -44,7 +44,7 @@ def look(server: FakeServer) -> Shown:
     now_ms, load = server.world.now_ms, server.load
     linked = [other for other in server.replicas() if other.link_up or other.syncing]
     lags_ms = [(now_ms - other.master_seen_at_ms) // 1000 * 1000 if other.link_up else 0 for other in linked]
-    stream, keys = server.stream, server.data.keys
+    stream, keys = server.stream, server.data.all_keys
     if load is not None:
         stream, keys = load.stream, math.ceil(keys * (now_ms - load.began_ms) / load.length_ms)
     return Shown(
@@ -58,7 +58,7 @@ def look(server: FakeServer) -> Shown:
         loading=load is not None,
         aof_bytes=server.aof_bytes,
         lags_ms=(*lags_ms, *(0 for _ in server.guests)),
-        writes=server.offset,
+        changes=server.changes,
     )
 
 
@@ -91,7 +91,7 @@ def reading(server: FakeServer, shown: Shown) -> InfoReading:
         master_silent_ms=(server.world.now_ms - server.master_seen_at_ms) // 1000 * 1000 if server.link_up else 0,
         good_replicas=server.good_replicas() if server.min_replicas else None,
         loaded_keys=server.loaded_keys,
-        changes=(server.life, shown.writes if following else server.offset),
+        changes=shown.changes if following else server.changes,
         loading=server.loading,
         uptime_ms=(server.world.now_ms - server.started_at_ms) // 1000 * 1000,
     )

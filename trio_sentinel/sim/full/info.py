@@ -1,4 +1,4 @@
-"""The text of INFO of a Redis 7.0 server, with the fields that a sentinel and its operator need."""
+"""The text of INFO of a Redis server, with the fields that a sentinel and its operator need."""
 
 from __future__ import annotations
 
@@ -8,7 +8,6 @@ from typing import Final
 from trio_sentinel.model.values import InfoReading, Role
 from trio_sentinel.sim.fast.server import FakeServer
 
-REDIS_VERSION: Final = "7.0.15"
 NO_REPLID: Final = "0" * 40
 
 
@@ -19,7 +18,7 @@ def info_text(server: FakeServer) -> bytes:
     backlog = server.stream.has_backlog if server.load is None else server.master is None
     lines = [
         "# Server",
-        f"redis_version:{REDIS_VERSION}",
+        "redis_version:{}.{}.15".format(*server.release),
         "redis_mode:standalone",
         "os:Linux",
         f"run_id:{reading.run_id}",
@@ -34,6 +33,7 @@ def info_text(server: FakeServer) -> bytes:
         f"loading:{int(bool(reading.loading))}",
         *map("{}:{}".format, ("rdb_last_save_time", "rdb_changes_since_last_save"), reading.changes or ()),
         f"rdb_last_load_keys_loaded:{reading.loaded_keys or 0}",
+        f"rdb_last_load_keys_expired:{server.expired_at_load}",
         *([] if reading.aof_bytes is None else [f"aof_current_size:{reading.aof_bytes}"]),
         "",
         "# Replication",

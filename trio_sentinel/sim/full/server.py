@@ -382,7 +382,7 @@ def _role(client: ClientConnection, argv: Argv) -> Reply:
 
 
 def _save(client: ClientConnection, argv: Argv) -> Reply:
-    client.server.save()
+    client.server.save_dump()
     return OK
 
 
