@@ -72,7 +72,7 @@ def main(words: list[str]) -> int:
     if not scenario.needs_hosts:
         return module.run(parser.parse_args(words[1:]))
     if scenario.one_flavour:
-        flavours = ", ".join(one.value for one in Flavour)
+        flavours = ", ".join(one.value for one in Flavour if one is not Flavour.CHOSEN)
         parser.add_argument("--servers", type=Flavour, default=Flavour.VALKEY9, help=f"{flavours} (default: the first)")
     options = parser.parse_args(words[1:])
     if INSIDE not in os.environ and hasattr(module, "prepare") and (missing := module.prepare(options)):

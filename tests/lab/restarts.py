@@ -222,7 +222,10 @@ def add_options(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("cases", nargs="*", metavar="CASE", help=f"default: all of {', '.join(CASES)}")
     parser.add_argument("--mode", choices=("default", "durable"), help="default: both")
     parser.add_argument(
-        "--servers", type=Flavour, default=Flavour.VALKEY9, help=", ".join(one.value for one in Flavour)
+        "--servers",
+        type=Flavour,
+        default=Flavour.VALKEY9,
+        help=", ".join(one.value for one in Flavour if one is not Flavour.CHOSEN),
     )
 
 
