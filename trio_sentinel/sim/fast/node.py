@@ -136,6 +136,7 @@ class Node:
     """How many keys the dump had that it loaded at its start, or the snapshot in its append-only file."""
     expired_at_load: int = 0
     """``rdb_last_load_keys_expired``"""
+    expired_keys: int = 0
     tail_is_counted: bool = False
     """Whether ``serve`` starts it, and counts the writes after the marker in its append-only file."""
     note: Marker | None = None
@@ -238,7 +239,7 @@ class Node:
     def _expire_keys(self) -> None:
         """A master does not count its own deletions as changes, but its replicas do."""
         if self.master is None and self.data.expired(self.world.now_ms):
-            unsaved = self._unsaved_changes
+            unsaved, self.expired_keys = self._unsaved_changes, self.expired_keys + self.data.expiring
             self._apply(self.data.with_expiring(0))
             self._unsaved_changes = unsaved
 
@@ -479,7 +480,12 @@ class Node:
         """``aof_current_size``; None without an append-only file."""
         if self.disk.mode is not Persistence.AOF:
             return None
-        return self._rewrite.data.all_keys * KEY_BYTES + self._appended_bytes
+        return self.aof_base_bytes + self._appended_bytes
+
+    @property
+    def aof_base_bytes(self) -> int:
+        """``aof_base_size``"""
+        return self._rewrite.data.all_keys * KEY_BYTES
 
     @property
     def _appended_bytes(self) -> int:
@@ -617,7 +623,7 @@ class Node:
             self._cut_at = self._cut_at if self._saw_exit else found
             self.note = found._replace(is_whole=found != self._cut_at)
         self._rewrite = Rewrite() if file is None else file.rewrite
-        self.loaded_keys = self.expired_at_load = self._unsaved_changes = 0
+        self.loaded_keys = self.expired_at_load = self.expired_keys = self._unsaved_changes = 0
         if file is None:
             self.data = Dataset.empty(self._new_branch())
             return

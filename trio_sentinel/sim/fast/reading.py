@@ -11,7 +11,7 @@ import math
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from trio_sentinel.model.values import Address, InfoReading, Role
-from trio_sentinel.sim.fast.stream import NO_OFFSET
+from trio_sentinel.sim.fast.stream import NO_OFFSET, WRITE_BYTES
 
 if TYPE_CHECKING:
     from trio_sentinel.sim.fast.server import FakeServer
@@ -37,6 +37,8 @@ class Shown(NamedTuple):
     lags_ms: tuple[int, ...]
     """For how long it had not heard from each of `replicas`."""
     changes: tuple[int, int]
+    acknowledged_offset: int | None
+    backlog_from: int | None
 
 
 def look(server: FakeServer) -> Shown:
@@ -59,6 +61,8 @@ def look(server: FakeServer) -> Shown:
         aof_bytes=server.aof_bytes,
         lags_ms=(*lags_ms, *(0 for _ in server.guests)),
         changes=server.changes,
+        acknowledged_offset=min((other.stream.offset for other in linked if other.link_up), default=None),
+        backlog_from=stream.backlog_from,
     )
 
 
@@ -92,6 +96,12 @@ def reading(server: FakeServer, shown: Shown) -> InfoReading:
         good_replicas=server.good_replicas() if server.min_replicas else None,
         loaded_keys=server.loaded_keys,
         changes=shown.changes if following else server.changes,
+        acknowledged_offset=shown.acknowledged_offset,
+        backlog_from=shown.backlog_from,
+        backlog_bytes=server.backlog_writes * WRITE_BYTES,
+        expiring_keys=min(shown.keys, server.data.expiring),
+        removed_keys=server.expired_at_load + server.expired_keys,
+        aof_base_bytes=0 if shown.aof_bytes is None else server.aof_base_bytes,
         loading=server.loading,
         uptime_ms=(server.world.now_ms - server.started_at_ms) // 1000 * 1000,
     )

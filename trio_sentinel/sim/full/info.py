@@ -35,17 +35,23 @@ def info_text(server: FakeServer) -> bytes:
         f"rdb_last_load_keys_loaded:{reading.loaded_keys or 0}",
         f"rdb_last_load_keys_expired:{server.expired_at_load}",
         *([] if reading.aof_bytes is None else [f"aof_current_size:{reading.aof_bytes}"]),
+        *([] if reading.aof_bytes is None else [f"aof_base_size:{reading.aof_base_bytes}"]),
+        "",
+        "# Stats",
+        f"expired_keys:{server.expired_keys}",
         "",
         "# Replication",
         *_replication(reading, offset, syncing=server.syncing),
         *_history(reading, offset),
         f"repl_backlog_active:{int(backlog)}",
+        f"repl_backlog_size:{reading.backlog_bytes}",
+        f"repl_backlog_first_byte_offset:{0 if reading.backlog_from is None else reading.backlog_from + 1}",
         "",
         "# CPU",
         "used_cpu_sys:0.000000",
         "",
         "# Keyspace",
-        *([f"db0:keys={reading.keys},expires=0,avg_ttl=0"] if reading.keys else []),
+        *([f"db0:keys={reading.keys},expires={reading.expiring_keys},avg_ttl=0"] if reading.keys else []),
     ]
     return "".join(f"{line}\r\n" for line in lines).encode()
 
@@ -56,8 +62,9 @@ def _replication(reading: InfoReading, offset: int, *, syncing: bool) -> Iterato
     else:
         yield "role:master"
     yield f"connected_slaves:{len(reading.replicas)}"
+    acknowledged = offset if reading.acknowledged_offset is None else reading.acknowledged_offset
     for number, replica in enumerate(reading.replicas):
-        yield f"slave{number}:ip={replica.host},port={replica.port},state=online,offset={offset},lag=0"
+        yield f"slave{number}:ip={replica.host},port={replica.port},state=online,offset={acknowledged},lag=0"
     if reading.good_replicas is not None:
         yield f"min_slaves_good_slaves:{reading.good_replicas}"
     if reading.failover_state is not None:  # servers before Redis 6.2 have no such line
