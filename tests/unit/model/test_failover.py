@@ -105,8 +105,8 @@ def test_an_only_replica_that_was_lost_just_now_is_promoted_when_it_is_back(back
     assert decided[0].at_ms - lost_at_ms <= back_after_ms + 1000
 
 
-@pytest.mark.parametrize("others_find_it_down", [False, True])
-def test_a_master_that_answers_again_before_the_choice_is_kept(others_find_it_down: bool) -> None:
+@pytest.mark.parametrize("noticed_ms", [0, 900, None])
+def test_a_master_that_answers_again_before_the_choice_is_kept(noticed_ms: int | None) -> None:
     """It has all of the data. Where the others still cannot reach it, it is replaced all the same."""
     kit = given()
     kit.agree()
@@ -115,15 +115,16 @@ def test_a_master_that_answers_again_before_the_choice_is_kept(others_find_it_do
         kit.engine.observations.servers[NAME, address].info_at_ms = 0
     kit.master_down()
     assert isinstance(phase(kit), SelectingReplica)
-    if not others_find_it_down:
-        for run_id in (P1, P2):
-            kit.opinion(run_id, down=False)
     kit.servers[MASTER].reachable = True
-    heard = kit.wait(250)
+    kit.wait(250)
     for address in (R1, R2):
-        heard.events += kit.info(address, replica_info()).events
-    assert heard.has(e.PromotionSent) is others_find_it_down
-    assert kit.master.failover is None or others_find_it_down
+        kit.info(address, replica_info())
+    if noticed_ms is not None:
+        kit.wait(noticed_ms)
+        for peer in kit.peers.values():
+            peer.says = (False, None, 0)
+    kit.wait(2500)
+    assert any(isinstance(event, e.PromotionSent) for event in kit.log) is (noticed_ms is None)
 
 
 def test_leader_waits_a_moment_for_info_of_the_replicas_but_not_for_ever() -> None:

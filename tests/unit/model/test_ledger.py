@@ -149,7 +149,7 @@ def test_a_master_that_has_written_more_than_it_lost_stays(written: int, stays: 
     kit = deployment(replicas=1)
     kit.lose(R1)
     restarts(kit, MASTER, replid=NEW, replid2=OLD, replid2_until=901, written_offset=written)
-    reports(kit, R1, **NO_LINK)
+    reports(kit, R1, repl_offset=9000, **NO_LINK)
     kit.find(R1)
     assert promoted(kit) == ([] if stays else [R1])
 
@@ -200,8 +200,9 @@ def test_a_master_that_has_lost_only_hellos_stays(alike: dict[str, object]) -> N
     kit = deployment(**alike)
     for address in (R1, R2):
         reports(kit, address, repl_offset=9000, **NO_LINK)
-    restarts(kit, MASTER, replid=NEW, replid2=OLD, replid2_until=1001)
+    restarts(kit, MASTER, replid=NEW, replid2=OLD, replid2_until=901)
     assert not went_down(kit)
+    assert not warnings(kit)
 
 
 @pytest.mark.parametrize("stale", [{"aof_bytes": 700}, {"replid2": OLD, "replid2_until": 1001, "backlog_from": 1000}])
@@ -284,12 +285,12 @@ def test_during_a_pause_a_master_keeps_older_data_and_the_log_says_so() -> None:
             request=n, what=Pause(master=NAME), length_ms=60_000, origin=Origin(), wall_ms=kit.wall_ms
         )
     )
-    kit.servers[R1].info = replace(kit.servers[R1].info, repl_offset=1300)  # written since the last INFO
+    kit.servers[R1].info = replace(kit.servers[R1].info, repl_offset=9400)  # written since the last INFO
     restarts(kit, MASTER, replid=NEW, replid2=OLD, replid2_until=401, written_offset=400)
     kit.wait(120_000)
     assert not [event for event in kit.log if isinstance(event, e.WentDown)]
     (warning,) = warnings(kit)
-    assert "without at least 900 bytes" in warning
+    assert "without at least 9000 bytes" in warning
     assert "failovers are paused" in warning
 
 

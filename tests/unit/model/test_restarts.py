@@ -33,8 +33,8 @@ def restarted(*, replica: dict[str, object] | None = None, **now: object) -> Giv
     [
         {},  # without any file
         {"replid2": "old", "replid2_until": 900, "keys": 39},  # with an old one
-        {"keys": 40, "loaded_keys": 40},  # with one from before it had replicas, and as many keys
-        {"keys": 9000, "loaded_keys": 9000},
+        {"keys": 40, "loaded_keys": 40, "written_offset": 0},  # with one from before it had replicas, and as many keys
+        {"keys": 9000, "loaded_keys": 9000, "replid2": "ancient", "replid2_until": 501, "written_offset": 500},
         {"keys": 39},  # Redis 6 reports no position, but a key is missing
     ],
 )
@@ -51,6 +51,8 @@ def test_a_master_that_lost_writes_in_a_restart_is_replaced_before_its_replicas_
     [
         {"replid2": "old", "replid2_until": 1001, "keys": 40},  # stopped in order
         {"replid2": "old", "replid2_until": 1001, "keys": 3},  # what had expired was not loaded
+        {"keys": 40, "loaded_keys": 40, "replid2": "unseen", "replid2_until": 1201, "written_offset": 1200},
+        {"keys": 40, "replid2": "old", "replid2_until": 801},  # one hello is missing, and no key
         {"keys": 40},  # Redis 6 reports no position
         {"keys": 37, "changes": (1, 3)},  # ... and clients have deleted keys since
         {"keys": 0, "loading": True},  # not all is loaded yet

@@ -94,23 +94,24 @@ def is_ahead(s: Situation, master: Master, replica: Replica) -> bool:
     if timeline.missing(mine.point, its.point) is None:
         is_placed = timeline.position(its.point) > timeline.position(mine.point)
         return mine.empty or (is_placed and not its.empty and _shows_a_loss(s, master, replica, mine, its))
-    had, serves_since_ms = restart.had, restart.serves_since_ms
-    lost = _writes(s, master, observed, at_master, serves_since_ms if had is None else had.at_ms)
+    had, timing, serving_ms = restart.had, s.state.timing, mine.at_ms - restart.serves_since_ms
+    lost = _writes(s, master, observed, at_master, timing.info_period_ms)  # the counters cover earlier ones
     if timeline.position(its.point) > timeline.position(mine.point):
-        is_complete = not mine.empty and positions.has_all_writes(had, mine, its)
-        return not is_complete and lost.at_most > _writes(s, master, at_master, observed, serves_since_ms).at_least
+        if not mine.empty and positions.has_all_writes(had, mine, its):
+            return False
+        is_evident = lost.at_least > 0 or mine.empty or _has_more_keys(its, mine)
+        return is_evident and lost.at_most > _writes(s, master, at_master, observed, serving_ms).at_least
     # Writes off the timeline count only if nothing is given up for them, as after a promotion by hand.
     if not its.as_master or not (lost.at_most if its.is_promoted else lost.at_least):
         return False
     unseen_ms = 0 if had is None else max(0, (at_master.command.lost_at_ms or 0) - had.at_ms)
-    since_ms = serves_since_ms - unseen_ms - s.state.timing.publish_period_ms  # its position includes those hellos
-    return not _writes(s, master, at_master, observed, since_ms).at_least
+    return not _writes(s, master, at_master, observed, serving_ms + unseen_ms + timing.publish_period_ms).at_least
 
 
 def _writes(
-    s: Situation, master: Master, one: ServerObservation, other: ServerObservation, since_ms: Millis
+    s: Situation, master: Master, one: ServerObservation, other: ServerObservation, length_ms: Millis
 ) -> writes.Writes:
-    """The writes that one server has, and the other lacks. It got them after `since_ms`."""
+    """The writes that one server has, and the other lacks. The hellos among them are those of `length_ms`."""
     assert one.data is not None and other.data is not None
     return writes.beyond(
         s,
@@ -118,9 +119,20 @@ def _writes(
         one.holdings,
         ancestry(s.lineage(master).forks, other.data.point),
         size=positions.timeline_of(s, master).missing(other.data.point, one.data.point) or 0,
-        length_ms=one.data.at_ms - since_ms,
+        length_ms=length_ms,
         removed_keys=one.data.removed_keys,
     )
+
+
+def has_lost_writes(s: Situation, master: Master, size: int) -> bool:
+    """Whether the `size` bytes that the restarted master lacks of its earlier stream are known to include writes."""
+    observed = s.server(master)
+    assert observed.data is not None and observed.restart is not None
+    had, kept = observed.restart.had, ancestry(s.lineage(master).forks, observed.data.point)
+    earlier = {replid: one for replid, one in observed.holdings.items() if one.process != observed.data.process}
+    length_ms = s.state.timing.info_period_ms
+    found = writes.beyond(s, master, earlier, kept, size=size, length_ms=length_ms, removed_keys=0)
+    return found.at_least > 0 or (had is not None and _has_more_keys(had, observed.data))
 
 
 def _shows_a_loss(s: Situation, master: Master, replica: Replica, mine: Dataset, its: Dataset) -> bool:
@@ -130,15 +142,21 @@ def _shows_a_loss(s: Situation, master: Master, replica: Replica, mine: Dataset,
     in_sync = positions.is_in_sync(s, master, replica)
     if (in_sync or not positions.is_recorded_out_of_sync(master, replica)) and _has_older_file(s, master, mine, its):
         return True
-    deleted_keys = 0 if mine.changes is None else mine.changes[1]  # at most
-    return in_sync and (its.as_master or its.lasting_keys > mine.lasting_keys + deleted_keys)
+    return in_sync and (its.as_master or _has_more_keys(its, mine))
+
+
+def _has_more_keys(its: Dataset, mine: Dataset) -> bool:
+    """Whether neither expiry nor the master's changes since its start can explain the difference."""
+    return its.lasting_keys > mine.lasting_keys + (0 if mine.changes is None else mine.changes[1])
 
 
 def _has_older_file(s: Situation, master: Master, mine: Dataset, its: Dataset) -> bool:
-    """Since Redis 7, a master keeps the position of a dump, so this one is from before the timeline. An append-only
-    file is older if it has shrunk without a rewrite. After one, its tail has no more than the stream since then."""
+    """Since Redis 7, a master keeps the offset of a dump, and offsets only grow from one replication ID to the next.
+    An append-only file is older if it has shrunk without a rewrite, after which its tail would be short."""
     if mine.aof_bytes is None:
-        return mine.loaded_keys is not None
+        has = ancestry(s.lineage(master).forks, its.point)
+        reached = max((has.get(replid, 0) for replid in master.ledger.replids), default=0)
+        return mine.loaded_keys is not None and mine.point.offset < reached
     restart = s.server(master).restart
     had = None if restart is None else restart.had
     if had is None or had.aof_rewriting or mine.aof_bytes >= (had.aof_bytes or 0):

@@ -62,6 +62,8 @@ from trio_sentinel.model.values import Address, InfoReading, Millis, Role, Subje
 
 FRESH_INFO_WAIT_MS = 300
 """How long a leader waits for the latest INFO of the replicas it can reach before it chooses among them."""
+NOTICED_MS = 2200
+"""After this time, the peers have noticed a master that is back, and have been asked again."""
 PROMOTION_MS = 5000
 """A replica that was told to become the master of a dead one, and does not say so after this time, hangs or refuses:
 another one is tried. If it is promoted late all the same, it is told to follow the other one."""
@@ -176,9 +178,12 @@ def _select(s: Situation, master: Master, failover: Failover, phase: SelectingRe
     waited = s.now_ms - failover.phase_since_ms >= FRESH_INFO_WAIT_MS
     if not waited and any(awaited_info(s, master, failover)):
         return
-    if _is_back(s, master, failover):
-        yield _abort(s, master, Abort.NO_GOOD_REPLICA)
-        return
+    if failover.mode is FailoverMode.AUTOMATIC and not master.s_down:  # it has come back since the election began
+        if not _is_down_for_others(s, master):
+            yield _abort(s, master, Abort.NO_GOOD_REPLICA)
+            return
+        if s.now_ms - failover.phase_since_ms < NOTICED_MS:
+            return
     rescue = failover.order is not None and failover.order.rescue
     ordered, moved = failover.mode is FailoverMode.FORCED, failover.mode is FailoverMode.COORDINATED
     to = None if failover.order is None else failover.order.to
@@ -304,13 +309,10 @@ def _named(s: Situation, master: Master, to: Address, ranking: Ranking, *, rescu
     )
 
 
-def _is_back(s: Situation, master: Master, failover: Failover) -> bool:
-    """Whether the master answers again before anybody was told to replace it, and too few others find it down: it has
-    all of the data, and no replica is better."""
-    if failover.mode is not FailoverMode.AUTOMATIC or master.s_down:
-        return False
+def _is_down_for_others(s: Situation, master: Master) -> bool:
+    """Whether a quorum marks the master as down without this sentinel."""
     down = sum(1 for run_id in master.peers if (said := s.opinion(master, run_id)).master_down and s.fresh(said))
-    return down < master.settings.quorum
+    return down >= master.settings.quorum
 
 
 def _send_promotion(s: Situation, master: Master, failover: Failover, phase: SendingPromotion) -> Iterator[Event]:
@@ -688,7 +690,7 @@ def due(s: Situation, master: Master) -> Iterator[Millis]:
     since_ms, timeout_ms = failover.phase_since_ms, master.settings.failover_timeout_ms
     match failover.phase:
         case SelectingReplica():
-            waited = s.now_ms - since_ms >= FRESH_INFO_WAIT_MS  # only a move that can wait goes on then
+            waited = s.now_ms - since_ms >= FRESH_INFO_WAIT_MS  # then it waits for a replica, or for the peers
             yield (s.now_ms if waited else since_ms) + FRESH_INFO_WAIT_MS
         case SendingPromotion() if failover.mode is FailoverMode.COORDINATED:
             yield max(since_ms, _ends_ms(master, failover) - HANDOVER_MIN_MS) + 1

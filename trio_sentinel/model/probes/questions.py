@@ -36,6 +36,8 @@ def _asking(s: Situation, master: Master) -> bool:
         if not running.phase.vote_saved:
             return False
         return master.s_down or running.mode is not FailoverMode.AUTOMATIC
+    if running is not None and isinstance(running.phase, SelectingReplica) and running.mode is FailoverMode.AUTOMATIC:
+        return True  # if the master comes back now, their answers decide
     return master.s_down or _confirms(master)
 
 
