@@ -76,12 +76,12 @@ def test_a_master_that_restarts_empty_is_not_copied(lab: Lab, flavour: Flavour) 
 @BOTH
 def test_no_failover_until_the_replica_that_confirmed_is_back(lab: Lab, flavour: Flavour) -> None:
     (first, confirming, lagging), sentinels = fenced(lab, flavour)
-    lagging.ask("CONFIG", "SET", "masteruser", "nobody", "masterauth", "wrong")
+    lagging.configure({"masteruser": "nobody", "masterauth": "wrong"})
     lagging.ask("CLIENT", "KILL", "TYPE", "master")
     confirm(lab, first, "confirmed")
     confirming.send_signal(signal.SIGSTOP)
     first.kill()
-    lagging.ask("CONFIG", "SET", "masteruser", "", "masterauth", "")
+    lagging.configure({"masteruser": "", "masterauth": ""})
     lab.wait_event(sentinels[0], "+odown")
 
     def missing() -> list[str]:
@@ -96,7 +96,7 @@ def test_no_failover_until_the_replica_that_confirmed_is_back(lab: Lab, flavour:
 
 def test_status_and_doctor_say_where_the_promise_does_not_hold(lab: Lab) -> None:
     servers = lab.trio_of_servers()
-    servers[1].ask("ACL", "SETUSER", "default", "-config|set")
+    servers[1].deny("config|set")
     sentinels = start(lab, servers, (Kind.OURS, Kind.OURS, Kind.VALKEY))
     lab.wait_until(lambda: "no-fence" in [one["code"] for one in master_of(sentinels[0])["problems"]], "it is reported")
     findings = run("doctor", str(sentinels[0].conf_path), "--json")["findings"]
@@ -123,7 +123,7 @@ def test_after_a_restart_of_all_servers_the_file_with_the_highest_marker_wins(la
     for one in (confirming, lagging):
         one.ask("CONFIG", "REWRITE")
     before = lab.wait_until(lambda: marker_of(lagging), "the replicas have a marker")
-    lagging.ask("CONFIG", "SET", "masteruser", "nobody", "masterauth", "wrong")
+    lagging.configure({"masteruser": "nobody", "masterauth": "wrong"})
     lagging.ask("CLIENT", "KILL", "TYPE", "master")
     confirm(lab, first, "confirmed")
     lab.wait_until(lambda: marker_of(confirming) > max(before, marker_of(lagging)), "a marker follows the write")

@@ -55,7 +55,7 @@ def pair(lab: Lab, flavour: Flavour) -> tuple[DataServer, DataServer]:
 
 def fall_behind(replica: DataServer) -> None:
     """It loses its link, and gets no new one."""
-    replica.ask("CONFIG", "SET", "masteruser", "nobody", "masterauth", "wrong")
+    replica.configure({"masteruser": "nobody", "masterauth": "wrong"})
     replica.ask("CLIENT", "KILL", "TYPE", "master")
 
 
@@ -161,7 +161,7 @@ def test_every_acknowledged_write_of_a_master_that_wakes_is_salvaged_by_several_
 @pytest.mark.parametrize("flavour", FLAVOURS)
 def test_past_the_backlog_the_snapshot_is_kept(lab: Lab, flavour: Flavour) -> None:
     master, replica = pair(lab, flavour)
-    master.ask("CONFIG", "SET", "repl-backlog-size", "16384", "repl-diskless-sync-delay", "600")
+    master.configure({"repl-backlog-size": "16384", "repl-diskless-sync-delay": "600"})
     (sentinel,) = watched(lab, master)
     fall_behind(replica)
     write(master, 5000)
@@ -197,7 +197,7 @@ def test_a_replica_that_was_ahead_of_the_promoted_one_is_salvaged(lab: Lab, flav
 def test_an_old_master_that_restarts_from_its_files_is_salvaged(lab: Lab, flavour: Flavour, has_log: bool) -> None:
     master, replica = pair(lab, flavour)
     if has_log:
-        master.ask("CONFIG", "SET", "appendonly", "yes", "appendfsync", "always")
+        master.configure({"appendonly": "yes", "appendfsync": "always"})
         master.ask("CONFIG", "REWRITE")
         lab.wait_until(lambda: not master.info("persistence")["aof_rewrite_in_progress"], "the file is written")
     (sentinel,) = watched(lab, master)
@@ -231,7 +231,7 @@ def test_in_durable_mode_unconfirmed_writes_of_a_detached_server_are_salvaged(la
         one.cont()
     lab.wait_until(lambda: all(one.address() != master.address for one in sentinels), "the master is replaced")
     for replica in replicas:
-        replica.ask("CONFIG", "SET", "masteruser", "", "masterauth", "")
+        replica.configure({"masteruser": "", "masterauth": ""})
     lab.start(master)
     lab.wait_agreement(sentinels, servers)
     paths = [path for one in sentinels if (path := report(lab, one, master)["salvaged"])]
@@ -248,7 +248,7 @@ def test_a_missing_permission_is_named_and_the_old_master_is_demoted(
     (sentinel,) = watched(lab, master)
     fall_behind(replica)
     write(master)
-    master.ask("ACL", "SETUSER", "default", f"-{permission}")
+    master.deny(permission)
     fail_over(lab, sentinel, replica)
     loss = report(lab, sentinel, master)
     assert loss["verdict"] == "lost"
@@ -258,7 +258,7 @@ def test_a_missing_permission_is_named_and_the_old_master_is_demoted(
 def slow_salvage(lab: Lab, flavour: Flavour, timeout_s: int) -> tuple[DataServer, DataServer, Sentinel]:
     """The old master is being salvaged, and its snapshot takes minutes."""
     master, replica = pair(lab, flavour)
-    master.ask("CONFIG", "SET", "repl-backlog-size", "16384", "rdb-key-save-delay", "100000")
+    master.configure({"repl-backlog-size": "16384", "rdb-key-save-delay": "100000"})
     (sentinel,) = watched(lab, master, toml=f"timeout = {timeout_s}")
     fall_behind(replica)
     write(master, 5000)

@@ -9,7 +9,7 @@ import os
 import re
 import shutil
 import subprocess
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from functools import cache
 from pathlib import Path
 from typing import Any
@@ -151,6 +151,17 @@ class DataServer(Node):
             lines.append(f"replicaof {replica_of.address[0]} {replica_of.port}")
         command = command or flavour.command
         super().__init__(name, "server", command, port=port, directory=directory, lines=lines, host=host)
+
+    def configure(self, settings: Mapping[str, str]) -> None:
+        """CONFIG SET, one at a time as Redis 6.2 requires."""
+        for setting in settings.items():
+            self.ask("CONFIG", "SET", *setting)
+
+    def deny(self, command: str) -> None:
+        """Take a command from the default user."""
+        if "|" in command and self.flavour.release < (7, 0):
+            pytest.skip("left out: Redis 6.2 cannot deny a subcommand")
+        self.ask("ACL", "SETUSER", "default", f"-{command}")
 
     def info(self, section: str = "replication") -> dict[str, Any]:
         return dict(self.client.info(section))

@@ -233,7 +233,8 @@ def test_a_fenced_master_refuses_definitely(kind: str, pair: Pair) -> None:
     async def story(client: Client) -> None:
         with pytest.raises(WriteRefused, match="NOREPLICAS"):
             await client.watched("n", lambda: fence(2))
-        for write in each_form(client):
+        *forms, script = each_form(client)
+        for write in [*forms, script] if pair.master.flavour.release >= (7, 0) else forms:  # see docs/durability.md
             with pytest.raises(WriteRefused, match="NOREPLICAS"):
                 await write()
         fence(0)
