@@ -43,6 +43,7 @@ def wait_replaced(lab: Lab, sentinels: list[Sentinel], master: DataServer) -> No
 
 @pytest.mark.parametrize("flavour", FLAVOURS)
 def test_a_master_that_restarts_with_an_older_dump_is_replaced(lab: Lab, flavour: Flavour) -> None:
+    flavour.needs_redis_7("a master ignores the position in its dump")
     servers, sentinels = with_older_dump(lab, flavour)
     master = servers[0]
     configure(master, "repl-diskless-sync-delay 600")

@@ -286,8 +286,7 @@ class SameOperations(RuleBasedStateMachine):
 @pytest.fixture(params=FLAVOURS, ids=lambda flavour: flavour.value)
 def flavour(request: pytest.FixtureRequest) -> Flavour:
     chosen: Flavour = request.param
-    if chosen.release < (7, 0):
-        pytest.skip("left out: the simulated server has the files and replication IDs of Redis 7.0 and later")
+    chosen.needs_redis_7("the simulated server has the files and replication IDs of later versions")
     return chosen
 
 

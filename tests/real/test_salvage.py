@@ -208,7 +208,8 @@ def test_an_old_master_that_restarts_from_its_files_is_salvaged(lab: Lab, flavou
     lab.wait_until(lambda: sentinel.address() == replica.address, "the master is replaced")
     lab.start(master)
     loss = report(lab, sentinel, master)
-    assert (loss["verdict"], loss["exact"]) == ("lost", False)
+    is_placed = has_log or flavour.release >= (7, 0)  # before that, a master ignores the position in its dump
+    assert (loss["verdict"], loss["exact"]) == ("lost" if is_placed else "unknown", False)
     assert b"order299" in Path(loss["salvaged"], "dump.rdb").read_bytes()
 
 

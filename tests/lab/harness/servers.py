@@ -66,6 +66,11 @@ class Flavour(enum.Enum):
         major, minor = self._name.partition("-")[2].split(".")
         return int(major), int(minor)
 
+    def needs_redis_7(self, because: str) -> None:
+        """Leave the test out on older servers."""
+        if self.release < (7, 0):
+            pytest.skip(f"left out: this scenario with Redis 6.2, because {because}")
+
     def command(self, conf: Path) -> list[str]:
         return [self.binary, str(conf)]
 
@@ -159,8 +164,8 @@ class DataServer(Node):
 
     def deny(self, command: str) -> None:
         """Take a command from the default user."""
-        if "|" in command and self.flavour.release < (7, 0):
-            pytest.skip("left out: Redis 6.2 cannot deny a subcommand")
+        if "|" in command:
+            self.flavour.needs_redis_7("it cannot deny a subcommand")
         self.ask("ACL", "SETUSER", "default", f"-{command}")
 
     def info(self, section: str = "replication") -> dict[str, Any]:

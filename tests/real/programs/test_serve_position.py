@@ -35,8 +35,8 @@ def title_after_restart(lab: Lab, server: ServedServer) -> str:
 
 
 def test_a_replica_reports_the_writes_after_the_marker_in_its_file(lab: Lab, flavour: Flavour) -> None:
-    lines = ["appendonly yes", "appendfsync always", 'proc-title-template "{title} mine"']
-    lines += ["aof-timestamp-enabled yes"] * (flavour.release >= (7, 0))
+    flavour.needs_redis_7("serve counts only in a multi-part append-only file")
+    lines = ["appendonly yes", "appendfsync always", "aof-timestamp-enabled yes", 'proc-title-template "{title} mine"']
     (server,) = served_servers(lab, *lines, count=1, flavour=flavour)
     server.spawn()
     lab.wait_until(lambda: server.role == "master", "it runs without serve")
