@@ -86,7 +86,8 @@ class TryOrders(Struct, frozen=True):
 
 
 class ReadSettings(Struct, frozen=True):
-    """CONFIG GET for each name; each is answered by SettingHeard."""
+    """CONFIG GET for the process title (``durable/originals.py``), then for each name. Each is answered by
+    SettingHeard."""
 
     audible: ClassVar[bool] = False
     link: ServerLink
@@ -94,8 +95,8 @@ class ReadSettings(Struct, frozen=True):
 
 
 class SetFence(Struct, frozen=True):
-    """CONFIG SET for each setting. A replica saves them. A master is told where it is to replicate from after a
-    restart, or else saves nothing: its file would make it restart as a master."""
+    """CONFIG SET for each setting. A replica saves them. A fenced master is told where it is to replicate from after
+    a restart, or else saves nothing: its file would make it restart as a master."""
 
     audible: ClassVar[bool] = False
     link: ServerLink

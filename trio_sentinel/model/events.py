@@ -635,6 +635,8 @@ class FenceSet(Struct, frozen=True, kw_only=True):
     """Whether a master's file is also changed, so that it restarts as a detached replica."""
     repeated: bool = False
     """Whether the server refused it the last time."""
+    settings: tuple[tuple[str, str], ...] = ()
+    """All that is set. With 0 `replicas` the fence is removed, and these are the values from before it."""
 
 
 class ReplicaSelected(Struct, frozen=True, kw_only=True):

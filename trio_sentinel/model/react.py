@@ -135,12 +135,12 @@ def _marker(s: Situation, master: Master, promoted: Address, epoch: Epoch) -> It
 
 
 def _fence_set(s: Situation, event: e.FenceSet) -> Iterator[Effect]:
-    master, settings = _master(s, event), fence.settings(event.replicas)
+    master = _master(s, event)
     known = s.server(master, event.address).durability
     restarts_from = marks.mark(master.config_epoch) if event.restarts_detached else None
-    saves = known.has_config_file and not known.as_master
-    yield SetFence(master.link(event.address), tuple(settings.items()), saves, restarts_from)
-    yield ReadSettings(master.link(event.address), tuple(settings))
+    saves = known.has_config_file and not (known.as_master and event.replicas)
+    yield SetFence(master.link(event.address), event.settings, saves, restarts_from)
+    yield ReadSettings(master.link(event.address), tuple(fence.settings(event.replicas)))
 
 
 def _reconfig_script(s: Situation, master: Master, role: str, old: Address, new: Address) -> Iterator[Effect]:

@@ -11,13 +11,14 @@ from __future__ import annotations
 import re
 from typing import Final
 
+from trio_sentinel.model.durable import originals
 from trio_sentinel.model.values import Marker, Position
 
 KEY: Final = "__trio_sentinel__:position"
 DATABASE: Final = 15
 """The last one by default. A server with fewer databases has the marker in database 0."""
 PERMISSIONS: Final = f"+eval +select +get +set +del ~{KEY}"
-TITLE_SETTING: Final = "proc-title-template"
+TITLE_SETTING: Final = originals.TITLE
 """``serve`` adds a note to this setting: the only free text that a server accepts at its start and reports later."""
 
 # A script that has written once may go on at `maxmemory`, and DEL is always allowed. An idle master gets no marker,

@@ -16,6 +16,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from trio_sentinel.model import events as e
+from trio_sentinel.model.durable import originals
 from trio_sentinel.model.data.loss import written
 from trio_sentinel.model.diagnosis.problems import disk_problem, host_problem
 from trio_sentinel.model.diagnosis.reasons import length
@@ -290,10 +291,9 @@ def _failover_aborted(event: e.FailoverAborted) -> Notifications:
 def _fence_set(event: e.FenceSet) -> Notifications:
     if event.repeated:
         return ()
-    if not event.replicas:
-        return (log_line(NOTICE, f"Durable mode is off: setting min-replicas-to-write 0 on {event.subject}"),)
-    text = f"Durable mode: setting min-replicas-to-write {event.replicas} on {event.subject}"
-    return (log_line(NOTICE, f"{text}. It will restart as a detached replica" if event.restarts_detached else text),)
+    values = ", ".join(f"{name} {value}" for name, value in event.settings if name != originals.TITLE)
+    text = f"{'Durable mode' if event.replicas else 'Durable mode is off'}: setting {values} on {event.subject}"
+    return (log_line(NOTICE, f"{text}, and adding replicaof to its file" if event.restarts_detached else text),)
 
 
 def _reconf_timed_out(event: e.ReconfTimedOut) -> Notifications:

@@ -201,7 +201,7 @@ def _saved(saves: bool) -> tuple[tuple[str, ...], ...]:
 
 def read_settings(effect: ReadSettings, renamed: Renamed | None) -> Order:
     """CONFIG GET, one name at a time: servers before Redis 7 accept no more."""
-    lines = [("CONFIG", "GET", name) for name in effect.names]
+    lines = [("CONFIG", "GET", name) for name in (marker.TITLE_SETTING, *effect.names)]
     return Order(commands(renamed, *lines), (Awaited.SETTING,) * len(lines))
 
 

@@ -328,13 +328,15 @@ def opinion(reply: Reply) -> tuple[bool, RunId | None, Epoch] | None:
 
 
 def setting(reply: Reply) -> tuple[str, str, str] | None:
-    """Read a reply to CONFIG: (name, value, error); None for one that says neither."""
+    """Read a reply to CONFIG: (name, value, error); None for one that says neither, and for a value that could not
+    be set again as it is read."""
     if isinstance(reply, list):  # that of EXEC has the errors of its commands
         reply = next((one for one in reply if isinstance(one, ErrorReply)), reply)
     if isinstance(reply, ErrorReply):
         return None if reply.text.startswith(b"EXECABORT") else ("", "", ping_text(reply))
     if isinstance(reply, list) and len(reply) == 2 and isinstance(reply[0], bytes) and isinstance(reply[1], bytes):
-        return _text(reply[0]), _text(reply[1]), ""
+        value = _text(reply[1])
+        return (_text(reply[0]), value, "") if value.encode() == reply[1] else None
     return None
 
 

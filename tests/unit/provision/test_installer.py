@@ -82,6 +82,7 @@ async def test_a_new_sentinel_monitors_the_current_master_and_an_old_one_keeps_i
 
 def test_a_server_keeps_its_role_and_its_fence_but_no_old_password() -> None:
     kept = b"replicaof 127.0.0.2 0\nmin-replicas-to-write 1\nmin-replicas-max-lag 2\nrepl-ping-replica-period 1\n"
+    kept += b'proc-title-template "{title} {listen-addr} unfenced=1,10,10"\n'
     merged = servers.merged_conf(b"masterauth new\n", b'masterauth "old"\n' + kept + b"maxmemory 5\n")
     assert merged == b"masterauth new\n" + kept
 

@@ -16,7 +16,7 @@ from typing import Final
 
 from trio_sentinel.model.data import divergence, restarts
 from trio_sentinel.model.data.ranking import rank
-from trio_sentinel.model.durable import choice, fence, markers, marks, membership
+from trio_sentinel.model.durable import choice, fence, markers, marks, membership, originals
 from trio_sentinel.model.events import (
     Abort,
     CopyOrdered,
@@ -233,12 +233,13 @@ def _keep_fence(s: Situation, master: Master) -> Iterator[Event]:
             replicas=replicas,
             restarts_detached=_needs_safe_restart(s, master, observed),
             repeated=bool(known.settings_error),
+            settings=tuple((originals.noting(known.settings) | fence.settings(replicas)).items()),
         )
 
 
 def _lift_fence(s: Situation, master: Master) -> Iterator[Event]:
-    """Remove the fence once no peer is in durable mode. Only the exact settings of a fence are taken for one: an
-    operator's own ``min-replicas-to-write`` stays."""
+    """Restore the operator's settings once no peer is in durable mode. The master saves them too, which removes the
+    ``replicaof`` line from its file."""
     opinions = s.observations.masters[master.name].opinions.values()
     if s.now_ms < membership.informed_at_ms(s, master) or any(membership.is_announced(s, one) for one in opinions):
         return
@@ -247,9 +248,16 @@ def _lift_fence(s: Situation, master: Master) -> Iterator[Event]:
         known = observed.durability
         repeated = bool(known.settings_error)
         is_due = not repeated or s.now_ms - (known.settings_set_at_ms or 0) >= REFUSED_MS
-        if is_due and known.settings_are_current and fence.is_fence(known.settings) and belonging.is_ours(observed):
-            subject = s.state.subject_of_server(master, address)
-            yield FenceSet(subject=subject, address=address, replicas=0, restarts_detached=False, repeated=repeated)
+        own = originals.restoring(known.settings)
+        if own and is_due and known.settings_are_current and belonging.is_ours(observed):
+            yield FenceSet(
+                subject=s.state.subject_of_server(master, address),
+                address=address,
+                replicas=0,
+                restarts_detached=False,
+                repeated=repeated,
+                settings=tuple(own.items()),
+            )
 
 
 def _is_settled(s: Situation, master: Master) -> bool:

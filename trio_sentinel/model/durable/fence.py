@@ -43,7 +43,7 @@ def is_fence(found: Mapping[str, str]) -> bool:
 
 def is_set(s: Situation, master: Master, observed: ServerObservation) -> bool:
     """Whether a server had these settings when it was last asked."""
-    return observed.durability.settings == settings(s.confirmations(master))
+    return settings(s.confirmations(master)).items() <= observed.durability.settings.items()
 
 
 def is_writable(s: Situation, master: Master, observed: ServerObservation) -> bool:

@@ -16,7 +16,7 @@ import trio
 
 from trio_sentinel.client.access import Access
 from trio_sentinel.client.connection import NoAnswer, open_connection
-from trio_sentinel.model.durable import fence
+from trio_sentinel.model.durable import fence, originals
 from trio_sentinel.model.values import Address
 from trio_sentinel.provision import manifest
 from trio_sentinel.provision.atomic import write_file
@@ -30,7 +30,7 @@ PACKAGED_PORT: Final = 6379
 HIDDEN: Final = ("/home/", "/root/", "/tmp/", "/var/tmp/")
 """The services cannot see these directories."""
 TRIAL_S: Final = 30.0
-SET_BY_SENTINELS: Final = re.compile(rf"(?m)^(replicaof|{'|'.join(fence.settings(1))}) ((?:\S+ )?\d+)$")
+SET_BY_SENTINELS: Final = re.compile(rf"(?m)^(replicaof|{'|'.join(fence.settings(1))}|{originals.TITLE}) (.+)$")
 
 
 def find_program(chosen: str | None) -> str:

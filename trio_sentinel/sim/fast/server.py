@@ -58,6 +58,8 @@ class FakeServer(Node):
     """``min-replicas-to-write``: with fewer connected replicas no write is accepted."""
     max_lag_s: int = 10
     """``min-replicas-max-lag``"""
+    template: str = "{title}"
+    """``proc-title-template``, without the note of ``serve``."""
     saved_settings: dict[str, str] | None = None
     """The `settings` in its configuration file, if CONFIG SET has changed any."""
     guests: tuple[Address, ...] = ()
@@ -115,13 +117,15 @@ class FakeServer(Node):
             "min-replicas-to-write": str(self.min_replicas),
             "min-replicas-max-lag": str(self.max_lag_s),
             "repl-ping-replica-period": str(self.ping_ms // 1000),
+            marker.TITLE_SETTING: self.template,
         }
 
     def configure(self, changes: Mapping[str, str]) -> None:
         """CONFIG SET."""
         if self.saved_settings is None:
             self.saved_settings = self.settings
-        self.min_replicas, self.max_lag_s, ping_s = map(int, {**self.settings, **changes}.values())
+        *numbers, self.template = {**self.settings, **changes}.values()
+        self.min_replicas, self.max_lag_s, ping_s = map(int, numbers)
         self.ping_ms = 1000 * ping_s
 
     def rewrite_config(self) -> None:
@@ -166,7 +170,7 @@ class FakeServer(Node):
             self.network.send(connection, i.OrdersTried(link, refused), back=True)
         elif kind is fx.ReadSettings:
             assert isinstance(link, ServerLink)
-            for name in item.names if self.obeys else ():
+            for name in (marker.TITLE_SETTING, *item.names) if self.obeys else ():
                 self.network.send(connection, i.SettingHeard(link, name, self.settings[name]), back=True)
         elif kind is fx.ReadMarker:
             self._read_marker(connection, item)
@@ -185,9 +189,10 @@ class FakeServer(Node):
     def title(self) -> bytes:
         """``proc-title-template``"""
         if self.note is None:
-            return b""
+            return self.template.encode()
         start = None if self.note.is_rewritten else self.note.position
-        return marker.title_note(start, self.note.tail_bytes or 0, is_whole=self.note.is_whole).encode()
+        note = marker.title_note(start, self.note.tail_bytes or 0, is_whole=self.note.is_whole)
+        return f"{self.template} {note}".encode()
 
     def _read_marker(self, connection: Connection, item: fx.ReadMarker) -> None:
         refused = not self.obeys or self.refuses_marker
