@@ -106,6 +106,33 @@ def test_status_and_doctor_say_where_the_promise_does_not_hold(lab: Lab) -> None
     assert problems == {("no-fence", f"127.0.0.1:{servers[1].port}"), ("not-durable", f"127.0.0.1:{sentinels[2].port}")}
 
 
+@BOTH
+def test_a_file_that_cannot_be_rewritten_is_reported_by_every_sentinel(lab: Lab, flavour: Flavour) -> None:
+    if flavour is Flavour.REDIS70 and (missing := redis7_missing()) is not None:
+        pytest.skip(f"left out: durable mode with Redis 7.0, because {missing}")
+    servers = lab.trio_of_servers(flavour)
+    servers[0].conf_path.unlink()
+    servers[0].conf_path.mkdir()  # unlike a permission, this also stops root
+    sentinels, address = start(lab, servers), f"127.0.0.1:{servers[0].port}"
+
+    def unsaved(sentinel: Sentinel) -> list[dict]:
+        return [one["fields"] for one in master_of(sentinel)["problems"] if one["code"] == "no-fence"]
+
+    def by_doctor(sentinel: Sentinel) -> list[str]:
+        findings = run("doctor", str(sentinel.conf_path), "--json")["findings"]
+        return [one["about"] for one in findings if one["code"] == "no-fence"]
+
+    lab.wait_until(lambda: any("Rewriting config file" in one.log() for one in sentinels), "the error is logged")
+    for one in sentinels:
+        (fields,) = unsaved(one)
+        assert (fields["address"], fields["error"][:25]) == (address, "ERR Rewriting config file")
+    assert [by_doctor(one) for one in sentinels[1:]] == [[address]] * 2
+    for one in sentinels:
+        one.kill()
+    lab.start(*sentinels)
+    lab.wait_until(lambda: unsaved(sentinels[0]), "it is reported after a restart of all sentinels")
+
+
 def with_files(lab: Lab, servers) -> None:
     for one in servers:
         one.ask("CONFIG", "SET", "appendonly", "yes")

@@ -11,10 +11,10 @@ from trio_sentinel.model import effects as fx
 from trio_sentinel.model import events as e
 from trio_sentinel.model import inputs as i
 from trio_sentinel.model.diagnosis.explain import situation_at
-from trio_sentinel.model.durable import fence, marks, membership
+from trio_sentinel.model.durable import fence, marks, membership, originals
 from trio_sentinel.model.operator.override_kinds import Forget, Pause
 from trio_sentinel.model.settings import ExtraSettings
-from trio_sentinel.model.values import Address, Origin, Position
+from trio_sentinel.model.values import Address, Origin, Position, ServerLink
 from trio_sentinel.reports.cluster import best_informed
 from trio_sentinel.reports.status import MasterReport, status
 from trio_sentinel.sim import Deployment
@@ -112,6 +112,40 @@ def test_a_fence_that_somebody_removes_is_set_again_but_not_during_a_pause() -> 
     master(made).configure({"min-replicas-to-write": "0"})
     made.advance(30)
     assert master(made).min_replicas == 0
+
+
+def test_a_master_that_cannot_save_is_reported_and_left_alone_until_it_is_a_replica() -> None:
+    made = deployment()
+    first, error = master(made), f"{fence.REWRITE_ERROR}: Read-only file system"
+    for name in ("s1", "s2", "s3"):  # as if each had sent the fence
+        sentinel = made._sentinel(name)
+        sentinel.engine.observations.servers[
+            made.name, first.address
+        ].durability.settings_set_at_ms = sentinel.clock_ms()
+        sentinel.feed(i.SettingHeard(ServerLink(made.name, first.address), error=error))
+    before = len(happened(made, e.FenceSet))
+    made.advance(100)
+    assert [one.fields["error"] for one in report(made).problems] == [error]
+    assert [one.error for one in happened(made, e.FenceFailed)] == [error] * 3, "each sentinel logs it once"
+    assert len(happened(made, e.FenceSet)) == before
+    made.kill(first.address)
+    made.advance(10)
+    made.restart(first.address)
+    made.advance(20)
+    assert report(made).problems == ()
+
+
+def test_a_master_whose_file_was_reset_gets_its_replicaof_line_again_immediately() -> None:
+    made = deployment(down_after_s=30)
+    first = master(made)
+    first.saved_settings, first.configured_master = {**first.settings, **originals.DEFAULTS}, None
+    override(made, Pause(master=made.name), length_ms=5000)
+    made.advance(1)
+    made.kill(first.address)
+    made.restart(first.address)
+    made.advance(15)
+    assert master(made).min_replicas == 1
+    assert all(one.configured_master is not None for one in servers(made))
 
 
 @pytest.mark.parametrize(("down_after_s", "longest_s"), [(1, 5.6), (5, 7.5), (10, 11)])

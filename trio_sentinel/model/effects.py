@@ -86,7 +86,7 @@ class TryOrders(Struct, frozen=True):
 
 
 class ReadSettings(Struct, frozen=True):
-    """CONFIG GET for the process title (``durable/originals.py``), then for each name. Each is answered by
+    """Read ``fence.UNSAVED`` and ``originals.TITLE``, then CONFIG GET for each name. Each is answered by
     SettingHeard."""
 
     audible: ClassVar[bool] = False

@@ -639,6 +639,15 @@ class FenceSet(Struct, frozen=True, kw_only=True):
     """All that is set. With 0 `replicas` the fence is removed, and these are the values from before it."""
 
 
+class FenceFailed(Struct, frozen=True, kw_only=True):
+    """Durable mode: a server returned an error when its fence was read, set or saved."""
+
+    durable: ClassVar[bool] = False
+    subject: Subject
+    address: Address
+    error: str
+
+
 class ReplicaSelected(Struct, frozen=True, kw_only=True):
     """A replica was chosen. `not_chosen` has the reason for each other one."""
 
@@ -822,6 +831,7 @@ Event: TypeAlias = (
     | ServerAttached
     | CopyOrdered
     | FenceSet
+    | FenceFailed
     | ReplicaSelected
     | WritersPaused
     | MasterDemoted

@@ -532,6 +532,7 @@ EVOLVE: dict[type[e.Event], Callable[[SentinelState, Any], None]] = {
     e.ServerAttached: _nothing,
     e.CopyOrdered: _nothing,
     e.FenceSet: _nothing,
+    e.FenceFailed: _nothing,
     e.ReplicaSelected: _replica_selected,
     e.WritersPaused: _writers_paused,
     e.MasterDemoted: _master_demoted,

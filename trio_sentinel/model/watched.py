@@ -440,7 +440,12 @@ def _fence_set(s: Situation, event: e.FenceSet) -> Iterator[Effect]:
     again = set_at_ms is not None and known.seen_at_ms <= set_at_ms > s.now_ms - fence.DISPUTED_MS
     known.changed_to = known.settings[fence.REQUIRED] if again and not known.settings_error else ""
     known.settings_are_current, known.settings_set_at_ms, known.settings_asked_at_ms = False, s.now_ms, s.now_ms
-    known.settings_error = ""
+    known.settings_error, known.logged_error = "", known.logged_error if event.repeated else ""
+    return iter(())
+
+
+def _fence_failed(s: Situation, event: e.FenceFailed) -> Iterator[Effect]:
+    s.observations.servers[event.subject.master, event.address].durability.logged_error = event.error
     return iter(())
 
 
@@ -485,6 +490,7 @@ OBSERVATION_UPDATES: dict[type[e.Event], Callable[[Situation, Any], Iterator[Eff
     e.MasterReinstated: _master_reinstated,
     e.ConfigEpochAdopted: _master_reinstated,
     e.FenceSet: _fence_set,
+    e.FenceFailed: _fence_failed,
     e.MasterDemoted: _master_demoted,
     e.PromotionSent: _ordered,
     e.ReconfSent: _ordered,

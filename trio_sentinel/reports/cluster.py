@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
-from typing import Final
 
 import attrs
 from attrs import Factory, frozen
@@ -16,12 +15,8 @@ from trio_sentinel.model.diagnosis.wording import Note, Step
 from trio_sentinel.reports.certificates import CertificateReport
 from trio_sentinel.reports.history import FailoverRecord
 from trio_sentinel.reports.losses import best_losses, located
-from trio_sentinel.reports.old_reasons import with_fields
 from trio_sentinel.reports.status import MasterReport, SentinelReport, StatusReport
-
-COPIED: Final = Code.COPIED_ID.value
-ANSWERS: Final = frozenset({Code.MASTER_IS_REPLICA.value, Code.MASTER_LOST_DATA.value, Code.FOREIGN_MASTER.value})
-"""Why a master counts as down although it is reached."""
+from trio_sentinel.reports.viewpoints import viewpoint, with_all_problems
 
 
 @frozen(kw_only=True)
@@ -101,14 +96,14 @@ def _majority_at(report: StatusReport, answers: Sequence[Answer]) -> Iterator[tu
 
 
 def _with_reports(report: StatusReport, master: MasterReport, answers: Sequence[Answer]) -> MasterReport:
-    """What the best informed sentinel says, and what only some of them reach."""
+    """What the best informed sentinel says, the problems that only others see, and what only some of them reach."""
     reports = {one.asked.address: one.reports[master.name] for one in answers if master.name in one.reports}
     if not reports:
         return master
     known = (one for told in reports.values() for one in told.sentinels if one.id == report.sentinel.id)
     here = next((one.address for one in known), report.sentinel.address)  # one without connections has no address
     reports = {here: master, **reports}
-    best = best_informed(reports)
+    best = with_all_problems(best_informed(reports), reports)
     failovers = [one.last_failover for one in reports.values() if one.last_failover is not None]
     best = replace(
         best,
@@ -116,9 +111,6 @@ def _with_reports(report: StatusReport, master: MasterReport, answers: Sequence[
         last_failover=max(failovers, key=_knowledge, default=None),
         data_losses=best_losses(located(loss, at) for at, one in reports.items() for loss in one.data_losses),
     )
-    copies = {reason.code: reason for one in reports.values() for reason in one.problems if reason.code == COPIED}
-    if COPIED not in {reason.code for reason in best.problems}:  # only the two of them hear each other
-        best = replace(best, problems=(*copies.values(), *best.problems))
     views = {address: viewpoint(one) for address, one in reports.items()}
     found = tuple(partitions.cuts(views))
     if not found:
@@ -126,23 +118,6 @@ def _with_reports(report: StatusReport, master: MasterReport, answers: Sequence[
     alive = partitions.alive(views)
     sentinels = tuple(_reached_elsewhere(one) if one.address in alive else one for one in best.sentinels)
     return replace(best, problems=(*best.problems, *found), degraded=True, sentinels=sentinels)
-
-
-def viewpoint(report: MasterReport) -> partitions.Viewpoint:
-    """What the author of this report sees; it is the first sentinel there. It does not speak with unproven sentinels,
-    even if it could reach them."""
-    answers = any(problem.code in ANSWERS for problem in report.problems)
-    reaches = {report.address: answers or report.state not in ("sdown", "odown")}
-    reaches |= {one.address: one.state == "ok" for one in report.replicas}
-    reaches |= {one.address: one.state == "ok" for one in report.sentinels[1:] if one.proven is not False}
-    return partitions.Viewpoint(
-        name=report.name,
-        master=report.address,
-        reaches=reaches,
-        reasons=(*report.problems, *report.failover.reasons),
-        replicas={one.address: tuple(map(with_fields, one.reasons)) for one in report.replicas},
-        peers={one.address: tuple(map(with_fields, one.reasons)) for one in report.sentinels[1:]},
-    )
 
 
 def best_informed(reports: Mapping[str, MasterReport]) -> MasterReport:

@@ -156,6 +156,7 @@ FIELDS: Final[dict[type[e.Event], Callable[[Any], dict[str, Any]]]] = {
     e.ServerAttached: _about,
     e.CopyOrdered: _about,
     e.FenceSet: _about,
+    e.FenceFailed: _about,
     e.ReplicaRepointed: _about,
     e.MasterSwitched: _master_switched,
     e.ConfigEpochAdopted: lambda event: _about(event, config_epoch=event.epoch),

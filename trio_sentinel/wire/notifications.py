@@ -16,10 +16,10 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from trio_sentinel.model import events as e
-from trio_sentinel.model.durable import originals
 from trio_sentinel.model.data.loss import written
 from trio_sentinel.model.diagnosis.problems import disk_problem, host_problem
 from trio_sentinel.model.diagnosis.reasons import length
+from trio_sentinel.model.durable import originals
 from trio_sentinel.model.state import FailoverMode
 from trio_sentinel.model.values import Address, HostProblemKind, Kind, Level, Subject
 
@@ -296,6 +296,10 @@ def _fence_set(event: e.FenceSet) -> Notifications:
     return (log_line(NOTICE, f"{text}, and adding replicaof to its file" if event.restarts_detached else text),)
 
 
+def _fence_failed(event: e.FenceFailed) -> Notifications:
+    return (log_line(WARNING, f"Durable mode: CONFIG failed on {event.subject}: {event.error}"),)
+
+
 def _reconf_timed_out(event: e.ReconfTimedOut) -> Notifications:
     late = notification(NOTICE, "-slave-reconf-sent-timeout", str(event.subject))
     return (late, notification(NOTICE, "+slave-reconf-sent", str(event.subject))) if event.repeated else (late,)
@@ -379,6 +383,7 @@ TABLE: Final[dict[type[e.Event], _Row]] = {
     e.CopyOrdered: _about_subject((NOTICE, "+attach")),
     e.ServerAttached: _about_subject((NOTICE, "+attach")),
     e.FenceSet: _fence_set,
+    e.FenceFailed: _fence_failed,
     e.WritersPaused: _not_published,
     e.MasterDemoted: _not_published,
     e.PromotionSent: _about_subject((NOTICE, "+failover-state-wait-promotion")),

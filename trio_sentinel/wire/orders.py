@@ -56,6 +56,7 @@ class Awaited(enum.Enum):
     PAUSE = "the reply to CLIENT PAUSE"
     PROOF = "the reply to SENTINEL PROVE"
     SETTING = "the reply to CONFIG GET or CONFIG SET"
+    STATISTICS = "the reply to INFO commandstats"
     MARKER = "the reply to the transaction that reads the position marker"
     MARKED = "the reply to the script that writes it"
     UNUSED = "a reply that is ignored, even if it denies a permission"
@@ -200,9 +201,10 @@ def _saved(saves: bool) -> tuple[tuple[str, ...], ...]:
 
 
 def read_settings(effect: ReadSettings, renamed: Renamed | None) -> Order:
-    """CONFIG GET, one name at a time: servers before Redis 7 accept no more."""
+    """The command statistics, and CONFIG GET, one name at a time: servers before Redis 7 accept no more."""
     lines = [("CONFIG", "GET", name) for name in (marker.TITLE_SETTING, *effect.names)]
-    return Order(commands(renamed, *lines), (Awaited.SETTING,) * len(lines))
+    expected = (Awaited.STATISTICS, *(Awaited.SETTING,) * len(lines))
+    return Order(commands(renamed, ("INFO", "commandstats"), *lines), expected)
 
 
 def set_fence(effect: SetFence, renamed: Renamed | None) -> Order:

@@ -38,6 +38,7 @@ _COUNT: Final = re.compile(rb"[0-9]{1,19}")
 _PORT: Final = re.compile(rb"[0-9]{1,5}")
 _KEYS: Final = re.compile(rb"\r\ndb[0-9]{1,9}:keys=([0-9]{1,18}),")
 _REPLICA: Final = re.compile(rb"ip=([^,]*),port=([^,]*)")
+_REWRITES: Final = re.compile(rb"\ncmdstat_config\|rewrite:calls=([0-9]+),[^\n]{0,200},failed_calls=([0-9]+)")
 _SECOND_CHANNEL: Final = b",type=rdb-channel"
 """The end of the line about a second connection, over which a replica of Valkey 8.0 and later copies all data. It has
 the source address of that connection, and not the one that the replica announces."""
@@ -338,6 +339,12 @@ def setting(reply: Reply) -> tuple[str, str, str] | None:
         value = _text(reply[1])
         return (_text(reply[0]), value, "") if value.encode() == reply[1] else None
     return None
+
+
+def has_every_rewrite_failed(reply: Reply) -> bool:
+    """Read the reply to INFO commandstats, which lists CONFIG REWRITE since Redis 7.0."""
+    found = _REWRITES.search(reply) if isinstance(reply, bytes) else None
+    return found is not None and found[1] == found[2] != b"0"
 
 
 def position_marker(reply: Reply) -> Marker | None:

@@ -18,8 +18,9 @@ from trio_sentinel.model.diagnosis.reasons import Code, Reason, because, hint_ab
 from trio_sentinel.model.settings import MasterSettings
 from trio_sentinel.model.state import Master
 from trio_sentinel.model.values import Address
-from trio_sentinel.reports.cluster import AskedSentinel, ClusterReport, best_informed, viewpoint
+from trio_sentinel.reports.cluster import AskedSentinel, ClusterReport, best_informed
 from trio_sentinel.reports.status import MasterReport, OwnReport, SentinelReport
+from trio_sentinel.reports.viewpoints import viewpoint
 
 A, B, C = (f"10.1.0.{n}:26379" for n in (1, 2, 3))
 MASTER = "10.0.0.1:6379"

@@ -232,6 +232,10 @@ CASES: list[tuple[e.Event, list[Line]]] = [
     (e.ServerDetached(subject=REPLICA, address=TWO, epoch=1), [(N, "+detach", REPLICA_TEXT)]),
     (e.ServerAttached(subject=REPLICA, address=TWO, to=TWO, epoch=1), [(N, "+attach", REPLICA_TEXT)]),
     (e.CopyOrdered(subject=REPLICA, address=TWO, source=TWO, epoch=1), [(N, "+attach", REPLICA_TEXT)]),
+    (
+        e.FenceFailed(subject=REPLICA, address=TWO, error="ERR no"),
+        [(W, None, f"Durable mode: CONFIG failed on {REPLICA_TEXT}: ERR no")],
+    ),
     (e.ProcessesChanged(subject=MASTER, processes=()), []),
     (e.HoldersChanged(subject=MASTER, superseded=(TWO,), readers=()), []),
     (e.MasterReinstated(subject=MASTER, epoch=1, retry_at_ms=0), [(W, "+reinstate-master", MASTER_TEXT)]),

@@ -32,7 +32,7 @@ from trio_sentinel.wire.replies import ErrorText
 MAX_ASKED: Final = 64
 """Other sentinels that are asked; few deployments have more than seven."""
 MAX_VIEWS: Final = 10
-"""A sentinel that watches more masters than this is not asked for all that it knows."""
+"""A sentinel that watches more masters than this is asked for all that it knows only if one is named."""
 MAX_PROBLEMS: Final = 5
 """At most this many problems of each of them are shown."""
 
@@ -55,7 +55,7 @@ async def look(
             continue
         more = wheres[place + 1 :]
         found = _others(report, [where, *more]) if others else {}
-        asked = await _ask_others(more, found, access, _unproven(report))
+        asked = await _ask_others(more, found, access, _unproven(report), master)
         return replace(compared(report, (*refused, *asked)), where=str(where), client_certificates=access.certificates)
     raise Unusable("No sentinel was specified")
 
@@ -183,7 +183,7 @@ def _unproven(report: StatusReport) -> frozenset[str]:
 
 
 async def _ask_others(
-    named: Sequence[Where], found: Mapping[str, Where], access: Access, unproven: Collection[str]
+    named: Sequence[Where], found: Mapping[str, Where], access: Access, unproven: Collection[str], master: str | None
 ) -> list[Answer]:
     """All at the same time, except `unproven` ones that would get a password."""
 
@@ -191,13 +191,13 @@ async def _ask_others(
         run_id, where = sentinel
         if run_id in unproven and access.password is not None:
             return Answer(asked=AskedSentinel(address=str(where), id=run_id, answers=False, reason=UNPROVEN))
-        return await _ask_briefly(where, access, run_id)
+        return await _ask_briefly(where, access, run_id, master)
 
     return await at_once(ask, [*((None, where) for where in named), *found.items()])
 
 
-async def _ask_briefly(where: Where, access: Access, run_id: str | None) -> Answer:
-    """Its identity, which address it names for each master, and what else it knows of few ones."""
+async def _ask_briefly(where: Where, access: Access, run_id: str | None, master: str | None) -> Answer:
+    """Its identity, which address it names for each master, and what else it knows of `master`, or of few ones."""
     try:
         async with open_connection(where, access, longest=FOUND_SENTINEL) as connection:
             my_id = await connection.ask("SENTINEL", "MYID")
@@ -209,7 +209,8 @@ async def _ask_briefly(where: Where, access: Access, run_id: str | None) -> Answ
                 reply = await connection.ask("SENTINEL", "GET-MASTER-ADDR-BY-NAME", name)
                 if (address := master_address(reply)) is not None:
                     named[name] = str(address)
-            reports, certificates = await _ask_reports(connection, masters)
+            wanted = [one for one in masters if one.get("name") == master] or masters
+            reports, certificates = await _ask_reports(connection, wanted)
             problems = tuple(_problems(where, info_fields(await connection.ask("INFO", "sentinel"))))
     except NoAnswer as error:
         return Answer(asked=AskedSentinel(address=str(where), id=run_id, answers=False, reason=error.reason))

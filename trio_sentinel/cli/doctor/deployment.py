@@ -13,7 +13,15 @@ from trio_sentinel.adapters.lookup import asking_until
 from trio_sentinel.adapters.tls import make_contexts
 from trio_sentinel.cli.check import Checked
 from trio_sentinel.cli.client.cluster import MAX_ASKED
-from trio_sentinel.cli.doctor.sentinels import SILENT, about_itself, ask_peer, foreign_servers, is_running
+from trio_sentinel.cli.doctor.sentinels import (
+    SILENT,
+    about_itself,
+    ask_own,
+    ask_peer,
+    fence_problems,
+    foreign_servers,
+    is_running,
+)
 from trio_sentinel.cli.doctor.servers import ask_server, hear_hellos, refused_logins
 from trio_sentinel.cli.doctor.trust import Trust
 from trio_sentinel.client.access import Access
@@ -63,7 +71,8 @@ async def _about_master(
     settings, snapshot, trust = master.settings, checked.configuration.snapshot, Trust(checked.proofs)
     login = replace(peers, user=settings.auth_user, password=settings.auth_pass)
     directives = checked.configuration.directives
-    foreign = await foreign_servers(directives, master.name, peers) if answer is True else {}
+    own = await ask_own(directives, master.name, peers) if answer is True else ()
+    foreign = foreign_servers(own)
     salvage = checked.extras.salvage is not None
 
     async def ask(address: Address) -> Server:
@@ -100,25 +109,31 @@ async def _about_master(
     found += preflight.about_data(master, known, durable=durable > 0)
     found += preflight.about_durable_mode(master, known, durable) if durable else ()
     found += preflight.about_ids(master, snapshot.my_id, hellos, running=bool(answer))  # also if it does not let us in
+    others = _peers(master, snapshot.my_id, hellos)
+    hangs = isinstance(answer, Reason) and answer.code == SILENT  # then nobody reaches it
+    running = bool(answer) and not hangs
+    asked = await at_once(
+        lambda peer: ask_peer(master.name, peer, snapshot.my_id, peers, trust, running=running, durable=durable),
+        others.items(),
+    )
+    told = {one.about for one in found if one.code == Code.NO_FENCE.value}
+    unfenced = fence_problems(chain(own, *(reports for _, reports in asked)))
+    found += [
+        finding("problem", at, one) for one in unfenced if (at := one.fields.get("address", master.name)) not in told
+    ]
     poor = {one.about for one in found if one.level != "ok"}
     found += [
         finding("ok", server.address, because(Code.SERVER_READY if server.is_master else Code.REPLICA_READY))
         for server in known
         if str(server.address) not in poor
     ]
-    others = _peers(master, snapshot.my_id, hellos)
     myself = next((Address(one.host, one.port) for one in hellos if one.run_id == snapshot.my_id), None)
     if checked.extras.zones != Zones() or any(server.reading.zone for server in known):
         sentinels = [myself, *others.values()]
         hosts = {one.host for one in (*(server.address for server in known), *sentinels) if one is not None}
         ips = await trio.to_thread.run_sync(_resolve, hosts, peers.timeout_s)
         found += preflight.about_zones(master, known, sentinels, checked.extras, ips.__getitem__)
-    hangs = isinstance(answer, Reason) and answer.code == SILENT  # then nobody reaches it
-    running = bool(answer) and not hangs
-    return found + await at_once(
-        lambda peer: ask_peer(master.name, peer, snapshot.my_id, peers, trust, running=running, durable=durable),
-        others.items(),
-    )
+    return found + [one for one, _ in asked]
 
 
 def _resolve(hosts: Collection[str], timeout_s: float) -> dict[str, str]:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from functools import partial
 from typing import Final
 
@@ -21,8 +21,10 @@ from trio_sentinel.model.diagnosis.preflight import Finding, finding
 from trio_sentinel.model.diagnosis.reasons import Code, Reason, because, noted
 from trio_sentinel.model.diagnosis.wording import Note
 from trio_sentinel.model.values import Address, RunId
+from trio_sentinel.reports.status import MasterReport
+from trio_sentinel.reports.viewpoints import Identity, adds_to, identity
 from trio_sentinel.wire.conf import Directives
-from trio_sentinel.wire.fields import flags_of, instances_of
+from trio_sentinel.wire.fields import Fields, flags_of, instances_of
 from trio_sentinel.wire.replies import ErrorText
 
 SILENT: Final = Code.TIMEOUT.value
@@ -48,14 +50,28 @@ async def is_running(directives: Directives, my_id: RunId | None, access: Access
     return refusal or (my_id is not None and reply == my_id)
 
 
-async def foreign_servers(directives: Directives, master: str, access: Access) -> dict[Address, Reason]:
-    """The known servers of a master whose addresses others have got, as the running sentinel says, and why."""
+async def ask_own(directives: Directives, master: str, access: Access) -> tuple[MasterReport, ...]:
+    """The running sentinel's report on a master, if it has one."""
     try:
         async with open_connection(own_address(directives), access) as connection:
             report = await explained(connection, [master])
     except NoAnswer:
-        return {}
-    replicas = [one for known in report.masters for one in known.replicas] if report is not None else []
+        return ()
+    return () if report is None else report.masters
+
+
+def fence_problems(reports: Iterable[MasterReport]) -> list[Reason]:
+    """Where the sentinels have failed to set or save a fence. Trying that from here would change the server."""
+    found: dict[Identity, Reason] = {}
+    for reason in (one for report in reports for one in report.problems if one.code == Code.NO_FENCE.value):
+        if adds_to(found.get(identity(reason)), reason):
+            found[identity(reason)] = reason
+    return list(found.values())
+
+
+def foreign_servers(reports: Iterable[MasterReport]) -> dict[Address, Reason]:
+    """The known servers of a master whose addresses others have got, and why."""
+    replicas = [one for known in reports for one in known.replicas]
     found = ((Address.read(one.address), reason) for one in replicas for reason in one.reasons)
     return {at: reason for at, reason in found if at is not None and reason.code == Code.FOREIGN_SERVER.value}
 
@@ -81,8 +97,8 @@ async def ask_peer(
     *,
     running: bool,
     durable: int = 0,
-) -> Finding:
-    """What is found at one other sentinel of the master `name`."""
+) -> tuple[Finding, tuple[MasterReport, ...]]:
+    """What is found at one other sentinel of the master `name`, and in durable mode its report."""
     run_id, address = peer
     check = partial(trust.check, run_id=run_id, address=address)
     try:
@@ -97,15 +113,21 @@ async def ask_peer(
             reason = noted(reason, Note.PEER_PASSWORD)
         elif reason.code == Code.REFUSED.value:
             reason = noted(reason, Note.PEER_REFUSES)
-        return finding("problem", address, reason)
+        return finding("problem", address, reason), ()
     if isinstance(reply, ErrorText):
-        return finding("warning", address, because(Code.NO_ANSWER, master=name, error=reply.text))
-    if durable and (report is None or any(one.durable != durable for one in report.masters)):
-        return finding("problem", address, because(Code.OTHER_DURABILITY, needed=durable))
-    if running:
-        mine = next((one for one in instances_of(reply) if one.get("runid") == my_id), None)
-        if mine is None:
-            return finding("problem", address, because(Code.NOT_KNOWN))
-        if {"s_down", "disconnected"} & flags_of(mine):
-            return finding("problem", address, because(Code.NOT_REACHED, host=mine.get("ip"), port=mine.get("port")))
-    return finding("ok", address, because(Code.PEER_REACHED if running else Code.REACHED_FROM_HERE))
+        return finding("warning", address, because(Code.NO_ANSWER, master=name, error=reply.text)), ()
+    reports = () if report is None else report.masters
+    if durable and (report is None or any(one.durable != durable for one in reports)):
+        return finding("problem", address, because(Code.OTHER_DURABILITY, needed=durable)), reports
+    if not running:
+        return finding("ok", address, because(Code.REACHED_FROM_HERE)), reports
+    return _reaches_us(address, next((one for one in instances_of(reply) if one.get("runid") == my_id), None)), reports
+
+
+def _reaches_us(address: Address, mine: Fields | None) -> Finding:
+    """`mine` is what the sentinel at `address` reports on this one."""
+    if mine is None:
+        return finding("problem", address, because(Code.NOT_KNOWN))
+    if {"s_down", "disconnected"} & flags_of(mine):
+        return finding("problem", address, because(Code.NOT_REACHED, host=mine.get("ip"), port=mine.get("port")))
+    return finding("ok", address, because(Code.PEER_REACHED))

@@ -22,6 +22,7 @@ from trio_sentinel.model.events import (
     CopyOrdered,
     Event,
     FailoverAborted,
+    FenceFailed,
     FenceSet,
     MasterReinstated,
     PositionsFrozen,
@@ -219,11 +220,8 @@ def _keep_fence(s: Situation, master: Master) -> Iterator[Event]:
     for address in membership.members(master) if pause_of(s, master) is None else ():
         observed = s.server(master, address)
         known = observed.durability
-        if known.settings_error:
-            is_due = s.now_ms - (known.settings_set_at_ms or 0) >= REFUSED_MS
-        else:
-            is_due = not fence.is_set(s, master, observed)
-        if not (is_due and known.settings_are_current and belonging.is_ours(observed)):
+        yield from _report_error(s, master, observed)
+        if not (known.settings_are_current and belonging.is_ours(observed) and _needs_fence(s, master, observed)):
             continue
         if known.as_master and not (observed.is_master and _is_settled(s, master)):
             continue
@@ -246,8 +244,9 @@ def _lift_fence(s: Situation, master: Master) -> Iterator[Event]:
     for address in membership.members(master) if pause_of(s, master) is None else ():
         observed = s.server(master, address)
         known = observed.durability
+        yield from _report_error(s, master, observed)
         repeated = bool(known.settings_error)
-        is_due = not repeated or s.now_ms - (known.settings_set_at_ms or 0) >= REFUSED_MS
+        is_due = not (repeated and _was_set_within(s, observed, REFUSED_MS))
         own = originals.restoring(known.settings)
         if own and is_due and known.settings_are_current and belonging.is_ours(observed):
             yield FenceSet(
@@ -260,6 +259,29 @@ def _lift_fence(s: Situation, master: Master) -> Iterator[Event]:
             )
 
 
+def _report_error(s: Situation, master: Master, observed: ServerObservation) -> Iterator[Event]:
+    if (error := observed.durability.settings_error) not in ("", observed.durability.logged_error):
+        subject = s.state.subject_of_server(master, observed.address)
+        yield FenceFailed(subject=subject, address=observed.address, error=error)
+
+
+def _needs_fence(s: Situation, master: Master, observed: ServerObservation) -> bool:
+    """A failed command is retried, except for a master's save: each attempt would disconnect its clients and replicas.
+    That failure is reported until the server is a replica again."""
+    is_set, is_unsaved = fence.is_set(s, master, observed), fence.is_unsaved(observed)
+    if is_set and is_unsaved and observed.durability.as_master:
+        return False
+    if is_unsaved or observed.durability.settings_error:
+        return not _was_set_within(s, observed, REFUSED_MS)
+    return not is_set
+
+
+def _was_set_within(s: Situation, observed: ServerObservation, period_ms: Millis) -> bool:
+    """Whether this sentinel has recently sent a fence to the server's present process."""
+    set_at_ms = observed.durability.settings_set_at_ms
+    return set_at_ms is not None and observed.durability.seen_at_ms <= set_at_ms > s.now_ms - period_ms
+
+
 def _is_settled(s: Situation, master: Master) -> bool:
     busy = s.server(master).handing_over or restarts.is_on_trial(s, master)
     return s.sane(master) and not busy and membership.is_confirmed_by_peers(s, master)
@@ -270,5 +292,4 @@ def _needs_safe_restart(s: Situation, master: Master, observed: ServerObservatio
     Otherwise its replicas could copy it before an election. Nothing shows the file, so this goes with any change of the
     fence; but not again and again, because it disconnects the clients."""
     known = observed.durability
-    is_first = known.settings_set_at_ms is None or s.now_ms - known.settings_set_at_ms > 2 * REFUSED_MS
-    return is_first and known.as_master and known.has_config_file
+    return known.as_master and known.has_config_file and not _was_set_within(s, observed, 2 * REFUSED_MS)

@@ -51,6 +51,8 @@ def _of_fence(s: Situation, master: Master) -> Iterator[Reason]:
             row = Code.FENCE_NOT_SAVED if fence.is_set(s, master, observed) else Code.NO_FENCE
             error = master.settings.with_usual_names(known.settings_error)
             yield because(row, address=address, error=error, user=master.settings.auth_user or "default")
+        elif fence.is_unsaved(observed):
+            yield because(Code.FENCE_NEVER_SAVED, address=address)
         elif known.changed_to and s.now_ms - (known.settings_set_at_ms or 0) < fence.DISPUTED_MS:
             yield because(Code.FENCE_DISPUTED, address=address, value=known.changed_to, needed=s.confirmations(master))
     if fileless := [shown(s.state, one.address) for one in servers if not one.durability.has_config_file]:

@@ -32,6 +32,9 @@ _COPIED: Final = (
     "it")
 _GIVE_PASSWORD: Final = "Pass it with --password-file FILE or in {variable}. For an ACL user, add --user NAME"
 _SAVE_TIME: Final = "Saving the state takes {ms} ms, which is added to each vote"
+_MAKE_WRITABLE: Final = (
+    "Make its configuration file and that directory writable, and allow CONFIG REWRITE. Mount the directory, not the "
+    "single file. A replica then saves within 30 s; a master needs a switchover")
 _ALIVE: Final = ", and the master is alive: it only rejects this sentinel's password"
 
 
@@ -439,8 +442,11 @@ class Code(enum.Enum):
         "The sentinels cannot fence {address}, so a split brain is possible: {error}",
         "On that server: ACL SETUSER {user} +config|get +config|set +config|rewrite, then ACL SAVE or CONFIG REWRITE")
     FENCE_NOT_SAVED = ("no-fence/file",
-        "{address} cannot save its fence, so a restart can lose confirmed writes: {error}",
-        "Make its configuration file and that directory writable, and allow CONFIG REWRITE")
+        "The fence cannot be saved on {address}, so a restart can lose confirmed writes: {error}",
+        _MAKE_WRITABLE)
+    FENCE_NEVER_SAVED = ("no-fence/statistics",
+        "The fence cannot be saved on {address}, so a restart can lose confirmed writes: every CONFIG REWRITE failed",
+        _MAKE_WRITABLE)
     FENCE_DISPUTED = ("no-fence/changed",
         "Something keeps setting min-replicas-to-write to {value} on {address}, and this sentinel requires {needed}",
         "Remove the setting from your configuration management, and check the [durable] table of each sentinel")
@@ -758,6 +764,7 @@ class Note(enum.Enum):
     ONE_LACKS_SENTINEL_PASS = (_CANNOT_LOG_IN, "{hint}: redis-cli -h {host} -p {port} " + _SENTINEL_PASS)
     AT = ("{address}: {text}",)
     ONLY_FOR_ONE = ("{text}. Only the sentinel {sentinel} reports this; others reach it",)
+    SEEN_BY = ("{text}. Reported by the sentinel {sentinel}",)
     WITH_TLS_ERROR = ("{text}. Its connections fail with {error}",)
     REACHED_ELSEWHERE = ("{text}", "Other sentinels reach it: check the network path to it")
     NOT_REACHED_FROM_HERE = ("{text}. Others reach it", "Check the network between this host and that one")

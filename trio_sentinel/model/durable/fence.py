@@ -29,6 +29,10 @@ DISPUTED_MS: Final = 30_000
 """If the fence must be set twice within this time, somebody else wants another one."""
 REQUIRED: Final = "min-replicas-to-write"
 TIMING: Final = {"min-replicas-max-lag": str(MAX_LAG_S), "repl-ping-replica-period": "1"}
+UNSAVED: Final = "every-rewrite-failed"
+"""Read with the settings, from the server's command statistics: ``yes`` if CONFIG REWRITE was tried and has never
+worked. So a sentinel that has not sent the command, or has restarted since, knows of the failure too."""
+REWRITE_ERROR: Final = "ERR Rewriting config file"
 
 
 def settings(replicas: int) -> dict[str, str]:
@@ -44,6 +48,14 @@ def is_fence(found: Mapping[str, str]) -> bool:
 def is_set(s: Situation, master: Master, observed: ServerObservation) -> bool:
     """Whether a server had these settings when it was last asked."""
     return settings(s.confirmations(master)).items() <= observed.durability.settings.items()
+
+
+def is_unsaved(observed: ServerObservation) -> bool:
+    """Whether a server has failed to write its configuration file."""
+    known = observed.durability
+    if known.settings_error:
+        return known.settings_error.startswith(REWRITE_ERROR)
+    return known.has_config_file and known.settings.get(UNSAVED) == "yes"
 
 
 def is_writable(s: Situation, master: Master, observed: ServerObservation) -> bool:

@@ -1,0 +1,81 @@
+"""What each sentinel sees of one master, and the problems that only some of them see."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from typing import Final, TypeAlias
+
+from msgspec.structs import replace
+
+from trio_sentinel.model.diagnosis import partitions
+from trio_sentinel.model.diagnosis.reasons import Code, Reason, noted
+from trio_sentinel.model.diagnosis.wording import Note
+from trio_sentinel.reports.old_reasons import with_fields
+from trio_sentinel.reports.status import ON_PURPOSE, MasterReport
+
+ANSWERS: Final = frozenset({Code.MASTER_IS_REPLICA.value, Code.MASTER_LOST_DATA.value, Code.FOREIGN_MASTER.value})
+"""Why a master counts as down although it is reached."""
+OF_REACH: Final = frozenset({Code.MASTER_SILENT.value, Code.MASTER_GONE.value, Code.NO_SPARE_SENTINEL.value})
+"""Problems of a master that a sentinel also reports when only its own connections have failed."""
+Identity: TypeAlias = tuple[str, str, frozenset[str]]
+
+
+def viewpoint(report: MasterReport) -> partitions.Viewpoint:
+    """What the author of this report sees; it is the first sentinel there. It does not speak with unproven sentinels,
+    even if it could reach them."""
+    answers = any(problem.code in ANSWERS for problem in report.problems)
+    reaches = {report.address: answers or report.state not in ("sdown", "odown")}
+    reaches |= {one.address: one.state == "ok" for one in report.replicas}
+    reaches |= {one.address: one.state == "ok" for one in report.sentinels[1:] if one.proven is not False}
+    return partitions.Viewpoint(
+        name=report.name,
+        master=report.address,
+        reaches=reaches,
+        reasons=(*report.problems, *report.failover.reasons),
+        replicas={one.address: tuple(map(with_fields, one.reasons)) for one in report.replicas},
+        peers={one.address: tuple(map(with_fields, one.reasons)) for one in report.sentinels[1:]},
+    )
+
+
+def with_all_problems(best: MasterReport, reports: Mapping[str, MasterReport]) -> MasterReport:
+    """`best` with the problems that only other sentinels report, such as an error that a server returned to one of
+    them. A sentinel is out of date if it has another master, and so are all but the leader during a failover."""
+    known = {identity(reason, place): reason for place, reason in _problems(best)}
+    added: dict[Identity, Reason] = {}
+    alive = partitions.alive({sentinel: viewpoint(report) for sentinel, report in reports.items()})
+    for sentinel, report in sorted(reports.items()) if best.state != "failover" else ():
+        for place, reason in _first_hand(report, best, alive) if report.address == best.address else ():
+            if adds_to(known.get(key := identity(reason, place)), reason):
+                known[key], placed = reason, noted(reason, Note.AT, address=place) if place else reason
+                added[key] = noted(placed, Note.SEEN_BY, sentinel=sentinel)
+    kept = (reason for reason in best.problems if identity(reason) not in added)
+    return replace(best, problems=(*kept, *added.values()), degraded=best.degraded or bool(added))
+
+
+def identity(reason: Reason, place: str = "") -> Identity:
+    """What is wrong, and where. Two sentinels describe one problem with different durations and counts."""
+    return place, reason.code, frozenset(reason.fields[name] for name in ("address", "here") if name in reason.fields)
+
+
+def adds_to(known: Reason | None, reason: Reason) -> bool:
+    """Whether `reason` is a new problem, or has the server's error for a `known` one."""
+    return known is None or ("error" in reason.fields and "error" not in known.fields)
+
+
+def _problems(report: MasterReport) -> Iterator[tuple[str, Reason]]:
+    """Every problem in a report, with the address of its replica or sentinel if it has one."""
+    yield from (("", reason) for reason in (*report.failover.reasons, *report.problems))
+    yield from ((one.address, reason) for one in report.replicas for reason in (*one.reasons, *one.problems))
+    yield from ((one.address, reason) for one in report.sentinels for reason in one.reasons)
+
+
+def _first_hand(report: MasterReport, best: MasterReport, alive: set[str]) -> Iterator[tuple[str, Reason]]:
+    """The problems in a report, except for those that ``status`` shows in another way: what the sentinel does not
+    reach (`partitions.cuts`), what is wrong with itself, and what it waits for in an outage."""
+    missed = {place for place, answers in viewpoint(report).reaches.items() if not answers}
+    left_out = {reason for own in report.sentinels[:1] for reason in own.reasons}
+    if best.state != "ok" or missed & alive:
+        left_out |= {*report.failover.reasons, *(one for one in report.problems if one.code in OF_REACH)}
+    for place, reason in _problems(report):
+        if place not in missed and reason not in left_out and reason.code not in ON_PURPOSE:
+            yield place, reason
