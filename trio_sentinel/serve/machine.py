@@ -40,10 +40,10 @@ async def is_here(address: Address, conf: ServerConf) -> bool:
         return False
     if conf.announced_host and address.host.lower() == conf.announced_host.lower():
         return True
-    return await trio.to_thread.run_sync(_is_local, address.host, abandon_on_cancel=True)
+    return await trio.to_thread.run_sync(is_local, address.host, abandon_on_cancel=True)
 
 
-def _is_local(host: str) -> bool:
+def is_local(host: str) -> bool:
     """Whether a host name or address leads to this machine. The system would choose the address itself as the source of
     packets to it; none is sent."""
     for address in ask_system_for_all(host):

@@ -1,16 +1,36 @@
-"""Changes to the data directory before the server starts: restoring a backup, and enabling the append-only file."""
+"""Changes to the server's files before it starts: repairing its configuration, restoring a backup, and enabling the
+append-only file."""
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+
 import trio
 
+from trio_sentinel.adapters.disk import SaveError, save_file
 from trio_sentinel.errors import StartupError
 from trio_sentinel.interfaces import Log
 from trio_sentinel.model.values import Address, Level
-from trio_sentinel.serve import data_files
+from trio_sentinel.serve import data_files, duplicates
 from trio_sentinel.serve.data_files import BACKUP_FILE, SIGNAL_FILE, exists, path_of
+from trio_sentinel.serve.machine import read_files
 from trio_sentinel.serve.rules import Standing
 from trio_sentinel.serve.server_conf import ServerConf
+
+
+def remove_duplicates(words: Sequence[str], log: Log) -> None:
+    """Remove what CONFIG REWRITE has copied into the main file although it is declared elsewhere. If that fails, the
+    server is started anyway, because Redis 6 accepts a user twice."""
+    if (repair := duplicates.repair(words, read_files)) is None:
+        return
+    lines = ", ".join(map(str, repair.removed))
+    why = "The server would not start, because an included file or the command line declares the same"
+    try:
+        save_file(repair.path, repair.content)
+    except SaveError as error:
+        log(Level.WARNING, f"Cannot change {repair.path}: {error.reason}. Remove these lines: {lines}. {why}")
+    else:
+        log(Level.NOTICE, f"Removed these lines from {repair.path}: {lines}. {why}")
 
 
 def restore_backup(name: str, conf: ServerConf, standing: Standing | Address, log: Log) -> None:

@@ -6,7 +6,7 @@ from __future__ import annotations
 import posixpath
 import re
 from collections.abc import Callable, Iterator, Sequence
-from typing import Final
+from typing import Final, NamedTuple
 
 from attrs import field, frozen
 
@@ -53,10 +53,25 @@ Reader = Callable[[str], Sequence[bytes]]
 """Returns the contents of the files that match a name or a pattern."""
 
 
+class Declaration(NamedTuple):
+    """A ``user`` or a ``loadmodule`` directive. The server accepts only one for each name."""
+
+    directive: str
+    name: str
+    """The name of the user, or the path of the module."""
+
+    def __str__(self) -> str:
+        return f"{self.directive} {self.name}"
+
+
 @frozen(kw_only=True)
 class ServerConf:
     """The server's settings that matter to `serve`, with their defaults."""
 
+    file: str = ""
+    """The main file, which CONFIG REWRITE changes; empty if there is none."""
+    declared_elsewhere: frozenset[Declaration] = frozenset()
+    """The declarations in included files and on the command line."""
     port: int = PORT
     tls_port: int = 0
     tls_replication: bool = False
@@ -104,10 +119,10 @@ def read(words: Sequence[str], files: Reader) -> ServerConf:
     """The settings of a server that is started with `words`, which begin with its program."""
     loader = _Loader(files)
     given = arguments(words)
-    reads_stdin = "-" in given
+    reads_stdin, file = "-" in given, ""
     if given and not given[0].startswith("-"):
-        loader.include(given[0])
-        given = given[1:]
+        file, *given = given
+        loader.include(file, is_main=True)
     for line in _options(given):
         loader.apply(line)
     values, path = loader.values, loader.path
@@ -118,6 +133,8 @@ def read(words: Sequence[str], files: Reader) -> ServerConf:
     tls = {name: values[name] for name in CLIENT_TLS if values.get(name)}
     tls |= {name: path(value) for name, value in tls.items() if name.endswith(("-file", "-dir"))}
     return ServerConf(
+        file=file,
+        declared_elsewhere=frozenset(loader.declared_elsewhere),
         port=_number(values.get("port"), PORT),
         tls_port=_number(values.get("tls-port"), 0),
         tls_replication=is_on("tls-replication"),
@@ -163,12 +180,25 @@ def with_master(words: Sequence[str], master: Address | None, conf: ServerConf, 
     return [*words[:-1], *more, "-"] if reads_stdin else [*words, *more]
 
 
+def declaration_in(line: bytes) -> Declaration | None:
+    """What a line of a file declares."""
+    return _declaration(_split(line))
+
+
+def _declaration(line: Sequence[str]) -> Declaration | None:
+    directive = line[0].lower() if len(line) > 1 else ""
+    if directive == "loadmodule":
+        return Declaration(directive, posixpath.normpath(line[1]))
+    return Declaration(directive, line[1]) if directive == "user" else None
+
+
 class _Loader:
     """Applies directives in order. The last value wins, and ``dir`` changes the working directory immediately."""
 
     def __init__(self, files: Reader) -> None:
         self.values: dict[str, str] = {}
         self.has_replicaof = False
+        self.declared_elsewhere: set[Declaration] = set()
         self._files = files
         self._directory = "."
         self._included = 0
@@ -176,18 +206,20 @@ class _Loader:
     def path(self, name: str) -> str:
         return posixpath.join(self._directory, name)
 
-    def include(self, pattern: str) -> None:
+    def include(self, pattern: str, *, is_main: bool = False) -> None:
         for data in self._files(self.path(pattern).removeprefix("./")):
             self._included += 1
             if self._included > MAX_INCLUDED:
                 return
             for line in data.split(b"\n"):
                 if not line.strip().startswith(b"#"):
-                    self.apply(_split(line))
+                    self.apply(_split(line), is_main=is_main)
 
-    def apply(self, line: Sequence[str]) -> None:
+    def apply(self, line: Sequence[str], *, is_main: bool = False) -> None:
         if not line:
             return
+        if not is_main and (declared := _declaration(line)) is not None:
+            self.declared_elsewhere.add(declared)
         name, value = line[0].lower(), " ".join(line[1:])
         if name == "include":
             self.include(value)

@@ -30,7 +30,7 @@ from trio_sentinel.serve.machine import (
     start_server,
     status_of,
 )
-from trio_sentinel.serve.prepare import prepare_files, restore_backup
+from trio_sentinel.serve.prepare import prepare_files, remove_duplicates, restore_backup
 from trio_sentinel.serve.promotion import become_master
 from trio_sentinel.serve.salvage import keep_files
 from trio_sentinel.serve.sentinels import Sentinels, open_sentinels
@@ -135,6 +135,7 @@ class Supervisor:
         if master is not None and plan.salvage is not None:
             await keep_files(sentinels, master, conf, plan.salvage, self._log)
         await prepare_files(conf, self._log, is_master=master is None)
+        remove_duplicates(plan.words, self._log)
         return master
 
     async def _after_start(self, sentinels: Sentinels, master: Address | None) -> None:

@@ -13,6 +13,7 @@ from trio_sentinel.adapters.lookup import asking_until
 from trio_sentinel.adapters.tls import make_contexts
 from trio_sentinel.cli.check import Checked
 from trio_sentinel.cli.client.cluster import MAX_ASKED
+from trio_sentinel.cli.doctor.files import about_files
 from trio_sentinel.cli.doctor.sentinels import (
     SILENT,
     about_itself,
@@ -107,6 +108,7 @@ async def _about_master(
     found += preflight.about_differences(master, known)
     found += preflight.about_masterauth(master, known, refused)
     found += preflight.about_data(master, known, durable=durable > 0)
+    found += await about_files(known)
     found += preflight.about_durable_mode(master, known, durable) if durable else ()
     found += preflight.about_ids(master, snapshot.my_id, hellos, running=bool(answer))  # also if it does not let us in
     others = _peers(master, snapshot.my_id, hellos)

@@ -30,7 +30,7 @@ from trio_sentinel.model.diagnosis.reasons import Code
 from trio_sentinel.model.settings import MasterSettings
 from trio_sentinel.model.values import Address, Hello
 from trio_sentinel.wire import marker, readings, resp
-from trio_sentinel.wire.fields import fields_of
+from trio_sentinel.wire.fields import fields_of, info_fields, number
 from trio_sentinel.wire.orders import HELLO_CHANNEL, TRIED
 from trio_sentinel.wire.replies import ErrorText
 from trio_sentinel.wire.server_users import read_users
@@ -95,6 +95,7 @@ async def ask_server(
             errors = await _try_orders(connection, settings, tried)  # nor after this
     except NoAnswer as error:
         return Server(address=address, unreachable=error.reason, refused={}, config=None)
+    facts = info_fields(info)
     optional = {_name(words) for words in (*FEATURES, *MARKER, PSYNC)}
     server = evolve(
         server,
@@ -102,6 +103,8 @@ async def ask_server(
         denied=denied | {name: error for name, error in errors.items() if name in optional},
         reading=readings.info(text) if text else NO_INFO,
         profile=profile,
+        config_file=facts.get("config_file", ""),
+        process_id=number(facts, "process_id"),
     )
     return server if reader is None else await _read_as(reader, server, settings)
 

@@ -45,6 +45,8 @@ class Server:
     hides_users: bool = False
     reader_refused: Reason | None = None
     """Why the second login failed."""
+    config_file: str = ""
+    process_id: int = 0
 
     @property
     def is_master(self) -> bool:
