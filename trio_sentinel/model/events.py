@@ -635,6 +635,17 @@ class FenceSet(Struct, frozen=True, kw_only=True):
     """Whether a master's file is also changed, so that it restarts as a detached replica."""
     repeated: bool = False
     """Whether the server refused it the last time."""
+    settings: tuple[tuple[str, str], ...] = ()
+    """All that is set. With 0 `replicas` the fence is removed, and these are the values from before it."""
+
+
+class FenceFailed(Struct, frozen=True, kw_only=True):
+    """Durable mode: a server returned an error when its fence was read, set or saved."""
+
+    durable: ClassVar[bool] = False
+    subject: Subject
+    address: Address
+    error: str
 
 
 class ReplicaSelected(Struct, frozen=True, kw_only=True):
@@ -820,6 +831,7 @@ Event: TypeAlias = (
     | ServerAttached
     | CopyOrdered
     | FenceSet
+    | FenceFailed
     | ReplicaSelected
     | WritersPaused
     | MasterDemoted
