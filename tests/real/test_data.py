@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import os
+
 import pytest
 
 from tests.lab.harness.lab import MASTER, DataServer, Flavour, Kind, Lab, Monitor
@@ -65,6 +67,50 @@ def test_a_master_that_restarts_with_all_its_data_stays(lab: Lab, flavour: Flavo
     replid = master.info()["master_replid"]
     lab.wait_until(lambda: all(replid in one.conf() for one in sentinels), "its new replication ID is in the ledgers")
     assert lab.wait_agreement(sentinels, servers) == (master, 0)
+
+
+@pytest.mark.parametrize("flavour", FLAVOURS)
+def test_keys_that_expire_during_a_restart_are_no_new_writes(lab: Lab, flavour: Flavour) -> None:
+    """Each adds a DEL to the master's stream, together more than the write that it has lost."""
+    flavour.needs_redis_7("a master ignores the position in its dump")
+    master, *replicas = servers = list(lab.trio_of_servers(flavour))
+    sentinels = lab.quorum(OURS, Monitor(master.port, down_after_ms=NO_FAILOVER_MS))
+    cache = "for n = 1, 10000 do redis.call('SET', 'cached' .. n, 'x', 'PX', 1000) end"
+    with master.client.pipeline() as together:
+        together.set("value", "old").eval(cache, 0).execute()
+    master.ask("SAVE")
+    write(lab, master, replicas, "new")
+    lab.wait_until(lambda: master.ask("DBSIZE") == 2, "the keys have expired")
+    configure(master, "repl-diskless-sync-delay 600")
+    master.kill()
+    lab.start(master)
+    wait_replaced(lab, sentinels, master)
+    lab.wait_agreement(sentinels, servers)
+    assert [one.ask("GET", "value") for one in servers] == ["new"] * 3
+
+
+@pytest.mark.parametrize("flavour", FLAVOURS)
+def test_the_offset_in_a_cut_append_only_file_is_no_new_write(lab: Lab, flavour: Flavour) -> None:
+    """Redis 8 restores it, and it is higher than what the master has lost."""
+    master, *replicas = servers = list(lab.trio_of_servers(flavour))
+    configure(master, "appendonly yes", "repl-diskless-sync-delay 600")
+    master.ask("CONFIG", "SET", "appendonly", "yes")
+    busy = ("aof_rewrite_in_progress", "aof_rewrite_scheduled")
+    lab.wait_until(lambda: not any(map(master.info().get, busy)), "the file is written")
+    for _ in range(5):
+        write(lab, master, replicas, "old")
+    sentinels = lab.quorum(OURS, Monitor(master.port, down_after_ms=NO_FAILOVER_MS))
+    file = max((one for one in master.conf_path.parent.rglob("*.aof") if one.is_file()), key=os.path.getsize)
+    on_disk = file.stat().st_size
+    write(lab, master, replicas, "new")
+    master.ask("SET", "last", "1")  # Redis 6 can only be judged by its key count if the file has shrunk
+    lab.wait_until(lambda: all(one.ask("GET", "last") for one in replicas), "the replicas have everything")
+    master.kill()
+    os.truncate(file, on_disk)
+    lab.start(master)
+    wait_replaced(lab, sentinels, master)
+    lab.wait_agreement(sentinels, servers)
+    assert [one.ask("GET", "value") for one in servers] == ["new"] * 3
 
 
 def test_a_backup_that_is_restored_during_a_pause_holds(lab: Lab) -> None:

@@ -30,14 +30,14 @@ Examples:
   {NAME} salvage /var/lib/salvage/NAME --keys
   {NAME} salvage /var/lib/salvage/NAME --pipe | redis-cli --pipe
 
-A replay overwrites newer values of the same keys. It also repeats the server's
-own expiry and eviction, unless you add --deletions skip.
+A replay overwrites newer values of the same keys. If the server has expired or
+evicted keys, choose with --deletions whether to repeat any deletion.
 
 Exit status: 0 done; 1 not found, damaged, or refused.
 """
-ONLY_DELETIONS: Final = """\
-This salvage has only deletions. If expiry or eviction caused them, a replay
-deletes live keys. See --keys; to replay them anyway, add --deletions keep"""
+MAY_BE_EXPIRY: Final = """\
+Expiry or eviction may have caused the deletions in this salvage, and a replay
+would then delete live keys. See --keys, and add --deletions skip or keep"""
 HOW_TO_LOAD: Final = """\
 This is a whole dataset, not a list of writes. To read it, start a temporary
 server of the same version on a copy, and compare its keys with the master's:
@@ -171,13 +171,19 @@ def _export(one: Salvaged, given: argparse.Namespace) -> None:
             had = ", ".join(map(str, one.record.databases))
             text = f"The stream's initial database is unknown ({counted(unplaced, 'write')})"
             raise _Unusable(f"{text}. The server had keys in {had}: see --keys, and choose one with --db N")
-        if given.pipe and given.deletions is None and (total := one.count()).writes == total.deletions > 0:
-            raise _Unusable(ONLY_DELETIONS)
+        if given.pipe and given.deletions is None and _may_replay_expiry(one):
+            raise _Unusable(MAY_BE_EXPIRY)
         for command in replay(_chosen(stream, given), database or 0):
             if given.pipe:
                 sys.stdout.buffer.write(encoded(command))
             else:
                 print(*map(quoted, command))
+
+
+def _may_replay_expiry(one: Salvaged) -> bool:
+    """If the record does not say whether keys have expired, nothing but deletions suggests it."""
+    total, removed_keys = one.count(), one.record.removed_keys
+    return total.deletions > 0 and (total.deletions == total.writes if removed_keys is None else removed_keys > 0)
 
 
 def _chosen(stream: BinaryIO, given: argparse.Namespace) -> Iterator[Write]:

@@ -99,7 +99,7 @@ class DataLoss(Struct, frozen=True, kw_only=True):
     at: Moment
     """When the sentinel detected it."""
     verdict: Verdict
-    """``lost``; ``none``; ``possible`` if the amount is small enough to be only hellos and PINGs; or ``unknown``."""
+    """``lost``; ``none``; ``possible`` if it may be only hellos, PINGs, expiry and eviction; or ``unknown``."""
     summary: str
     """The verdict and the amount, as text."""
     replid: str

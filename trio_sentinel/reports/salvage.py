@@ -29,3 +29,5 @@ class SalvageRecord(Struct, frozen=True, kw_only=True):
     """Its own last offset."""
     databases: tuple[int, ...] = ()
     """Those in which it had keys, other than the position marker."""
+    removed_keys: int | None = None
+    """How many keys its process had expired or evicted; None if that is not known."""

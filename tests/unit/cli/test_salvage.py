@@ -57,11 +57,16 @@ def test_a_replay_can_leave_deletions_out(tmp_path: Path, capsysbinary: Capture)
     assert "UNLINK" in run(capsysbinary, path, "--pipe")[1]
 
 
-def test_nothing_but_deletions_is_replayed_only_on_request(tmp_path: Path, capsysbinary: Capture) -> None:
-    path = save(directory(tmp_path), record(), stream("PING,DEL a"))
+@pytest.mark.parametrize(
+    ("removed_keys", "commands", "is_refused"),
+    [(None, "DEL a", True), (0, "DEL a", False), (1, "INCR b,DEL a", True), (1, "INCR b", False)],
+)
+def test_what_may_be_expiry_is_replayed_only_on_request(tmp_path, capsysbinary, removed_keys, commands, is_refused):
+    path = save(directory(tmp_path), record(removed_keys=removed_keys), stream(f"PING,{commands}"))
     status, text = run(capsysbinary, path, "--pipe")
-    assert status == 1 and "--deletions keep" in text and "DEL" not in text
-    assert run(capsysbinary, path, "--pipe", "--deletions", "keep") == (0, stream("SELECT 0,DEL a").decode())
+    replayed = (0, stream(f"SELECT 0,{commands}").decode())
+    assert (status == 1 and "--deletions skip or keep" in text) if is_refused else (status, text) == replayed
+    assert run(capsysbinary, path, "--pipe", "--deletions", "keep") == replayed
 
 
 def test_nothing_of_a_damaged_stream_is_written(tmp_path: Path, capsysbinary: Capture) -> None:

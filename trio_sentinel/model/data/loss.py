@@ -131,9 +131,9 @@ class Loss(Struct, frozen=True, kw_only=True):
         if self.verdict == "possible" and self.commands:
             return f"at most {counted(self.commands, 'deletion')}, which may be only expiry or eviction"
         if self.verdict == "possible":
-            return f"at most {stream}, which may be only hellos and PINGs"
+            return f"at most {stream}, which may be only hellos, PINGs and expiry"
         if self.verdict == "unknown":
-            seen = f". It was {stream} ahead, which may be only hellos and PINGs" if self.bytes else ""
+            seen = f". It was {stream} ahead, which may be only hellos, PINGs and expiry" if self.bytes else ""
             return f"unknown: {self.why}{seen}"
         if not self.bytes:
             return f"an unknown amount was lost: {self.why}"

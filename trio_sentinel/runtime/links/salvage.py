@@ -176,6 +176,7 @@ class Salvaging:
                 fork_offset=None if fork is None else fork.offset,
                 offset=point.offset,
                 databases=databases,
+                removed_keys=reading.removed_keys,
             )
             await self._copy(server, record, fork)
             self._report(self._result)  # while we still count as a reader, so that nobody has demoted it yet
