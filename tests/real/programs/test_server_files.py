@@ -9,13 +9,15 @@ import pytest
 from tests.lab.harness.lab import Flavour, Kind, Lab, Monitor
 from tests.lab.harness.processes import REPOSITORY
 from tests.lab.harness.served import served_servers
+from tests.lab.harness.servers import FLAVOURS
 from tests.real.test_durable import confirm, run, start
 
-pytestmark = pytest.mark.real
+pytestmark = [pytest.mark.real, pytest.mark.any_server]
 
 
-@pytest.mark.parametrize("flavour", [Flavour.VALKEY9, pytest.param(Flavour.REDIS70, marks=pytest.mark.needs_redis7)])
+@pytest.mark.parametrize("flavour", FLAVOURS)
 def test_users_in_an_included_file_are_reported_by_doctor_and_repaired_by_serve(lab: Lab, flavour: Flavour) -> None:
+    flavour.needs_redis_7("it accepts a user twice")
     (server,) = served_servers(lab, count=1, flavour=flavour)
     users = server.conf_path.with_name("users.conf")
     users.write_text("user app on >secret ~* +@all\n")
