@@ -682,7 +682,7 @@ def test_the_writes_after_a_rewrite_count(monkeypatch: pytest.MonkeyPatch) -> No
     master(made).write()
     made.advance(0.01)
     for one in servers(made):
-        one._rewrite_aof()
+        one.rewrite_aof()
     lose_power(made, second)
     monkeypatch.undo()
     start(made, *servers(made))
@@ -694,7 +694,7 @@ def test_the_masters_whole_file_wins_whatever_a_rewrite_has_left_to_count(monkey
     first, *others = servers(made)
     monkeypatch.setattr(FakeServer, "write_marker", lambda *_, **__: None)
     made.advance(0.5)
-    first._rewrite_aof()
+    first.rewrite_aof()
     for one in servers(made):
         made.kill(one.address)
     monkeypatch.undo()
@@ -954,7 +954,7 @@ def test_where_markers_have_stopped_the_count_of_an_older_master_does_not_win(mo
     made.kill(first.address, power=True)
     made.advance(20)
     for one in others:
-        one._rewrite_aof()
+        one.rewrite_aof()
     made.kill(next(one for one in others if one is not master(made)).address)
     lose_power(made, *servers(made))
     start(made, *servers(made))
@@ -966,7 +966,7 @@ def test_where_markers_have_stopped_the_masters_rewritten_file_wins(monkeypatch:
     monkeypatch.setattr(FakeServer, "write_marker", lambda *_, **__: None)
     made.failover()
     made.advance(5)
-    master(made)._rewrite_aof()
+    master(made).rewrite_aof()
     lose_power(made, master(made))
     start(made, *servers(made))
     assert_recovers(made)
