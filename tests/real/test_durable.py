@@ -106,8 +106,6 @@ def test_status_and_doctor_say_where_the_promise_does_not_hold(lab: Lab) -> None
 
 @BOTH
 def test_a_file_that_cannot_be_rewritten_is_reported_by_every_sentinel(lab: Lab, flavour: Flavour) -> None:
-    if flavour is Flavour.REDIS70 and (missing := redis7_missing()) is not None:
-        pytest.skip(f"left out: durable mode with Redis 7.0, because {missing}")
     servers = lab.trio_of_servers(flavour)
     servers[0].conf_path.unlink()
     servers[0].conf_path.mkdir()  # unlike a permission, this also stops root
