@@ -7,6 +7,7 @@ from pathlib import Path
 
 import pytest
 from msgspec.structs import replace
+from msgspec.structs import replace
 
 from tests.unit.adapters.test_salvage_dir import directory, record, save
 from tests.unit.wire.test_replication_stream import stream
@@ -62,7 +63,7 @@ def test_a_replay_can_leave_deletions_out(tmp_path: Path, capsysbinary: Capture)
     [(None, "DEL a", True), (0, "DEL a", False), (1, "INCR b,DEL a", True), (1, "INCR b", False)],
 )
 def test_what_may_be_expiry_is_replayed_only_on_request(tmp_path, capsysbinary, removed_keys, commands, is_refused):
-    path = save(directory(tmp_path), record(removed_keys=removed_keys), stream(f"PING,{commands}"))
+    path = save(directory(tmp_path), replace(record(), removed_keys=removed_keys), stream(f"PING,{commands}"))
     status, text = run(capsysbinary, path, "--pipe")
     replayed = (0, stream(f"SELECT 0,{commands}").decode())
     assert (status == 1 and "--deletions skip or keep" in text) if is_refused else (status, text) == replayed

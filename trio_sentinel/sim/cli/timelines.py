@@ -221,6 +221,7 @@ EVENT_TEXTS: dict[type[e.Event], Callable[[Names, Any], str]] = {
     e.MasterReinstated: lambda names, event: f"REINSTATES the master, epoch {event.epoch}",
     e.ServerAttached: lambda names, event: f"attaches {names.server(event.address)} to {names.server(event.to)}",
     e.FenceSet: lambda names, event: f"fences {names.server(event.address)}",
+    e.FenceFailed: lambda names, event: f"cannot fence {names.server(event.address)}",
     e.ReplicaConverted: lambda names, event: f"demotes {names.server(event.address)} to a replica",
     e.ReplicaRepointed: lambda names, event: f"points {names.server(event.address)} back to the master",
     e.MasterSwitched: lambda names, event: (
