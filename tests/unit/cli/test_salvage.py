@@ -7,7 +7,6 @@ from pathlib import Path
 
 import pytest
 from msgspec.structs import replace
-from msgspec.structs import replace
 
 from tests.unit.adapters.test_salvage_dir import directory, record, save
 from tests.unit.wire.test_replication_stream import stream

@@ -169,6 +169,14 @@ def test_a_shorter_append_only_file_is_no_evidence_if_it_may_have_been_rewritten
     assert went_down(kit) is not stays
 
 
+def test_expiry_from_a_replicas_time_as_a_master_hides_no_writes() -> None:
+    kit = deployment()
+    for address in (R1, R2):
+        reports(kit, address, repl_offset=5_000_000, removed_keys=1_000_000, **NO_LINK)
+    restarts(kit, MASTER, replid=NEW, replid2=OLD, replid2_until=1001)
+    assert promoted(kit) == [R1]
+
+
 def test_writes_that_wait_for_a_slow_disk_are_not_in_the_file() -> None:
     kit = deployment(aof_bytes=700, aof_pending_bytes=50_000)
     for address in (R1, R2):
@@ -205,7 +213,12 @@ def test_a_master_that_has_lost_only_hellos_stays(alike: dict[str, object]) -> N
     assert not warnings(kit)
 
 
-@pytest.mark.parametrize("stale", [{"aof_bytes": 700}, {"replid2": OLD, "replid2_until": 1001, "backlog_from": 1000}])
+FROM_DUMP = {"replid2": OLD, "replid2_until": 1001, "backlog_from": 1000}
+
+
+@pytest.mark.parametrize(
+    "stale", [{"aof_bytes": 700}, FROM_DUMP, FROM_DUMP | {"backlog_from": 300_000, "removed_keys": 40_000}]
+)
 def test_a_replica_that_restarted_as_a_master_is_no_evidence_against_an_unknown_one(stale: dict[str, object]) -> None:
     """After a cold start, the sentinel has seen neither restart."""
     kit = deployment()
@@ -240,11 +253,21 @@ def test_a_server_promoted_by_hand_replaces_a_master_that_has_not_written_since(
     assert promoted(kit) == [R1]
 
 
-def test_a_server_promoted_by_hand_does_not_replace_a_master_with_writes_that_it_lacks() -> None:
+def test_a_server_promoted_by_hand_is_chosen_over_a_replica_that_is_only_some_hellos_further() -> None:
     kit = deployment()
     by_hand = {"replid": "hand", "replid2": OLD, "replid2_until": 1001, "backlog_from": 0, "written_offset": 900_000}
     kit.servers[R1].info = master_info(run_id=kit.servers[R1].info.run_id, keys=5, **by_hand)
-    restarts(kit, MASTER, replid=NEW, replid2=OLD, replid2_until=50_001, written_offset=50_000)
+    reports(kit, R2, repl_offset=1200, **NO_LINK)
+    restarts(kit, MASTER, replid=NEW, replid2=OLD, replid2_until=1201, written_offset=1200)
+    assert promoted(kit) == [R1]
+
+
+@pytest.mark.parametrize("now", [{"changes": (9, 0)}, {"removed_keys": 40_000}])
+def test_a_server_promoted_by_hand_does_not_replace_a_master_with_writes_that_it_lacks(now: dict[str, object]) -> None:
+    kit = deployment()
+    by_hand = {"replid": "hand", "replid2": OLD, "replid2_until": 1001, "backlog_from": 0, "written_offset": 900_000}
+    kit.servers[R1].info = master_info(run_id=kit.servers[R1].info.run_id, keys=5, **by_hand)
+    restarts(kit, MASTER, replid=NEW, replid2=OLD, replid2_until=50_001, written_offset=50_000, **now)
     assert not went_down(kit)
 
 

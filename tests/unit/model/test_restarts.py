@@ -36,6 +36,7 @@ def restarted(*, replica: dict[str, object] | None = None, **now: object) -> Giv
         {"keys": 40, "loaded_keys": 40, "written_offset": 0},  # with one from before it had replicas, and as many keys
         {"keys": 9000, "loaded_keys": 9000, "replid2": "ancient", "replid2_until": 501, "written_offset": 500},
         {"keys": 39},  # Redis 6 reports no position, but a key is missing
+        {"keys": 10, "aof_bytes": 9000, "changes": (1, 500), "commands": 20},  # the file's commands count as changes
     ],
 )
 def test_a_master_that_lost_writes_in_a_restart_is_replaced_before_its_replicas_copy_it(now: dict[str, object]) -> None:
@@ -60,6 +61,12 @@ def test_a_master_that_lost_writes_in_a_restart_is_replaced_before_its_replicas_
 )
 def test_a_master_that_has_its_data_goes_on(now: dict[str, object]) -> None:
     assert not any(isinstance(event, e.WentDown) for event in restarted(**now).log)
+
+
+@pytest.mark.parametrize(("keys", "is_replaced"), [(3, True), (20, False)])
+def test_missing_keys_that_may_have_expired_count_only_if_nothing_was_loaded(keys: int, is_replaced: bool) -> None:
+    kit = restarted(replica={"expiring_keys": 40}, keys=keys, expiring_keys=keys, changes=(1, 3))
+    assert any(isinstance(event, e.PromotionSent) for event in kit.log) is is_replaced
 
 
 def test_a_replica_that_cannot_be_promoted_is_no_reason_to_call_the_master_down() -> None:

@@ -7,7 +7,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from trio_sentinel.model.data.ledger import NO_REPLID, Fork, Point, Timeline, ancestry, note_fork
-from trio_sentinel.model.data.writes import hello_bytes
+from trio_sentinel.model.data.writes import DELETION_BYTES, hello_bytes
 from trio_sentinel.model.observations import NEVER_SYNCED_MS, Dataset, ServerObservation
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master, Replica
@@ -37,8 +37,10 @@ def note_data(s: Situation, master: Master, observed: ServerObservation, reading
         process=reading.run_id,
         as_master=reading.role is Role.MASTER,
         empty=reading.keys == 0,
-        is_promoted=reading.replid2 is not None and reading.backlog_from != reading.replid2_until - 1,
-        lasting_keys=(reading.keys or 0) - reading.expiring_keys,
+        is_promoted=_is_promoted(reading),
+        keys=reading.keys or 0,
+        expiring_keys=reading.expiring_keys,
+        commands=reading.commands,
         loaded_keys=reading.loaded_keys,
         changes=reading.changes,
         removed_keys=reading.removed_keys,
@@ -64,6 +66,13 @@ def note_data(s: Situation, master: Master, observed: ServerObservation, reading
     if len(forks) > MAX_FORKS:
         del forks[next(iter(forks))]
     observed.data = data
+
+
+def _is_promoted(reading: InfoReading) -> bool:
+    """A start from a dump creates the backlog at the fork. Only the keys that expire then can push its beginning on."""
+    fork, begins = reading.replid2_until - 1, reading.backlog_from
+    is_from_dump = begins is not None and fork <= begins <= fork + reading.removed_keys * DELETION_BYTES
+    return reading.replid2 is not None and not is_from_dump
 
 
 def file_growth(before: Dataset | None, aof_bytes: int | None) -> int | None:

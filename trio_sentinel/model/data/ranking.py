@@ -10,7 +10,7 @@ that was started last is chosen: in a rolling update, its next restart is the fa
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping
 from typing import NamedTuple
 
 from msgspec import Struct
@@ -62,8 +62,8 @@ class Rank(NamedTuple):
     """The smallest is best. Amounts of data are negative."""
 
     no_data: bool
-    is_copy: bool
-    """It has copied the restarted master that is being replaced."""
+    no_successor: bool
+    """A restarted master is being replaced, and has as much."""
     keeps_failing: bool
     position: Position
     out_of_sync: bool
@@ -251,10 +251,11 @@ def rank(
     moved: bool = False,
     down: bool | None = None,
     to: Address | None = None,
+    successors: Collection[Address] = (),
 ) -> Ranking:
     """Choose among the replicas of `master` as they are known now. `ordered`, `rescue`: an operator wants it. `moved`:
     the master works, and hands over. `down`: as if the master were down, or were not. `to`: the replica that an
-    operator has named, whose zone is then not excluded."""
+    operator has named, whose zone is then not excluded. `successors`: those that are ahead of a restarted master."""
     timeline, into = positions.timeline_of(s, master), None if to is None else zones.of_server(s, master, to)
     refused: dict[Address, Reason] = {}
     ranks: dict[Address, Rank] = {}
@@ -265,6 +266,7 @@ def rank(
             refused[replica.address] = reason
         else:
             key = _rank_of(s, master, replica, timeline)._replace(strands=strands[replica.address])
+            key = key._replace(no_successor=bool(successors) and replica.address not in successors)
             ranks[replica.address] = key._replace(priority=0) if rescue else key
     if not ranks:
         return Ranking(None, refused, {})
@@ -284,15 +286,13 @@ def _rank_of(s: Situation, master: Master, replica: Replica, timeline: Timeline)
     offset = point.offset
     if replica.role is Role.MASTER and observed.replid is not None:
         point = point._replace(offset=NO_END)  # it has all that its own replicas have, whichever INFO is newer
-    at_master = s.server(master)
     streaming = in_sync and observed.master_link_up and _is_writing(s, master)  # its offset is out of date
-    is_contested = master.s_down and at_master.restart is not None and belonging.is_ours(at_master)
     failures = replica.failures if s.now_ms - (replica.failed_at_ms or -FAILED_MS) < FAILED_MS else 0
     stray = replica.role is Role.MASTER and (observed.replid is None or not timeline.places(point))
     position = timeline.position(None if stray else point)
     return Rank(
         no_data=_lacks_data(s, master, replica),
-        is_copy=is_contested and observed.replid == at_master.replid,
+        no_successor=False,
         keeps_failing=failures >= MOST_FAILURES,
         position=(-NO_END,) if streaming else tuple([-offset for offset in position]),
         out_of_sync=not in_sync,
@@ -376,6 +376,8 @@ def _why_behind(
     match next(differs, "run_id"):
         case "no_data":
             return because(Code.EMPTY)
+        case "no_successor":
+            return because(Code.OLDER_DATA)
         case "keeps_failing" | "failures":
             return because(Code.PROMOTION_FAILED)
         case "silent":

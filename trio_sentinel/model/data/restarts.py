@@ -92,10 +92,10 @@ def is_ahead(s: Situation, master: Master, replica: Replica) -> bool:
         return False
     timeline = positions.timeline_of(s, master)
     if timeline.missing(mine.point, its.point) is None:
-        is_placed = timeline.position(its.point) > timeline.position(mine.point)
-        return mine.empty or (is_placed and not its.empty and _shows_a_loss(s, master, replica, mine, its))
+        is_further = timeline.position(its.point) > timeline.position(mine.point)
+        return mine.empty or (is_further and not its.empty and _shows_a_loss(s, master, replica, mine, its))
     had, timing, serving_ms = restart.had, s.state.timing, mine.at_ms - restart.serves_since_ms
-    lost = _writes(s, master, observed, at_master, timing.info_period_ms)  # the counters cover earlier ones
+    lost = _writes(s, master, observed, at_master, timing.info_period_ms)  # earlier INFOs show if it was idle
     if timeline.position(its.point) > timeline.position(mine.point):
         if not mine.empty and positions.has_all_writes(had, mine, its):
             return False
@@ -111,16 +111,18 @@ def is_ahead(s: Situation, master: Master, replica: Replica) -> bool:
 def _writes(
     s: Situation, master: Master, one: ServerObservation, other: ServerObservation, length_ms: Millis
 ) -> writes.Writes:
-    """The writes that one server has, and the other lacks. The hellos among them are those of `length_ms`."""
+    """The writes that one server has, and the other lacks. They are mixed with the hellos of `length_ms`, and with
+    its own expiry since it left the timeline."""
     assert one.data is not None and other.data is not None
+    timeline = positions.timeline_of(s, master)
     return writes.beyond(
         s,
         master,
         one.holdings,
         ancestry(s.lineage(master).forks, other.data.point),
-        size=positions.timeline_of(s, master).missing(other.data.point, one.data.point) or 0,
+        size=timeline.missing(other.data.point, one.data.point) or 0,
         length_ms=length_ms,
-        removed_keys=one.data.removed_keys,
+        removed_keys=min(one.data.removed_keys, timeline.beyond(one.data.point) // writes.DELETION_BYTES + 1),
     )
 
 
@@ -146,8 +148,12 @@ def _shows_a_loss(s: Situation, master: Master, replica: Replica, mine: Dataset,
 
 
 def _has_more_keys(its: Dataset, mine: Dataset) -> bool:
-    """Whether neither expiry nor the master's changes since its start can explain the difference."""
-    return its.lasting_keys > mine.lasting_keys + (0 if mine.changes is None else mine.changes[1])
+    """Whether neither expiry nor clients can have removed the difference since the master's start. Keys that may expire
+    count only if clients may have written all that the master has."""
+    changes = 0 if mine.changes is None else mine.changes[1]  # with the commands of an append-only file
+    changed = changes if mine.commands is None or mine.aof_bytes is None else min(changes, mine.commands)
+    expiring = 0 if mine.keys <= changed else its.expiring_keys - mine.expiring_keys
+    return its.keys - expiring > mine.keys + changed
 
 
 def _has_older_file(s: Situation, master: Master, mine: Dataset, its: Dataset) -> bool:
@@ -173,12 +179,11 @@ def is_back(s: Situation, master: Master) -> bool:
     return current and s.now_ms - observed.last_ok_at_ms <= SILENT_MS
 
 
-def successor(s: Situation, master: Master) -> Address | None:
-    """A replica that is ahead of the restarted master, and could be promoted."""
+def successors(s: Situation, master: Master) -> list[Address]:
+    """The replicas that are ahead of the restarted master, and could be promoted."""
     if not is_back(s, master):
-        return None
-    ahead = (one for one in _promotable(s, master) if is_compared(s, master, one) and is_ahead(s, master, one))
-    return next((one.address for one in ahead), None)
+        return []
+    return [one.address for one in _promotable(s, master) if is_compared(s, master, one) and is_ahead(s, master, one)]
 
 
 def loading_since_ms(s: Situation, master: Master) -> Millis | None:

@@ -38,14 +38,15 @@ def hello_bytes(s: Situation, master: Master, length_ms: Millis) -> int:
 
 
 def note_counters(held: Holding, offset: int, reading: InfoReading) -> None:
-    """Only clients' writes move a master's count of changes. A save resets that count."""
+    """While a server's count of changes stays the same, it applies no write. A save resets that count. Expiry moves it
+    on a replica, and not on a master."""
     before, changes = held.changes, reading.changes
     held.changes, held.removed_keys = changes, reading.removed_keys
     if changes is None or changes != before:
         held.no_writes_after = None if changes is None else offset
     is_new = reading.role is Role.MASTER and reading.uptime_ms is not None and reading.uptime_ms <= UNSAVED_MS
     if is_new and changes is not None and changes[1] == 0 and not held.offset:
-        held.no_writes_after = 0
+        held.no_writes_after = max(0, reading.replid2_until - 1)
     if changes is not None and before is not None and changes[0] == before[0] and changes[1] > before[1]:
         held.writes_after = held.offset
 

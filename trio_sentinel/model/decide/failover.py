@@ -187,7 +187,9 @@ def _select(s: Situation, master: Master, failover: Failover, phase: SelectingRe
     rescue = failover.order is not None and failover.order.rescue
     ordered, moved = failover.mode is FailoverMode.FORCED, failover.mode is FailoverMode.COORDINATED
     to = None if failover.order is None else failover.order.to
-    ranking = rank(s, master, ordered=ordered, rescue=rescue, moved=moved, to=to)
+    ranking = rank(
+        s, master, ordered=ordered, rescue=rescue, moved=moved, to=to, successors=restarts.successors(s, master)
+    )
     if _can_wait(s, master, failover, ranking):
         return
     if to is not None:

@@ -83,7 +83,7 @@ def doubts(s: Situation, master: Master) -> Iterator[tuple[Code, Millis, Millis]
         elif _has_handed_over(s, master):
             wrong_role_ms = HANDED_OVER_PERIODS * s.state.timing.publish_period_ms
         yield Code.MASTER_IS_REPLICA, master.role_since_ms, wrong_role_ms
-    if observed.restart is not None and restarts.successor(s, master) is not None:
+    if observed.restart is not None and restarts.successors(s, master):
         yield Code.MASTER_LOST_DATA, observed.restart.seen_at_ms, 0
     if s.confirmations(master) and (at_ms := choice.unsettled_at_ms(s, master)) < NEVER_MS:
         yield Code.UNSETTLED, at_ms, 0
