@@ -21,10 +21,8 @@ _NOTE: Final = re.compile(r" unfenced=([0-9]{1,10}),([0-9]{1,10}),([0-9]{1,10})"
 
 def noting(found: Mapping[str, str]) -> dict[str, str]:
     """The setting that notes the values which were `found` on a server. An existing note stays: the values next to it
-    are those of a fence, perhaps with another W, or lifted during a pause. So are those of a fence without a note,
-    which an earlier release has set."""
-    own = DEFAULTS if fence.TIMING.items() <= found.items() else found
-    note = " unfenced=" + ",".join(own.get(name, "") for name in DEFAULTS)
+    are those of a fence, perhaps with another W, or lifted during a pause."""
+    note = " unfenced=" + ",".join(found.get(name, "") for name in DEFAULTS)
     if TITLE not in found or not _NOTE.fullmatch(note):
         return {}
     return {TITLE: found[TITLE] if _NOTE.search(found[TITLE]) else found[TITLE] + note}
