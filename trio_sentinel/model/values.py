@@ -320,7 +320,5 @@ class InfoReading(Struct, frozen=True, kw_only=True):
     """How many of its keys have an expiry time."""
     removed_keys: int = 0
     """How many keys the process has expired or evicted, also while it loaded them."""
-    commands: int | None = None
-    """How many commands the process has run, without those in its append-only file."""
     aof_base_bytes: int = 0
     """The length of its append-only file after the last rewrite (`aof_base_size`)."""

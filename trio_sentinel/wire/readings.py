@@ -51,7 +51,6 @@ _AOF_KEY: Final = b"\r\naof_current_size:"
 _AOF_BASE_KEY: Final = b"\r\naof_base_size:"
 _AOF_PENDING_KEY: Final = b"\r\naof_buffer_length:"
 _REMOVED_KEYS: Final = (b"\r\nrdb_last_load_keys_expired:", b"\r\nexpired_keys:", b"\r\nevicted_keys:")
-_COMMANDS_KEY: Final = b"\r\ntotal_commands_processed:"
 _REWRITE_KEYS: Final = (b"\r\naof_rewrite_in_progress:", b"\r\naof_rewrite_scheduled:")
 _LOADED_KEY: Final = b"\r\nrdb_last_load_keys_loaded:"
 _SAVED_KEY: Final = b"\r\nrdb_last_save_time:"
@@ -189,7 +188,6 @@ def _reading(
         backlog_bytes=_number(fields.get(b"repl_backlog_size")),
         expiring_keys=expiring_keys,
         removed_keys=sum(_persisted(text, persistence, key) or 0 for key in _REMOVED_KEYS),
-        commands=_persisted(text, persistence, _COMMANDS_KEY),
         aof_base_bytes=(aof_bytes and _persisted(text, persistence, _AOF_BASE_KEY)) or 0,
         aof_pending_bytes=(aof_bytes and _persisted(text, persistence, _AOF_PENDING_KEY)) or 0,
     )

@@ -162,11 +162,19 @@ def went_down(kit: Given) -> bool:
 @pytest.mark.parametrize(("base_bytes", "stays"), [(49_000, True), (20_000, False)])
 def test_a_shorter_append_only_file_is_no_evidence_if_it_may_have_been_rewritten(base_bytes: int, stays: bool) -> None:
     """The stream has grown by 2,000 bytes since the master's last INFO, so a new tail cannot be longer."""
-    kit = deployment(aof_bytes=90_000)
+    kit = deployment(aof_bytes=90_000, aof_base_bytes=60_000)
     for address in (R1, R2):
         reports(kit, address, repl_offset=3000, **NO_LINK)
     restarts(kit, MASTER, replid=NEW, written_offset=0, aof_bytes=50_000, aof_base_bytes=base_bytes, loaded_keys=5)
     assert went_down(kit) is not stays
+
+
+def test_the_growth_of_a_rewritten_file_means_nothing() -> None:
+    kit = deployment(aof_bytes=700)
+    for address in (R1, R2):
+        reports(kit, address, repl_offset=101_000, aof_bytes=100_700, **NO_LINK)
+    restarts(kit, MASTER, replid=NEW, written_offset=0, aof_bytes=5000, aof_base_bytes=5000, loaded_keys=5)
+    assert not went_down(kit)
 
 
 def test_expiry_from_a_replicas_time_as_a_master_hides_no_writes() -> None:
@@ -298,7 +306,7 @@ def test_an_out_of_sync_replica_replaces_an_unknown_master_only_if_that_had_no_f
     falls_behind(kit, R1)
     restarts(kit, MASTER, replid=NEW, written_offset=0, keys=5, loaded_keys=loaded_keys)
     assert promoted(kit) == ([] if stays else [R1])
-    assert ("with data of unknown age" in "".join(warnings(kit))) is stays
+    assert ("cannot be compared" in "".join(warnings(kit))) is stays
 
 
 def test_during_a_pause_a_master_keeps_older_data_and_the_log_says_so() -> None:

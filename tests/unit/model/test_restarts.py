@@ -35,8 +35,7 @@ def restarted(*, replica: dict[str, object] | None = None, **now: object) -> Giv
         {"replid2": "old", "replid2_until": 900, "keys": 39},  # with an old one
         {"keys": 40, "loaded_keys": 40, "written_offset": 0},  # with one from before it had replicas, and as many keys
         {"keys": 9000, "loaded_keys": 9000, "replid2": "ancient", "replid2_until": 501, "written_offset": 500},
-        {"keys": 39},  # Redis 6 reports no position, but a key is missing
-        {"keys": 10, "aof_bytes": 9000, "changes": (1, 500), "commands": 20},  # the file's commands count as changes
+        {"keys": 3, "changes": (1, 3)},  # Redis 6, without any file and after three writes
     ],
 )
 def test_a_master_that_lost_writes_in_a_restart_is_replaced_before_its_replicas_copy_it(now: dict[str, object]) -> None:
@@ -55,18 +54,12 @@ def test_a_master_that_lost_writes_in_a_restart_is_replaced_before_its_replicas_
         {"keys": 40, "loaded_keys": 40, "replid2": "unseen", "replid2_until": 1201, "written_offset": 1200},
         {"keys": 40, "replid2": "old", "replid2_until": 801},  # one hello is missing, and no key
         {"keys": 40},  # Redis 6 reports no position
-        {"keys": 37, "changes": (1, 3)},  # ... and clients have deleted keys since
+        {"keys": 20, "changes": (1, 3)},  # ... and the replicas may have missed deletions
         {"keys": 0, "loading": True},  # not all is loaded yet
     ],
 )
 def test_a_master_that_has_its_data_goes_on(now: dict[str, object]) -> None:
     assert not any(isinstance(event, e.WentDown) for event in restarted(**now).log)
-
-
-@pytest.mark.parametrize(("keys", "is_replaced"), [(3, True), (20, False)])
-def test_missing_keys_that_may_have_expired_count_only_if_nothing_was_loaded(keys: int, is_replaced: bool) -> None:
-    kit = restarted(replica={"expiring_keys": 40}, keys=keys, expiring_keys=keys, changes=(1, 3))
-    assert any(isinstance(event, e.PromotionSent) for event in kit.log) is is_replaced
 
 
 def test_a_replica_that_cannot_be_promoted_is_no_reason_to_call_the_master_down() -> None:
@@ -284,7 +277,7 @@ def test_a_master_is_judged_by_what_it_has_when_all_is_loaded() -> None:
     kit.servers[MASTER].info, kit.servers[MASTER].pong = None, "PONG"
     assert not kit.wait(1200).has(e.WentDown)
     kit.agree()
-    kit.info(MASTER, master_info(run_id=NEW, replid="new", keys=20, loading=False))
+    kit.info(MASTER, master_info(run_id=NEW, replid="new", replid2="old", replid2_until=901, keys=20, loading=False))
     assert kit.wait(500).has(e.PromotionSent), "however long it has loaded"
 
 

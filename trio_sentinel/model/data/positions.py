@@ -40,12 +40,11 @@ def note_data(s: Situation, master: Master, observed: ServerObservation, reading
         is_promoted=_is_promoted(reading),
         keys=reading.keys or 0,
         expiring_keys=reading.expiring_keys,
-        commands=reading.commands,
         loaded_keys=reading.loaded_keys,
         changes=reading.changes,
         removed_keys=reading.removed_keys,
         aof_bytes=None if reading.aof_bytes is None else reading.aof_bytes + reading.aof_pending_bytes,
-        aof_tail_bytes=(reading.aof_bytes or 0) - reading.aof_base_bytes,
+        aof_base_bytes=reading.aof_base_bytes,
         aof_rewriting=reading.aof_rewriting,
         at_ms=s.now_ms,
     )
@@ -80,6 +79,11 @@ def file_growth(before: Dataset | None, aof_bytes: int | None) -> int | None:
     if before is None or before.aof_bytes is None or before.aof_rewriting or aof_bytes is None:
         return None
     return aof_bytes - before.aof_bytes if aof_bytes >= before.aof_bytes else None
+
+
+def is_rewritten(before: Dataset, restarted: Dataset) -> bool:
+    """Whether a server has started from another append-only file than it had. An unused one reports a base of 0."""
+    return before.aof_rewriting or (bool(restarted.loaded_keys) and restarted.aof_base_bytes > before.aof_base_bytes)
 
 
 def _unfiled(at_master: ServerObservation, before: Dataset | None, data: Dataset) -> int:
@@ -124,7 +128,7 @@ def _unreported_fork(
     if before is None:  # this sentinel was restarted too. A master needs better proof than the ledger's lower bound
         recorded = None if observed.is_master or s.confirmations(master) else _recorded_point(master, observed)
         return None if recorded is None else Fork(*recorded, base)
-    if (grown := file_growth(before, data.aof_bytes)) is None:
+    if (grown := file_growth(before, data.aof_bytes)) is None or is_rewritten(before, data):
         return None
     if grown and observed.is_master and not s.confirmations(master):  # hellos are in the stream, and not in the file
         grown += hello_bytes(s, master, (observed.command.lost_at_ms or s.now_ms) - before.at_ms)

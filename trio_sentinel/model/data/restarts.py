@@ -139,21 +139,23 @@ def has_lost_writes(s: Situation, master: Master, size: int) -> bool:
 
 def _shows_a_loss(s: Situation, master: Master, replica: Replica, mine: Dataset, its: Dataset) -> bool:
     """The evidence against a master that has no position on the timeline, which the replica has."""
-    if mine.had_no_file:
+    may_be_new = mine.aof_bytes is None and mine.loaded_keys is None and mine.keys <= _changes(mine)
+    if mine.had_no_file or (may_be_new and its.keys > mine.keys + _changes(mine)):  # Redis 6 does not report its file
         return True
     in_sync = positions.is_in_sync(s, master, replica)
     if (in_sync or not positions.is_recorded_out_of_sync(master, replica)) and _has_older_file(s, master, mine, its):
         return True
-    return in_sync and (its.as_master or _has_more_keys(its, mine))
+    return in_sync and its.as_master  # somebody has promoted it
 
 
 def _has_more_keys(its: Dataset, mine: Dataset) -> bool:
-    """Whether neither expiry nor clients can have removed the difference since the master's start. Keys that may expire
-    count only if clients may have written all that the master has."""
-    changes = 0 if mine.changes is None else mine.changes[1]  # with the commands of an append-only file
-    changed = changes if mine.commands is None or mine.aof_bytes is None else min(changes, mine.commands)
-    expiring = 0 if mine.keys <= changed else its.expiring_keys - mine.expiring_keys
-    return its.keys - expiring > mine.keys + changed
+    """Whether neither expiry nor the master's changes since its start explain the difference. This is evidence only if
+    `its` has the longer stream: a lagging replica has the keys that were deleted since."""
+    return its.keys - its.expiring_keys > mine.keys - mine.expiring_keys + _changes(mine)
+
+
+def _changes(data: Dataset) -> int:
+    return 0 if data.changes is None else data.changes[1]
 
 
 def _has_older_file(s: Situation, master: Master, mine: Dataset, its: Dataset) -> bool:
@@ -165,9 +167,9 @@ def _has_older_file(s: Situation, master: Master, mine: Dataset, its: Dataset) -
         return mine.loaded_keys is not None and mine.point.offset < reached
     restart = s.server(master).restart
     had = None if restart is None else restart.had
-    if had is None or had.aof_rewriting or mine.aof_bytes >= (had.aof_bytes or 0):
+    if had is None or positions.is_rewritten(had, mine) or mine.aof_bytes >= (had.aof_bytes or 0):
         return False
-    return mine.loaded_keys == 0 or mine.aof_tail_bytes > its.point.offset - had.point.offset
+    return mine.loaded_keys == 0 or mine.aof_bytes - mine.aof_base_bytes > its.point.offset - had.point.offset
 
 
 def is_back(s: Situation, master: Master) -> bool:

@@ -63,9 +63,13 @@ def beyond(
 ) -> Writes:
     """The writes among the `size` bytes that a server has beyond the ancestry `kept`. It got them within `length_ms`,
     and has expired or evicted at most `removed_keys` meanwhile."""
-    parts = [(kept.get(replid, 0), held) for replid, held in holdings.items() if held.offset > kept.get(replid, 0)]
+    forks = s.lineage(master).forks
+    starts = {
+        replid: kept.get(replid, forks[replid].base) if replid in forks else kept.get(replid) for replid in holdings
+    }
+    parts = [(at, holdings[replid]) for replid, at in starts.items() if at is not None and at < holdings[replid].offset]
     idle = sum(held.offset - max(at, held.no_writes_after) for at, held in parts if held.no_writes_after is not None)
     hellos = hello_bytes(s, master, length_ms) * (SIGNED_HELLOS if s.state.peer_rules.proves else 1)
     is_counted = any(held.writes_after is not None and held.writes_after >= at for at, held in parts)
-    at_least = max(size - idle - hellos - removed_keys * DELETION_BYTES, int(is_counted))
-    return Writes(at_least, max(at_least, size - idle))
+    at_most = max(0, size - idle)
+    return Writes(min(at_most, max(at_most - hellos - removed_keys * DELETION_BYTES, int(is_counted))), at_most)

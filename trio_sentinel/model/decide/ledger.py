@@ -115,6 +115,8 @@ def _what_is_lost(s: Situation, master: Master) -> str:
         what = f"without at least {lost} bytes of its replication stream"
     elif timeline.places(observed.data.point):
         return ""
+    elif not ahead:
+        return "restarted, and its data cannot be compared with that of its replicas. They resync from it"
     else:
         what = "with data of unknown age"
     why = "failovers are paused" if pause_of(s, master) is not None else "no replica with more data took over in time"
