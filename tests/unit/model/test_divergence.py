@@ -154,6 +154,17 @@ def test_what_an_append_only_file_has_grown_by_is_lost_although_no_info_showed_i
     assert (loss.verdict, loss.bytes) == ("lost", 150_000)
 
 
+def test_the_growth_of_a_replicas_file_may_have_come_from_the_new_master() -> None:
+    kit = healthy()
+    kit.info(R2, replica_info(run_id=SECOND, replid="A", keys=9, aof_bytes=100))
+    kit.servers[R2].info = None
+    replace_master(kit)
+    again = {"run_id": RESTARTED, "aof_bytes": 70_100, "uptime_ms": 0}
+    kit.info(R2, follower("C", 1, master_link_down_ms=-1000, **again))
+    kit.info(R2, follower("B", 80_000, **again))
+    assert not losses(kit, R2)
+
+
 def test_a_master_without_a_backlog_does_not_count_its_writes() -> None:
     kit = given()
     kit.hello(P1)
