@@ -21,6 +21,8 @@ from trio_sentinel.model.values import InfoReading, Role
 
 MAX_MARKS: Final = 6
 """The times of this many offsets are remembered for each replication ID."""
+NO_STREAM: Final = 1
+"""The offset of a replica that has started from an append-only file."""
 GONE_MS: Final = 2000
 """A server without a connection for this long is down. A demotion closes connections for a moment."""
 
@@ -159,10 +161,12 @@ def _loss(s: Situation, master: Master, observed: ServerObservation, newest: str
     """What the older holdings of a server have beyond the timeline. None if that is not worth a report: a former master
     always gets one, a replica only if it was ahead."""
     kept = ancestry(s.lineage(master).forks, Point(newest, NO_END))
+    was_master = any(one.wrote for one in observed.holdings.values())
     old = {
         replid: one
         for replid, one in observed.holdings.items()
         if replid != newest
+        and (was_master or one.offset > NO_STREAM)  # else its file may have grown under a newer ID, unseen
         and (
             (one.wrote and (one.had_keys or replid in master.ledger.replids))
             or diverged_bytes(s, master, kept, [Point(replid, one.offset)])

@@ -6,7 +6,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from trio_sentinel.model.data.ledger import NO_END, NO_REPLID, Fork, Point, Timeline, ancestry, note_fork
+from trio_sentinel.model.data.ledger import NO_REPLID, Fork, Point, Timeline, ancestry, note_fork
 from trio_sentinel.model.data.writes import DELETION_BYTES, hello_bytes
 from trio_sentinel.model.observations import NEVER_SYNCED_MS, Dataset, ServerObservation
 from trio_sentinel.model.situation import Situation
@@ -132,11 +132,7 @@ def _unreported_fork(
         return None
     if grown and observed.is_master and not s.confirmations(master):  # hellos are in the stream, and not in the file
         grown += hello_bytes(s, master, (observed.command.lost_at_ms or s.now_ms) - before.at_ms)
-    parent, reached = before.point
-    if not before.as_master and master.ledger.newest is not None:  # it may have followed the master to a newer ID
-        left_at = ancestry(s.lineage(master).forks, Point(master.ledger.newest, NO_END)).get(parent, NO_END)
-        grown = min(grown, max(0, left_at - reached))
-    return Fork(parent, reached + grown, base)
+    return Fork(before.point.replid, before.point.offset + grown, base)
 
 
 def _recorded_point(master: Master, observed: ServerObservation) -> Point | None:

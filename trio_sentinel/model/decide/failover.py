@@ -11,7 +11,7 @@ from typing import Any
 from msgspec.structs import replace
 
 from trio_sentinel.model.comparison import replicas as comparison
-from trio_sentinel.model.data import restarts
+from trio_sentinel.model.data import evidence, restarts
 from trio_sentinel.model.data.ranking import (
     Ranking,
     awaited,
@@ -214,7 +214,7 @@ def _select(s: Situation, master: Master, failover: Failover, phase: SelectingRe
 
 def _why_not_yet(s: Situation, master: Master, best: Address) -> str:
     """Why the best replica is not promoted automatically, by what its newest INFO shows; empty if it is."""
-    if restarts.is_back(s, master) and not restarts.is_ahead(s, master, master.replicas[best]):
+    if restarts.is_back(s, master) and not evidence.is_ahead(s, master, master.replicas[best]):
         return f"{best} has no more data than the restarted master"
     better = awaited(s, master)
     return "" if better is None else f"{better[0]} may have more data than {best}, and may be back shortly"

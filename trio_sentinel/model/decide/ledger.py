@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from trio_sentinel.model.data import positions, restarts
+from trio_sentinel.model.data import evidence, positions, restarts
 from trio_sentinel.model.data.ledger import Point, ancestry
 from trio_sentinel.model.durable import fence, membership
 from trio_sentinel.model.events import Event, HistoryFound, HoldersChanged, InSyncChanged, ProcessesChanged
@@ -100,14 +100,14 @@ def _what_is_lost(s: Situation, master: Master) -> str:
     """What operators must know about a restarted master that stays the master; empty if nothing is known to be lost."""
     observed, timeline = s.server(master), positions.timeline_of(s, master)
     assert observed.restart is not None and observed.data is not None
-    ahead = [s.server(master, one.address) for one in master.replicas.values() if restarts.is_ahead(s, master, one)]
+    ahead = [s.server(master, one.address) for one in master.replicas.values() if evidence.is_ahead(s, master, one)]
     had = observed.restart.had
     known = (had, *(one.data for one in ahead))
     gaps = (timeline.missing(observed.data.point, data.point) for data in known if data is not None)
     lost = max((gap for gap in gaps if gap is not None), default=None)
     if not master.ledger.entries or lost == 0:
         return ""
-    if not ahead and had is not None and (had.empty or (lost and not restarts.has_lost_writes(s, master, lost))):
+    if not ahead and had is not None and (had.empty or (lost and not evidence.has_lost_writes(s, master, lost))):
         return ""
     if observed.data.empty or (lost is None and observed.data.had_no_file):
         what = "without any data"

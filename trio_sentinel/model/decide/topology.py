@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterator
 
 from msgspec.structs import replace
 
-from trio_sentinel.model.data import positions, restarts
+from trio_sentinel.model.data import evidence, positions, restarts
 from trio_sentinel.model.data.ledger import ancestry
 from trio_sentinel.model.diagnosis.hosts import fault_of
 from trio_sentinel.model.events import (
@@ -204,7 +204,7 @@ def correct(s: Situation, master: Master, replica: Replica, reading: InfoReading
         return
     if not belonging.may_follow(s, master, replica.address, master.address):
         return
-    if restarts.is_on_trial(s, master) and restarts.is_ahead(s, master, replica):
+    if restarts.is_on_trial(s, master) and evidence.is_ahead(s, master, replica):
         return  # it may have the only copy of what the master has lost
     if s.same_server(replica, master):
         return  # the master under another name: it must not be ordered to follow itself

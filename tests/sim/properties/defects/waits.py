@@ -99,7 +99,7 @@ def _two_masters_under_one_epoch(patch: Patch) -> None:
 
 def restart_goes_unnoticed(patch: Patch) -> None:
     """A master that is back in time is the master, whatever it has lost."""
-    patch.setattr(restarts, "successor", lambda s, master: None)
+    patch.setattr(restarts, "successors", lambda s, master: [])
 
 
 def old_master_is_left_alone(patch: Patch) -> None:
