@@ -124,10 +124,11 @@ def best_informed(reports: Mapping[str, MasterReport]) -> MasterReport:
     """The report of the sentinel that knows the newest master and reaches the most. Of equal ones the lowest id
     decides, so that it is the same one on each host. Only a sentinel in durable mode knows what that mode requires."""
 
-    def knowledge(report: MasterReport) -> tuple[int, bool, bool, bool, bool, int, bool]:
+    def knowledge(report: MasterReport) -> tuple[int, bool, bool, bool, bool, tuple[int, int], bool]:
         own = report.sentinels[0].reasons if report.sentinels else ()
         stuck = any(one.code == Code.STUCK_LEADER.value for one in report.problems)  # that one says it is at work
-        reached = sum(viewpoint(report).reaches.values())
+        reaches = viewpoint(report).reaches
+        reached = sum(reaches.values()), len(reaches)  # a new sentinel does not know the members that are down
         at_work = report.state in ("odown", "failover")
         return report.config_epoch, report.reaches_majority, stuck, at_work, report.durable > 0, reached, not own
 

@@ -87,6 +87,12 @@ def masked(said: str) -> str:
     return f"{begin}{shown_line(said[len(begin) : -1])}{end}" if said.startswith(begin) else said
 
 
+def repeats_a_sentinel(text: bytes) -> bool:
+    """We only warn about the same peer at the same address (docs/parity.md)."""
+    lines = [tuple(line.translate(None, b"\"'").lower().split()) for line in text.splitlines()]
+    return any(count > 1 and b"known-sentinel" in line for line, count in Counter(lines).items())
+
+
 @STOCK
 def test_stock_and_we_judge_files_alike(valkey: bool, tmp_path: Path) -> None:
     seen: Counter[str] = Counter()
@@ -95,6 +101,7 @@ def test_stock_and_we_judge_files_alike(valkey: bool, tmp_path: Path) -> None:
     @given(texts(valkey=valkey))
     def judge(text: bytes) -> None:
         theirs = their_report(text + DEAF, tmp_path, valkey=valkey)
+        assume(not (theirs and "Duplicate runid" in theirs[-1] and repeats_a_sentinel(text)))
         seen[theirs[-1] if theirs else "accepted"] += 1
         assert our_report(text + DEAF, tmp_path) == list(map(masked, theirs))
 

@@ -146,6 +146,12 @@ def test_the_sentinel_that_is_informed_best_tells_it(better: MasterReport) -> No
     assert best_informed({A: worse, B: better}) is best_informed({B: worse, A: better}) is better
 
 
+def test_a_sentinel_that_knows_a_dead_member_is_better_informed() -> None:
+    knowing, new = told_by(B, missing=(C,)), told_by(A)
+    new = replace(new, sentinels=tuple(one for one in new.sentinels if one.address != C))
+    assert best_informed({A: new, B: knowing}) is knowing
+
+
 def test_a_leader_that_is_known_to_be_stuck_does_not_tell_that_it_is_at_work() -> None:
     knowing = replace(told_by(B, master="sdown"), problems=(Reason(code="stuck-leader", text=""),))
     assert best_informed({A: told_by(A, master="failover"), B: knowing}) is knowing
