@@ -36,6 +36,8 @@ def show_losses(by_profile: Mapping[str, LossTotals], screen: Screen, whose: str
         for flaw in Flaw:
             _share_line(screen, flaw.value, totals.seeds_by_flaw.get(flaw, []), totals.runs)
         _line(screen, f"all lost writes: {totals.writes_by_class.total():,} of {totals.acknowledged:,}")
+        mean_s, part = totals.downtime_ms / 1000 / totals.runs, totals.downtime_ms / max(1, totals.virtual_ms)
+        _line(screen, f"time without writes: {mean_s:.1f} s per run ({part:.1%} of the virtual time)")
         if totals.came_back:
             size = f"{counted(len(totals.came_back), 'run')}, {counted(totals.came_back.total(), 'write')}"
             most = ", ".join(f"{writes:,} in seed {seed}" for seed, writes in totals.came_back.most_common(LARGEST))
@@ -63,8 +65,6 @@ def _show_durability(totals: LossTotals, screen: Screen) -> None:
     counts = f"{totals.salvaged:,} salvaged, {missing.total():,} not salvaged"
     listed = f". Seeds: {_listed(sorted(missing))}" if missing else ""
     _line(screen, f"lost writes that a resync overwrote: {counts}{listed}")
-    mean_s, part = totals.downtime_ms / 1000 / totals.runs, totals.downtime_ms / max(1, totals.virtual_ms)
-    _line(screen, f"time without writes: {mean_s:.1f} s per run ({part:.1%} of the virtual time)")
 
 
 def show_comparison(comparison: Comparison, screen: Screen) -> None:
