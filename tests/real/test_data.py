@@ -121,7 +121,8 @@ def test_a_backup_that_is_restored_during_a_pause_holds(lab: Lab) -> None:
     master.kill()
     lab.start(master)
     lab.wait_until(lambda: all(one.ask("GET", "value") == "old" for one in servers), "the replicas copy the backup")
-    lab.wait_until(lambda: all("failovers are paused" in one.log() for one in sentinels), "the loss is logged")
+    line = "failovers are paused" if "rdb_last_load_keys_loaded" in master.info() else "cannot be compared"  # Redis 6
+    lab.wait_until(lambda: all(line in one.log() for one in sentinels), "the loss is logged")
     sentinels[0].ask("SENTINEL", "RESUME", MASTER)
     assert lab.wait_agreement(sentinels, servers) == (master, 0)
 
