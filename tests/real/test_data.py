@@ -96,7 +96,7 @@ def test_the_offset_in_a_cut_append_only_file_is_no_new_write(lab: Lab, flavour:
     configure(master, "appendonly yes", "repl-diskless-sync-delay 600")
     master.ask("CONFIG", "SET", "appendonly", "yes")
     busy = ("aof_rewrite_in_progress", "aof_rewrite_scheduled")
-    lab.wait_until(lambda: not any(map(master.info().get, busy)), "the file is written")
+    lab.wait_until(lambda: not any(map(master.info("persistence").get, busy)), "the file is written")
     for _ in range(5):
         write(lab, master, replicas, "old")
     sentinels = lab.quorum(OURS, Monitor(master.port, down_after_ms=NO_FAILOVER_MS))
@@ -121,7 +121,8 @@ def test_a_backup_that_is_restored_during_a_pause_holds(lab: Lab) -> None:
     master.kill()
     lab.start(master)
     lab.wait_until(lambda: all(one.ask("GET", "value") == "old" for one in servers), "the replicas copy the backup")
-    line = "failovers are paused" if "rdb_last_load_keys_loaded" in master.info() else "cannot be compared"  # Redis 6
+    has_position = "rdb_last_load_keys_loaded" in master.info("persistence")  # since Redis 7
+    line = "failovers are paused" if has_position else "cannot be compared"
     lab.wait_until(lambda: all(line in one.log() for one in sentinels), "the loss is logged")
     sentinels[0].ask("SENTINEL", "RESUME", MASTER)
     assert lab.wait_agreement(sentinels, servers) == (master, 0)
