@@ -43,6 +43,15 @@ def wait_replaced(lab: Lab, sentinels: list[Sentinel], master: DataServer) -> No
     lab.wait_until(lambda: all(one.address() != master.address for one in sentinels), "the master is replaced")
 
 
+def assert_replaced_after_start(lab: Lab, sentinels: list[Sentinel], servers: list[DataServer]) -> None:
+    """The first server is the stopped master, whose file lacks the new value."""
+    master = servers[0]
+    lab.start(master)
+    wait_replaced(lab, sentinels, master)
+    lab.wait_agreement(sentinels, servers)
+    assert [one.ask("GET", "value") for one in servers] == ["new"] * 3
+
+
 @pytest.mark.parametrize("flavour", FLAVOURS)
 def test_a_master_that_restarts_with_an_older_dump_is_replaced(lab: Lab, flavour: Flavour) -> None:
     flavour.needs_redis_7("a master ignores the position in its dump")
@@ -50,10 +59,7 @@ def test_a_master_that_restarts_with_an_older_dump_is_replaced(lab: Lab, flavour
     master = servers[0]
     configure(master, "repl-diskless-sync-delay 600")
     master.kill()
-    lab.start(master)
-    wait_replaced(lab, sentinels, master)
-    lab.wait_agreement(sentinels, servers)
-    assert [one.ask("GET", "value") for one in servers] == ["new"] * 3
+    assert_replaced_after_start(lab, sentinels, servers)
 
 
 @pytest.mark.parametrize("flavour", FLAVOURS)
@@ -83,10 +89,7 @@ def test_keys_that_expire_during_a_restart_are_no_new_writes(lab: Lab, flavour: 
     lab.wait_until(lambda: master.ask("DBSIZE") == 2, "the keys have expired")
     configure(master, "repl-diskless-sync-delay 600")
     master.kill()
-    lab.start(master)
-    wait_replaced(lab, sentinels, master)
-    lab.wait_agreement(sentinels, servers)
-    assert [one.ask("GET", "value") for one in servers] == ["new"] * 3
+    assert_replaced_after_start(lab, sentinels, servers)
 
 
 @pytest.mark.parametrize("flavour", FLAVOURS)
@@ -103,14 +106,11 @@ def test_the_offset_in_a_cut_append_only_file_is_no_new_write(lab: Lab, flavour:
     file = max((one for one in master.conf_path.parent.rglob("*.aof") if one.is_file()), key=os.path.getsize)
     on_disk = file.stat().st_size
     write(lab, master, replicas, "new")
-    master.ask("SET", "last", "1")  # Redis 6 can only be judged by its key count if the file has shrunk
+    master.ask("SET", "last", "1")
     lab.wait_until(lambda: all(one.ask("GET", "last") for one in replicas), "the replicas have everything")
     master.kill()
     os.truncate(file, on_disk)
-    lab.start(master)
-    wait_replaced(lab, sentinels, master)
-    lab.wait_agreement(sentinels, servers)
-    assert [one.ask("GET", "value") for one in servers] == ["new"] * 3
+    assert_replaced_after_start(lab, sentinels, servers)
 
 
 def test_a_backup_that_is_restored_during_a_pause_holds(lab: Lab) -> None:
