@@ -113,14 +113,14 @@ def told_loss(loss: DataLoss, sentinel: str) -> Notice:
 
 def told_down(name: str, since: datetime, report: MasterReport) -> Notice:
     """A master that is down, and was not replaced."""
-    reasons = [f"{reason.text}. {reason.hint}".rstrip(". ") for reason in report.failover.reasons]
-    lines = [f"Down since {_clock(since)}", *(reasons or ["A failover is possible and may be in progress"])]
-    if report.next_command:
-        lines.append(f"{report.next_step}: {report.next_command}")
+    lines = [f"Down since {_clock(since)}"]
+    if (found := report.diagnosis) is not None:
+        lines += [f"Cause: {found.cause.text}", f"Next step: {found.step}", found.command]
+        lines += [found.fallback, found.fallback_command, *(one.text for one in found.details)]
     return Notice(
         level="failure",
         title=f"{name}: the master {report.address} is down, and was not replaced",
-        text="\n".join(lines),
+        text="\n".join(filter(None, lines)),
         master=name,
     )
 

@@ -9,13 +9,14 @@ from attrs import Factory, frozen
 from msgspec import field
 from msgspec.structs import replace
 
-from trio_sentinel.model.diagnosis import partitions, quorum
-from trio_sentinel.model.diagnosis.reasons import Code, Reason, can_vote, noted
-from trio_sentinel.model.diagnosis.wording import Note, Step
+from trio_sentinel.model.diagnosis import causes, outage, partitions, quorum
+from trio_sentinel.model.diagnosis.reasons import Code, Reason, because, can_vote, noted
+from trio_sentinel.model.diagnosis.steps import NextStep
+from trio_sentinel.model.diagnosis.wording import Note
 from trio_sentinel.reports.certificates import CertificateReport
 from trio_sentinel.reports.history import FailoverRecord
 from trio_sentinel.reports.losses import best_losses, located
-from trio_sentinel.reports.status import MasterReport, SentinelReport, StatusReport
+from trio_sentinel.reports.status import MasterReport, OwnReport, SentinelReport, StatusReport, diagnosed
 from trio_sentinel.reports.viewpoints import viewpoint, with_all_problems
 
 
@@ -78,14 +79,36 @@ def compared(report: StatusReport, answers: Sequence[Answer]) -> ClusterReport:
     by_id[report.sentinel.id] = {master.name: master.address for master in report.masters}
     said = [(report.sentinel.id, report.sentinel.problems), *((one.asked.id, one.asked.problems) for one in answers)]
     unable = {run_id for run_id, problems in said if not can_vote(problems)}
+    masters = tuple(_with_votes(_with_opinions(report, master, by_id), unable) for master in masters)
     return ClusterReport(
         sentinel=report.sentinel,
-        masters=tuple(_with_votes(_with_opinions(report, master, by_id), unable) for master in masters),
+        masters=tuple(_rediagnosed(master, report.sentinel, asked) for master in masters),
         strangers=report.strangers,
         standing_orders=report.standing_orders,
         asked=asked,
         majority_at=dict(_majority_at(report, answers)),
     )
+
+
+def is_alone(asked: Sequence[AskedSentinel]) -> bool:
+    """Whether no other sentinel answers here. A machine that refuses a connection is reached."""
+    silent = [one for one in asked if not one.answers and (one.reason is None or one.reason.code != "refused")]
+    return len(silent) == len(asked) > 0
+
+
+def _rediagnosed(master: MasterReport, first: OwnReport, asked: Sequence[AskedSentinel]) -> MasterReport:
+    """The diagnosis of a merged report. Only one sentinel's state can explain an outage, so that diagnosis stays."""
+    own = [(first.address, first.problems), *((one.address, one.problems) for one in asked)]
+    of_sentinels = [why for address, problems in own for why in causes.at(address, problems)]
+    found = master.diagnosis
+    if found is None and master.next_step:  # from an older sentinel
+        found = diagnosed(master, None).diagnosis
+        step = NextStep(master.next_step, master.next_command)
+        found = found and replace(causes.diagnosis(found.cause, step), outage=True)
+    if is_alone(asked) and not (found is not None and found.minority):
+        is_down = master.state in ("sdown", "odown") or (found is not None and found.outage)
+        found = outage.from_minority(because(Code.NOBODY_ELSE), [one.address for one in asked], outage=is_down)
+    return diagnosed(master, found if found is not None and found.is_incident else None, of_sentinels)
 
 
 def _majority_at(report: StatusReport, answers: Sequence[Answer]) -> Iterator[tuple[str, str]]:
@@ -117,6 +140,9 @@ def _with_reports(report: StatusReport, master: MasterReport, answers: Sequence[
         return best
     alive = partitions.alive(views)
     sentinels = tuple(_reached_elsewhere(one) if one.address in alive else one for one in best.sentinels)
+    if best.diagnosis is not None and best.diagnosis.minority and len(reports) > len(best.sentinels) // 2:
+        # A majority has answered, and none of them reaches one. Only their connections need to be repaired.
+        best = replace(best, diagnosis=replace(causes.from_hint(found[0]), outage=best.diagnosis.outage, minority=True))
     return replace(best, problems=(*best.problems, *found), degraded=True, sentinels=sentinels)
 
 
@@ -175,7 +201,7 @@ def _with_votes(master: MasterReport, unable: Collection[str | None]) -> MasterR
     failover = replace(master.failover, possible=False, led_elsewhere=False, reasons=(reason, *others))
     problems = tuple(one for one in master.problems if one.code != Code.NO_SPARE_SENTINEL.value)
     if master.state != "ok" and master.reaches_majority:
-        master = replace(master, next_step=Step.FIX_SENTINELS.text, next_command=Step.FIX_SENTINELS.command)
+        master = replace(master, diagnosis=None, next_step="", next_command="")  # this is the cause
     return replace(master, failover=failover, problems=problems)
 
 

@@ -12,9 +12,9 @@ from trio_sentinel.model.data.ranking import is_ready_soon, rank
 from trio_sentinel.model.decide.overrides import give
 from trio_sentinel.model.decide.switchover import in_the_way
 from trio_sentinel.model.diagnosis.explain import situation_at
-from trio_sentinel.model.diagnosis.members import shown
 from trio_sentinel.model.diagnosis.reasons import Code, Reason, because, listed
 from trio_sentinel.model.diagnosis.refusals import Refusal, Refused
+from trio_sentinel.model.diagnosis.steps import shown
 from trio_sentinel.model.events import StandingOrderTaken
 from trio_sentinel.model.inputs import StandingOrderAsked
 from trio_sentinel.model.observations import Observations

@@ -7,18 +7,21 @@ are made from them. A new field needs a default, so that programs can read what 
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from typing import Literal, TypeAlias
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from trio_sentinel.model import views
 from trio_sentinel.model.comparison import replicas as comparison
 from trio_sentinel.model.comparison.rules import Difference
-from trio_sentinel.model.diagnosis import explain, zone_loss
-from trio_sentinel.model.diagnosis.members import ReplicaOutlook, master_named_by, shown
+from trio_sentinel.model.diagnosis import causes, explain, zone_loss
+from trio_sentinel.model.diagnosis.causes import ON_PURPOSE, Diagnosis
+from trio_sentinel.model.diagnosis.members import ReplicaOutlook, master_named_by
 from trio_sentinel.model.diagnosis.problems import problems_of
-from trio_sentinel.model.diagnosis.reasons import Code, Reason
+from trio_sentinel.model.diagnosis.reasons import Reason
+from trio_sentinel.model.diagnosis.steps import shown
 from trio_sentinel.model.observations import Observations, ServerObservation, lag_bytes
 from trio_sentinel.model.state import PHASE_WORDS, Master, Peer, Replica, SentinelState
 from trio_sentinel.model.values import Address, Millis, Role
@@ -28,8 +31,6 @@ from trio_sentinel.reports.standing import OrderReport, orders_of
 
 MasterState: TypeAlias = Literal["ok", "sdown", "odown", "failover"]
 InstanceState: TypeAlias = Literal["ok", "down", "disconnected"]
-ON_PURPOSE = frozenset((Code.PRIORITY_ZERO.value, Code.DRAINED.value, Code.ZONE_EXCLUDED.value))
-"""Why a replica may not be promoted, by order of an operator."""
 
 
 class ReplicaReport(Struct, frozen=True, kw_only=True):
@@ -141,6 +142,8 @@ class MasterReport(Struct, frozen=True, kw_only=True):
     """The shell command for `next_step`, if any."""
     reaches_majority: bool = True
     """Whether this sentinel reaches a majority of the sentinels. If not, the master may have been replaced."""
+    diagnosis: Diagnosis | None = None
+    """The one cause and next step, whenever anything is wrong."""
 
 
 class OwnReport(Struct, frozen=True, kw_only=True):
@@ -280,7 +283,7 @@ def report_of_master(
         myself,
         *(_peer(state, observations, master, master.peers[one], why) for one, why in outlook.sentinels.items()),
     )
-    return MasterReport(
+    report = MasterReport(
         name=master.name,
         address=shown(state, master.current_address),
         state=views.status_of(master) if master.failover is None else "failover",
@@ -309,10 +312,25 @@ def report_of_master(
         zone_risks=tuple(zone_loss.risks(placed)),
         version=_version(observations.servers.get((master.name, master.current_address))),
         not_compared=outlook.not_compared,
-        next_step=outlook.next_step.text,
-        next_command=outlook.next_step.command,
         reaches_majority=outlook.reaches_majority,
     )
+    return diagnosed(report, outlook.incident)
+
+
+def diagnosed(report: MasterReport, incident: Diagnosis | None, of_sentinels: Sequence[Reason] = ()) -> MasterReport:
+    """`report` with its diagnosis: that of the `incident`, or else the first cause among its reasons. `of_sentinels`
+    are the problems that only each sentinel itself knows."""
+    of_master, found = [*report.failover.reasons, *report.problems], incident
+    if found is None:
+        replicas = [why for one in report.replicas for why in causes.at(one.address, (*one.reasons, *one.problems))]
+        sentinels = [why for one in report.sentinels for why in causes.at(one.address, one.reasons)]
+        if (cause := causes.first_cause(of_master, replicas, [*of_sentinels, *sentinels])) is None:
+            return replace(report, diagnosis=None, next_step="", next_command="")
+        found = replace(causes.from_hint(cause), outage=report.state in ("sdown", "odown"))
+    hidden = (why for one in report.replicas if not found.is_incident for why in causes.at(one.address, one.problems))
+    found = causes.with_details(found, (*of_master, *hidden))
+    step, command = (found.step, found.command) if found.outage else ("", "")
+    return replace(report, diagnosis=found, next_step=step, next_command=command)
 
 
 def _version(observed: ServerObservation | None) -> str | None:

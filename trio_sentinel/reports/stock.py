@@ -39,7 +39,7 @@ from trio_sentinel.model.state import (
     WaitingForVotes,
 )
 from trio_sentinel.model.values import Address, PeerLink, Role, RunId, ServerLink
-from trio_sentinel.reports.status import StatusReport, status
+from trio_sentinel.reports.status import StatusReport, diagnosed, status
 from trio_sentinel.wire.fields import Fields, address_of, flags_of, number
 
 NOW_MS: Final = 2**50
@@ -69,7 +69,9 @@ def status_of_stock(my_id: str, told: Sequence[Told], *, tilt: bool = False) -> 
         for peer in master.peers.values():
             state.names.setdefault(peer.address.host, peer.address.host)
     report = status(state, observations, NOW_MS)
-    masters = (replace(one, next_step="", next_command="") for one in report.masters)  # it lacks our commands
+    # The steps of an outage need our commands.
+    masters = (one if not one.reaches_majority else diagnosed(one, None) for one in report.masters)
+    masters = (replace(one, next_step="", next_command="") for one in masters)
     return replace(report, masters=tuple(masters))
 
 

@@ -12,8 +12,8 @@ from trio_sentinel.model.data.ranking import rank
 from trio_sentinel.model.decide import switchover
 from trio_sentinel.model.decide.failover import SETTLING_MS, not_ready_yet
 from trio_sentinel.model.diagnosis import explain
-from trio_sentinel.model.diagnosis.members import shown
 from trio_sentinel.model.diagnosis.reasons import Code, Reason, because, length, listed, noted
+from trio_sentinel.model.diagnosis.steps import shown
 from trio_sentinel.model.diagnosis.wording import Note
 from trio_sentinel.model.effects import Moved
 from trio_sentinel.model.observations import Observations

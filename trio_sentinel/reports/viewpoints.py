@@ -8,10 +8,11 @@ from typing import Final, TypeAlias
 from msgspec.structs import replace
 
 from trio_sentinel.model.diagnosis import partitions
+from trio_sentinel.model.diagnosis.causes import ON_PURPOSE
 from trio_sentinel.model.diagnosis.reasons import Code, Reason, noted
 from trio_sentinel.model.diagnosis.wording import Note
 from trio_sentinel.reports.old_reasons import with_fields
-from trio_sentinel.reports.status import ON_PURPOSE, MasterReport
+from trio_sentinel.reports.status import MasterReport
 
 ANSWERS: Final = frozenset({Code.MASTER_IS_REPLICA.value, Code.MASTER_LOST_DATA.value, Code.FOREIGN_MASTER.value})
 """Why a master counts as down although it is reached."""

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Iterator, Sequence
-from typing import Final
 
 from msgspec.structs import replace
 from rich.console import RenderableType
@@ -15,48 +14,18 @@ from trio_sentinel.cli.screens import page
 from trio_sentinel.cli.screens.history import failover_lines
 from trio_sentinel.cli.screens.operations import overrides
 from trio_sentinel.cli.screens.page import BAD, POOR, safe
-from trio_sentinel.cli.screens.status import comparison, heading, is_alone, outlook, unproven
+from trio_sentinel.cli.screens.status import comparison, heading, is_incident, outlook, unproven
 from trio_sentinel.model.diagnosis.reasons import Code, Reason, because, noted
 from trio_sentinel.model.diagnosis.wording import Note
-from trio_sentinel.reports.cluster import ClusterReport
-from trio_sentinel.reports.old_reasons import with_fields
+from trio_sentinel.reports.cluster import ClusterReport, is_alone
 from trio_sentinel.reports.status import MasterReport
-
-UNREACHED: Final = frozenset(
-    code.value
-    for code in (
-        Code.NO_MAJORITY,
-        Code.NO_QUORUM,
-        Code.NO_GOOD_REPLICA,
-        Code.MASTER_SILENT,
-        Code.REPLICA_DOWN,
-        Code.SENTINEL_DOWN,
-        Code.UNCONNECTED,
-    )
-)
 
 
 def explain_page(report: ClusterReport) -> RenderableType:
     """The page for each master of the report, which is usually one."""
-    masters = [_seen_alone(master) if is_alone(report) else master for master in report.masters]
-    parts = [*(part for master in masters for part in _master(report, master))]
+    parts = [*(part for master in report.masters for part in _master(report, master))]
     parts += [*overrides(report.standing_orders), *unproven(report)]
     return page.pages((*parts, *_how_to_send(report, parts)))
-
-
-def _seen_alone(master: MasterReport) -> MasterReport:
-    """Without advice to start those that this machine does not reach: it may be cut off itself."""
-
-    def told(reasons: Iterable[Reason]) -> tuple[Reason, ...]:
-        return tuple(replace(reason, hint="") if reason.code in UNREACHED else reason for reason in reasons)
-
-    return replace(
-        master,
-        failover=replace(master.failover, reasons=told(master.failover.reasons)),
-        problems=told(master.problems),
-        replicas=tuple(replace(one, reasons=told(one.reasons)) for one in master.replicas),
-        sentinels=tuple(replace(one, reasons=told(one.reasons)) for one in master.sentinels),
-    )
 
 
 def _how_to_send(report: ClusterReport, parts: Sequence[RenderableType]) -> Iterator[RenderableType]:
@@ -71,19 +40,21 @@ def _how_to_send(report: ClusterReport, parts: Sequence[RenderableType]) -> Iter
 
 def _master(report: ClusterReport, master: MasterReport) -> Iterator[RenderableType]:
     yield heading(report, master)
-    yield from outlook(report, _without_reference(master), hints=True)
+    yield from outlook(report, master, hints=True)
     refused = [one for one in master.replicas if not one.promotable]
     if refused:
-        yield from _group("Replicas that would not be promoted:", ((one.address, one.reasons) for one in refused), POOR)
+        yield from _group(
+            master, "Replicas that would not be promoted:", ((one.address, one.reasons) for one in refused), POOR
+        )
     behind = [
         (one.address, (replace(one.behind, hint=""),)) for one in master.replicas if one.promotable and one.behind
     ]
     if behind:
-        yield from _group("Why the other replicas rank lower:", behind, "")
+        yield from _group(master, "Why the other replicas rank lower:", behind, "")
     broken = [(one.address, one.problems) for one in master.replicas if one.problems]
-    if broken:
-        yield from _group("Replicas with problems:", broken, POOR)
-    yield from comparison(master, hints=True)
+    if broken and is_incident(master):  # else they are among the details
+        yield from _group(master, "Replicas with problems:", broken, POOR)
+    yield from comparison(master, hints=not is_incident(master))
     yield from _sentinels(report, master)
     if master.last_failover is not None:
         yield Text()
@@ -92,22 +63,11 @@ def _master(report: ClusterReport, master: MasterReport) -> Iterator[RenderableT
         yield from failover_lines(master.last_failover, addresses, losses=master.data_losses)
 
 
-def _without_reference(master: MasterReport) -> MasterReport:
-    """This is the page that the hint in the log leads to."""
-    if not master.reaches_majority:
-        return master
-    hint = Code.NO_GOOD_REPLICA.hint
-    reasons = (
-        replace(one, hint=hint) if "explain" in with_fields(one).fields else one for one in master.failover.reasons
-    )
-    return replace(master, failover=replace(master.failover, reasons=tuple(reasons)))
-
-
 def _sentinels(report: ClusterReport, master: MasterReport) -> Iterator[RenderableType]:
     """What the first sentinel says of each, and what each said itself."""
     found = {one.address: list(one.reasons) for one in master.sentinels}
     found.setdefault(report.sentinel.address, []).extend(report.sentinel.problems)
-    reached = () if is_alone(report) else [one.address for one in master.sentinels if one.state == "ok"]
+    reached = () if is_alone(report.asked) else [one.address for one in master.sentinels if one.state == "ok"]
     answering = {*reached, *(one.address for one in report.asked if one.answers)}
     differing = [one for one in master.sentinels if one.agrees is False and one.address in answering]
     for each in differing:
@@ -125,7 +85,7 @@ def _sentinels(report: ClusterReport, master: MasterReport) -> Iterator[Renderab
     told = {*master.failover.reasons, *master.problems}
     found = {address: [reason for reason in reasons if reason not in told] for address, reasons in found.items()}
     if any(found.values()):
-        yield from _group("Sentinels:", found.items(), BAD if differing else POOR)
+        yield from _group(master, "Sentinels:", found.items(), BAD if differing else POOR)
         return
     yield Text()
     if len(master.sentinels) > 1:
@@ -139,12 +99,15 @@ def _differs(master: MasterReport, named: str | None) -> Reason:
     return because(row, master=master.name, named=named, address=master.address)
 
 
-def _group(title: str, rows: Iterable[tuple[str, Iterable[Reason]]], style: str) -> Iterator[RenderableType]:
-    """A reason that applies to several instances is shown once."""
+def _group(
+    master: MasterReport, title: str, rows: Iterable[tuple[str, Iterable[Reason]]], style: str
+) -> Iterator[RenderableType]:
+    """A reason that applies to several instances is shown once. In an incident, none has a hint."""
     alike: dict[Reason, list[str]] = {}
     for address, found in rows:
         for reason in dict.fromkeys(found):
-            alike.setdefault(reason, []).append(safe(address))
+            shown = replace(reason, hint="") if is_incident(master) else reason
+            alike.setdefault(shown, []).append(safe(address))
     yield Text()
     yield Text(f"  {title}")
     yield page.reasons(

@@ -1,9 +1,10 @@
-"""The parts of ``status`` and ``explain`` about operators: their active overrides, and their next step in an outage."""
+"""The parts of ``status`` and ``explain`` about operators: the cause, the next step, and active overrides."""
 
 from __future__ import annotations
 
 import shlex
 from collections.abc import Iterator, Sequence
+from typing import Final
 
 from rich.console import RenderableType
 from rich.text import Text
@@ -11,22 +12,37 @@ from rich.text import Text
 from trio_sentinel.adapters.system import NAME
 from trio_sentinel.cli.client import access
 from trio_sentinel.cli.screens import page
-from trio_sentinel.model.diagnosis.outage import AND
 from trio_sentinel.model.diagnosis.reasons import Code, Reason, because
+from trio_sentinel.model.diagnosis.steps import AND
 from trio_sentinel.reports.cluster import ClusterReport
 from trio_sentinel.reports.standing import OrderReport
 from trio_sentinel.reports.status import MasterReport
 
+LABEL_WIDTH: Final = len("Next step:")
 
-def next_step(report: ClusterReport, master: MasterReport, *, named: bool = False) -> Iterator[RenderableType]:
-    """What ends the outage of `master`, with the command on a line of its own."""
-    if not master.next_step:
+
+def diagnosis(report: ClusterReport, master: MasterReport, *, named: bool = False) -> Iterator[RenderableType]:
+    """The cause and the next step, with each command on a line of its own."""
+    if (found := master.diagnosis) is None:
         return
-    text = f"{master.name}: {master.next_step}" if named else master.next_step
-    yield page.indented(page.say(text + (":" if master.next_command else "."), "bold"))
-    if master.next_command:
-        commands = [_addressed(one, sentinel_for(report, master)) for one in master.next_command.split(AND)]
-        yield page.say(f"    {AND.join(commands)}", "bold")
+    cause = f"{master.name}: {found.cause.text}" if named else found.cause.text
+    yield _labelled("Cause:", page.sentence(cause), page.BAD if found.is_incident else page.POOR)
+    where = sentinel_for(report, master)
+    for label, text, command, style in (
+        ("Next step:", found.step, found.command, "bold"),
+        ("", found.fallback, found.fallback_command, page.QUIET),
+    ):
+        if text:
+            yield _labelled(label, f"{text}:" if command else page.sentence(text), style)
+        if command:  # never in a column, because a copy must not have line breaks
+            line = AND.join(_addressed(one, where) for one in command.split(AND))
+            yield Text(" " * 6 + page.safe(line), style=style)
+
+
+def _labelled(label: str, text: str, style: str) -> RenderableType:
+    grid = page.columns(gap=1, width=LABEL_WIDTH)
+    grid.add_row(Text(label, style="bold"), page.say(text, style))
+    return page.indented(grid)
 
 
 def sentinel_for(report: ClusterReport, master: MasterReport) -> str:

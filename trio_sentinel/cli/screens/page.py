@@ -94,7 +94,7 @@ def table(header: Sequence[str], rows: Iterable[Sequence[Cell]], *, right: Itera
     return Padding(grid, (0, 0, 0, 2))
 
 
-def indented(text: Text) -> RenderableType:
+def indented(text: RenderableType) -> RenderableType:
     """A sentence below a heading."""
     return Padding(text, (0, 0, 0, 2))
 

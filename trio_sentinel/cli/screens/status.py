@@ -17,12 +17,12 @@ from trio_sentinel.cli.client.access import CRITICAL, GOOD, WARNING
 from trio_sentinel.cli.screens import page
 from trio_sentinel.cli.screens.certificates import expiry_lines
 from trio_sentinel.cli.screens.losses import loss_lines
-from trio_sentinel.cli.screens.operations import next_step, overrides, sentinel_for
+from trio_sentinel.cli.screens.operations import diagnosis, overrides, sentinel_for
 from trio_sentinel.cli.screens.page import BAD, POOR, QUIET, safe, say
 from trio_sentinel.model.comparison.rules import Severity
-from trio_sentinel.model.diagnosis.reasons import LOGIN, Code, Reason, can_vote, listed, lowered, noted, told_of
+from trio_sentinel.model.diagnosis.reasons import LOGIN, Code, Reason, can_vote, listed, lowered, noted
 from trio_sentinel.model.diagnosis.wording import Note
-from trio_sentinel.reports.cluster import AskedSentinel, ClusterReport
+from trio_sentinel.reports.cluster import AskedSentinel, ClusterReport, is_alone
 from trio_sentinel.reports.history import DataLoss
 from trio_sentinel.reports.status import MasterReport, ReplicaReport, SentinelReport
 from trio_sentinel.terminal import counted
@@ -31,8 +31,6 @@ SHOWN_WHOLE: Final = 10
 """Up to this many masters are shown with all their servers."""
 LISTED: Final = 30
 """If there are more, up to this many masters with problems have one line each."""
-NAMED: Final = 3
-"""If nothing is wrong with the master itself, up to this many problems of its members are shown above it."""
 LOSS_SHOWN_FOR: Final = timedelta(hours=24)
 STATES: Final = {
     "ok": ("ok", page.GOOD),
@@ -40,12 +38,6 @@ STATES: Final = {
     "odown": ("DOWN", BAD),
     "failover": ("FAILOVER RUNNING", POOR),
 }
-
-
-def is_alone(report: ClusterReport) -> bool:
-    """Whether no other sentinel answers here. A machine that refuses a connection is reached."""
-    silent = [one for one in report.asked if not one.answers and (one.reason is None or one.reason.code != "refused")]
-    return len(silent) == len(report.asked) > 0
 
 
 def is_locked_out(master: MasterReport) -> bool:
@@ -58,9 +50,18 @@ def _is_loading(master: MasterReport) -> bool:
     return master.state == "ok" and any(problem.code == Code.LOADING.value for problem in master.problems)
 
 
+def _refuses_writes(master: MasterReport) -> bool:
+    return master.state == "ok" and master.diagnosis is not None and master.diagnosis.outage
+
+
+def is_incident(master: MasterReport) -> bool:
+    """Whether its next step is the only advice to show."""
+    return master.diagnosis is not None and master.diagnosis.is_incident
+
+
 def _severity(report: ClusterReport, master: MasterReport) -> int:
     """How bad it is, as an exit status: CRITICAL without a master, WARNING when the next failure would hurt."""
-    if (master.state in ("sdown", "odown") and not is_locked_out(master)) or _is_loading(master):
+    if (master.state in ("sdown", "odown") and not is_locked_out(master)) or _refuses_writes(master):
         return CRITICAL
     poor = (
         master.state != "ok"
@@ -133,29 +134,19 @@ def _summary(
     yield Text(words, style=f"bold {POOR}" if poor else page.GOOD)
     if poor:
         yield Text()
-        yield page.table(("MASTER", "ADDRESS", "PROBLEM"), [_short(report, one) for one in poor[:LISTED]])
+        yield page.table(("MASTER", "ADDRESS", "PROBLEM"), [_short(one) for one in poor[:LISTED]])
         if len(poor) > LISTED:
             yield Text(f"  and {len(poor) - LISTED:,} more", style=QUIET)
         yield Text()
-        yield from next_step(report, poor[0], named=True)
-        yield Text(f"Why, and what to do: {_explain(report, poor[0])}", style=QUIET)
+        yield from diagnosis(report, poor[0], named=True)
+        yield Text(f"More: {_explain(report, poor[0])}", style=QUIET)
     yield Text("One master with all its servers: --master NAME. All of them: --all", style=QUIET)
 
 
-def _about_members(report: ClusterReport, master: MasterReport) -> list[str]:
-    """What is wrong with its replicas and sentinels."""
-    found = [told_of(one.address, reason) for one in master.replicas for reason in (*one.reasons, *one.problems)]
-    for one in master.sentinels:
-        found += [told_of(one.address, reason) for reason in (*one.reasons, *_own_problems(report, one))]
-    return list(dict.fromkeys(found))
-
-
-def _short(report: ClusterReport, master: MasterReport) -> tuple[page.Cell, ...]:
+def _short(master: MasterReport) -> tuple[page.Cell, ...]:
     word, style = STATES[master.state]
-    found = [reason.text for reason in (*master.failover.reasons, *master.problems)]
-    found += _about_members(report, master)
-    what = word if master.state != "ok" else found[0] if found else "a server or sentinel is missing"
-    return master.name, master.address, say(what, style if master.state != "ok" else POOR)
+    cause = "a server or sentinel is missing" if master.diagnosis is None else master.diagnosis.cause.text
+    return master.name, master.address, say(word, style) if master.state != "ok" else say(cause, POOR)
 
 
 def heading(report: ClusterReport, master: MasterReport) -> Text:
@@ -165,10 +156,10 @@ def heading(report: ClusterReport, master: MasterReport) -> Text:
         return Text.assemble(
             (safe(master.name), "bold"), f"  {safe(master.address)}  ", ("unknown: authentication failed", BAD)
         )
-    if is_alone(report):
-        word, style = "DOWN from here" if master.state != "ok" else "unknown: no other sentinel answers", BAD
-    elif _is_loading(master):
-        word, style = "LOADING", BAD
+    if master.diagnosis is not None and master.diagnosis.minority:
+        word, style = "DOWN from here" if master.state != "ok" else "unknown: no majority", BAD
+    elif _refuses_writes(master):
+        word, style = "LOADING" if _is_loading(master) else "REFUSES WRITES", BAD
     elif master.state == "ok" and not master.failover.possible:
         word, style = "no failover possible", POOR
     elif master.state == "ok" and _severity(report, master) != GOOD:
@@ -186,8 +177,8 @@ def _master(report: ClusterReport, master: MasterReport) -> Iterator[RenderableT
     yield from outlook(report, master)
     if master.durable:
         yield Text(f"  Durable mode is on, for writes confirmed by WAIT {master.durable}.", style=QUIET)
-    if _severity(report, master) != GOOD:
-        yield Text(f"  {'Details' if master.next_step else 'What to do'}: {_explain(report, master)}", style=QUIET)
+    if _severity(report, master) != GOOD and not (master.diagnosis and master.diagnosis.minority):
+        yield Text(f"  More: {_explain(report, master)}", style=QUIET)
     if master.zone_risks and master.state == "ok":
         yield Text("  Zones:", style=POOR)
         yield page.reasons(master.zone_risks)
@@ -242,39 +233,40 @@ def _losses(losses: Sequence[DataLoss]) -> Iterator[RenderableType]:
 
 
 def outlook(report: ClusterReport, master: MasterReport, *, hints: bool = False) -> Iterator[RenderableType]:
-    """Whether a failover would work now; with `hints` also what to do."""
-    failover = master.failover
-    if is_alone(report):
-        text = "No other sentinel answers here. This host may be partitioned, and the others may have another master"
-        yield page.indented(Text(f"{text}: check from another host before you change anything.", style=BAD))
+    """Whether a failover would work now, the cause and the next step, and the details; with `hints` also what to do
+    about those."""
+    if (verdict := _verdict(master)) is not None:
+        yield page.indented(verdict)
+    if master.failover.possible and master.failover.led_elsewhere:
+        unable = next((one for one in master.sentinels if not can_vote(one.reasons)), master.sentinels[0])
+        yield Text(f"  The sentinel {safe(unable.address)} cannot lead a failover; the others can.", style=POOR)
+    yield from diagnosis(report, master)
+    if (found := master.diagnosis) is not None and found.details:
+        yield Text("  Seen from here:" if found.minority else "  Details:", style=QUIET)
+        yield page.reasons(found.details, QUIET, hints=hints)
+
+
+def _verdict(master: MasterReport) -> Text | None:
+    """A sentinel without a majority has none, and neither has an outage that a failover would not end."""
+    failover, found = master.failover, master.diagnosis
+    successor = f": {failover.successor} is next." if failover.successor else "."
+    if (found is not None and found.minority) or _refuses_writes(master):
+        return None
     if master.state == "failover":
-        yield Text("  A failover is running.", style=POOR)
-    elif failover.possible and master.state == "ok" and _is_successor_unsafe(master):
-        text = f"A failover now could lose data: {failover.successor} is next, and is not fit to be the master."
-        yield page.indented(say(text, BAD))
-    elif failover.possible:
-        what = "A failover would work now" if master.state == "ok" else "It is about to be replaced"
-        text = f"  {what}" + (f": {safe(failover.successor)} is next." if failover.successor else ".")
-        yield Text(text, style=page.GOOD)
-        if failover.led_elsewhere:
-            unable = next((one for one in master.sentinels if not can_vote(one.reasons)), master.sentinels[0])
-            yield Text(f"  The sentinel {safe(unable.address)} cannot lead it; the others can.", style=POOR)
-    else:
-        what = "A failover would NOT work now" if master.state == "ok" else "Failover is blocked"
-        what = "This sentinel alone cannot replace the master" if is_alone(report) else what
-        what = "The master may be healthy, but this sentinel cannot check it" if is_locked_out(master) else what
-        yield Text(f"  {what}:", style=BAD)
-    if failover.reasons:
-        yield page.reasons(failover.reasons, BAD, hints=hints)
-    problems = list(master.problems)
-    if failover.possible and not (problems or hints) and _severity(report, master) != GOOD:  # else shown there
-        problems = [Reason(code="", text=text) for text in _about_members(report, master)[:NAMED]]
-    elif failover.possible and not hints:
-        problems = [*_differences(master, "unsafe", "disruptive")[:NAMED], *problems]
-    if problems:
-        yield Text("  Problems:", style=POOR)
-        yield page.reasons(problems, hints=hints)
-    yield from next_step(report, master)
+        return say("A failover is running.", POOR)
+    if is_locked_out(master):
+        return say("The master may be healthy, but this sentinel cannot check it.", BAD)
+    if master.state != "ok":
+        if found is not None and found.needs_operator and not failover.possible:
+            return say("Failover is blocked.", BAD)
+        return say(f"It is about to be replaced{successor}", POOR) if failover.successor != master.address else None
+    if not failover.possible:
+        return say("A failover would NOT work now.", BAD)
+    if _is_successor_unsafe(master):
+        return say(
+            f"A failover now could lose data: {failover.successor} is next, and is not fit to be the master.", BAD
+        )
+    return say(f"A failover would work now{successor}", page.GOOD)
 
 
 def _is_successor_unsafe(master: MasterReport) -> bool:
@@ -322,7 +314,7 @@ def _sentinel(report: ClusterReport, master: MasterReport, one: SentinelReport) 
     if state.plain != "ok":
         state.stylize(BAD)
     if asked is not None and asked.reason is not None:
-        others = "others reach it" if one.state == "ok" and not is_alone(report) else _brief(asked.reason)
+        others = "others reach it" if one.state == "ok" and not is_alone(report.asked) else _brief(asked.reason)
         opinion = say(f"does not answer here: {others}", POOR)
     elif one.agrees is False:
         opinion = say(one.master_address or "does not monitor it", BAD)

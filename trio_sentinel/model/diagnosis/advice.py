@@ -14,7 +14,6 @@ from trio_sentinel.model.diagnosis.hosts import NAMES_OFF
 from trio_sentinel.model.diagnosis.quorum import majority
 from trio_sentinel.model.diagnosis.reasons import Code, Reason, noted
 from trio_sentinel.model.diagnosis.wording import Note, Phrase
-from trio_sentinel.model.durable import fence
 from trio_sentinel.model.observations import Unusable
 from trio_sentinel.model.operator import reach
 from trio_sentinel.model.situation import Situation
@@ -48,14 +47,6 @@ def reaches_majority(s: Situation, master: Master) -> bool:
 def withheld(reason: Reason) -> Reason:
     """`reason` as a sentinel without a majority reports it: its master may have been replaced."""
     return reason if reason.code in RECONNECTS or not reason.hint else noted(reason, Note.CHECK_ELSEWHERE)
-
-
-def lift_fence(reason: Reason, s: Situation, master: Master) -> Reason:
-    """`reason` with how to lift the fence. A partition closes the fence before the other sentinels count as
-    unreachable, so a majority must have answered since the master could last have heard from a replica."""
-    since_ms = s.now_ms - 1000 * fence.MAX_LAG_S
-    answered = sum(s.peer(run_id).last_ok_at_ms > since_ms for run_id in reach.reachable(s, master))
-    return noted(reason, Note.LIFT_FENCE, master=master.name) if 1 + answered >= majority(master.voters) else reason
 
 
 def announced_badly(s: Situation, master: Master) -> list[Unusable]:

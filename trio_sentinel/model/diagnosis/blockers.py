@@ -9,7 +9,6 @@ from msgspec.structs import replace
 from trio_sentinel.model.data.ranking import Ranking, awaited, has_the_only_data
 from trio_sentinel.model.decide import agreement, rescue
 from trio_sentinel.model.diagnosis import advice, durability, votes
-from trio_sentinel.model.diagnosis.members import shown
 from trio_sentinel.model.diagnosis.problems import locked_out
 from trio_sentinel.model.diagnosis.reasons import (
     Code,
@@ -21,6 +20,7 @@ from trio_sentinel.model.diagnosis.reasons import (
     told_of,
     with_drain,
 )
+from trio_sentinel.model.diagnosis.steps import shown
 from trio_sentinel.model.diagnosis.wording import Note
 from trio_sentinel.model.operator.overrides import pause_of
 from trio_sentinel.model.situation import Situation

@@ -4,9 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from trio_sentinel.model.diagnosis import advice
-from trio_sentinel.model.diagnosis.members import shown
 from trio_sentinel.model.diagnosis.reasons import Code, Reason, because, length, listed
+from trio_sentinel.model.diagnosis.steps import shown
 from trio_sentinel.model.durable import choice, fence, membership
 from trio_sentinel.model.identity import belonging
 from trio_sentinel.model.situation import Situation
@@ -29,7 +28,7 @@ def problems(s: Situation, master: Master) -> Iterator[Reason]:
     if s.sane(master) and master.failover is None:
         count = at_master.durability.good_replicas
         if count < replicas and fence.is_set(s, master, at_master):
-            yield advice.lift_fence(because(Code.NOT_WRITABLE, needed=replicas, count=count), s, master)
+            yield because(Code.NOT_WRITABLE, needed=replicas, count=count)
         elif count == replicas:
             yield because(Code.NO_SPARE_REPLICA, needed=replicas)
     yield from _of_fence(s, master)

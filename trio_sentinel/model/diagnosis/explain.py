@@ -12,6 +12,7 @@ from trio_sentinel.model.comparison import replicas as comparison
 from trio_sentinel.model.data.ranking import rank
 from trio_sentinel.model.decide import departures, liveness
 from trio_sentinel.model.diagnosis import advice, blockers, durability, master_health, outage, progress, votes
+from trio_sentinel.model.diagnosis.causes import Diagnosis
 from trio_sentinel.model.diagnosis.members import ReplicaOutlook, of_peer, of_replica
 from trio_sentinel.model.diagnosis.reasons import NO_VOTES, Code, Reason, can_vote
 from trio_sentinel.model.durable import choice
@@ -37,8 +38,8 @@ class Outlook(Struct, frozen=True, kw_only=True):
     """What stands in the way; empty if it would work."""
     problems: tuple[Reason, ...]
     """What is wrong although it would work."""
-    next_step: outage.NextStep
-    """What ends the outage, if clients cannot write."""
+    incident: Diagnosis | None
+    """The cause and the next step, if clients cannot write or this sentinel reaches no majority."""
     awaits: Reason | None
     """What a running failover waits for."""
     successor: Address | None
@@ -79,13 +80,14 @@ def outlook(state: SentinelState, observations: Observations, master: Master, no
     led_elsewhere = not can_vote(own) and quorum.quorum_reached and quorum.majority_reached
     harmless = IN_PASSING | NO_VOTES if led_elsewhere else IN_PASSING
     in_the_way = [problem for problem in own if problem.code not in harmless]
-    reasons = () if master.failover is not None else (*in_the_way, *blockers.in_the_way(s, master, ranking, quorum))
+    is_decided = master.failover is not None and master.failover.promoted is not None
+    reasons = () if is_decided else (*in_the_way, *blockers.in_the_way(s, master, ranking, quorum))
     problems = (*(problem for problem in own if problem.code in harmless), *master_health.problems(s, master, quorum))
     found = Outlook(
         own=own,
-        reasons=reasons,
+        reasons=reasons if master.failover is None else (),
         problems=problems,
-        next_step=outage.next_step(s, master, reasons, problems),
+        incident=outage.diagnose(s, master, reasons, problems),
         awaits=None if master.failover is None else progress.awaited(s, master, master.failover),
         successor=(master.failover and master.failover.promoted) or _successor(s, master, ranking.best),
         led_elsewhere=led_elsewhere,
@@ -114,7 +116,7 @@ def _without_majority(s: Situation, master: Master, found: Outlook) -> Outlook:
         found,
         reasons=safe(found.reasons),
         problems=safe(found.problems),
-        next_step=outage.check_elsewhere(s, master) if found.next_step.text else found.next_step,
+        incident=outage.look_elsewhere(s, master, outage=found.incident is not None and found.incident.outage),
         awaits=found.awaits and advice.withheld(found.awaits),
         replicas={address: of_one(one) for address, one in found.replicas.items()},
         not_compared=safe(found.not_compared),

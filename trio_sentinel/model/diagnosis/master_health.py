@@ -10,7 +10,7 @@ from trio_sentinel.model.comparison import replicas as comparison
 from trio_sentinel.model.data import positions
 from trio_sentinel.model.decide import conflicts, liveness
 from trio_sentinel.model.diagnosis import advice, durability, votes
-from trio_sentinel.model.diagnosis.members import RECENT_MS, is_elsewhere, shown, unresolved
+from trio_sentinel.model.diagnosis.members import RECENT_MS, is_elsewhere, unresolved
 from trio_sentinel.model.diagnosis.problems import refusals
 from trio_sentinel.model.diagnosis.reasons import (
     Code,
@@ -20,6 +20,7 @@ from trio_sentinel.model.diagnosis.reasons import (
     length,
     noted,
 )
+from trio_sentinel.model.diagnosis.steps import shown
 from trio_sentinel.model.diagnosis.wording import Note, Phrase
 from trio_sentinel.model.identity import belonging
 from trio_sentinel.model.situation import Situation
@@ -54,7 +55,7 @@ def _of_master(s: Situation, master: Master) -> Iterator[Reason]:
         if _FOLLOWS_FROM.get(code) in codes or code is Code.LOADING:
             continue  # loading is reported below
         quiet_ms = (2 if observed.command.open else 1) * s.state.timing.ping_period_ms
-        if code in (Code.MASTER_GONE, Code.MASTER_LOST_DATA) or s.now_ms - since_ms > quiet_ms:
+        if code in (Code.MASTER_GONE, Code.MASTER_LOST_DATA) or s.now_ms - since_ms > min(quiet_ms, limit_ms):
             yield _doubt(s, master, code, s.now_ms - since_ms, limit_ms)
     if positions.copies_outside_server(s, master):
         yield because(Code.MIGRATING, leader=observed.leader)

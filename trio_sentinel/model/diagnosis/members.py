@@ -22,6 +22,7 @@ from trio_sentinel.model.diagnosis.reasons import (
     noted,
     with_error,
 )
+from trio_sentinel.model.diagnosis.steps import bring_back, shown, with_step
 from trio_sentinel.model.diagnosis.wording import Note
 from trio_sentinel.model.durable import marks
 from trio_sentinel.model.identity import trust
@@ -31,7 +32,6 @@ from trio_sentinel.model.state import (
     Master,
     Peer,
     Replica,
-    SentinelState,
 )
 from trio_sentinel.model.values import Address, Millis, Role, RunId, is_loopback
 from trio_sentinel.model.views import QuorumView
@@ -42,6 +42,7 @@ RECENT_MS: Final = 30_000
 """How long it is reported that two sentinels were heard with one id."""
 SAME_CAUSE: Final = (Code.CUT_OFF.value, Code.LINK_DOWN.value)
 """Where the first one is reported, the second one adds nothing."""
+UNANSWERED: Final = (Code.REPLICA_DOWN.value, Code.UNCONNECTED.value, Code.REPLICA_SILENT.value)
 NOT_SYNCED: Final = (*SAME_CAUSE, Code.NO_DATA.value)
 
 
@@ -56,11 +57,6 @@ class ReplicaOutlook(Struct, frozen=True, kw_only=True):
     """What is wrong with it although it could be promoted."""
     differences: tuple[Difference, ...] = ()
     """How it differs from the master. All but the minor ones are also in `refused` or `problems`."""
-
-
-def shown(state: SentinelState, address: Address) -> str:
-    """An address as it is announced, or as it was given while its name has no address."""
-    return str(Address(state.named_host(address.host), address.port))
 
 
 def unresolved(s: Situation, address: Address) -> Iterator[Reason]:
@@ -114,6 +110,8 @@ def of_replica(s: Situation, master: Master, replica: Replica, ranking: Ranking,
             refused = replace(refused, hint="")  # the login has the right one
         if replica.s_down and address in leaving:
             refused = _until_forgotten(refused, s, *leaving[address])
+        elif refused.code in UNANSWERED and refused.hint and "error" not in refused.fields:
+            refused = with_step(refused, bring_back(s, master, [address]))
         more = [one for one in causes if one != refused and (refused.code, one.code) != SAME_CAUSE]
         return ReplicaOutlook(
             refused=(_with_cause(refused, differences), *more), behind=None, problems=(), differences=differences
@@ -153,10 +151,17 @@ def _of_replication(s: Situation, master: Master, replica: Replica) -> Iterator[
         yield because(Code.NEVER_LINKED if for_ms == NEVER_SYNCED_MS else Code.LINK_DOWN, since=length(for_ms))
 
 
+def is_unproven(s: Situation, peer: Peer) -> bool:
+    """Whether something answers at a peer's address, and has not authenticated. One that is unreachable cannot."""
+    observed = s.peer(peer.run_id)
+    is_there = observed.command.open or bool(observed.denied)
+    return is_there and not trust.may_answer(s.state, peer.run_id, peer.address, proven=observed.proven)
+
+
 def of_peer(s: Situation, master: Master, peer: Peer, found: QuorumView, leaving: Leaving) -> Iterator[Reason]:
     """Why another sentinel could not vote, or what is wrong with what it reports."""
     observed, opinion = s.peer(peer.run_id), s.opinion(master, peer.run_id)
-    if not trust.may_answer(s.state, peer.run_id, peer.address, proven=observed.proven):
+    if is_unproven(s, peer):
         yield because(Code.SENTINEL_UNPROVEN)
     elif peer.s_down:
         reason = because(Code.SENTINEL_DOWN, silent=length(s.now_ms - observed.last_ok_at_ms))

@@ -1,145 +1,192 @@
-"""What ends an outage: the next step for an operator while clients have no master to write to.
+"""The cause of an outage, and the step that ends it.
 
-A command that can lose data is offered only where a majority of the sentinels is present and nothing else helps. Where
-no command helps, or none is needed, the step says so.
+The rules below are in order: each one assumes that those above it do not apply. A step that can lose data says so, and
+is offered only where a majority of the sentinels is present. In durable mode it is a fallback for as long as a server
+could still be brought back.
 """
 
 from __future__ import annotations
 
-import shlex
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from typing import Final
 
-from msgspec import Struct
 from msgspec.structs import replace
 
-from trio_sentinel.model.data.ranking import rank
-from trio_sentinel.model.decide import rescue
-from trio_sentinel.model.diagnosis import votes
-from trio_sentinel.model.diagnosis.members import shown
-from trio_sentinel.model.diagnosis.reasons import Code, Reason, listed
+from trio_sentinel.model.data.ranking import awaited, rank
+from trio_sentinel.model.decide import liveness, rescue
+from trio_sentinel.model.diagnosis import steps, votes
+from trio_sentinel.model.diagnosis.causes import TEMPORARY, Diagnosis, codes, diagnosis, from_hint
+from trio_sentinel.model.diagnosis.reasons import LOGIN, Code, Reason, because, length, listed
+from trio_sentinel.model.diagnosis.steps import NextStep, bring_back, joined, shown, step
 from trio_sentinel.model.diagnosis.wording import Step
+from trio_sentinel.model.durable import choice, marks, membership
 from trio_sentinel.model.operator import reach
 from trio_sentinel.model.operator.override_kinds import Drain, Pause
 from trio_sentinel.model.operator.overrides import drain_of, in_force
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master
-from trio_sentinel.model.values import Role
+from trio_sentinel.model.values import Address, Role
 
-AND: Final = " && "
-"""Joins the commands of an outage that has several causes."""
-TEMPORARY: Final = frozenset(
-    code.value
-    for code in (
-        Code.AWAITS_DATA,
-        Code.ITS_TURN,
-        Code.OTHER_ELECTIONS,
-        Code.RECENT_ATTEMPT,
-        Code.STUCK_LEADER,
-        Code.TILT,
-        Code.VOTED_FOR_ANOTHER,
-    )
+OVERDUE_MS: Final = 30_000
+"""If nothing here blocks a failover and it has not happened after this long, the cause is on another sentinel."""
+CONNECTING_MS: Final = 5000
+"""A replica that has restarted, or was pointed at the master, has this long to begin its synchronisation."""
+WHY_DOWN: Final = codes(
+    Code.MASTER_GONE,
+    Code.MASTER_SILENT,
+    Code.FOREIGN_MASTER,
+    Code.MASTER_IS_REPLICA,
+    Code.MASTER_LOST_DATA,
+    Code.UNSETTLED,
+    Code.LOADING,
+    Code.MASTER_REBOOTED,
 )
-"""These blockers end without an operator."""
-NO_REPLICA: Final = frozenset(
-    code.value
-    for code in (Code.NO_REPLICA, Code.NO_GOOD_REPLICA, Code.MISSING_REPLICA, Code.DIVERGED, Code.UNPROMOTABLE)
-)
-NO_ELECTION: Final = frozenset(
-    code.value for code in (Code.NO_MAJORITY, Code.NO_QUORUM, Code.QUORUM_TOO_HIGH, Code.NO_MORE_EPOCHS, Code.DISK)
-)
+NO_REPLICA: Final = codes(Code.NO_REPLICA, Code.NO_GOOD_REPLICA, Code.MISSING_REPLICA, Code.DIVERGED, Code.UNPROMOTABLE)
+
+Reasons = Mapping[str, Reason]
+"""The first reason with each code."""
 
 
-class NextStep(Struct, frozen=True):
-    """What to do, and the shell command that does it. Both are empty if there is no outage."""
-
-    text: str = ""
-    command: str = ""
-
-
-NO_OUTAGE: Final = NextStep()
-
-
-def step(row: Step, **fields: object) -> NextStep:
-    """The step of a row. Names come from users and servers, so they are quoted for the shell."""
-    quoted = {name: shlex.quote(str(value)) for name, value in fields.items()}
-    return NextStep(row.text.format_map(fields), row.command.format_map(quoted))
+def diagnose(s: Situation, master: Master, blockers: Sequence[Reason], problems: Sequence[Reason]) -> Diagnosis | None:
+    """None if clients can write. `blockers` prevent a failover, and `problems` is what else is wrong."""
+    if master.current_address != master.address:
+        return None  # its successor is published
+    rules = _while_down if master.s_down else _while_up
+    found = next(rules(s, master, _by_code(blockers), _by_code(problems)), None)
+    return found and replace(found, outage=True)
 
 
-def next_step(s: Situation, master: Master, blockers: Sequence[Reason], problems: Sequence[Reason]) -> NextStep:
-    """The step for `master`, given what blocks its failover and what else is wrong with it."""
-    if not master.s_down:
-        return next(_while_up(s, master, problems), NO_OUTAGE)
-    return next(_while_down(s, master, [one for one in blockers if one.code not in TEMPORARY]), step(Step.WAIT))
-
-
-def check_elsewhere(s: Situation, master: Master) -> NextStep:
-    """The only step of a sentinel that reaches no majority."""
+def look_elsewhere(s: Situation, master: Master, *, outage: bool) -> Diagnosis:
+    """The only diagnosis of a sentinel that reaches no majority."""
     present = reach.reachable(s, master)
-    others = [shown(s.state, peer.address) for run_id, peer in master.peers.items() if run_id not in present]
-    return step(Step.CHECK_ELSEWHERE, sentinels=listed(others))
+    missing = [shown(s.state, peer.address) for run_id, peer in master.peers.items() if run_id not in present]
+    return from_minority(
+        because(Code.PARTITIONED, usable=1 + len(present), voters=master.voters), missing, outage=outage
+    )
 
 
-def _while_up(s: Situation, master: Master, problems: Sequence[Reason]) -> Iterator[NextStep]:
-    """A master can answer PING and still reject writes."""
-    codes = {one.code for one in problems}
-    if Code.LOADING.value in codes:
-        yield step(Step.WAIT_FOR_LOAD)
-    if Code.WRITERS_PAUSED.value in codes and master.failover is None:
-        yield _at_master(Step.UNPAUSE, s, master)
-    if Code.NOT_WRITABLE.value in codes:
-        yield from _start_server(Step.START_REPLICA, s, master)
-        yield step(Step.REPAIR_REPLICA, master=master.name)
+def from_minority(cause: Reason, missing: Sequence[str], *, outage: bool) -> Diagnosis:
+    """The advice to ask the `missing` sentinels."""
+    found = diagnosis(cause, step(Step.CHECK_ELSEWHERE, sentinels=listed(sorted(missing))), step(Step.RESTORE_MAJORITY))
+    return replace(found, outage=outage, minority=True)
 
 
-def _while_down(s: Situation, master: Master, blockers: Sequence[Reason]) -> Iterator[NextStep]:
-    """The possible steps, best first; none if the sentinels need no help."""
-    codes, observed = {one.code for one in blockers}, s.server(master)
-    if observed.refuses_login and observed.command.open and blockers:
-        yield _at_sentinel(Step.SET_PASSWORD, s, master)
-    if observed.loading and observed.command.open and Code.PAUSED.value in codes:
-        yield step(Step.WAIT_FOR_LOAD)  # it may be a restore, which a failover would undo
+def _by_code(reasons: Sequence[Reason]) -> Reasons:
+    found: dict[str, Reason] = {}
+    for reason in reasons:
+        found.setdefault(reason.code, reason)
+    return found
+
+
+def _first(reasons: Reasons, wanted: frozenset[str]) -> Reason | None:
+    return next((one for code, one in reasons.items() if code in wanted), None)
+
+
+# ---------------------------------------------------------------- a master that answers, and refuses writes
+
+
+def _while_up(s: Situation, master: Master, blockers: Reasons, problems: Reasons) -> Iterator[Diagnosis]:
+    if cause := problems.get(Code.LOADING.code):
+        yield diagnosis(cause, step(Step.WAIT_FOR_LOAD))
+    if master.failover is None and (cause := problems.get(Code.WRITERS_PAUSED.code)):
+        yield diagnosis(cause, _at_master(Step.UNPAUSE, s, master))
+    if cause := problems.get(Code.NOT_WRITABLE.code):
+        found = _get_replicas(s, master)
+        yield diagnosis(cause, found, step(Step.RUN_UNCONFIRMED) if found.needs_operator else None)
+
+
+def _get_replicas(s: Situation, master: Master) -> NextStep:
+    """What gives a master the replicas that durable mode requires."""
+    answering = [one for one in choice.reachable(s, master) if one != master.address]
+    coming = [one for one in answering if _is_connecting(s, master, one)]
+    if len(coming) >= s.confirmations(master):
+        return step(Step.WAIT_FOR_REPLICA, servers=_listed(s, coming))
+    unlinked = [one for one in answering if one not in coming]
+    work = [step(Step.RECONNECT, servers=_listed(s, unlinked), master=shown(s.state, master.address))] * bool(unlinked)
+    if away := [one for one in membership.members(master) if one != master.address and one not in answering]:
+        work.append(bring_back(s, master, away))
+    return joined(work) if work else step(Step.ADD_REPLICA, master=shown(s.state, master.address))
+
+
+def _is_connecting(s: Situation, master: Master, replica: Address) -> bool:
+    """Whether a replica is on its way to the master. The sentinels redirect one that follows anything else."""
+    observed = s.server(master, replica)
+    since_ms = max(observed.conf_changed_at_ms, observed.durability.seen_at_ms, master.changing_since_ms or 0)
+    is_redirected = marks.is_detached(observed) or not s.follows(observed, master.address)
+    return observed.syncing or is_redirected or s.now_ms - since_ms < CONNECTING_MS
+
+
+# ---------------------------------------------------------------- a master that is down
+
+
+def _while_down(s: Situation, master: Master, blockers: Reasons, problems: Reasons) -> Iterator[Diagnosis]:
+    observed = s.server(master)
+    lasting = {code: one for code, one in blockers.items() if code not in TEMPORARY}
+    why_down = _first(problems, WHY_DOWN) or because(Code.MASTER_SILENT, since=length(liveness.failing_ms(s, master)))
+    if lasting and observed.command.open and (cause := _first({**problems, **blockers}, LOGIN)):
+        yield diagnosis(cause, _at_sentinel(Step.SET_PASSWORD, s, master))
+    if observed.loading and observed.command.open and Code.PAUSED.code in lasting:
+        yield diagnosis(why_down, step(Step.WAIT_FOR_LOAD))  # it may be a restore, which a failover would undo
+    yield from _without_election(s, master, lasting)
+    if cause := _first(lasting, NO_REPLICA):
+        yield _without_replica(s, master, cause)
+    if cause := lasting.get(Code.PAUSED.code):
+        yield diagnosis(cause, joined(_resume(s, master)))
+    yield from map(from_hint, lasting.values())
+    yield _waiting(s, master, blockers, why_down)
+
+
+def _without_election(s: Situation, master: Master, blockers: Reasons) -> Iterator[Diagnosis]:
+    """Why no sentinel can be elected, although a majority is present."""
     missing = [shown(s.state, peer.address) for peer in master.peers.values() if votes.is_missing(s, peer)]
-    if master.voters - len(missing) < master.votes_needed and missing:
-        yield step(Step.START_SENTINELS, sentinels=listed(missing))
-    if not blockers:
-        return
-    if lower := next((one.fields["majority"] for one in blockers if "majority" in one.fields), None):
-        yield _at_sentinel(Step.LOWER_QUORUM, s, master, quorum=lower)
-    if Code.NOT_AGREED.value in codes:
-        yield step(Step.CHECK_NETWORK, address=shown(s.state, master.address))
-    if codes.isdisjoint(NO_ELECTION):
-        repair = list(_get_a_replica(s, master, codes))
-        if repair or codes.isdisjoint(NO_REPLICA):
-            yield from _joined([*repair, *_resume(s, master)])
-    if master.role is Role.REPLICA and not master.replicas and not observed.master_link_up and observed.command.open:
-        yield _at_master(Step.DETACH, s, master, leader=observed.leader)
-    if not observed.command.open or observed.foreign:
-        yield step(Step.START_MASTER, address=shown(s.state, master.address), service=_service(s, master))
-    yield step(Step.REPAIR_MASTER, address=shown(s.state, master.address), service=_service(s, master))
+    too_few = _first(blockers, codes(Code.NO_QUORUM, Code.NO_MAJORITY, Code.QUORUM_TOO_HIGH))
+    if too_few and missing and master.voters - len(missing) < master.votes_needed:
+        yield diagnosis(too_few, step(Step.START_SENTINELS, sentinels=listed(missing)))
+    if too_few and "majority" in too_few.fields:
+        yield diagnosis(too_few, _at_sentinel(Step.LOWER_QUORUM, s, master, quorum=too_few.fields["majority"]))
+    if cause := _first(blockers, codes(Code.DISK, Code.DISK_SILENT, Code.DESCRIPTORS, Code.NO_MORE_EPOCHS)) or too_few:
+        yield from_hint(cause)
+    if cause := blockers.get(Code.NOT_AGREED.code):
+        yield diagnosis(cause, step(Step.CHECK_NETWORK, address=shown(s.state, master.address)))
 
 
-def _joined(steps: Sequence[NextStep]) -> Iterator[NextStep]:
-    if steps:
-        yield NextStep(". ".join(one.text for one in steps), AND.join(one.command for one in steps))
-
-
-def _get_a_replica(s: Situation, master: Master, codes: set[str]) -> Iterator[NextStep]:
-    """The command that makes a failover possible when no replica is eligible, if there is one."""
-    if codes.isdisjoint(NO_REPLICA):
-        return
+def _without_replica(s: Situation, master: Master, cause: Reason) -> Diagnosis:
+    """No server may become the master. A step that makes one eligible also ends a pause."""
+    observed, resume = s.server(master), _resume(s, master)
+    answering = choice.reachable(s, master)
+    away = [one for one in membership.everyone(s, master) if one.port and one not in answering]
+    can_rescue = rescue.is_needed(s, master)
     if (drain := _drain_in_the_way(s, master)) is not None:
-        yield step(Step.RETURN, machine=drain.machine)
-    elif Code.MISSING_REPLICA.value in codes and (start := next(_start_server(Step.START_WITNESS, s, master), None)):
-        yield start
-    elif rescue.is_needed(s, master):
-        yield step(Step.RESCUE, master=master.name)
+        return diagnosis(cause, joined([step(Step.RETURN, machine=drain.machine), *resume]))
+    if away and (s.confirmations(master) or not can_rescue):
+        found, servers = bring_back(s, master, away), _listed(s, away)
+        if cause.code == Code.MISSING_REPLICA.code:
+            cause = because(Code.HOLDERS_AWAY, servers=servers)
+        if not (can_rescue and found.needs_operator):
+            return diagnosis(cause, found)
+        return diagnosis(cause, found, joined([step(Step.ELSE_RESCUE, servers=servers, master=master.name), *resume]))
+    if can_rescue:
+        return diagnosis(cause, joined([step(Step.RESCUE, master=master.name), *resume]))
+    if master.role is Role.REPLICA and not master.replicas and not observed.master_link_up:
+        return diagnosis(cause, _at_master(Step.DETACH, s, master, leader=observed.leader))
+    return from_hint(cause)
+
+
+def _waiting(s: Situation, master: Master, blockers: Reasons, why_down: Reason) -> Diagnosis:
+    """Nothing blocks a failover for long."""
+    if (cause := blockers.get(Code.AWAITS_DATA.code)) and (better := awaited(s, master)) is not None:
+        return diagnosis(cause, bring_back(s, master, [better[0]]))
+    if cause := blockers.get(Code.COPYING.code):
+        return diagnosis(cause, step(Step.WAIT))
+    if s.now_ms - (master.s_down_since_ms or s.now_ms) > OVERDUE_MS:
+        return diagnosis(why_down, step(Step.COMPARE_SENTINELS))
+    return diagnosis(why_down, step(Step.WAIT))
 
 
 def _drain_in_the_way(s: Situation, master: Master) -> Drain | None:
     """The drain of the replica that would be promoted if nothing were drained."""
     others = {what: known for what, known in s.state.standing.items() if not isinstance(what, Drain)}
-    if len(others) == len(s.state.standing):
+    if len(others) == len(s.state.standing) or s.confirmations(master):  # durable mode promotes a drained one too
         return None
     undrained = replace(s, state=replace(s.state, standing=others))
     best = rank(undrained, master).best or rescue.best(undrained, master)
@@ -147,28 +194,14 @@ def _drain_in_the_way(s: Situation, master: Master) -> Drain | None:
     return known.order.what if known is not None and isinstance(known.order.what, Drain) else None
 
 
-def _resume(s: Situation, master: Master) -> Iterator[NextStep]:
+def _resume(s: Situation, master: Master) -> list[NextStep]:
     if in_force(s, Pause()) is not None:
-        yield step(Step.RESUME_ALL)
-    elif in_force(s, Pause(master=master.name)) is not None:
-        yield step(Step.RESUME, master=master.name)
+        return [step(Step.RESUME_ALL)]
+    return [step(Step.RESUME, master=master.name)] if in_force(s, Pause(master=master.name)) is not None else []
 
 
-def _start_server(row: Step, s: Situation, master: Master) -> Iterator[NextStep]:
-    """A step for each server that is down, with the master last."""
-    down = [replica.address for replica in master.replicas.values() if replica.s_down]
-    if master.s_down and not s.server(master).command.open:
-        down.append(master.address)
-    for address in down:
-        yield step(row, address=shown(s.state, address), service=_service(s, master), master=master.name)
-
-
-def _service(s: Situation, master: Master) -> str:
-    """The usual name of the servers' systemd unit. Those that ``init`` installs have one of their own."""
-    infos = [s.server(master, address).info_text for address in (master.address, *master.replicas)]
-    if any(b"config_file:/var/lib/trio-sentinel-server/" in info for info in infos):
-        return f"trio-sentinel-server@{master.name}"
-    return "valkey-server" if any(b"valkey_version:" in info for info in infos) else "redis-server"
+def _listed(s: Situation, servers: Sequence[Address]) -> str:
+    return listed([shown(s.state, one) for one in servers])
 
 
 def _at_master(row: Step, s: Situation, master: Master, **fields: object) -> NextStep:
@@ -176,6 +209,5 @@ def _at_master(row: Step, s: Situation, master: Master, **fields: object) -> Nex
 
 
 def _at_sentinel(row: Step, s: Situation, master: Master, **fields: object) -> NextStep:
-    settings = s.state.settings
-    host = settings.announced_ip or s.server(master).local_host or "127.0.0.1"
-    return step(row, host=host, port=settings.announce_port or s.state.own_port, master=master.name, **fields)
+    port = s.state.settings.announce_port or s.state.own_port
+    return step(row, host=steps.own_host(s, master), port=port, master=master.name, **fields)

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from trio_sentinel.model.decide import agreement, failover
 from trio_sentinel.model.diagnosis import durability
-from trio_sentinel.model.diagnosis.members import shown
 from trio_sentinel.model.diagnosis.reasons import (
     Code,
     Reason,
@@ -12,6 +11,7 @@ from trio_sentinel.model.diagnosis.reasons import (
     length,
     listed,
 )
+from trio_sentinel.model.diagnosis.steps import shown
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import (
     Failover,

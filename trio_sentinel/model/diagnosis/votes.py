@@ -7,7 +7,7 @@ from typing import Final
 
 from trio_sentinel.model.decide import agreement
 from trio_sentinel.model.diagnosis import advice
-from trio_sentinel.model.diagnosis.members import shown
+from trio_sentinel.model.diagnosis.members import is_unproven
 from trio_sentinel.model.diagnosis.quorum import Fit, fit, majority
 from trio_sentinel.model.diagnosis.reasons import (
     Code,
@@ -17,8 +17,8 @@ from trio_sentinel.model.diagnosis.reasons import (
     listed,
     noted,
 )
+from trio_sentinel.model.diagnosis.steps import shown
 from trio_sentinel.model.diagnosis.wording import Note, Phrase
-from trio_sentinel.model.identity import trust
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import (
     Master,
@@ -102,7 +102,7 @@ def _with_missing(reason: Reason, s: Situation, master: Master) -> Reason:
     down, unproven = [], []
     for run_id, peer in master.peers.items():
         where, observed = shown(s.state, peer.address), s.peer(run_id)
-        if not trust.may_answer(s.state, run_id, peer.address, proven=observed.proven):
+        if is_unproven(s, peer):
             unproven.append(where)  # it may run
         elif is_missing(s, peer):
             down.append(Phrase.DOWN_FOR(address=where, since=length(s.now_ms - observed.last_ok_at_ms)))

@@ -35,6 +35,7 @@ _SAVE_TIME: Final = "Saving the state takes {ms} ms, which is added to each vote
 _MAKE_WRITABLE: Final = (
     "Make its configuration file and that directory writable, and allow CONFIG REWRITE. Mount the directory, not the "
     "single file. A replica then saves within 30 s; a master needs a switchover")
+_MAY_BE_PARTITIONED: Final = "This host may be partitioned, and the others may have another master"
 _ALIVE: Final = ", and the master is alive: it only rejects this sentinel's password"
 
 
@@ -124,7 +125,10 @@ class Code(enum.Enum):
         "Start the missing sentinels, or repair the network: this host may be in a minority partition")
     VOTERS_UNABLE = ("no-majority/unable",
         "{usable} of {voters} sentinels can vote, and a failover needs {needed}. These have problems: {unable}",
-        "See the problems that they report below")
+        "Repair the problems that they report")
+    PARTITIONED = ("no-majority/view",
+        "This sentinel reaches only {usable} of {voters} sentinels, itself included. " + _MAY_BE_PARTITIONED)
+    NOBODY_ELSE = ("no-majority/asked", "No other sentinel answers here. " + _MAY_BE_PARTITIONED)
     TOO_FEW_TO_MOVE = ("no-majority/switchover",
         "{usable} of {voters} sentinels are reachable, and a switchover needs {needed} votes")
     TOO_FEW_TO_FORGET = ("no-majority/forget",
@@ -416,10 +420,12 @@ class Code(enum.Enum):
     # ---- Durable mode
     MISSING_REPLICA = ("missing-replica",
         "Confirmed writes may be only on {servers}: {needed} servers with intact data must answer, and {count} can",
-        "Start or reconnect {servers}. To fail over now and accept data loss: trio-sentinel rescue {master}")
+        "Bring the missing servers back, and let restarted ones catch up")
+    HOLDERS_AWAY = ("missing-replica/outage",
+        "A failover could lose confirmed writes, which may be only on servers that are unavailable: {servers}")
     UNFENCED_REPLICA = ("missing-replica/fence",
         "An unreachable master could still confirm writes with {servers}, so only a crashed master can be replaced",
-        "Start or reconnect {servers}. If it is gone for good: trio-sentinel forget {master} {servers}")
+        "Start or reconnect them. Remove one that is permanently lost: trio-sentinel forget {master} ADDRESS")
     DIVERGED = ("diverged",
         "The data of {servers} has diverged or cannot be compared, and each may have confirmed writes",
         "Back up each of them. Then, to continue with the most advanced one: trio-sentinel rescue {master}")
@@ -720,6 +726,8 @@ class Note(enum.Enum):
         "Set sentinel resolve-hostnames yes on all sentinels, or set {setting} to the IP address that the others reach")
 
     # ---- Instances that are down
+    STEP = ("{text}", "{step}")
+    COMMAND = ("{text}", "{step}: {shell}")
     WITH_ERROR = ("{text}. It answers with an error: {error}",)
     COUNTS_AS_DOWN = ("{text}. It is marked as down",)
     DOWN_SOON = ("{text}. It will be marked as down after {limit}",)
@@ -750,9 +758,6 @@ class Note(enum.Enum):
     LEADER_GONE = ("{text}", "If its master {leader} is permanently lost, run REPLICAOF NO ONE on this server")
     REPLICA_TAKES_OVER = ("{text}",
         "An in-sync replica takes over after down-after-milliseconds, unless failovers are paused")
-    LIFT_FENCE = ("{text}",
-        "{hint}. To accept unconfirmed writes meanwhile: trio-sentinel pause {master}, then CONFIG SET "
-        "min-replicas-to-write 0 on the master")
     RESUME_NOW = ("{text}", "To have it replaced now: trio-sentinel resume {name}")
     MONITOR_ANEW = ("{text}",
         "If the master is lost, run REPLICAOF NO ONE on the best replica. Then, on each sentinel, run SENTINEL REMOVE "
@@ -760,6 +765,7 @@ class Note(enum.Enum):
     ALL_REPLICAS = ("All servers are replicas, so there is no master. {text}",)
     RESCUE = ("{text}",
         "Repair a replica, or promote the one with the best data: trio-sentinel rescue --plan {master}")
+    OR_RESCUE = ("{text}", "{hint}. To fail over now and accept data loss: trio-sentinel rescue {master}")
     END_DRAIN = ("{text}", "To make a drained replica eligible again: trio-sentinel return {machine}")
     SEE_EXPLAIN = ("{text}", "{hint}" + _EXPLAIN)
     CANNOT_TAKE_OVER = ("{address} cannot take over: {text}",)
@@ -809,51 +815,60 @@ class Note(enum.Enum):
 
 
 class Step(enum.Enum):
-    """What ends an outage (``outage.py``): a row is a sentence, and the shell command that follows it."""
+    """A next step (``steps.py``, ``outage.py``): a row is a sentence, and the shell command that follows it."""
 
     def __init__(self, text: str, command: str = "") -> None:
         self.text, self.command = text, command
 
-    WAIT = ("No action is needed: the sentinels are replacing the master",)
+    # ---- Waiting
+    WAIT = ("No action is needed: the sentinels are choosing the master",)
     WAIT_FOR_LOAD = ("Wait until the master has loaded its data",)
-    CHECK_NETWORK = (
-        "Other sentinels have not marked the master as down. If clients cannot write, check the network to {address}",)
+    WAIT_FOR_SERVER = ("Wait for {servers} to load its data and answer",)
+    WAIT_FOR_REPLICA = ("Wait for {servers} to synchronise with the master",)
+
+    # ---- Looking
+    CHECK_ELSEWHERE = ("Change nothing here. Run trio-sentinel status on the host of another sentinel: {sentinels}",)
+    RESTORE_MAJORITY = ("If none has a majority, start the missing hosts and sentinels, or repair the network",)
+    COMPARE_SENTINELS = (
+        "The failover is overdue, and this sentinel does not block it. Compare the sentinels", "trio-sentinel status")
+    CHECK_NETWORK = ("If this lasts, check the network between this host and {address}",)
+
+    # ---- Bringing back servers and sentinels
+    START_HOST = ("Start the host {hosts}, or repair the network to it",)
+    START_SERVER = ("Start the server {servers}, or check its log if it does not stay up. On its host",
+        "systemctl start {service}")
+    WAKE_SERVER = ("Find out why {servers} hangs: its host is up, so check its log, load and firewall",)
+    END_ERROR = ("Repair {servers}. {remedy}",)
+    GRANT_ACCESS = ("Give the sentinels their credentials and permissions on {servers} (docs/security.md)",)
+    EVICT_STRANGER = ("Find out which server took over {servers}, and start yours there",)
+    RECONNECT = ("Reconnect {servers} to the master: check its log, its masterauth, and the network to {master}",)
+    ADD_REPLICA = ("Start a replica of {master}",)
+    START_SENTINELS = ("Start the sentinel {sentinels}, or repair the network to it. On its host",
+        "systemctl start trio-sentinel")
+
+    # ---- Changing the sentinels
     RESUME = ("End the pause", "trio-sentinel resume {master}")
     RESUME_ALL = ("End the pause of all masters", "trio-sentinel resume --all")
     RETURN = ("End the drain of {machine}, so that its replica can be promoted", "trio-sentinel return {machine}")
-    RESCUE = (
-        "Promote the replica with the best data. This can lose writes: add --plan to see how many",
-        "trio-sentinel rescue {master}")
-    START_SENTINELS = (
-        "Start the sentinels at {sentinels}. If they are running, this host is partitioned and they may have a "
-        "master. On their hosts, with systemd",
-        "systemctl start trio-sentinel")
-    CHECK_ELSEWHERE = (
-        "Change no server: this sentinel reaches no majority, and the others may have another master. Run "
-        "trio-sentinel status on the host of another sentinel ({sentinels}), and start that sentinel if it is stopped",)
-    FIX_SENTINELS = ("Repair the sentinels that cannot vote: their problems are listed with them",)
     LOWER_QUORUM = (
         "Lower the quorum to a majority", "redis-cli -h {host} -p {port} SENTINEL SET {master} quorum {quorum}")
     SET_PASSWORD = (
-        "The master rejects the sentinel's credentials. Set its password, on each sentinel",
+        "Set the master's password, on each sentinel",
         "redis-cli -h {host} -p {port} SENTINEL SET {master} auth-pass PASSWORD")
-    START_MASTER = (
-        "Start the master {address}, or repair the network to it. On its host, with systemd",
-        "systemctl start {service}")
-    REPAIR_MASTER = (
-        "Check the log of the master {address}. To restart it on its host, with systemd",
-        "systemctl restart {service}")
-    START_REPLICA = ("Start the replica {address}. On its host, with systemd", "systemctl start {service}")
-    START_WITNESS = (
-        "Start {address}, which may have confirmed writes (if it is lost: trio-sentinel rescue {master}). On its host, "
-        "with systemd",
-        "systemctl start {service}")
-    REPAIR_REPLICA = ("Reconnect a replica to the master. To see what is wrong", "trio-sentinel explain {master}")
+    UNPAUSE = ("Unless a client has paused writes on purpose, resume them",
+        "redis-cli -h {host} -p {port} CLIENT UNPAUSE")
+
+    # ---- Accepting a risk
+    RESCUE = (
+        "Promote the server with the best data. This can lose writes: add --plan to see how many",
+        "trio-sentinel rescue {master}")
+    ELSE_RESCUE = (
+        "If that is impossible, promote the best remaining data. This can lose writes, even confirmed ones",
+        "trio-sentinel rescue {master}")
+    RUN_UNCONFIRMED = ('If that is impossible, see "Running without enough replicas" in docs/durability.md',)
     DETACH = (
         "If {leader} is permanently lost, make its replica the master",
         "redis-cli -h {host} -p {port} REPLICAOF NO ONE")
-    UNPAUSE = ("Unless a client has paused writes on purpose, resume them",
-        "redis-cli -h {host} -p {port} CLIENT UNPAUSE")
 
 
 class _Words(enum.Enum):

@@ -17,7 +17,8 @@ from msgspec import Struct
 from trio_sentinel.model import zones
 from trio_sentinel.model.data import positions, restarts
 from trio_sentinel.model.data.ranking import rank
-from trio_sentinel.model.diagnosis.reasons import Code, Reason, because, listed
+from trio_sentinel.model.diagnosis.reasons import Code, Reason, because, listed, noted
+from trio_sentinel.model.diagnosis.wording import Note
 from trio_sentinel.model.durable import fence, markers, marks, membership, rule, streams
 from trio_sentinel.model.durable.rule import Holder
 from trio_sentinel.model.identity import belonging
@@ -117,13 +118,13 @@ def _too_few(s: Situation, master: Master, holders: Mapping[Address, Holder]) ->
     missing = [one for one, holder in doubted.items() if holder is Holder.MISSING or not one.port]
     named = [str(one) for one in missing if one != master.address]
     named += [f"{one} (not caught up)" for one in doubted if one not in missing]
-    return because(
+    reason = because(
         Code.MISSING_REPLICA,
         servers=listed(named or [str(master.address)]),
         count=len(holders) - len(doubted),
         needed=max(1, len(_counted(holders, replicas)) - replicas),
-        master=master.name,
     )
+    return noted(reason, Note.OR_RESCUE, master=master.name) if master.s_down else reason
 
 
 def _complete(s: Situation, master: Master, detached: Collection[Address]) -> list[Address]:

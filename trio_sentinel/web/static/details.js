@@ -2,7 +2,7 @@
 
 import { html } from "./text.js";
 import { useState } from "./vendor/preact-htm.js";
-import { Command } from "./command.js";
+import { Diagnosis, isIncident } from "./diagnosis.js";
 import { Explanation } from "./explanation.js";
 import { Failovers } from "./failovers.js";
 import { Icon } from "./icons.js";
@@ -31,7 +31,7 @@ export function Details({ row, known }) {
       </button>
     </div>
     <${Verdict} master=${master} condition=${condition} codes=${explained} />
-    <${NextStep} master=${master} own=${status.sentinel} />
+    <${Diagnosis} master=${master} own=${status.sentinel} explained=${explained} />
     <div id="explanation" class="explanation" hidden=${!explained}>
       ${explained && html`<${Explanation} master=${master} />`}
     </div>
@@ -60,16 +60,9 @@ function History({ it, own, sentinels }) {
   `;
 }
 
-function NextStep({ master: { next_step: step, next_command: command }, own }) {
-  if (!step) return null;
-  return html`<div class="next-step">
-    <p><strong>Next step:</strong> ${step}${command ? ":" : "."}</p>
-    ${command && html`<${Command} line=${command} own=${own} />`}
-  </div>`;
-}
-
-function ZoneRisks({ master: { state, zone_risks: risks = [] }, codes }) {
-  if (state !== "ok" || risks.length === 0) return null;
+function ZoneRisks({ master, codes }) {
+  const { zone_risks: risks = [] } = master;
+  if (isIncident(master) || risks.length === 0) return null;
   return html`<h3>Zones</h3><${Reasons} reasons=${risks} codes=${codes} />`;
 }
 
@@ -78,27 +71,16 @@ const Warning = ({ text }) => html`<p class="warning"><${Icon} name="warning" />
 const Entry = ({ it }) =>
   html`<li><time datetime=${it.at}>${clock(it.at)}</time> <span>${it.text || it.event}</span></li>`;
 
+// Whether a failover would work. A sentinel without a majority cannot tell.
 function Verdict({ master, condition, codes }) {
-  const { possible, successor, reasons, phase, awaits } = master.failover;
-  if (phase) return html`<${Phases} phase=${phase} /><${Reasons} reasons=${awaits ? [awaits] : []} codes=${codes} />`;
-  const chosen = successor && html`<span class="address">${successor}</span>`;
-  const answers = master.state === "ok";
-  const said = {
-    lost: master.state === "odown" ? "The master is down. " : "This sentinel cannot reach the master. ",
-    down: "A quorum agrees that the master is down. ",
-    silent: "This sentinel cannot reach the master, but there is no quorum yet. ",
-  }[condition];
-  const outlook = possible
-    ? html`${answers ? "If the master failed now, " : "A failover is possible: "}${chosen} would be promoted.`
-    : answers
-      ? "If the master failed now, there would be no failover:"
-      : "Failover is blocked:";
-  // Who set a pause, and why, is shown with the overrides below.
-  const blockers = reasons.map((it) => (it.code === "paused" ? { code: it.code, text: "Failover is paused" } : it));
-  return html`<div class="verdict">
-    <p>${said}${outlook}</p>
-    <${Reasons} reasons=${[...blockers, ...master.problems]} codes=${codes} />
-  </div>`;
+  const { possible, successor, phase, awaits } = master.failover;
+  if (phase && condition === "failover") {
+    return html`<${Phases} phase=${phase} /><${Reasons} reasons=${awaits ? [awaits] : []} codes=${codes} bare />`;
+  }
+  if (isIncident(master)) return null;
+  const chosen = html`<span class="address">${successor}</span>`;
+  const outcome = possible ? html`${chosen} would be promoted` : "there would be no failover";
+  return html`<p class="verdict">If the master failed now, ${outcome}.</p>`;
 }
 
 // Where a running failover stands. Only the sentinel that leads it knows.

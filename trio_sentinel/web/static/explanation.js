@@ -2,20 +2,24 @@
 // last failover went as it did. All of it is in the report on the master; nothing is concluded here.
 
 import { html } from "./text.js";
+import { isIncident } from "./diagnosis.js";
 import { Reasons } from "./reasons.js";
 import { clock } from "./words.js";
 
 export function Explanation({ master }) {
   const { failover, replicas, sentinels, last_failover: last } = master;
   const unable = sentinels.filter((each) => each.state !== "ok" || each.reasons.length > 0);
+  const bare = isIncident(master);
+  const item = ({ address }, words, reasons) =>
+    html`<li><span class="address">${address}</span> ${words}<${Reasons} reasons=${reasons} codes bare=${bare} /></li>`;
   return html`<dl>
-    ${failover.possible && html`<dt>Would a failover work now?</dt><dd>Yes.</dd>`}
+    ${failover.possible && !bare && html`<dt>Would a failover work now?</dt><dd>Yes.</dd>`}
 
     <dt>Which replica would be promoted?</dt>
     <dd>
       ${replicas.length === 0 && "There are no known replicas."}
-      <ul class="ranking">${ranking(replicas, failover.successor)}</ul>
-      <${Reasons} reasons=${master.not_compared ?? []} codes />
+      <ul class="ranking">${ranking(replicas, failover.successor, item)}</ul>
+      <${Reasons} reasons=${master.not_compared ?? []} codes bare=${bare} />
     </dd>
 
     <dt>Which sentinels can vote?</dt>
@@ -30,14 +34,11 @@ export function Explanation({ master }) {
   </dl>`;
 }
 
-const item = ({ address }, words, reasons) =>
-  html`<li><span class="address">${address}</span> ${words}<${Reasons} reasons=${reasons} codes /></li>`;
-
 // The other differences from the master are among a replica's problems.
 const minor = ({ differences = [] }) => differences.filter((it) => it.severity === "minor").map((it) => it.reason);
 
 // The one that would be chosen, those that could be, those that could not.
-function ranking(replicas, successor) {
+function ranking(replicas, successor, item) {
   const others = replicas.filter((it) => it.address !== successor);
   return [
     ...replicas

@@ -59,14 +59,20 @@ function Facts({ of: { version, zone } }) {
   return facts.length > 0 && html`<p>${facts.join(", ")}</p>`;
 }
 
-function Master({ master }) {
-  const down = master.state === "odown" || master.state === "sdown";
+// A master that is marked as down may well answer, for example after a restart.
+function roleOf({ state, address, replicas, diagnosis }) {
+  if (diagnosis?.minority) return [state === "ok" ? "warn" : "bad", "last known master"];
+  if (state === "odown" || state === "sdown") return ["bad", "unavailable"];
   // In the last phases of a failover the address is that of the promoted replica already.
-  const promoted = master.replicas.some((each) => each.address === master.address);
-  const role = master.state === "ok" || promoted ? "current master" : "being replaced";
+  if (state === "failover" && replicas.every((each) => each.address !== address)) return ["calm", "being replaced"];
+  return diagnosis?.outage ? ["bad", "refuses writes"] : ["calm", "current master"];
+}
+
+function Master({ master }) {
+  const [tone, role] = roleOf(master);
   const opinions = master.sentinels.filter((each) => each.finds_master_down).length;
-  return html`<${Box} tone=${down ? "bad" : "calm"} title=${master.address}>
-    <p>${down ? html`<${Icon} name="cross" />not responding` : role}</p>
+  return html`<${Box} tone=${tone} title=${master.address}>
+    <p>${tone === "bad" && html`<${Icon} name="cross" />`}${role}</p>
     <p>${opinions > 0 && `marked down by ${opinions} of ${master.sentinels.length}, `}quorum ${master.quorum}</p>
     <${Facts} of=${master} />
   <//>`;

@@ -4,10 +4,12 @@
 // Most urgent first. `icon` is drawn by icons.js, `tone` is a class of style.css.
 export const CONDITIONS = {
   lost: { word: "Down, failover blocked", icon: "cross", tone: "bad" },
+  minority: { word: "Unknown: no majority", icon: "warning", tone: "bad" },
+  refusing: { word: "Refuses writes", icon: "cross", tone: "bad" },
   down: { word: "Down", icon: "cross", tone: "bad" },
   loading: { word: "Loading data", icon: "cross", tone: "bad" },
   failover: { word: "Failover in progress", icon: "swap", tone: "busy" },
-  silent: { word: "Not responding", icon: "cross", tone: "warn" },
+  silent: { word: "Down from here", icon: "cross", tone: "warn" },
   risk: { word: "Failover not possible", icon: "warning", tone: "warn" },
   partial: { word: "Degraded", icon: "warning", tone: "warn" },
   ok: { word: "OK", icon: "check", tone: "calm" },
@@ -16,13 +18,13 @@ const URGENCY = Object.keys(CONDITIONS);
 const { compare } = new Intl.Collator("en", { numeric: true }); // much faster than localeCompare
 
 export function conditionOf(master) {
-  if (master.failover.phase || master.state === "failover") return "failover";
-  if (master.state !== "ok") {
-    const disputed = master.failover.reasons.some(({ code }) => code === "not-agreed"); // others may reach it
-    if (!master.failover.possible && !disputed) return "lost";
-    return master.state === "odown" ? "down" : "silent";
-  }
-  if (master.problems.some(({ code }) => code === "loading")) return "loading"; // it answers, and serves nobody
+  const { diagnosis, failover } = master;
+  if (diagnosis?.minority) return "minority";
+  const blocked = diagnosis?.outage && diagnosis.needs_operator && diagnosis.cause.code !== "not-agreed";
+  if (master.state === "failover") return blocked ? "lost" : "failover";
+  if (master.state !== "ok" && blocked && !failover.possible) return "lost";
+  if (master.state !== "ok") return master.state === "odown" ? "down" : "silent";
+  if (diagnosis?.outage) return diagnosis.cause.code === "loading" ? "loading" : "refusing";
   if (!master.failover.possible) return "risk";
   return master.degraded ? "partial" : "ok";
 }

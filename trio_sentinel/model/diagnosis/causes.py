@@ -1,0 +1,119 @@
+"""One cause and one next step for a master. Every other reason becomes a detail.
+
+``outage.py`` derives them from the state while clients cannot write. At other times the cause is the first reason that
+does not merely follow from another one. That needs only the reasons, so it also works for the merged reports of
+``status``, and for Redis Sentinel.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from typing import Final
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from trio_sentinel.model.diagnosis.reasons import LOGIN, Code, Reason, lowered, noted
+from trio_sentinel.model.diagnosis.steps import NextStep, step_of
+from trio_sentinel.model.diagnosis.wording import Note
+
+
+def codes(*rows: Code) -> frozenset[str]:
+    """The codes of these rows."""
+    return frozenset(row.code for row in rows)
+
+
+ROOTS: Final = LOGIN | codes(Code.SAYS_MASTER, Code.CUT_LINK, Code.REACHES_NOBODY, Code.NAME_UNRESOLVED)
+"""These come first: they lose writes now, or make healthy servers and sentinels look dead."""
+OF_REPLICAS: Final = codes(Code.NO_GOOD_REPLICA, Code.MISSING_REPLICA, Code.NO_SPARE_REPLICA, Code.NOT_WRITABLE)
+OF_SENTINELS: Final = codes(Code.NO_MAJORITY, Code.NO_QUORUM, Code.NO_SPARE_SENTINEL)
+"""These only count the members that have a problem, so that problem is the cause."""
+TEMPORARY: Final = codes(
+    Code.AWAITS_DATA,
+    Code.COPYING,
+    Code.ITS_TURN,
+    Code.OTHER_ELECTIONS,
+    Code.RECENT_ATTEMPT,
+    Code.STUCK_LEADER,
+    Code.TILT,
+    Code.VOTED_FOR_ANOTHER,
+)
+"""These blockers end without an operator."""
+ON_PURPOSE: Final = codes(Code.PRIORITY_ZERO, Code.DRAINED, Code.ZONE_EXCLUDED)
+"""Why a replica may not be promoted, by order of an operator."""
+PROMISES: Final = TEMPORARY - codes(Code.TILT) | codes(Code.UNSETTLED)
+"""These announce an election, which an operator has to make possible first."""
+
+
+class Diagnosis(Struct, frozen=True, kw_only=True):
+    """The one cause of what is wrong with a master, and the one next step."""
+
+    cause: Reason
+    """It has no hint."""
+    step: str
+    command: str = ""
+    """The shell command for `step`, if any."""
+    fallback: str = ""
+    """What to do if `step` is impossible. It says what can be lost."""
+    fallback_command: str = ""
+    details: tuple[Reason, ...] = ()
+    """The other reasons. Only one that needs a repair of its own has a hint, and none does in an incident."""
+    outage: bool = False
+    """Whether clients cannot write, as far as this sentinel can tell."""
+    minority: bool = False
+    """Whether it reaches no majority, so that all of this may be out of date."""
+    needs_operator: bool = True
+    """If not, `step` is to wait."""
+
+    @property
+    def is_incident(self) -> bool:
+        """Whether `step` is the only advice to show."""
+        return self.outage or self.minority
+
+
+def diagnosis(cause: Reason, next_step: NextStep, fallback: NextStep | None = None) -> Diagnosis:
+    """A cause with its step."""
+    return Diagnosis(
+        cause=replace(cause, hint=""),
+        step=next_step.text,
+        command=next_step.command,
+        fallback="" if fallback is None else fallback.text,
+        fallback_command="" if fallback is None else fallback.command,
+        needs_operator=next_step.needs_operator,
+    )
+
+
+def at(address: str, reasons: Iterable[Reason]) -> list[Reason]:
+    """The reasons of one replica or sentinel, each with that address."""
+    return [noted(replace(one, text=lowered(one.text)), Note.AT, address=address) for one in reasons]
+
+
+def first_cause(of_master: Sequence[Reason], replicas: Sequence[Reason], sentinels: Sequence[Reason]) -> Reason | None:
+    """The reason to act on. `of_master` begins with those that block a failover. One without a hint has a neighbour
+    that says what to do."""
+    replicas = sorted(replicas, key=lambda one: (one.code in ON_PURPOSE, not one.hint))
+    sentinels = sorted(sentinels, key=lambda one: not one.hint)
+    roots = (one for one in of_master if one.code in ROOTS)
+    unwanted = (one for one in (*replicas, *sentinels) if one.code not in ON_PURPOSE)
+    found = next(iter([*roots, *sorted(of_master, key=lambda one: not one.hint), *unwanted]), None)
+    if found is None:
+        return None
+    members = replicas if found.code in OF_REPLICAS else sentinels if found.code in OF_SENTINELS else ()
+    return next(iter(members), found)
+
+
+def from_hint(cause: Reason) -> Diagnosis:
+    """The diagnosis whose step is the hint of its cause."""
+    return diagnosis(cause, step_of(cause))
+
+
+def with_details(found: Diagnosis, reasons: Iterable[Reason]) -> Diagnosis:
+    """`found` with those of `reasons` that add something to its cause."""
+    details = []
+    for reason in reasons:
+        bare = replace(reason, hint="")
+        if bare == found.cause or (found.is_incident and reason.code == found.cause.code):
+            continue
+        if not (found.is_incident and found.needs_operator and reason.code in PROMISES):
+            details.append(bare if found.is_incident or reason.code in OF_REPLICAS | OF_SENTINELS else reason)
+    return replace(found, details=tuple(dict.fromkeys(details)))
