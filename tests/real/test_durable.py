@@ -174,3 +174,34 @@ def test_status_and_doctor_name_the_permissions_for_the_marker(lab: Lab) -> None
     assert marker.PERMISSIONS in found["hint"]
     servers[0].kill()
     lab.wait_event(sentinels[0], "+switch-master")
+
+
+def test_a_minority_sends_no_client_to_its_fenced_master(lab: Lab) -> None:
+    """Silence looks like a partition. Before and after it, the same request gets the address."""
+    (master, *replicas), (alone, *others) = fenced(lab, DEFAULT)
+    address, ask = ["127.0.0.1", str(master.port)], lambda: alone.ask("SENTINEL", "GET-MASTER-ADDR-BY-NAME", "mymaster")
+    client = redis.Sentinel([("127.0.0.1", alone.port)], socket_timeout=10)
+
+    def peers() -> list[dict]:
+        return client.sentinels[0].sentinel_sentinels("mymaster")
+
+    def error() -> str:
+        try:
+            ask()
+        except redis.ResponseError as refused:
+            return str(refused)
+        return ""
+
+    for one in others:
+        one.stop()
+    lab.wait_until(lambda: sum("s_down" in one["flags"] for one in peers()) == 2, "it is alone")
+    assert ask() == address, "a master that accepts writes is still advertised"
+    for one in replicas:
+        one.send_signal(signal.SIGSTOP)
+    assert lab.wait_until(error, "the address is withheld").startswith("IDONTKNOW")
+    with pytest.raises(redis.sentinel.MasterNotFoundError):
+        client.discover_master("mymaster")
+    for one in replicas:
+        one.cont()
+    lab.wait_until(lambda: not error(), "the master accepts writes again")
+    assert client.discover_master("mymaster") == ("127.0.0.1", master.port)

@@ -116,7 +116,7 @@ def _answer(my_id: Any, peers: Any, master: Any, address: Any, replicas: Any = N
     if isinstance(master, ErrorText) and master.text.startswith("ERR unknown command"):
         raise Refused("it is a data server, not a sentinel")
     run_id = my_id if isinstance(my_id, str) else ""
-    if isinstance(master, ErrorText) or (named := master_address(address)) is None:
+    if isinstance(master, ErrorText) or (named := master_address(address, master)) is None:
         return Answer(run_id, None)
     return Answer(
         sentinel_id=run_id,

@@ -13,6 +13,7 @@ from msgspec import Struct
 
 from trio_sentinel.model.diagnosis.problems import problems_of
 from trio_sentinel.model.diagnosis.reasons import Reason, can_vote
+from trio_sentinel.model.durable import fence
 from trio_sentinel.model.observations import LinkObservation, Observations, Opinion, ServerObservation
 from trio_sentinel.model.state import PHASE_WORDS, FailoverMode, Master, Peer, Reconf, Replica, SentinelState
 from trio_sentinel.model.values import Address, Epoch, Millis
@@ -147,6 +148,23 @@ def present(master: Master) -> Master | Replica:
     return master.replicas.get(master.current_address, master)
 
 
+def is_withheld(state: SentinelState, observations: Observations, master: Master) -> bool:
+    """Whether clients must ask another sentinel. In durable mode, the master on the minority side of a partition is
+    fenced, and the majority may have replaced it."""
+    observed = observations.servers.get((master.name, master.address))
+    if observed is None or not may_be_withheld(state, master):
+        return False
+    known = observed.durability
+    is_fenced = fence.is_fence(known.settings) and known.good_replicas < state.extras.confirmations(master.name)
+    return known.as_master and is_fenced
+
+
+def may_be_withheld(state: SentinelState, master: Master) -> bool:
+    """The part of `is_withheld` that changes only with an event."""
+    is_durable = bool(state.extras.confirmations(master.name))
+    return is_durable and sum(peer.s_down for peer in master.peers.values()) > master.voters // 2
+
+
 def view_of_master(state: SentinelState, observations: Observations, master: Master, now_ms: Millis) -> MasterView:
     """One master, now. From the moment its promotion may be told, the promoted replica is described: many clients take
     the address from here, and would go on writing to the old master."""
@@ -156,6 +174,9 @@ def view_of_master(state: SentinelState, observations: Observations, master: Mas
     server = present(master)
     settings = master.settings
     host = state.announced_host(current.host)
+    is_down, down_since_ms = server.s_down, server.s_down_since_ms
+    if not is_down and is_withheld(state, observations, master):  # clients that read the flags skip this sentinel
+        is_down, down_since_ms = True, max(peer.s_down_since_ms or 0 for peer in master.peers.values())
     return MasterView(
         name=master.name,
         host=host,
@@ -164,7 +185,7 @@ def view_of_master(state: SentinelState, observations: Observations, master: Mas
         current_port=current.port,
         run_id=server.run_id,
         flags=_words(
-            (server.s_down, "s_down"),
+            (is_down, "s_down"),
             (master.o_down and server is master, "o_down"),
             (True, "master"),
             (unlinked(observed), "disconnected"),
@@ -176,7 +197,7 @@ def view_of_master(state: SentinelState, observations: Observations, master: Mas
         ),
         link=_link(observed, 1, now_ms),
         failover_state=None if running is None else PHASE_WORDS[type(running.phase)],
-        s_down_ms=_for(server.s_down, server.s_down_since_ms, now_ms),
+        s_down_ms=_for(is_down, down_since_ms, now_ms),
         o_down_ms=_for(master.o_down and server is master, master.o_down_since_ms, now_ms),
         down_after_ms=settings.down_after_ms,
         info_ago_ms=0 if observed is None else _ago(observed.info_at_ms, now_ms),

@@ -1,6 +1,6 @@
 """The fields of reasons from older sentinels, which send only the sentences.
 
-The patterns are the words of those releases. They stay as they are when ``model/diagnosis/wording.py`` changes.
+The pattern has the words of those releases. It stays as it is when ``model/diagnosis/wording.py`` changes.
 """
 
 from __future__ import annotations
@@ -13,10 +13,9 @@ from msgspec.structs import replace
 from trio_sentinel.model.diagnosis.reasons import Reason
 
 _ERROR: Final = re.compile(r"(?:It answers with an error|It turns this Sentinel away): (?P<error>.*)")
-_EXPLAIN: Final = re.compile(r"What each of them needs: SENTINEL EXPLAIN (?P<explain>.*)")
 
 
 def with_fields(reason: Reason) -> Reason:
     """`reason` with the fields that the command line reads, whichever version sent it."""
-    found = None if reason.fields else _EXPLAIN.search(reason.hint) or _ERROR.search(reason.text)
+    found = None if reason.fields else _ERROR.search(reason.text)
     return reason if found is None else replace(reason, fields=found.groupdict())

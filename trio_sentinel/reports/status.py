@@ -326,7 +326,8 @@ def diagnosed(report: MasterReport, incident: Diagnosis | None, of_sentinels: Se
         sentinels = [why for one in report.sentinels for why in causes.at(one.address, one.reasons)]
         if (cause := causes.first_cause(of_master, replicas, [*of_sentinels, *sentinels])) is None:
             return replace(report, diagnosis=None, next_step="", next_command="")
-        found = replace(causes.from_hint(cause), outage=report.state in ("sdown", "odown"))
+        refuses = any(one.code in causes.NO_WRITES for one in report.problems)
+        found = replace(causes.from_hint(cause), outage=refuses or report.state in ("sdown", "odown"))
     hidden = (why for one in report.replicas if not found.is_incident for why in causes.at(one.address, one.problems))
     found = causes.with_details(found, (*of_master, *hidden))
     step, command = (found.step, found.command) if found.outage else ("", "")

@@ -113,7 +113,7 @@ class Sentinels:
 
         async def poll(sentinel: Address) -> None:
             answers = await self._ask(sentinel, *questions)
-            if answers is None or (advertised := master_address(answers[2])) is None:
+            if answers is None or (advertised := master_address(answers[2], answers[1])) is None:
                 return
             my_id, fields, peers = answers[0], fields_of(answers[1]), instances_of(answers[3])
             vote = found[str(sentinel if isinstance(my_id, ErrorText) else my_id)] = Vote(
@@ -223,9 +223,9 @@ class Sentinels:
 
     async def named_by_all(self) -> set[Address]:
         """The master addresses that the reachable sentinels advertise."""
-        question = ["SENTINEL", "GET-MASTER-ADDR-BY-NAME", self.name]
-        answers = await at_once(lambda sentinel: self._ask(sentinel, question), self._places)
-        named = [master_address(answer[0]) for answer in answers if answer is not None]
+        questions = [["SENTINEL", word, self.name] for word in ("GET-MASTER-ADDR-BY-NAME", "MASTER")]
+        answers = await at_once(lambda sentinel: self._ask(sentinel, *questions), self._places)
+        named = [master_address(*answer) for answer in answers if answer is not None]
         return {address for address in named if address is not None}
 
     async def _ask(self, sentinel: Address, *questions: Sequence[str]) -> list[Any] | None:

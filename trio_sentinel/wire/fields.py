@@ -3,13 +3,15 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import TypeAlias
+from typing import Final, TypeAlias
 
 from trio_sentinel.errors import ProtocolError
 from trio_sentinel.model.values import Address
-from trio_sentinel.wire.replies import as_map
+from trio_sentinel.wire.replies import ErrorText, as_map
 
 Fields: TypeAlias = Mapping[str, str]
+WITHHELD: Final = "IDONTKNOW"
+"""The error with which a sentinel sends a client to the next one."""
 
 
 def fields_of(reply: object) -> dict[str, str]:
@@ -25,8 +27,11 @@ def instances_of(reply: object) -> tuple[dict[str, str], ...]:
     return tuple(map(fields_of, reply)) if isinstance(reply, list) else ()
 
 
-def master_address(reply: object) -> Address | None:
-    """The reply to GET-MASTER-ADDR-BY-NAME; None for an unknown master or an error."""
+def master_address(reply: object, described: object = None) -> Address | None:
+    """The reply to GET-MASTER-ADDR-BY-NAME; None for an unknown master or an error. An address that is only withheld
+    is taken from `described`, the reply to SENTINEL MASTER: for callers that compare several sentinels."""
+    if isinstance(reply, ErrorText) and reply.text.startswith(WITHHELD) and fields_of(described):
+        return address_of(fields_of(described))
     if isinstance(reply, list) and len(reply) == 2:
         return address_of({"ip": reply[0], "port": reply[1]})
     return None

@@ -110,7 +110,7 @@ class Operator:
         work: dict[Step | Code, Callable[[str], bool]] = {
             Step.START_HOST: self._start_host,
             Step.START_SENTINELS: self._start_host,
-            Step.START_SERVER: self._start_server,
+            Step.START_SOMEHOW: self._start_server,
             Step.WAKE_SERVER: self._wake,
             Step.RECONNECT: self._reconnect,
             Step.CHECK_NETWORK: self._reconnect,

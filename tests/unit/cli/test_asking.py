@@ -169,7 +169,7 @@ def test_where_sentinels_disagree_is_shown(fake: Fake, capsys: pytest.CaptureFix
     assert main(["status", first]) == 1
     out = capsys.readouterr().out
     assert "10.0.0.9:6379" in out
-    assert f"What to do: trio-sentinel explain mm {first}\n" in out  # it can be copied
+    assert f"More: trio-sentinel explain mm {first}\n" in out  # it can be copied
     assert out.startswith("mm  10.0.0.1:6379  no failover possible\n")
     assert main(["explain", "mm", "--timeout", "9", first]) == 1  # an address may stand behind options
     assert "reports 10.0.0.9:6379 as the master, not 10.0.0.1:6379" in capsys.readouterr().out
@@ -219,7 +219,7 @@ def test_what_one_sentinel_lacks_is_told_once_and_does_not_stop_the_others(
     said = " ".join(capsys.readouterr().out.split())
     assert "A failover would work now: 10.0.0.2:6379 is next. The sentinel 10.0.0.1:26379 cannot lead it" in said
     assert said.count(full.text) == 1
-    assert said.count(full.hint) == (words[0] == "explain")
+    assert said.count(full.hint) == 1
 
 
 def test_events_with_odd_fields_are_shown_as_the_sentinel_tells_them(

@@ -18,8 +18,8 @@ from trio_sentinel.model.diagnosis.reasons import Code, Reason, because, hint_ab
 from trio_sentinel.model.settings import MasterSettings
 from trio_sentinel.model.state import Master
 from trio_sentinel.model.values import Address
-from trio_sentinel.reports.cluster import AskedSentinel, ClusterReport, best_informed
-from trio_sentinel.reports.status import MasterReport, OwnReport, SentinelReport
+from trio_sentinel.reports.cluster import Answer, AskedSentinel, ClusterReport, best_informed, compared
+from trio_sentinel.reports.status import MasterReport, OwnReport, SentinelReport, StatusReport
 from trio_sentinel.reports.viewpoints import viewpoint
 
 A, B, C = (f"10.1.0.{n}:26379" for n in (1, 2, 3))
@@ -165,23 +165,21 @@ def test_equally_informed_sentinels_have_one_that_tells_it_on_each_host() -> Non
 def page(
     master: MasterReport, *asked: AskedSentinel, show: Callable[[ClusterReport], RenderableType] = status_page
 ) -> tuple[str, int]:
-    report = ClusterReport(sentinel=OwnReport(id="1" * 40), masters=(master,), asked=asked)
+    report = compared(
+        StatusReport(sentinel=OwnReport(id="1" * 40), masters=(master,)), [Answer(asked=one) for one in asked]
+    )
     console = Console(file=io.StringIO(), width=300)
     console.print(show(report))
     assert isinstance(console.file, io.StringIO)
     return console.file.getvalue(), worst(report)
 
 
-@pytest.mark.parametrize(
-    ("hint", "fields"),
-    [("See SENTINEL EXPLAIN one", {"explain": "one"}), ("Repair. What each of them needs: SENTINEL EXPLAIN one", {})],
-    ids=["another wording", "an older sentinel without fields"],
-)
-def test_explain_does_not_refer_to_itself(hint: str, fields: dict[str, str]) -> None:
-    reason = Reason(code="no-good-replica", text="None", hint=hint, fields=fields)
+def test_explain_names_the_replica_instead_of_referring_to_itself() -> None:
+    reason = Reason(code="no-good-replica", text="None", hint="See SENTINEL EXPLAIN one")
+    replica = replace(WELL.replicas[0], promotable=False, reasons=(because(Code.PRIORITY_ZERO),))
     failover = replace(WELL.failover, possible=False, reasons=(reason,))
-    text, _ = page(replace(WELL, failover=failover), show=explain_page)
-    assert Code.NO_GOOD_REPLICA.hint in text
+    text, _ = page(replace(WELL, failover=failover, replicas=(replica,)), show=explain_page)
+    assert f"Next step: {Code.PRIORITY_ZERO.hint}" in text
     assert "SENTINEL EXPLAIN" not in text
 
 

@@ -11,8 +11,15 @@ from rich.console import Console
 from trio_sentinel.cli.client.access import CRITICAL
 from trio_sentinel.cli.screens.status import SHOWN_WHOLE, status_page, worst
 from trio_sentinel.model.diagnosis.reasons import Code, Reason
-from trio_sentinel.reports.cluster import ClusterReport
-from trio_sentinel.reports.status import FailoverReport, MasterReport, OwnReport, ReplicaReport, SentinelReport
+from trio_sentinel.reports.cluster import ClusterReport, compared
+from trio_sentinel.reports.status import (
+    FailoverReport,
+    MasterReport,
+    OwnReport,
+    ReplicaReport,
+    SentinelReport,
+    StatusReport,
+)
 
 WELL = MasterReport(
     name="one",
@@ -25,8 +32,12 @@ WELL = MasterReport(
 )
 
 
+def merged(*masters: MasterReport) -> ClusterReport:
+    return compared(StatusReport(sentinel=OwnReport(id="1" * 40), masters=masters), ())
+
+
 def shown(*masters: MasterReport) -> str:
-    report = ClusterReport(sentinel=OwnReport(id="1" * 40), masters=masters)
+    report = merged(*masters)
     console = Console(file=io.StringIO(), width=200)
     console.print(status_page(report))
     assert isinstance(console.file, io.StringIO)
@@ -79,4 +90,4 @@ def test_a_master_that_loads_its_data_is_no_master_for_its_clients() -> None:
         WELL, degraded=True, problems=(Reason(code=Code.LOADING.value, text="The master loads its data"),)
     )
     assert "one  10.0.0.1:6379  LOADING" in shown(loading)
-    assert worst(ClusterReport(sentinel=OwnReport(id="1" * 40), masters=(WELL, loading))) == CRITICAL
+    assert worst(merged(WELL, loading)) == CRITICAL

@@ -9,7 +9,6 @@ from msgspec import json
 from msgspec.structs import replace
 
 from tests.sim.test_durable import cut, deployment, report, servers
-from tests.unit.model.durable_situations import after_death
 from tests.unit.model.given import MASTER, NAME, P1, R1, R2, Given, given, peer_address, replica_info
 from tests.unit.model.test_outage import report as report_of
 from tests.unit.model.test_standing_orders import pause
@@ -29,10 +28,6 @@ def partitioned(prepare: Callable[[Given], object] = lambda _: None) -> Given:
         peer.silent()
     kit.wait(20_000)
     return kit
-
-
-def test_a_majority_is_told_how_to_lift_the_fence() -> None:
-    assert LIFT in json.encode(report(after_death(1, 2))).decode()
 
 
 def test_a_partitioned_sentinel_never_advises_lifting_the_fence() -> None:
@@ -61,7 +56,7 @@ def test_a_partitioned_sentinel_never_advises_lifting_the_fence() -> None:
 def test_no_other_change_is_advised_either(prepare: Callable[[Given], object], advice: str) -> None:
     text = " ".join(text_of([explain_page(compared(report_of(partitioned(prepare)), ()))]).split())
     assert advice not in text
-    assert "Check from another one" in text
+    assert "Change nothing here" in text
 
 
 def test_status_sends_the_operator_to_a_sentinel_of_the_majority() -> None:

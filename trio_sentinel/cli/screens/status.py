@@ -239,7 +239,7 @@ def outlook(report: ClusterReport, master: MasterReport, *, hints: bool = False)
         yield page.indented(verdict)
     if master.failover.possible and master.failover.led_elsewhere:
         unable = next((one for one in master.sentinels if not can_vote(one.reasons)), master.sentinels[0])
-        yield Text(f"  The sentinel {safe(unable.address)} cannot lead a failover; the others can.", style=POOR)
+        yield Text(f"  The sentinel {safe(unable.address)} cannot lead it; the others can.", style=POOR)
     yield from diagnosis(report, master)
     if (found := master.diagnosis) is not None and found.details:
         yield Text("  Seen from here:" if found.minority else "  Details:", style=QUIET)

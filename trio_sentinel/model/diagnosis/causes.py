@@ -39,6 +39,8 @@ TEMPORARY: Final = codes(
     Code.VOTED_FOR_ANOTHER,
 )
 """These blockers end without an operator."""
+NO_WRITES: Final = codes(Code.LOADING, Code.NOT_WRITABLE)
+"""A master with these problems answers, and serves no writer."""
 ON_PURPOSE: Final = codes(Code.PRIORITY_ZERO, Code.DRAINED, Code.ZONE_EXCLUDED)
 """Why a replica may not be promoted, by order of an operator."""
 PROMISES: Final = TEMPORARY - codes(Code.TILT) | codes(Code.UNSETTLED)

@@ -68,7 +68,7 @@ def bring_back(s: Situation, master: Master, servers: Iterable[Address]) -> Next
             servers=listed([shown(s.state, one) for one in addresses]),
             hosts=listed([*dict.fromkeys(s.state.named_host(one.host) for one in addresses)]),
             remedy=remedy,
-            service=service(s, master),
+            service=_service(s, master),
         )
         for (row, remedy), addresses in alike.items()
     ]
@@ -81,7 +81,7 @@ def _remedy(s: Situation, master: Master, address: Address) -> tuple[Step, str]:
     if observed is None:  # only another sentinel knows it
         return Step.START_HOST, ""
     if observed.durability.refuses_connections and not observed.command.open:
-        return Step.START_SERVER, ""
+        return Step.START_SERVER if _service(s, master) else Step.START_SOMEHOW, ""
     if observed.foreign:
         return Step.EVICT_STRANGER, ""
     if observed.refuses_login or observed.refused_orders:
@@ -107,9 +107,13 @@ def own_host(s: Situation, master: Master) -> str:
     return s.state.settings.announced_ip or next((one.local_host for one in servers if one.local_host), "127.0.0.1")
 
 
-def service(s: Situation, master: Master) -> str:
-    """The usual name of the servers' systemd unit. Those that ``init`` installs have one of their own."""
-    infos = [s.server(master, address).info_text for address in (master.address, *master.replicas)]
+def _service(s: Situation, master: Master) -> str:
+    """The usual name of the servers' systemd unit; empty before any has answered. Those that ``init`` installs have one
+    of their own, and the package's unit would start an empty server on their port."""
+    servers = [s.server(master, address) for address in (master.address, *master.replicas)]
+    infos = [one.info_text for one in servers if one.info_at_ms is not None]
+    if not infos:
+        return ""
     if any(INSTALLED in info for info in infos):
         return f"trio-sentinel-server@{master.name}"
     return "valkey-server" if any(b"valkey_version:" in info for info in infos) else "redis-server"

@@ -36,6 +36,7 @@ _MAKE_WRITABLE: Final = (
     "Make its configuration file and that directory writable, and allow CONFIG REWRITE. Mount the directory, not the "
     "single file. A replica then saves within 30 s; a master needs a switchover")
 _MAY_BE_PARTITIONED: Final = "This host may be partitioned, and the others may have another master"
+_START_SERVER: Final = "Start the server {servers}, or check its log if it does not stay up"
 _ALIVE: Final = ", and the master is alive: it only rejects this sentinel's password"
 
 
@@ -835,8 +836,8 @@ class Step(enum.Enum):
 
     # ---- Bringing back servers and sentinels
     START_HOST = ("Start the host {hosts}, or repair the network to it",)
-    START_SERVER = ("Start the server {servers}, or check its log if it does not stay up. On its host",
-        "systemctl start {service}")
+    START_SERVER = (_START_SERVER + ". On its host", "systemctl start {service}")
+    START_SOMEHOW = (_START_SERVER,)
     WAKE_SERVER = ("Find out why {servers} hangs: its host is up, so check its log, load and firewall",)
     END_ERROR = ("Repair {servers}. {remedy}",)
     GRANT_ACCESS = ("Give the sentinels their credentials and permissions on {servers} (docs/security.md)",)

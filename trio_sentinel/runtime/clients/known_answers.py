@@ -34,6 +34,10 @@ class KnownAnswers:
             self._version = version
         return self._known.get((proto, chunk))
 
+    def forget(self) -> None:
+        """The answer that is being made depends on more than the state, so `remember` must not keep it."""
+        self._version = -1
+
     def remember(self, proto: int, chunk: bytes, version: int, answer: KnownAnswer) -> None:
         """Keep an answer that depends on nothing but the state of the model. Call `find` before it is made."""
         if version == self._version and len(chunk) <= MAX_ASKED and len(answer.reply) <= MAX_REPLY:

@@ -6,6 +6,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from trio_sentinel.errors import CommandRefused
 from trio_sentinel.model import views
 from trio_sentinel.model.effects import Answer, AnswerOpinion
 from trio_sentinel.model.inputs import FlushAsked, GlobalsSetAsked, MonitorAsked, RemoveAsked, ResetAsked
@@ -17,6 +18,7 @@ from trio_sentinel.runtime.clients.outbox import Reply, Slot
 from trio_sentinel.runtime.clients.registry import CommandHandler
 from trio_sentinel.runtime.clients.session import Session
 from trio_sentinel.wire import answers, glob, requests, resp
+from trio_sentinel.wire.fields import WITHHELD
 from trio_sentinel.wire.operator.commands import FORGET
 from trio_sentinel.wire.requests import MakeRequest, refuse
 from trio_sentinel.wire.resp import Argv, decode
@@ -68,10 +70,17 @@ def myid(session: Session, argv: Argv) -> Reply:
 
 def get_address(session: Session, argv: Argv) -> Reply:
     """GET-MASTER-ADDR-BY-NAME. Null for an unknown name, not an error."""
-    state = session.context.model.state
+    model = session.context.model
+    state = model.state
     master = state.masters.get(decode(argv[2]))
     if master is None:
         return resp.null_array(session.proto)
+    if views.may_be_withheld(state, master):
+        session.context.known_answers.forget()
+        if views.is_withheld(state, model.observations, master):
+            raise CommandRefused(
+                WITHHELD, "This sentinel reaches no majority, and its master is fenced. Ask another one"
+            )
     address = master.current_address
     return resp.bulks([state.announced_host(address.host), address.port])
 
