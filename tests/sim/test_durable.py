@@ -372,9 +372,7 @@ def test_a_restarted_replica_does_not_count_until_the_master_is_back() -> None:
     made.advance(60)
     assert not happened(made, e.PromotionSent)
     assert report(made).failover.reasons[0].fields["servers"] == f"{confirming.address} (not caught up)"
-    assert report(made).next_step.startswith(f"Start the server {first.address},"), (
-        "unlike a rescue, that loses nothing"
-    )
+    assert report(made).next_step.startswith(f"Start {first.address},"), "unlike a rescue, that loses nothing"
     made.heal()
     made.restart(first.address)
     assert_recovers(made)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import re
 import socket
 import ssl
@@ -230,7 +231,7 @@ def reason_of(error: BaseException) -> Reason:
         if isinstance(one, ConnectionResetError):
             return CLOSED
         if isinstance(one, OSError) and one.strerror:
-            return because(Code.NETWORK, error=one.strerror)
+            return because(Code.NETWORK, error=os.strerror(one.errno) if one.errno else one.strerror)
     return because(Code.NETWORK if str(error) else Code.CONNECTION_LOST, error=str(error)[:300])
 
 

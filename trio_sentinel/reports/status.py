@@ -328,8 +328,11 @@ def diagnosed(report: MasterReport, incident: Diagnosis | None, of_sentinels: Se
             return replace(report, diagnosis=None, next_step="", next_command="")
         refuses = any(one.code in causes.NO_WRITES for one in report.problems)
         found = replace(causes.from_hint(cause), outage=refuses or report.state in ("sdown", "odown"))
-    hidden = (why for one in report.replicas if not found.is_incident for why in causes.at(one.address, one.problems))
-    found = causes.with_details(found, (*of_master, *hidden))
+    if not found.is_incident:
+        of_master += [why for one in report.replicas for why in causes.at(one.address, one.problems)]
+    elif report.state == "ok":
+        of_master = [*report.problems]  # nothing is waiting for a failover
+    found = causes.with_details(found, of_master)
     step, command = (found.step, found.command) if found.outage else ("", "")
     return replace(report, diagnosis=found, next_step=step, next_command=command)
 

@@ -80,15 +80,15 @@ TABLE = (
     Situation(
         "two of three sentinels are killed",
         faults.two_sentinels_killed,
-        NO_FAILOVER,
-        ("1 of 3 sentinels can vote, and a failover needs 2",),
+        "unknown: no majority",
+        ("reaches only 1 of 3 sentinels",),
         apart={"b": NOT_HERE, "c": NOT_HERE},
     ),
     Situation(
         "the master and two of three sentinels are killed",
         faults.master_and_two_sentinels_killed,
-        DOWN,
-        ("Failover is blocked", "1 of 3 sentinels can vote, and a failover needs 2"),
+        "DOWN from here",
+        ("reaches only 1 of 3 sentinels",),
         apart={"a": NOT_HERE, "b": NOT_HERE},
     ),
     Situation(

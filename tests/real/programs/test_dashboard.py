@@ -15,6 +15,10 @@ import msgspec
 import pytest
 
 from tests.lab.harness.lab import LIMIT_SECONDS, LOOPBACK, DataServer, Kind, Lab, Monitor, Sentinel
+from tests.unit.model.test_minority_advice import partitioned
+from tests.unit.model.test_outage import drain_both, outage, report
+from trio_sentinel.model.diagnosis.causes import Diagnosis
+from trio_sentinel.model.diagnosis.reasons import Code, because
 from trio_sentinel.model.values import Origin
 from trio_sentinel.reports.history import FailoverRecord, FailoverResult, HistoryReport, PhaseTime
 from trio_sentinel.reports.standing import OrderReport
@@ -160,8 +164,12 @@ def test_the_dashboard_shows_each_outage_once_and_commands_that_can_be_pasted(br
         state="odown",
         quorum=2,
         failover=FailoverReport(possible=False),
-        next_step="Resume failover",
-        next_command=f"{shlex.join(start)} && {shlex.join(resume)}",
+        diagnosis=Diagnosis(
+            cause=because(Code.MASTER_SILENT, since="3 s"),
+            step="Resume failover",
+            command=f"{shlex.join(start)} && {shlex.join(resume)}",
+            outage=True,
+        ),
     )
     now = datetime.now(UTC)
     pause = OrderReport(
@@ -185,3 +193,20 @@ def test_the_dashboard_shows_each_outage_once_and_commands_that_can_be_pasted(br
     assert shlex.split(browser.page.inner_text(".overrides .command")) == [*resume, "[::1]:5000"]
     assert shlex.split(browser.page.inner_text(".next-step .command")) == [*start, "&&", *resume, "[::1]:5000"]
     assert browser.complaints == []
+
+
+def test_a_sentinel_without_a_majority_says_that_first(browser: Browser) -> None:
+    browser.show(report(partitioned()), HistoryReport())
+    browser.expect("no majority", ".condition")
+    browser.page.get_by_role("button", name="Explain").click()
+    browser.expect("Which sentinels can vote?", "#explanation")
+    assert "last known master" in browser.page.inner_text(".master .box")
+    assert browser.page.locator(".hint, .verdict").count() == 0
+
+
+def test_an_outage_has_one_step_and_no_other_hint(browser: Browser) -> None:
+    browser.show(report(outage(drain_both)), HistoryReport())
+    browser.expect("trio-sentinel return", ".next-step")
+    browser.page.get_by_role("button", name="Explain").click()
+    browser.expect("cannot be promoted", "#explanation")
+    assert browser.page.locator(".hint").count() == 0

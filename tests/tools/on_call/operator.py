@@ -47,8 +47,8 @@ class Operator:
     beyond_repair: frozenset[str]
     followed: Counter[str] = Factory(Counter)
     """The steps that were read, by their name in the table."""
-    risks_ms: list[int] = Factory(list)
-    """When a step was followed that announced data loss."""
+    rescues: list[tuple[int, bool]] = Factory(list)
+    """When a rescue was requested, and whether its step announced data loss."""
     last: dict[str, Diagnosis | None] = Factory(dict)
 
     def begin(self) -> None:
@@ -126,8 +126,8 @@ class Operator:
                 self.followed[row.name] += 1
                 hosts = HOST.findall(found[0]) or HOST.findall(cause) or [sentinel.name]
                 results += [work[row](host) for host in hosts] if row in work else []
-        if ANNOUNCES_LOSS in text:
-            self.risks_ms.append(self.cluster.world.now_ms)
+        if "trio-sentinel rescue" in command:
+            self.rescues.append((self.cluster.world.now_ms, ANNOUNCES_LOSS in text))
         for one in filter(None, command.split(AND)):
             self._type(sentinel, shlex.split(one))
         return any(results) or not results

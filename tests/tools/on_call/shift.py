@@ -114,7 +114,7 @@ def _is_possible(cluster: Cluster, operator: Operator) -> bool:
 
 def _judge_writes(cluster: Cluster, options: Options, operator: Operator, shift: Shift) -> None:
     """All hosts come back, so that their data can be compared. As without an operator, a power failure may lose a
-    confirmed write that no reachable server has."""
+    confirmed write that no reachable server has; after a rescue that is no excuse."""
     repair_everything(cluster, options)
     for _ in range(LIMIT_MS // 1000):
         cluster.world.run_for(1000)
@@ -123,7 +123,8 @@ def _judge_writes(cluster: Cluster, options: Options, operator: Operator, shift:
     assert cluster.network.meter is not None
     for loss in overwritten(cluster.network.meter.losses(), None if accepts_writes(cluster) else cluster.world.now_ms):
         assert loss.verdict is not None
-        if any(0 <= loss.verdict.at_ms - at_ms <= RISK_MS for at_ms in operator.risks_ms):
+        rescues = [announced for at_ms, announced in operator.rescues if 0 <= loss.verdict.at_ms - at_ms <= RISK_MS]
+        if rescues and all(rescues):
             shift.announced += loss.confirmed
-        elif was_reachable(loss) or not cluster.coverage[POWER_FAILURE]:
+        elif rescues or was_reachable(loss) or not cluster.coverage[POWER_FAILURE]:
             shift.findings.append(f"unannounced loss: {loss.confirmed} confirmed, {loss.text()}")

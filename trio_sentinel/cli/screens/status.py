@@ -288,7 +288,8 @@ def _replica(master: MasterReport, replica: ReplicaReport) -> Sequence[page.Cell
         replica.state, say(replica.link, "" if replica.link == "up" else BAD)
     )
     if replica.promotable:
-        future = say("yes, the first choice" if replica.address == master.failover.successor else "yes")
+        word = "yes" if master.failover.possible else "eligible"
+        future = say(f"{word}, the first choice" if replica.address == master.failover.successor else word)
         for problem in replica.problems:
             future.append(f"; {safe(_brief(problem))}", style=POOR)
     else:

@@ -43,7 +43,7 @@ NO_WRITES: Final = codes(Code.LOADING, Code.NOT_WRITABLE)
 """A master with these problems answers, and serves no writer."""
 ON_PURPOSE: Final = codes(Code.PRIORITY_ZERO, Code.DRAINED, Code.ZONE_EXCLUDED)
 """Why a replica may not be promoted, by order of an operator."""
-PROMISES: Final = TEMPORARY - codes(Code.TILT) | codes(Code.UNSETTLED)
+PROMISES: Final = TEMPORARY - codes(Code.TILT)
 """These announce an election, which an operator has to make possible first."""
 
 
@@ -111,11 +111,12 @@ def from_hint(cause: Reason) -> Diagnosis:
 
 def with_details(found: Diagnosis, reasons: Iterable[Reason]) -> Diagnosis:
     """`found` with those of `reasons` that add something to its cause."""
-    details = []
-    for reason in reasons:
-        bare = replace(reason, hint="")
-        if bare == found.cause or (found.is_incident and reason.code == found.cause.code):
-            continue
-        if not (found.is_incident and found.needs_operator and reason.code in PROMISES):
-            details.append(bare if found.is_incident or reason.code in OF_REPLICAS | OF_SENTINELS else reason)
+    left_out = {found.cause.code} if found.is_incident else set()
+    if found.is_incident and found.needs_operator:
+        left_out |= PROMISES | OF_SENTINELS if found.minority else PROMISES
+    details = [
+        replace(one, hint="") if found.is_incident or one.code in OF_REPLICAS | OF_SENTINELS else one
+        for one in reasons
+        if one.code not in left_out and replace(one, hint="") != found.cause
+    ]
     return replace(found, details=tuple(dict.fromkeys(details)))

@@ -201,7 +201,7 @@ def _resume(s: Situation, master: Master) -> list[NextStep]:
 
 
 def _listed(s: Situation, servers: Sequence[Address]) -> str:
-    return listed([shown(s.state, one) for one in servers])
+    return listed([shown(s.state, one) for one in sorted(servers)])
 
 
 def _at_master(row: Step, s: Situation, master: Master, **fields: object) -> NextStep:

@@ -36,7 +36,6 @@ _MAKE_WRITABLE: Final = (
     "Make its configuration file and that directory writable, and allow CONFIG REWRITE. Mount the directory, not the "
     "single file. A replica then saves within 30 s; a master needs a switchover")
 _MAY_BE_PARTITIONED: Final = "This host may be partitioned, and the others may have another master"
-_START_SERVER: Final = "Start the server {servers}, or check its log if it does not stay up"
 _ALIVE: Final = ", and the master is alive: it only rejects this sentinel's password"
 
 
@@ -824,7 +823,7 @@ class Step(enum.Enum):
     # ---- Waiting
     WAIT = ("No action is needed: the sentinels are choosing the master",)
     WAIT_FOR_LOAD = ("Wait until the master has loaded its data",)
-    WAIT_FOR_SERVER = ("Wait for {servers} to load its data and answer",)
+    WAIT_FOR_SERVER = ("Wait for {servers} to load the data and answer",)
     WAIT_FOR_REPLICA = ("Wait for {servers} to synchronise with the master",)
 
     # ---- Looking
@@ -835,16 +834,16 @@ class Step(enum.Enum):
     CHECK_NETWORK = ("If this lasts, check the network between this host and {address}",)
 
     # ---- Bringing back servers and sentinels
-    START_HOST = ("Start the host {hosts}, or repair the network to it",)
-    START_SERVER = (_START_SERVER + ". On its host", "systemctl start {service}")
-    START_SOMEHOW = (_START_SERVER,)
+    START_HOST = ("Power on {hosts}, or repair the network",)
+    START_SERVER = ("Start {servers}, and check the log if that fails. Run there", "systemctl start {service}")
+    START_SOMEHOW = ("Start {servers}, and check the log if that fails",)
     WAKE_SERVER = ("Find out why {servers} hangs: its host is up, so check its log, load and firewall",)
     END_ERROR = ("Repair {servers}. {remedy}",)
     GRANT_ACCESS = ("Give the sentinels their credentials and permissions on {servers} (docs/security.md)",)
     EVICT_STRANGER = ("Find out which server took over {servers}, and start yours there",)
     RECONNECT = ("Reconnect {servers} to the master: check its log, its masterauth, and the network to {master}",)
     ADD_REPLICA = ("Start a replica of {master}",)
-    START_SENTINELS = ("Start the sentinel {sentinels}, or repair the network to it. On its host",
+    START_SENTINELS = ("Start {sentinels}, or repair the network. Run there",
         "systemctl start trio-sentinel")
 
     # ---- Changing the sentinels
