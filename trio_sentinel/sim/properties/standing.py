@@ -69,7 +69,8 @@ class Orders:
                 pass
 
     def _is_needed(self, leader: SimSentinel, event: e.ReplicaSelected) -> bool:
-        """Whether durable mode has no other replica with as much data that it could promote."""
+        """Whether durable mode has no other replica with as much data that it could promote. Nobody can tell whether
+        the missing end of a stream has writes."""
         cluster, name = self.cluster, event.subject.master
         chosen, state = cluster.servers.get(event.address), leader.engine.state
         if chosen is None or not cluster.extras.confirmations(name):
@@ -78,6 +79,7 @@ class Orders:
         return not any(
             one is not None
             and (one.runs and one.obeys and one.priority != 0 and one.data.offset >= chosen.data.offset)
+            and (one.replid != chosen.replid or one.stream.offset >= chosen.stream.offset)
             and cluster.network.is_clear(leader.address.host, one.address.host)
             and not is_drained(state, one.address, leader.clock_ms())
             for one in others
