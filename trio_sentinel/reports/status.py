@@ -20,7 +20,7 @@ from trio_sentinel.model.diagnosis import causes, explain, zone_loss
 from trio_sentinel.model.diagnosis.causes import ON_PURPOSE, Diagnosis
 from trio_sentinel.model.diagnosis.members import ReplicaOutlook, master_named_by
 from trio_sentinel.model.diagnosis.problems import problems_of
-from trio_sentinel.model.diagnosis.reasons import Reason
+from trio_sentinel.model.diagnosis.reasons import Code, Reason
 from trio_sentinel.model.diagnosis.steps import shown
 from trio_sentinel.model.observations import Observations, ServerObservation, lag_bytes
 from trio_sentinel.model.state import PHASE_WORDS, Master, Peer, Replica, SentinelState
@@ -329,12 +329,20 @@ def diagnosed(report: MasterReport, incident: Diagnosis | None, of_sentinels: Se
         refuses = any(one.code in causes.NO_WRITES for one in report.problems)
         found = replace(causes.from_hint(cause), outage=refuses or report.state in ("sdown", "odown"))
     if not found.is_incident:
-        of_master += [why for one in report.replicas for why in causes.at(one.address, one.problems)]
+        of_master += [why for one in report.replicas for why in causes.at(one.address, _flaws(report, one))]
     elif report.state == "ok":
         of_master = [*report.problems]  # nothing is waiting for a failover
     found = causes.with_details(found, of_master)
     step, command = (found.step, found.command) if found.outage else ("", "")
     return replace(report, diagnosis=found, next_step=step, next_command=command)
+
+
+def _flaws(report: MasterReport, replica: ReplicaReport) -> list[Reason]:
+    """What is wrong with a replica, unless a reason against the failover lists that. ``explain`` has a section with the
+    hints for those that prevent its promotion."""
+    is_listed = any(one.code == Code.NO_GOOD_REPLICA.code for one in report.failover.reasons)
+    refused = (replace(one, hint="") for one in replica.reasons if not is_listed and one.code not in ON_PURPOSE)
+    return [*refused, *replica.problems]
 
 
 def _version(observed: ServerObservation | None) -> str | None:

@@ -11,6 +11,7 @@ from tests.lab.situations.scene import Scene
 
 OK, DEGRADED, NO_FAILOVER, DOWN, LOADING = "ok", "degraded", "no failover possible", "DOWN", "LOADING"
 ALONE = "may be partitioned, and the others may have another master"
+LOST_HOST = "The server 10.0.0.1:6379 and the sentinel 10.0.0.1:26379 are down"
 NOT_HERE = "Connection refused"
 """The sentinel of this host does not run."""
 
@@ -61,7 +62,7 @@ TABLE = (
     Situation("a replica's host is isolated", faults.replica_cut_off, DEGRADED, apart={"c": ALONE}),
     Situation("no host reaches another one", faults.all_cut_off, "", apart=dict.fromkeys("abc", ALONE)),
     # Hosts and processes
-    Situation("the master's host is lost", faults.host_of_master_lost, DEGRADED, off="a"),
+    Situation("the master's host is lost", faults.host_of_master_lost, DEGRADED, (LOST_HOST,), off="a"),
     Situation("a replica's host is lost", faults.host_of_replica_lost, DEGRADED, off="c"),
     Situation("all hosts but the master's are lost", faults.hosts_of_replicas_lost, "", apart={"a": ALONE}, off="bc"),
     Situation(

@@ -16,7 +16,9 @@ from trio_sentinel.cli.screens.status import status_page, worst
 from trio_sentinel.model.diagnosis.wording import Code, Step
 from trio_sentinel.model.settings import PeerRules
 from trio_sentinel.reports.cluster import compared
-from trio_sentinel.reports.status import OwnReport, StatusReport
+from trio_sentinel.reports.status import OwnReport, StatusReport, status
+from trio_sentinel.sim.search.options import draw
+from trio_sentinel.sim.search.runs import build
 
 
 def merged(master):
@@ -123,3 +125,21 @@ def test_no_unit_is_guessed_before_a_server_has_answered() -> None:
     made.advance(20)
     found = report(made).diagnosis
     assert (found.step.startswith("Start "), found.command) == (True, "")
+
+
+def test_a_lost_host_is_one_cause() -> None:
+    cluster = build(draw(1, "init"))
+    cluster.world.run_for(8000)
+    server, sentinel = [*cluster.servers.values()][2], cluster.sentinels["10.0.0.3"]
+    server.kill(with_host=True)
+    sentinel.crash(with_host=True)
+    cluster.world.run_for(10_000)
+    asked = cluster.sentinels["10.0.0.1"]
+    (master,) = status(asked.engine.state, asked.engine.observations, asked.clock_ms()).masters
+    found = master.diagnosis
+    assert (found.cause.fields["address"], found.cause.fields["sentinel"]) == (
+        str(server.address),
+        str(sentinel.address),
+    )
+    assert found.step == Step.START_HOST.text.format(hosts="10.0.0.3")
+    assert Code.REPLICA_DOWN.code not in [one.code for one in found.details]

@@ -20,6 +20,7 @@ from trio_sentinel.cli.screens.losses import loss_lines
 from trio_sentinel.cli.screens.operations import diagnosis, overrides, sentinel_for
 from trio_sentinel.cli.screens.page import BAD, POOR, QUIET, safe, say
 from trio_sentinel.model.comparison.rules import Severity
+from trio_sentinel.model.diagnosis.causes import TEMPORARY
 from trio_sentinel.model.diagnosis.reasons import LOGIN, Code, Reason, can_vote, listed, lowered, noted
 from trio_sentinel.model.diagnosis.wording import Note
 from trio_sentinel.reports.cluster import AskedSentinel, ClusterReport, is_alone
@@ -259,7 +260,8 @@ def _verdict(master: MasterReport) -> Text | None:
     if master.state != "ok":
         if found is not None and found.needs_operator and not failover.possible:
             return say("Failover is blocked.", BAD)
-        return say(f"It is about to be replaced{successor}", POOR) if failover.successor != master.address else None
+        is_due = all(one.code in TEMPORARY for one in failover.reasons) and failover.successor != master.address
+        return say(f"It is about to be replaced{successor}", POOR) if is_due else None
     if not failover.possible:
         return say("A failover would NOT work now.", BAD)
     if _is_successor_unsafe(master):

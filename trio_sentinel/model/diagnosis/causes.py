@@ -7,7 +7,7 @@ does not merely follow from another one. That needs only the reasons, so it also
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from typing import Final
 
 from msgspec import Struct
@@ -101,7 +101,17 @@ def first_cause(of_master: Sequence[Reason], replicas: Sequence[Reason], sentine
     if found is None:
         return None
     members = replicas if found.code in OF_REPLICAS else sentinels if found.code in OF_SENTINELS else ()
-    return next(iter(members), found)
+    found = next(iter(members), found)
+    return next((host for host, pair in _lost_hosts(replicas, sentinels) if found in pair), found)
+
+
+def _lost_hosts(replicas: Sequence[Reason], sentinels: Sequence[Reason]) -> Iterator[tuple[Reason, tuple[Reason, ...]]]:
+    """One reason for a server and a sentinel that are down on the same host, with the two that it stands for."""
+    for server in (one for one in replicas if one.code == Code.REPLICA_DOWN.code and "step" in one.fields):
+        for sentinel in (one for one in sentinels if one.code == Code.SENTINEL_DOWN.code):
+            here, there = server.fields["address"], sentinel.fields["address"]
+            if here.rpartition(":")[0] == there.rpartition(":")[0]:
+                yield noted(server, Note.WITH_ITS_SENTINEL, sentinel=there), (server, sentinel)
 
 
 def from_hint(cause: Reason) -> Diagnosis:
@@ -117,6 +127,10 @@ def with_details(found: Diagnosis, reasons: Iterable[Reason]) -> Diagnosis:
     details = [
         replace(one, hint="") if found.is_incident or one.code in OF_REPLICAS | OF_SENTINELS else one
         for one in reasons
-        if one.code not in left_out and replace(one, hint="") != found.cause
+        if one.code not in left_out and _subject(one) != _subject(found.cause)
     ]
     return replace(found, details=tuple(dict.fromkeys(details)))
+
+
+def _subject(reason: Reason) -> tuple[str, str]:
+    return reason.code, reason.fields.get("address", reason.text)

@@ -728,6 +728,7 @@ class Note(enum.Enum):
     # ---- Instances that are down
     STEP = ("{text}", "{step}")
     COMMAND = ("{text}", "{step}: {shell}")
+    WITH_ITS_SENTINEL = ("The server {address} and the sentinel {sentinel} are down: no valid reply for {silent}",)
     WITH_ERROR = ("{text}. It answers with an error: {error}",)
     COUNTS_AS_DOWN = ("{text}. It is marked as down",)
     DOWN_SOON = ("{text}. It will be marked as down after {limit}",)
