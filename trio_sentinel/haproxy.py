@@ -21,6 +21,11 @@ HTTP_PORT: Final = 8080
 CHECK_PORT: Final = 8099
 """HAProxy sends its own health checks to this loopback port, and passes them on to a sentinel."""
 PERMISSIONS: Final = "-@all +sentinel|get-master-addr-by-name"
+MAX_CLIENTS: Final = 9500
+"""On all ports of one proxy. A server accepts 10,000 by default, and needs some for its replicas and the sentinels."""
+_LIMIT_CLIENTS: Final = """\
+    tcp-request connection track-sc2 int(0) table clients
+    tcp-request connection reject if { sc2_conn_cur,sub(proc.max_clients) gt 0 }"""
 _NAME: Final = re.compile(r"[A-Za-z0-9_][A-Za-z0-9_.-]*")
 
 
@@ -83,11 +88,11 @@ backend votes_for_server{n}
 """
         for n, one in enumerate(service.servers, 1)
     )
-    return rf"""{_common([service])}    timeout check 1s
-    default-server check inter 500ms fall 2 rise 1
-
+    checks = "    timeout check 1s\n    default-server check inter 500ms fall 2 rise 1\n"
+    return rf"""{_common([service], checks)}
 frontend master
     bind {Address(service.bind, service.write_port)}
+{_LIMIT_CLIENTS}
     # After a start or reload all servers count as up until they are checked, so the first clients wait two seconds.
     acl checked date(0,ms),sub(proc.started) gt 2000
     acl one_master nbsrv(master_server) eq 1
@@ -99,6 +104,7 @@ frontend master
 
 frontend replicas
     bind {Address(service.bind, service.read_port)}
+{_LIMIT_CLIENTS}
     tcp-request inspect-delay 2s
     tcp-request content accept if {{ date(0,ms),sub(proc.started) gt 2000 }} || WAIT_END
     default_backend replica_servers
@@ -148,14 +154,18 @@ backend sentinels
 """
 
 
-def _common(services: Sequence[Service]) -> str:
-    """Everything up to the end of ``defaults``."""
+def _common(services: Sequence[Service], more_defaults: str = "") -> str:
+    """Everything before the first frontend."""
     hosts = {one.host for service in services for one in (*service.servers, *service.sentinels)}
     # HAProxy's own resolver would ignore /etc/hosts and search domains, and close all connections when DNS is down.
     lookup = "" if all(map(is_ip, hosts)) else "    default-server init-addr libc,none\n"
+    # Each server has two checks, and each of them may overlap with the next one.
+    reserve = 100 + 4 * sum(len(service.servers) for service in services)
     return f"""\
 global
-    maxconn 4000
+    # Keep maxconn {reserve} above max_clients: health checks count against it, and a failed one closes all connections.
+    maxconn {MAX_CLIENTS + reserve}
+    set-var proc.max_clients int({MAX_CLIENTS})
     # After a reload the old process runs no checks, so it would never close its connections to a former master.
     hard-stop-after 5s
     max-spread-checks 1
@@ -169,7 +179,11 @@ defaults
     timeout client 24d
     timeout server 24d
     option tcpka
-{lookup}"""
+{lookup}{more_defaults}
+# Counts the clients on all ports.
+backend clients
+    stick-table type integer size 1 store conn_cur
+"""
 
 
 def _client_ports(service: Service, number: int, check_port: int) -> str:
@@ -196,12 +210,14 @@ def _client_ports(service: Service, number: int, check_port: int) -> str:
     return f"""\
 frontend {name}.write
     bind {Address(service.bind, service.write_port)}
+{_LIMIT_CLIENTS}
     # After a start or reload HAProxy counts unchecked servers as up. Clients wait until all {count} are checked.
 {gate("primary")}
     default_backend {name}.master
 
 frontend {name}.read
     bind {Address(service.bind, service.read_port)}
+{_LIMIT_CLIENTS}
 {gate("replica")}
     use_backend {name}.replicas if {{ nbsrv({name}.replicas) gt 0 }}
     use_backend {name}.master if {{ str(/masters/{name}/primary),table_http_req_cnt(checked_servers) ge {count} }}
@@ -253,6 +269,10 @@ backend {service.name}.sentinels
 {login}    option httpchk
     http-check send meth HEAD uri /masters/{service.name}/majority{header}
     default-server check inter 1s fastinter 250ms fall 2 rise 1{tls}
+    # With TLS, these versions would require the name in the Host header, localhost, in each sentinel's certificate.
+    .if version_atleast(3.3)
+    default-server no-sni-auto
+    .endif
 {_lines(f"server sentinel{n} {one}" for n, one in enumerate(ordered, 1))}
 """
 

@@ -104,6 +104,14 @@ def test_every_section_has_a_name_of_its_own(name: str) -> None:
     assert len(names) == len(set(names)) >= 4
 
 
+def test_haproxy_3_3_does_not_take_the_host_header_for_the_name_of_a_sentinel() -> None:
+    """Also in the example, to which operators add their own TLS settings. Earlier versions lack the keyword."""
+    backend = (
+        examples()["haproxy-roles.cfg"].partition("backend mymaster.sentinels")[2].partition("server sentinel1")[0]
+    )
+    assert ".if version_atleast(3.3) default-server no-sni-auto .endif" in " ".join(backend.split())
+
+
 def test_the_examples_are_what_the_renderer_writes() -> None:
     """To update them: python -m tests.project.haproxy_examples"""
     assert {name: (DEPLOY / name).read_text() for name in examples()} == examples()

@@ -98,6 +98,50 @@ def test_haproxy_follows_a_failover_by_role_checks(lab: Lab, proxy: Child) -> No
     lab.wait_until(lambda: reads_from({other.port}), "HAProxy finds the replica of the new master")
 
 
+def test_haproxy_rejects_only_the_clients_above_its_limit(
+    lab: Lab, proxy: Child, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """More clients than ``maxconn`` connect, on both ports. The role checks must still get through."""
+    monkeypatch.setattr("trio_sentinel.haproxy.MAX_CLIENTS", limit := 20)
+    servers = lab.trio_of_servers()
+    sentinel, http_port = with_http(lab, Monitor(servers[0].port, quorum=1), USERS)
+    lab.start(sentinel)
+    writing, reading, checks = (lab.ports.claim() for _ in range(3))
+    service = Service(
+        name=MASTER,
+        servers=[Address(LOOPBACK, one.port) for one in servers],
+        sentinels=[Address(LOOPBACK, http_port)],
+        write_port=writing,
+        read_port=reading,
+        bind=LOOPBACK,
+    )
+    (lab.directory / "haproxy.cfg").write_text(render_haproxy([service], check_port=checks))
+    proxy.spawn()
+
+    def is_served(client: socket.socket) -> bool:
+        with suppress(ConnectionError):
+            client.sendall(b"PING\r\n")
+            return client.recv(100) == b"+PONG\r\n"
+        return False
+
+    with ExitStack() as stack:
+
+        def connect(port: int) -> socket.socket | None:
+            with suppress(ConnectionError):
+                client = stack.enter_context(socket.create_connection((LOOPBACK, port), 30))
+                return client if is_served(client) else None
+            return None
+
+        served = [lab.wait_until(lambda: connect(writing), "HAProxy finds the master")]
+        served += filter(None, (connect(writing) for _ in range(200)))
+        assert (len(served), connect(reading)) == (limit, None)
+        with urllib.request.urlopen(f"http://{LOOPBACK}:{checks}/ready", timeout=30) as response:
+            assert response.status == 200
+        assert all(map(is_served, served))
+        served[0].close()
+        lab.wait_until(lambda: connect(reading), "the free slot is used")
+
+
 @pytest.mark.needs_redis7
 def test_haproxy_with_tls_follows_a_switchover_and_trusts_no_unchecked_server(lab: Lab, proxy: Child) -> None:
     """Clients and checks use TLS. The master comes last, so HAProxy would choose a replica by itself."""
