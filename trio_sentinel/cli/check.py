@@ -170,7 +170,7 @@ def read(words: Sequence[str], command: str) -> Checked | None:
         configuration=configuration,
         extras=extras,
         proofs=proofs,
-        problems=tuple(dict.fromkeys([*_problems(configuration), *refusals, *_problems_with_http(extras)])),
+        problems=tuple(dict.fromkeys([*_problems(configuration), *refusals, *_problems_with_services(extras)])),
         warnings=(
             *_wrong_file(line.path),
             *warnings_of(configuration, asking_until(NAMES_S)),
@@ -254,7 +254,9 @@ def _problems(configuration: Configuration) -> Iterator[str]:
             yield from (line for line in error.lines if line != FAILED)
 
 
-def _problems_with_http(extras: Extras) -> Iterator[str]:
+def _problems_with_services(extras: Extras) -> Iterator[str]:
+    if extras.notify is not None:
+        yield from extras.notify.faults()
     if extras.http is not None:
         from trio_sentinel.web.start import missing_packages
 

@@ -34,6 +34,9 @@ MANAGED: Final = re.compile(
     r"|supervised|(master|primary)(user|auth)|(replica|slave)(of|-announce-ip|-announce-port)"
 )
 """Directives of the servers that the generated files depend on."""
+SERVER_CONFIG: Final = (
+    'Write settings of the servers as: server_config = ["maxmemory 2gb", "maxmemory-policy allkeys-lru"]'
+)
 
 
 class HostEntry(Struct, kw_only=True):
@@ -86,7 +89,12 @@ def read_inventory(content: bytes, path: str) -> Deployment:
     try:
         table = parse_toml(content, example='hosts = ["10.0.0.1", "10.0.0.2", "10.0.0.3"]')
         return deployment_of(as_struct(table, Inventory))
-    except (Invalid, Refused) as error:
+    except Invalid as error:
+        name = error.key.rpartition(".")[2]
+        is_for_servers = name == "server_config" or name not in MasterEntry.__struct_fields__
+        hint = f". {SERVER_CONFIG}" if error.key.startswith("masters.") and is_for_servers and not error.hint else ""
+        raise Refused(f"{path}: {error}{hint}") from None
+    except Refused as error:
         raise Refused(f"{path}: {error}") from None
 
 
@@ -106,6 +114,8 @@ def deployment_of(inventory: Inventory) -> Deployment:
         raise Refused(f"exclude_zones lists {zone!r}, but no host is in that zone")
     if inventory.notify is not None and inventory.notify.secret_file is not None:
         raise Refused("Remove notify.secret_file: init generates the secret of the webhook")
+    for fault in () if inventory.notify is None else inventory.notify.faults():
+        raise Refused(fault)
     owners = {name: _group_of(name, entry, hosts) for name, entry in inventory.masters.items()}
     groups = [
         _group(name, inventory, [host for host in hosts if host.group == name], owners)

@@ -6,6 +6,8 @@ import base64
 import hashlib
 import io
 import zipfile
+from contextlib import suppress
+from importlib.metadata import PackageNotFoundError, distribution
 from pathlib import Path
 from typing import Final
 
@@ -16,8 +18,10 @@ PACKAGE: Final = Path(__file__).parents[1]
 DIST_INFO: Final = f"trio_sentinel-{VERSION}.dist-info"
 WHEEL: Final = f"trio_sentinel-{VERSION}-py3-none-any.whl"
 REQUIREMENTS: Final = "requirements.lock"
+LICENSE: Final = "licenses/LICENSE"
 METADATA: Final = {
-    "METADATA": f"Metadata-Version: 2.1\nName: trio-sentinel\nVersion: {VERSION}\nRequires-Python: >=3.11\n",
+    "METADATA": f"Metadata-Version: 2.4\nName: trio-sentinel\nVersion: {VERSION}\nRequires-Python: >=3.11\n"
+    "License-Expression: BSD-3-Clause\nLicense-File: LICENSE\n",
     "WHEEL": "Wheel-Version: 1.0\nGenerator: trio-sentinel\nRoot-Is-Purelib: true\nTag: py3-none-any\n",
     "entry_points.txt": "[console_scripts]\ntrio-sentinel = trio_sentinel.__main__:main\n",
 }
@@ -41,7 +45,16 @@ def _sources() -> dict[str, bytes]:
         for name, path in names.items()
         if not any(part == "__pycache__" or part.startswith(".") for part in name.parts)
     }
-    return found | {f"{DIST_INFO}/{name}": text.encode() for name, text in METADATA.items()}
+    metadata = METADATA | {LICENSE: _license()}
+    return found | {f"{DIST_INFO}/{name}": text.encode() for name, text in metadata.items()}
+
+
+def _license() -> str:
+    """From the installed distribution, or else from the checkout that this code runs in. Raises OSError."""
+    with suppress(PackageNotFoundError):
+        if text := distribution("trio-sentinel").read_text(LICENSE):
+            return text
+    return (PACKAGE.parent / "LICENSE").read_text()
 
 
 def _record(sources: dict[str, bytes]) -> bytes:

@@ -166,7 +166,8 @@ def _read_vault(folder: Path) -> Vault | None:
     if content is None:
         if (folder / contents.HOSTS).is_dir() and (folder / contents.CA_CERTIFICATE).exists():
             raise Refused(
-                f"{folder / VAULT} is missing. Restore it from a backup: new secrets would not match those on the hosts"
+                f"{folder / VAULT} is missing. Restore it from a backup: new secrets would not match those on the "
+                "hosts. Without a backup, see 'Replacing lost secrets' in docs/rotation.md"
             )
         if folder.exists() and any(folder.iterdir()):
             raise Refused(
@@ -175,9 +176,9 @@ def _read_vault(folder: Path) -> Vault | None:
             )
         return None
     try:
-        found = msgspec.json.decode(content, type=Vault)
+        # A newer format need not fit `Vault`.
+        if msgspec.json.decode(content, type=dict).get("format", vault.FORMAT) != vault.FORMAT:
+            raise Refused(f"{folder / VAULT} was written by a newer version of trio-sentinel. Use that version")
+        return msgspec.json.decode(content, type=Vault)
     except msgspec.DecodeError as error:
         raise Refused(f"{folder / VAULT} is damaged, or init did not write it: {error}") from None
-    if found.format != vault.FORMAT:
-        raise Refused(f"{folder / VAULT} was written by a newer version of trio-sentinel. Use that version")
-    return found

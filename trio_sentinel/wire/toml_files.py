@@ -32,10 +32,10 @@ _QUOTE_DOTS: Final = 'A key with a dot in it must be in quotes, as in "10.0.0.1"
 
 
 class Invalid(Exception):
-    """The file cannot be used. ``hint`` may suggest a fix."""
+    """The file cannot be used. ``hint`` may suggest a fix, and ``key`` is unknown or has the wrong type."""
 
-    def __init__(self, problem: str, hint: str = "") -> None:
-        self.problem, self.hint = problem, hint
+    def __init__(self, problem: str, hint: str = "", *, key: str = "") -> None:
+        self.problem, self.hint, self.key = problem, hint, key
         super().__init__(f"{problem}. {hint}" if hint else problem)
 
 
@@ -119,14 +119,17 @@ def _inner_values(value: Any, kind: Any, key: str, root: type[Struct]) -> Iterat
             elif name in root.__struct_fields__:
                 raise Invalid(f"unknown key '{prefix}{name}'", f"Move '{name}' above the first [table] line")
             else:
-                raise Invalid(f"unknown key '{prefix}{name}'; known: {', '.join(kind.__struct_fields__)}")
+                known = ", ".join(kind.__struct_fields__)
+                raise Invalid(f"unknown key '{prefix}{name}'; known: {known}", key=prefix + name)
 
 
 def _explained(error: str, value: Any, kind: Any, key: str) -> Invalid:
     """An error of msgspec, in the terms of TOML."""
     if found := re.fullmatch(r"Expected `(.+)`, got `\w+`", error):
         wanted = " or ".join(_TYPES.get(name, name) for name in found[1].split(" | ") if name != "null")
-        return Invalid(f"'{key}' must be {wanted}", _QUOTE_DOTS if isinstance(value, dict) else "")
+        # A dot in an unquoted key makes a table. Only keys that the user chooses have dots, and none of them is a list.
+        may_be_dotted = isinstance(value, dict) and "array" not in found[1]
+        return Invalid(f"'{key}' must be {wanted}", _QUOTE_DOTS if may_be_dotted else "", key=key)
     if found := re.fullmatch(r"Expected `\w+` ([<>].+)", error):
         return Invalid(f"'{key}' must be {found[1]}: {value}")
     if found := re.fullmatch(r"Object missing required field `(\w+)`", error):

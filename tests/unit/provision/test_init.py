@@ -3,17 +3,20 @@
 from __future__ import annotations
 
 import hashlib
+import io
 import re
 import ssl
 import stat
 import subprocess
 import sys
+import zipfile
 from contextlib import suppress
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
 import pytest
 
+from trio_sentinel.cli import main
 from trio_sentinel.client.profile import load_profile
 from trio_sentinel.provision import release, workspace
 from trio_sentinel.provision.install.installer import ipv4_only
@@ -71,6 +74,11 @@ def test_bad_arguments_write_nothing(init, words: tuple[str, ...], message: str)
     [
         (THREE, "at least one table [masters.NAME]"),
         (THREE + "[masters.a]\nprot = 1", "unknown key 'masters.a.prot'"),
+        (THREE + "[masters.a]\nmaxmemory = '1gb'", 'users. Write settings of the servers as: server_config = ["'),
+        (THREE + "[masters.a.server_config]\nmaxmemory = '1gb'", "[brackets]. Write settings of the servers as"),
+        (THREE + "[masters.a]\nserver_config = 'maxmemory 1gb'", "[brackets]. Write settings of the servers as"),
+        (THREE + "[masters.a]\n[notify]\nwebhook = 'example.com/x'", "notify.webhook must begin with http://"),
+        (THREE + "[masters.a]\n[notify]\nurls = ['json://a', 'oncall@example.com']", "notify.urls[1] must begin"),
         (THREE + "[masters.a]\nport = '1'", "'masters.a.port' must be an integer"),
         (THREE + "[masters.a]\n[masters.b]\nport = 80", "'masters.b.port' must be >= 1024: 80"),
         ("[masters.a]\n" + THREE, "Move 'hosts' above the first [table] line"),
@@ -121,6 +129,26 @@ def test_a_change_that_would_leave_the_data_behind_is_refused(init, inventory: s
     before = files()
     status, output = init("shop")
     assert (status, files()) == (1, before) and message in output
+
+
+def test_secrets_of_a_newer_version_are_not_called_damaged(init) -> None:
+    init("shop", *HOSTS)
+    Path("shop/secrets.json").write_text('{"format": 2, "authority": []}')
+    assert "written by a newer version" in init("shop")[1]
+
+
+def test_the_wheel_has_the_licence() -> None:
+    with zipfile.ZipFile(io.BytesIO(release.pack()[1][release.WHEEL])) as wheel:
+        assert wheel.read(f"{release.DIST_INFO}/licenses/LICENSE") == (release.PACKAGE.parent / "LICENSE").read_bytes()
+
+
+def test_check_refuses_a_url_without_a_scheme_but_the_sentinel_can_start(tmp_path: Path, capsys) -> None:
+    (tmp_path / "sentinel.conf").write_text("")
+    (tmp_path / "sentinel.toml").write_text(text := "[notify]\nwebhook = 'example.com/hunter2'")
+    assert main(["check", str(tmp_path / "sentinel.conf")]) == 1
+    output = "".join(capsys.readouterr())
+    assert "notify.webhook must begin" in output and "hunter2" not in output
+    assert load_extras(text.encode(), path="").notify is not None
 
 
 def test_secrets_are_private_and_the_key_of_the_ca_stays_on_the_workstation(init) -> None:
