@@ -99,3 +99,9 @@ def _ended_children() -> Iterator[int]:
 def _bytes(word: str) -> bytes:
     """The bytes of the configuration file, whatever the locale is."""
     return word.encode("utf-8", "surrogateescape")
+
+
+def deleted_program(pid: int) -> str | None:
+    """The path of a process's program, if that file was deleted or replaced. Raises OSError."""
+    path, is_deleted, _ = str(Path(f"/proc/{pid}/exe").readlink()).rpartition(" (deleted)")
+    return path if is_deleted else None

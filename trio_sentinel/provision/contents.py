@@ -125,9 +125,10 @@ def _services(group: Group, host: str, files: Mapping[str, File], release_name: 
                 unit=units.server_unit(master.name),
                 ports=(master.port,),
                 master=master.name,
-                reads_at_start=digests(manifest.server_conf(master.name), f"systemd/{units.SERVER_UNIT}", CA_FILE)
+                reads_at_start=digests(f"systemd/{units.SERVER_UNIT}", CA_FILE)
                 | {release_name, *map(str, group.sentinels)},
                 reloads=digests(CERT_FILE, manifest.server_acl(master.name)),
+                settings=files[manifest.server_conf(master.name)].digest,
             )
     yield Service(
         kind="haproxy",

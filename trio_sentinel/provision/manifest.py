@@ -36,6 +36,11 @@ def server_acl(master: str) -> str:
     return f"servers/{master}/users.acl"
 
 
+def server_settings(master: str) -> str:
+    """Its settings with their defaults, which the installer adds in `ETC`."""
+    return f"servers/{master}/settings.json"
+
+
 def working_conf(master: str) -> str:
     """The copy of `server_conf` that the server runs with. The sentinels make it rewrite that file."""
     return f"{SERVER_STATE}/{master}/server.conf"
@@ -68,6 +73,8 @@ class Service(Struct, frozen=True, kw_only=True):
     """Digests and values that the process reads once. It is restarted when one of them is gone from the manifest."""
     reloads: frozenset[str]
     """Digests of the files that it can reload."""
+    settings: str = ""
+    """The digest of a server's configuration. The installer finds out which of its lines need a restart."""
 
 
 class Manifest(Struct, frozen=True, kw_only=True):

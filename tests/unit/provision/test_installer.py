@@ -9,12 +9,27 @@ import pytest
 from trio_sentinel.model.values import Address
 from trio_sentinel.provision.deployment import Refused
 from trio_sentinel.provision.install import installer, servers
-from trio_sentinel.provision.install.installer import Installed, action_for, read_folder, refuse_mismatch
+from trio_sentinel.provision.install.installer import as_tried, read_folder, refuse_full_memory, refuse_mismatch
 from trio_sentinel.provision.install.live import monitored
-from trio_sentinel.provision.manifest import Manifest
+from trio_sentinel.provision.install.record import Installed
+from trio_sentinel.provision.install.services import action_for
+from trio_sentinel.provision.install.trial import SCRATCH, trial_conf
+from trio_sentinel.provision.manifest import Manifest, Service
+from trio_sentinel.provision.server_settings import Settings, lines_of
 
 HOSTS = ("10.0.0.1", "10.0.0.2", "10.0.0.3", "10.0.0.4")
 FOLDER = Path("shop/hosts/10.0.0.1")
+SETTABLE = Settings(release="", values=dict.fromkeys(("maxmemory", "appendonly", "repl-backlog-size"), "0"))
+
+
+def tried(program: str = "/bin/sh") -> list[Service]:
+    """The services of the folder, after a trial."""
+    return [as_tried(one, FOLDER, program, SETTABLE) if one.master else one for one in read_folder(FOLDER).services]
+
+
+def configure(init, *lines: str) -> None:
+    Path("shop.toml").write_text(f"hosts = {list(HOSTS)}\n[masters.shop]\nserver_config = {list(lines)}\n")
+    assert init("shop")[0] == 0
 
 
 def installed(plan: Manifest) -> Installed:
@@ -35,10 +50,67 @@ def installed(plan: Manifest) -> Installed:
 )
 def test_a_service_is_restarted_only_for_what_it_cannot_reload(init, words, sentinel, server, haproxy) -> None:
     init("shop", *HOSTS)
-    before = read_folder(FOLDER).services
+    before = tried()
     init("shop", *words)
-    pairs = zip(read_folder(FOLDER).services, before, strict=True)
+    pairs = zip(tried(), before, strict=True)
     assert [action_for(new, old, active=True) for new, old in pairs] == [sentinel, server, haproxy]
+
+
+@pytest.mark.parametrize(
+    ("before", "after", "action"),
+    [
+        ((), ("MaxMemory 1gb", "# a cache"), "reload"),
+        (("maxmemory 1gb", "databases 4"), ("databases 4",), "reload"),
+        (("maxmemory 1gb",), ("maxmemory 1gb", "databases 4"), "restart"),
+        (("loadmodule /opt/a.so",), (), "restart"),
+        ((), ("appendonly no",), "restart"),
+    ],
+)
+def test_only_a_line_that_config_set_cannot_apply_restarts_a_server(init, before, after, action) -> None:
+    configure(init, *before)
+    old = tried()
+    configure(init, *after)
+    assert [action_for(*pair, active=True) for pair in zip(tried(), old, strict=True)] == [None, action, None]
+
+
+def test_a_server_is_restarted_when_the_link_to_its_program_changes(init) -> None:
+    configure(init)
+    (link := Path("valkey-server").absolute()).symlink_to("9.0")
+    old = tried(str(link))[1]
+    link.unlink()
+    link.symlink_to("9.1")
+    assert action_for(tried(str(link))[1], old, active=True) == "restart"
+    assert action_for(old, old, active=True, outdated=True) == "restart"
+
+
+def test_a_trial_keeps_the_log_file_and_takes_nothing_from_the_running_server(init) -> None:
+    configure(init, "logfile /var/log/a.log", "unixsocket /run/a.sock")
+    conf = trial_conf((FOLDER / "servers/shop/server.conf").read_bytes(), read_folder(FOLDER), 5000)
+    last = {name: " ".join(words) for name, *words in lines_of(conf)}
+    names = ("logfile", "unixsocket", "tls-port", "dir")
+    assert [last[name] for name in names] == ["/var/log/a.log", "/run/a.sock.trial", "5000", f"{SCRATCH}/data"]
+    assert b"/etc/" not in conf
+
+
+def test_a_limit_that_would_stop_writes_is_refused() -> None:
+    info = {"used_memory": "200", "maxmemory": "0", "maxmemory_policy": "noeviction"}
+
+    def settings(limit: int, policy: str = "noeviction") -> Settings:
+        return Settings(release="", values={"maxmemory": str(limit), "maxmemory-policy": policy})
+
+    for harmless in (settings(0), settings(300), settings(100, "allkeys-lru")):
+        refuse_full_memory(harmless, info)
+    refuse_full_memory(settings(100), info | {"maxmemory": "100"})  # it is full already
+    with pytest.raises(Refused, match="would refuse writes"):
+        refuse_full_memory(settings(100), info)
+
+
+def test_a_folder_that_cannot_be_read_is_not_called_incomplete(init) -> None:
+    init("shop", *HOSTS)
+    (FOLDER / "haproxy.cfg").unlink()
+    (FOLDER / "haproxy.cfg").mkdir()  # unlike a permission, this also stops root
+    with pytest.raises(IsADirectoryError):
+        read_folder(FOLDER)
 
 
 def test_an_older_or_foreign_folder_is_refused(init) -> None:

@@ -37,8 +37,11 @@ def main() -> int:
             stop()
         else:
             trio.run(lambda: install(given.folder, server=given.server, timeout_s=given.timeout, force=given.force))
-    except (Refused, OSError) as error:
+    except Refused as error:
         print_error(str(error))
+        return 1
+    except OSError as error:
+        print_error(f"{error.filename}: {error.strerror}" if error.filename else str(error))
         return 1
     except KeyboardInterrupt:
         print_error("Interrupted. Run install.sh again to finish")

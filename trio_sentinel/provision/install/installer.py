@@ -1,114 +1,173 @@
 """Applies a host's folder: checks first, then the files, then one service after the other.
 
-It never writes to the sentinel's state directory, and removes no data. Each service is recorded once it runs with the
-new files, so a second run continues where the first one stopped.
+It never writes to the sentinel's state directory, and removes no data. If a service does not run with the new files,
+the previous ones are applied in the same way.
 """
 
 from __future__ import annotations
 
 import grp
 import shutil
+import socket
 import sys
-from collections.abc import Awaitable, Callable, Sequence
-from functools import partial
+from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from pathlib import Path
-from typing import Final
+from typing import Final, NoReturn
 
 import msgspec
-import trio
-from msgspec import Struct
 from msgspec.structs import replace
 
 from trio_sentinel.adapters.state_dir import OPERATOR, STATE
 from trio_sentinel.client.connection import NoAnswer
+from trio_sentinel.model.diagnosis.reasons import size
+from trio_sentinel.model.values import Address
 from trio_sentinel.provision import manifest
-from trio_sentinel.provision.atomic import write_file
 from trio_sentinel.provision.deployment import Refused
 from trio_sentinel.provision.install import servers, system
 from trio_sentinel.provision.install.live import Live, monitored, with_masters
+from trio_sentinel.provision.install.record import Copy, Installed, read_record
+from trio_sentinel.provision.install.services import Failed, Services, disable, say
+from trio_sentinel.provision.install.trial import try_server
 from trio_sentinel.provision.manifest import ETC, SENTINEL_CONF, SENTINEL_STATE, Manifest, Service
+from trio_sentinel.provision.server_settings import Settings
+from trio_sentinel.wire.fields import number
 
-RECORD: Final = Path(ETC, "installed.json")
-PEERS_S: Final = 60.0
-"""How long to wait for other hosts."""
-POLL_S: Final = 0.5
-SEE_LOG: Final = "Do not continue with the next host yet. See:\njournalctl --unit {}\ntrio-sentinel status"
-NOT_RESTARTED: Final = (
-    "{} still runs with its old configuration, because a restart would interrupt writes. Repair what "
-    "'trio-sentinel status' reports and run this again, or add --force"
+OTHER_SECRETS: Final = (
+    "This host belongs to another deployment, or this folder was generated with other secrets. Run init with the "
+    "original secrets.json. If that is lost, replace the secrets, with downtime: run install.sh --stop on all hosts, "
+    "then install.sh --force on each"
 )
-
-say = partial(print, flush=True)
-
-
-class Installed(Struct, kw_only=True):
-    """`RECORD`: what earlier runs have done on this host."""
-
-    deployment: str = ""
-    host: str = ""
-    serial: int = 0
-    files: list[str] = []
-    services: dict[str, Service] = {}
-    """By unit, as each was last applied."""
-
-    def save(self) -> None:
-        """Write it to `RECORD`."""
-        RECORD.parent.mkdir(exist_ok=True)
-        write_file(RECORD, msgspec.json.encode(self, order="deterministic"), mode=0o600)
 
 
 async def install(folder: Path, *, server: str | None, timeout_s: float, force: bool) -> None:
     """Raises Refused and OSError."""
-    plan, record = read_folder(folder), _read_record()
-    if not system.can_bind(plan.host):
-        raise Refused(f"This folder is for {plan.host}, which is not an address of this host. Copy the right folder")
+    plan, found = read_folder(folder), read_record()
+    _refuse_other_host(plan.host)
     if not force:
-        _refuse_existing_sentinel(record)
-        refuse_mismatch(plan, record)
-    record = replace(record or Installed(), deployment=plan.deployment, host=plan.host, serial=plan.serial)
-    services = [one for one in plan.services if one.kind != "haproxy" or Path(manifest.HAPROXY_PROGRAM).exists()]
-    program = servers.find_program(server) if any(one.kind == "server" for one in services) else ""
-    services = [
-        replace(one, reads_at_start=one.reads_at_start | {program}) if one.kind == "server" else one for one in services
-    ]
-    for service in services:
-        if service.kind == "server" and service != record.services.get(service.unit):
-            await servers.try_configuration(program, folder, service.master)
-    await _free_ports(plan.host, services, record)
+        _refuse_existing_sentinel(found)
+        refuse_mismatch(plan, found)
+    record, live = found or Installed(), Live.of(folder, plan.host)
+    wanted = [one for one in plan.services if one.kind != "haproxy" or Path(manifest.HAPROXY_PROGRAM).exists()]
+    program = servers.find_program(server) if any(one.kind == "server" for one in wanted) else ""
+    system.create_accounts()
+    settings = {one.master: await try_server(program, folder, plan, one.master, live) for one in wanted if one.master}
+    wanted = [as_tried(one, folder, program, settings[one.master]) if one.master else one for one in wanted]
+    for service in () if force else (one for one in wanted if one.master):
+        with suppress(NoAnswer):
+            refuse_full_memory(settings[service.master], await live.info(Address(plan.host, service.ports[0])))
+    await _free_ports(plan.host, wanted, record)
 
-    live = Live.of(folder, plan.host)
+    if record.deployment != plan.deployment:
+        _disable_all(record)  # with other secrets, there is no switchover, no peer to wait for, and no way back
+    record.keep_previous()
+    record.deployment, record.host, record.serial = plan.deployment, plan.host, plan.serial
     record.save()
-    for unit in [unit for unit in record.services if all(unit != one.unit for one in services)]:
-        _disable(unit, record)
-    await _install_files(folder, plan, record, live, program)
-    for service in services:
-        await _apply(service, record, live, timeout_s, force=force)
-    if len(services) < len(plan.services):
+    services = Services(record=record, live=live, timeout_s=timeout_s, force=force)
+    services.disable_others(wanted)
+    links = {manifest.PROGRAM: f"{sys.prefix}/bin/trio-sentinel"} | (
+        {manifest.SERVER_PROGRAM: program} if program else {}
+    )
+    record.replace_files(await _files(folder, plan, settings, live), links)
+    missing = await apply_or_roll_back(services, wanted)
+    if len(wanted) < len(plan.services):
         say("HAProxy is not installed. For clients without Sentinel support, install it and run this again.")
     for release in Path(manifest.RELEASES).iterdir():
         if release.is_dir() and not release.samefile(sys.prefix):
             shutil.rmtree(release)
-    await _conclude(services, live, timeout_s)
+    if missing:
+        say("Done. These sentinels cannot be used yet, which is expected until their hosts are installed:")
+        say("\n".join(f"  {one}" for one in missing))
+    else:
+        say("Done. Check the deployment with: trio-sentinel status")
+
+
+async def apply_or_roll_back(services: Services, wanted: Sequence[Service]) -> list[str]:
+    """Returns the sentinels that are missing. A server can only be expected to replicate once there are none."""
+    live, record = services.live, services.record
+    try:
+        for service in wanted:
+            await services.apply(service)
+        missing = sorted({one for master in live.masters for one in await live.missing_sentinels(master)})
+        for service in () if missing else (one for one in wanted if one.kind == "server"):
+            await services.wait_in_sync(service)
+    except Failed as failure:
+        await _roll_back(services, failure)
+    record.previous = None
+    record.save()
+    return missing
+
+
+async def _roll_back(services: Services, failure: Failed) -> NoReturn:
+    record, previous = services.record, services.record.previous
+    if previous is None:
+        raise failure
+    say(f"{str(failure).splitlines()[0].removesuffix(':')}. Restoring the previous files")
+    services.disable_others(previous.services.values())
+    record.serial = previous.serial
+    record.replace_files(previous.files, previous.links)
+    try:
+        for service in sorted(previous.services.values(), key=lambda one: one.kind != "sentinel"):
+            await services.apply(service)
+    except Refused as error:
+        raise Refused(f"{failure}\nThe previous files were restored, but the host has not recovered. {error}") from None
+    record.previous = None
+    record.save()
+    raise Refused(f"{failure}\nThe change was rolled back: this host runs with its previous files")
 
 
 def stop() -> None:
     """Stop and disable all services. A master hands over first. Raises Refused."""
-    record = _read_record()
+    record = read_record()
     if record is None:
         raise Refused("Nothing is installed on this host")
-    for service in sorted(record.services.values(), key=lambda one: one.kind == "sentinel"):
-        _disable(service.unit, record)
+    _disable_all(record)
     say(f"The data stays in {manifest.SERVER_STATE}, and the secrets in {ETC}.")
 
 
+def _disable_all(record: Installed) -> None:
+    record.previous = None
+    for service in sorted(record.services.values(), key=lambda one: one.kind == "sentinel"):
+        disable(service.unit, record)
+
+
+def as_tried(server: Service, folder: Path, program: str, settings: Settings) -> Service:
+    """With what only this host knows: the program, and the lines of the configuration that need a restart."""
+    lines = settings.read_at_start((folder / manifest.server_conf(server.master)).read_bytes())
+    return replace(server, reads_at_start=server.reads_at_start | {program, str(Path(program).resolve()), lines})
+
+
+def refuse_full_memory(wanted: Settings, info: Mapping[str, str]) -> None:
+    """Raises Refused if the new settings would make the server with this INFO refuse writes."""
+    limit, used = number(wanted.values, "maxmemory"), number(info, "used_memory")
+    is_new = (number(info, "maxmemory"), info.get("maxmemory_policy")) != (limit, "noeviction")
+    if is_new and 0 < limit < used and wanted.values.get("maxmemory-policy") == "noeviction":
+        raise Refused(
+            f"The server uses {size(used)}. With maxmemory at {size(limit)} and no eviction, it would refuse writes, "
+            "so nothing was changed. Raise maxmemory or set a maxmemory-policy in server_config, or add --force"
+        )
+
+
+def _refuse_other_host(host: str) -> None:
+    try:
+        socket.getaddrinfo(host, None)
+    except socket.gaierror as error:
+        raise Refused(f"This folder is for {host}, and the DNS lookup of that name failed: {error.strerror}") from None
+    if not system.can_bind(host):
+        raise Refused(
+            f"This folder is for {host}, which is not an address of this host. Copy the right folder, or wait until "
+            "the network is up"
+        )
+
+
 def read_folder(folder: Path) -> Manifest:
-    """The manifest, if the folder has exactly the files that it describes. Raises Refused."""
+    """The manifest, if the folder has exactly the files that it describes. Raises Refused and OSError."""
     try:
         plan = msgspec.json.decode((folder / manifest.MANIFEST).read_bytes(), type=Manifest)
         edited = [
             path for path, one in plan.files.items() if manifest.digest((folder / path).read_bytes()) != one.digest
         ]
-    except (OSError, msgspec.DecodeError) as error:
+    except (FileNotFoundError, msgspec.DecodeError) as error:
         raise Refused(f"The folder is incomplete. Copy it again: {error}") from None
     if edited:
         raise Refused(
@@ -123,21 +182,9 @@ def refuse_mismatch(plan: Manifest, record: Installed | None) -> None:
     if record is None:
         return
     if (record.deployment, record.host) != (plan.deployment, plan.host):
-        raise Refused(
-            "This host belongs to another deployment, or this folder was generated with other secrets. Run init "
-            "with the original secrets.json. To replace the secrets on all hosts, with downtime, add --force"
-        )
+        raise Refused(OTHER_SECRETS)
     if record.serial > plan.serial:
         raise Refused("This folder is older than the one that is installed. Copy the current one, or add --force")
-
-
-def _read_record() -> Installed | None:
-    try:
-        return msgspec.json.decode(RECORD.read_bytes(), type=Installed)
-    except FileNotFoundError:
-        return None
-    except msgspec.DecodeError as error:
-        raise Refused(f"{RECORD} is damaged: {error}. Remove it, and add --force") from None
 
 
 def _refuse_existing_sentinel(record: Installed | None) -> None:
@@ -164,27 +211,25 @@ async def _free_ports(host: str, services: Sequence[Service], record: Installed)
         )
 
 
-async def _install_files(folder: Path, plan: Manifest, record: Installed, live: Live, program: str) -> None:
-    system.create_accounts()
+async def _files(folder: Path, plan: Manifest, settings: Mapping[str, Settings], live: Live) -> dict[str, Copy]:
+    """What to install, by target."""
+
+    def for_group(group: str | None, content: bytes) -> Copy:
+        return Copy(content=content, mode=0o640 if group else 0o644, owner=(0, grp.getgrnam(group or "root").gr_gid))
+
+    files = {}
     for path, file in plan.files.items():
         content = (folder / path).read_bytes()
         if path == SENTINEL_CONF:
             content = (await with_known_masters(content.decode(), live)).encode()
         elif path == manifest.HAPROXY_CONF and not system.can_bind("::"):
             content = ipv4_only(content.decode()).encode()
-        target = Path(file.target)
-        target.parent.mkdir(parents=True, exist_ok=True)
-        group = grp.getgrnam(file.group or "root").gr_gid
-        write_file(target, content, mode=0o644 if file.group is None else 0o640, owner=(0, group))
-    targets = [file.target for file in plan.files.values()]
-    for old in set(record.files) - set(targets):
-        Path(old).unlink(missing_ok=True)
-    record.files = targets
-    record.save()
-    system.link(manifest.PROGRAM, f"{sys.prefix}/bin/trio-sentinel")
-    if program:
-        system.link(manifest.SERVER_PROGRAM, program)
-    system.systemctl("daemon-reload")
+        files[file.target] = for_group(file.group, content)
+    for master, one in settings.items():
+        files[f"{ETC}/{manifest.server_settings(master)}"] = for_group(
+            manifest.SENTINEL_ACCOUNT, msgspec.json.encode(one)
+        )
+    return files
 
 
 def ipv4_only(haproxy_conf: str) -> str:
@@ -200,87 +245,3 @@ async def with_known_masters(conf: str, live: Live) -> str:
     if monitored(conf).keys() - known.keys():
         known = await live.current_masters() | known
     return with_masters(conf, known)
-
-
-def action_for(service: Service, applied: Service | None, *, active: bool) -> str | None:
-    """The least that brings a service up to date: ``start``, ``restart``, ``reload`` or nothing."""
-    if not active:
-        return "start"
-    if applied is None or not applied.reads_at_start <= service.reads_at_start:
-        return "restart"
-    return "reload" if applied.reloads != service.reloads else None
-
-
-async def _apply(service: Service, record: Installed, live: Live, timeout_s: float, *, force: bool) -> None:
-    unit = service.unit
-    action = action_for(service, record.services.get(unit), active=system.is_active(unit))
-    system.systemctl("enable --no-reload", unit)
-    if action == "reload" and not await _reload(service, live):
-        action = "restart"
-    if action == "restart" and service.kind == "server" and not force:
-        released = partial(live.release, service.master, service.ports[0])
-        await _wait(released, min(timeout_s, PEERS_S), "the other servers can take over", NOT_RESTARTED.format(unit))
-    if action in ("start", "restart"):
-        say(f"{action.capitalize()}ing {unit}")
-        record.services[unit] = replace(service, reads_at_start=frozenset({"interrupted"}))
-        record.save()
-        system.systemctl("stop", unit)
-        if service.kind == "server":
-            servers.write_working_conf(service.master)
-        system.systemctl("start", unit)
-    record.services[unit] = service
-    record.save()
-    if action == "restart" and service.kind == "sentinel":
-        has_majority = partial(live.has_majority, service.ports[1])
-        await _wait(has_majority, min(timeout_s, PEERS_S), "the sentinel reaches a majority", SEE_LOG.format(unit))
-    elif action == "restart" and service.kind == "server":
-        await _wait_in_sync(service, live, timeout_s)
-
-
-async def _reload(service: Service, live: Live) -> bool:
-    say(f"Reloading {service.unit}")
-    if service.kind != "server":
-        system.systemctl("reload", service.unit)
-        return True
-    try:
-        await live.reload_server(service.ports[0], Path(ETC, manifest.server_acl(service.master)).read_text())
-    except (NoAnswer, Refused) as error:
-        say(f"The server could not be reloaded: {str(error).splitlines()[0]}")
-        return False
-    return True
-
-
-def _disable(unit: str, record: Installed) -> None:
-    say(f"Stopping {unit}")
-    system.systemctl("disable --now", unit)
-    del record.services[unit]
-    record.save()
-
-
-async def _conclude(services: Sequence[Service], live: Live, timeout_s: float) -> None:
-    """A server can only be expected to replicate once all hosts are installed."""
-    missing = {str(one) for master in live.masters for one in await live.missing_sentinels(master)}
-    if missing:
-        say(f"Done. These sentinels are not installed yet, or are down: {', '.join(sorted(missing))}")
-        return
-    for service in services:
-        if service.kind == "server":
-            await _wait_in_sync(service, live, timeout_s)
-    say("Done. Check the deployment with: trio-sentinel status")
-
-
-async def _wait_in_sync(server: Service, live: Live, timeout_s: float) -> None:
-    in_sync = partial(live.is_in_sync, server.master, server.ports[0])
-    await _wait(in_sync, timeout_s, f"{server.master} is replicating", SEE_LOG.format(server.unit))
-
-
-async def _wait(is_ready: Callable[[], Awaitable[bool]], seconds: float, goal: str, advice: str) -> None:
-    if await is_ready():
-        return
-    say(f"Waiting until {goal}")
-    with trio.move_on_after(seconds):
-        while True:
-            await trio.sleep(POLL_S)
-            if await is_ready():
-                return
-    raise Refused(f"Timed out after {seconds:g} s. {advice}")

@@ -8,19 +8,28 @@ import re
 import ssl
 from collections.abc import Mapping, Sequence
 from contextlib import closing
+from itertools import chain
 from pathlib import Path
 from typing import Any, Final
 
+import msgspec
 import trio
 from attrs import frozen
 
 from trio_sentinel.client.access import TIMEOUT_S, Access, Where
-from trio_sentinel.client.connection import NoAnswer, at_once, open_connection
+from trio_sentinel.client.connection import NoAnswer, at_once, denial, open_connection, reason_of
 from trio_sentinel.client.profile import parse_profile
+from trio_sentinel.model.comparison.profile import read_profile
+from trio_sentinel.model.diagnosis.reasons import Code, because
+from trio_sentinel.model.durable import marks
 from trio_sentinel.model.durable.fence import REQUIRED
 from trio_sentinel.model.values import Address
 from trio_sentinel.provision import manifest
-from trio_sentinel.provision.deployment import Refused
+from trio_sentinel.provision.manifest import Service
+from trio_sentinel.provision.server_settings import LEFT_OUT, Settings, release_of
+from trio_sentinel.reports.switchover import SwitchoverReport
+from trio_sentinel.terminal import counted
+from trio_sentinel.wire import documents, resp
 from trio_sentinel.wire.fields import Fields, address_of, fields_of, flags_of, info_fields, instances_of, number
 from trio_sentinel.wire.replies import ErrorText
 
@@ -62,78 +71,141 @@ class Live:
         return cls(host=host, sentinels=group.addresses, masters=group.masters, access=access)
 
     async def _ask(self, where: Where, *words: str, within_s: float = TIMEOUT_S) -> Any:
-        """The reply; None without one, or if it is an error."""
-        try:
-            async with open_connection(where, self.access, resp3=False) as connection:
-                reply = await connection.ask_and_wait(words, within_s)
-        except NoAnswer:
-            return None
-        return None if isinstance(reply, ErrorText) else reply
+        """Raises NoAnswer, also if the reply is an error."""
+        async with open_connection(where, self.access, resp3=False) as connection:
+            return _checked(where, await connection.ask_and_wait(words, within_s))
+
+    async def _ask_sentinels(self, *words: str) -> list[Any]:
+        """The reply of each, or its NoAnswer."""
+
+        async def ask(sentinel: Where) -> Any:
+            try:
+                return await self._ask(sentinel, *words)
+            except NoAnswer as error:
+                return error
+
+        return await at_once(ask, self.sentinels)
 
     async def current_masters(self) -> dict[str, Address]:
         """Where the masters are, according to the sentinel with the newest configuration of each."""
-        replies = await at_once(lambda sentinel: self._ask(sentinel, "SENTINEL", "MASTERS"), self.sentinels)
-        known = [fields for reply in replies for fields in instances_of(reply or [])]
+        known = [fields for reply in await self._ask_sentinels("SENTINEL", "MASTERS") for fields in instances_of(reply)]
         known.sort(key=lambda fields: number(fields, "config-epoch"))
         return {fields["name"]: address_of(fields) for fields in known}
 
-    async def missing_sentinels(self, master: str) -> list[Where]:
-        """Those that do not answer, or do not monitor `master` yet."""
-        replies = await at_once(lambda one: self._ask(one, "SENTINEL", "MASTER", master), self.sentinels)
-        return [one for one, reply in zip(self.sentinels, replies, strict=True) if not fields_of(reply or [])]
+    async def missing_sentinels(self, master: str) -> list[str]:
+        """Those that do not answer, or do not monitor `master` yet, each with the cause."""
+        replies = await self._ask_sentinels("SENTINEL", "MASTER", master)
+        return [cause_of(reply) for reply in replies if isinstance(reply, NoAnswer)]
 
-    async def has_majority(self, http_port: int) -> bool:
-        """Whether this host's sentinel has heard from a majority, and load balancers can rely on it."""
-        return await trio.to_thread.run_sync(self._has_majority, http_port)
+    async def why_no_majority(self, sentinel: Service) -> str:
+        """Empty once this host's sentinel has heard from a majority, and load balancers can rely on it."""
+        obstacle = await trio.to_thread.run_sync(self._why_no_majority, sentinel.ports[1])
+        return obstacle and ". ".join([obstacle, *await self.missing_sentinels(self.masters[0])])
 
-    def _has_majority(self, port: int) -> bool:
+    def _why_no_majority(self, port: int) -> str:
         token = base64.b64encode(f"{self.access.user}:{self.access.password}".encode()).decode()
         try:
             with closing(http.client.HTTPSConnection(self.host, port, timeout=3, context=self.access.tls)) as web:
                 for master in self.masters:
                     web.request("HEAD", f"/masters/{master}/majority", headers={"Authorization": f"Basic {token}"})
                     with web.getresponse() as response:
+                        if response.status == 503:
+                            return f"The sentinel does not reach a majority of the sentinels of {master}"
                         if response.status != 200:
-                            return False
-        except (OSError, http.client.HTTPException):
-            return False
-        return True
+                            return f"{Address(self.host, port)}: HTTP status {response.status} {response.reason}"
+        except (OSError, http.client.HTTPException) as error:
+            return f"{Address(self.host, port)}: {reason_of(error).text}"
+        return ""
 
-    async def is_in_sync(self, master: str, port: int) -> bool:
-        """Whether this host's server is a master with a replica, or a replica that the sentinels could promote."""
-        server = Address(self.host, port)
-        info = await self._info(server)
+    async def why_not_in_sync(self, server: Service) -> str:
+        """Empty once this host's server is a master with a replica, or a replica that the sentinels could promote."""
+        address = Address(self.host, server.ports[0])
+        try:
+            info = await self.info(address)
+        except NoAnswer as error:
+            return cause_of(error)
+        if info.get("role") == "master":
+            return "" if _replicas(info) else f"The master {address} has no replica"
         if info.get("master_link_status") != "up":
-            return info.get("role") == "master" and _replicas(info) > 0
-        replies = await at_once(lambda one: self._ask(one, "SENTINEL", "REPLICAS", master), self.sentinels)
-        return all(
-            any(address_of(one) == server and _is_healthy(one) for one in instances_of(reply))
-            for reply in replies
-            if reply is not None
+            return _why_unlinked(address, info)
+        is_known = all(
+            any(address_of(one) == address and _is_healthy(one) for one in instances_of(reply))
+            for reply in await self._ask_sentinels("SENTINEL", "REPLICAS", server.master)
+            if not isinstance(reply, NoAnswer)
         )
+        return "" if is_known else f"Not all sentinels list {address} as a healthy replica"
 
-    async def release(self, master: str, port: int) -> bool:
-        """Whether writes would continue without this host's server. If it is the master, start a switchover."""
-        own = await self._info(Address(self.host, port))
-        is_master = own.get("role") == "master"
-        if not is_master and own.get("master_link_status") != "up":
-            return True  # it is of no use to the others now
-        at = Address(self.host, port) if is_master else Address(own["master_host"], number(own, "master_port"))
-        fence = fields_of(await self._ask(at, "CONFIG", "GET", REQUIRED) or [])
-        if _replicas(await self._info(at)) <= number(fence, REQUIRED):
+    async def release(self, server: Service) -> str:
+        """Why writes would stop without this host's server; empty if they would not. A master is switched over."""
+        here = Address(self.host, server.ports[0])
+        try:
+            own = await self.info(here)
+            is_master = own.get("role") == "master"
+            if not is_master and own.get("master_link_status") != "up":
+                return ""  # it is of no use to the others now
+            at = here if is_master else Address(own["master_host"], number(own, "master_port"))
+            needed = number(await self._config(at, REQUIRED), REQUIRED)
+            if (count := _replicas(await self.info(at))) <= needed:
+                return f"The master {at} has {counted(count, 'replica')} online. A restart needs {needed + 1}"
+            if is_master:
+                await self._switch_over(server, "REASON", "install.sh restarts the server")
+        except NoAnswer as error:
+            # Any other error, such as a refused password, can come from a master with clients.
+            is_down = error.where == here and error.reason == because(Code.REFUSED)
+            return "" if is_down else cause_of(error)
+        return ""
+
+    async def has_unsafe_successor(self, server: Service) -> bool:
+        """Whether this host's server is a master whose switchover is refused for a difference from its replica."""
+        try:
+            plan = documents.read(SwitchoverReport, await self._switch_over(server, "PLAN"))
+        except (NoAnswer, msgspec.ValidationError):
             return False
-        if is_master:
-            sentinel = next(one for one in self.sentinels if isinstance(one, Address) and one.host == self.host)
-            words = ("SENTINEL", "SWITCHOVER", master, "REASON", "install.sh restarts the server")
-            return await self._ask(sentinel, *words, within_s=SWITCHOVER_S) is not None
-        return True
+        is_here = plan.old_address == str(Address(self.host, server.ports[0]))
+        return is_here and any(one.code == Code.UNSAFE_REPLICA.code for one in plan.reasons)
 
-    async def _info(self, server: Address) -> dict[str, str]:
-        return info_fields(await self._ask(server, "INFO", "replication") or "")
+    async def _switch_over(self, server: Service, *options: str) -> Any:
+        sentinel = next(one for one in self.sentinels if isinstance(one, Address) and one.host == self.host)
+        return await self._ask(sentinel, "SENTINEL", "SWITCHOVER", server.master, *options, within_s=SWITCHOVER_S)
+
+    async def info(self, server: Address) -> dict[str, str]:
+        """Raises NoAnswer."""
+        return info_fields(await self._ask(server, "INFO"))
+
+    async def config(self, port: int) -> dict[str, str]:
+        """All settings of this host's server. Raises NoAnswer."""
+        return await self._config(Address(self.host, port), "*")
+
+    async def _config(self, server: Address, pattern: str) -> dict[str, str]:
+        """Empty if the command was renamed."""
+        async with open_connection(server, self.access, resp3=False) as connection:
+            return fields_of(await connection.ask("CONFIG", "GET", pattern))
+
+    async def read_settings(self, trial: Address) -> Settings:
+        """Those of a trial server. Setting each to its own value shows whether it can be changed. Raises NoAnswer."""
+        version = read_profile(resp.encode(await self._ask(trial, "INFO"))).version
+        found = [one for one in sorted((await self._config(trial, "*")).items()) if not LEFT_OUT.fullmatch(one[0])]
+        async with open_connection(trial, self.access, resp3=False) as connection:
+            replies = await connection.ask_all([("CONFIG", "SET", *one) for one in found])
+        values = dict(one for one, reply in zip(found, replies, strict=True) if reply == "OK")
+        return Settings(release=release_of(version), values=values)
+
+    async def configure(self, port: int, values: Mapping[str, str]) -> dict[str, str]:
+        """Change settings in one command, so that no new ``maxmemory`` meets an old policy. Returns those that were
+        set: the server may refuse some, such as the second name of a setting. Raises NoAnswer."""
+        left, server = dict(sorted(values.items())), Address(self.host, port)
+        async with open_connection(server, self.access, resp3=False) as connection:
+            while left:
+                reply = await connection.ask("CONFIG", "SET", *chain.from_iterable(left.items()))
+                named = re.search(r"'([^']+)'", reply.text) if isinstance(reply, ErrorText) else None
+                if named is None or left.pop(named[1], None) is None:
+                    _checked(server, reply)
+                    break
+        return left
 
     async def reload_server(self, port: int, acl: str) -> None:
         """Apply the installed certificate and users. Unlike ACL LOAD, this disconnects nobody whose user still exists.
-        Raises NoAnswer and Refused."""
+        Raises NoAnswer."""
         users = {name: rules for _, name, *rules in map(str.split, acl.splitlines())}
         async with open_connection(Address(self.host, port), self.access, resp3=False) as connection:
             present = await connection.ask("ACL", "USERS")
@@ -141,8 +213,27 @@ class Live:
             commands += [("ACL", "SETUSER", name, "reset", *rules) for name, rules in users.items()]
             commands += [("ACL", "DELUSER", name) for name in _names(present) if name not in users]
             for reply in await connection.ask_all(commands):
-                if isinstance(reply, ErrorText):
-                    raise Refused(reply.text)
+                _checked(connection.where, reply)
+
+
+def cause_of(error: NoAnswer) -> str:
+    """Without the hint, which is about the options of other commands."""
+    return f"{error.where}: {error.reason.text}"
+
+
+def _checked(where: Where, reply: Any) -> Any:
+    if isinstance(reply, ErrorText):
+        raise NoAnswer(where, denial(reply) or because(Code.ERROR_REPLY, error=reply.text.removeprefix("ERR ")))
+    return reply
+
+
+def _why_unlinked(replica: Address, info: Mapping[str, str]) -> str:
+    master = Address(info.get("master_host", ""), number(info, "master_port"))
+    if marks.is_mark(master):
+        return f"{replica} is detached until the sentinels have chosen a master"
+    if "1" in (info.get("loading"), info.get("master_sync_in_progress")):
+        return f"{replica} is still loading data"
+    return f"{replica} has no connection to its master {master}"
 
 
 def _is_healthy(replica: Fields) -> bool:

@@ -1,4 +1,4 @@
-"""The installer's work on data servers: choosing the program, and testing and writing its configuration."""
+"""The installer's work on data servers: choosing the program, and writing its configuration."""
 
 from __future__ import annotations
 
@@ -6,13 +6,8 @@ import os
 import pwd
 import re
 import shutil
-import subprocess
-import tempfile
-from contextlib import suppress
 from pathlib import Path
 from typing import Final
-
-import trio
 
 from trio_sentinel.client.access import Access
 from trio_sentinel.client.connection import NoAnswer, open_connection
@@ -29,7 +24,6 @@ PACKAGED_UNITS: Final = ("valkey-server.service", "redis-server.service", "valke
 PACKAGED_PORT: Final = 6379
 HIDDEN: Final = ("/home/", "/root/", "/tmp/", "/var/tmp/")
 """The services cannot see these directories."""
-TRIAL_S: Final = 30.0
 SET_BY_SENTINELS: Final = re.compile(rf"(?m)^(replicaof|{'|'.join(fence.settings(1))}|{originals.TITLE}) (.+)$")
 
 
@@ -48,42 +42,8 @@ def find_program(chosen: str | None) -> str:
     )
 
 
-async def try_configuration(program: str, folder: Path, master: str) -> None:
-    """Start a server with the new files, but without data or ports. A mistake in them must not stop the server that is
-    running. Raises Refused."""
-    with tempfile.TemporaryDirectory() as name:
-        directory, socket = Path(name), f"{name}/socket"
-        text = (folder / manifest.server_conf(master)).read_text()
-        text = text.replace(f" {manifest.SERVER_STATE}/{master}\n", f" {name}\n")
-        for path in (manifest.CA_FILE, manifest.CERT_FILE, manifest.KEY_FILE, manifest.server_acl(master)):
-            shutil.copy(folder / path, directory)
-            text = text.replace(f"{manifest.ETC}/{path}", Path(path).name)
-        text += f'tls-port 0\nunixsocket {socket}\nlogfile ""\npidfile ""\nappendonly no\nloglevel warning\n'
-        (directory / "server.conf").write_text(text)
-        with open(directory / "log", "wb") as log:
-            server = await trio.lowlevel.open_process(
-                [program, f"{name}/server.conf"], stdout=log, stderr=subprocess.STDOUT, cwd=name
-            )
-        try:
-            with trio.move_on_after(TRIAL_S):
-                while server.poll() is None:
-                    with suppress(NoAnswer):
-                        async with open_connection(socket, Access(), resp3=False) as connection:
-                            await connection.ask("PING")
-                            return
-                    await trio.sleep(0.05)
-        finally:
-            server.kill()
-            await server.wait()
-        output = "\n".join((directory / "log").read_text(errors="replace").strip().splitlines()[-5:])
-    raise Refused(
-        f"{program} does not start with the configuration of {master}, so nothing was changed:\n{output}\n"
-        "Check server_config and users in the inventory. The server must be Valkey or Redis 7.0 or later, with TLS"
-    )
-
-
 def write_working_conf(master: str) -> None:
-    """Copy the installed configuration for a server that is stopped. What the sentinels have set is kept."""
+    """Copy the installed configuration for the server's next start. What the sentinels have set is kept."""
     account = pwd.getpwnam(manifest.SERVER_ACCOUNT)
     path = Path(manifest.working_conf(master))
     if not path.parent.exists():

@@ -6,16 +6,21 @@ import socket
 import subprocess
 from contextlib import suppress
 from pathlib import Path
+from typing import Final
 
+from trio_sentinel.adapters.processes import deleted_program
 from trio_sentinel.provision import manifest
 from trio_sentinel.provision.deployment import Refused
 
+LOG_LINES: Final = 12
 
-def run(*words: str, stdin: str = "") -> None:
-    """Raises Refused if the command fails."""
-    done = subprocess.run(words, input=stdin, capture_output=True, text=True, check=False)
+
+def run(*words: str, stdin: str = "") -> str:
+    """The output of a command. Raises Refused if it fails."""
+    done = subprocess.run(words, input=stdin, capture_output=True, text=True, errors="replace", check=False)
     if done.returncode:
         raise Refused(f"{' '.join(words)} failed:\n{done.stdout}{done.stderr}".strip())
+    return done.stdout
 
 
 def systemctl(verb: str, *units: str) -> None:
@@ -26,6 +31,35 @@ def systemctl(verb: str, *units: str) -> None:
 def is_active(unit: str) -> bool:
     """Whether a service is running now."""
     return subprocess.run(["systemctl", "--quiet", "is-active", unit], check=False).returncode == 0
+
+
+def invocation_of(unit: str) -> str:
+    """An ID that changes with each start of a service."""
+    return _property(unit, "InvocationID")
+
+
+def _property(unit: str, name: str) -> str:
+    return run("systemctl", "show", "--value", "--property", name, unit).strip()
+
+
+def log_of(unit: str, since: float) -> str:
+    """The last lines that a service has logged since a Unix time."""
+    try:
+        run("journalctl", "--sync")
+        lines = run("journalctl", "--quiet", "--output=cat", "--unit", unit, f"--since=@{since:.6f}").splitlines()
+    except Refused as error:
+        return str(error)
+    return "\n".join(f"  {line}" for line in lines[-LOG_LINES:])
+
+
+def replaced_programs(unit: str) -> list[str]:
+    """The programs that a service runs, and that a package upgrade has replaced since."""
+    found = set()
+    for process in Path("/proc").glob("[0-9]*"):
+        with suppress(OSError):  # it has just ended
+            if f"/{unit}\n".encode() in (process / "cgroup").read_bytes():
+                found.add(deleted_program(int(process.name)))
+    return sorted(filter(None, found))
 
 
 def create_accounts() -> None:
@@ -42,6 +76,13 @@ def link(path: str, target: str) -> None:
     temporary.unlink(missing_ok=True)
     temporary.symlink_to(target)
     temporary.replace(path)
+
+
+def free_port() -> int:
+    """A TCP port that is not in use now."""
+    with socket.socket() as sock:
+        sock.bind(("", 0))
+        return int(sock.getsockname()[1])
 
 
 def can_bind(host: str, port: int = 0) -> bool:

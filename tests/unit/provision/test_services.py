@@ -1,0 +1,91 @@
+"""Applying a change and rolling it back, with a fake systemd and fake servers."""
+
+from __future__ import annotations
+
+import os
+from pathlib import Path
+
+import pytest
+from attrs import define, field
+from msgspec.structs import replace
+
+from trio_sentinel.provision.deployment import Refused
+from trio_sentinel.provision.install import record, servers, services, system
+from trio_sentinel.provision.install.installer import apply_or_roll_back
+from trio_sentinel.provision.install.record import Copy, Installed, read_record
+from trio_sentinel.provision.manifest import Service
+
+SERVER = Service(
+    kind="server", unit="server", ports=(1,), master="shop", reads_at_start=frozenset(), reloads=frozenset()
+)
+
+
+@define
+class Host:
+    """Its server exits if it starts with the configuration ``bad``. It stands for `Live` too."""
+
+    conf: Path
+    runs_with: str = ""
+    starts: int = 0
+    refusal: str = ""
+    masters: list[str] = field(factory=list)
+
+    def systemctl(self, verb: str, *units: str) -> None:
+        if verb == "start":
+            self.starts, self.runs_with = self.starts + 1, self.conf.read_text()
+
+    async def release(self, server: Service) -> str:
+        return self.refusal
+
+    async def has_unsafe_successor(self, server: Service) -> bool:
+        return False
+
+    async def why_not_in_sync(self, server: Service) -> str:
+        self.starts += self.runs_with == "bad"  # systemd restarts it
+        return "Connection refused" if self.runs_with == "bad" else ""
+
+    async def install(self, text: str) -> None:
+        installed = read_record() or Installed()
+        installed.keep_previous()
+        file = Copy(content=text.encode(), mode=0o600, owner=(os.getuid(), os.getgid()))
+        installed.replace_files({str(self.conf): file}, {})
+        applier = services.Services(record=installed, live=self, timeout_s=5, force=False)
+        await apply_or_roll_back(applier, [replace(SERVER, reads_at_start=frozenset({text}))])
+
+
+@pytest.fixture
+def host(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, autojump_clock: object) -> Host:
+    fake = Host(tmp_path / "server.conf")
+    monkeypatch.setattr(record, "RECORD", tmp_path / "installed.json")
+    monkeypatch.setattr(record, "LINKS", ())
+    monkeypatch.setattr(servers, "write_working_conf", lambda master: None)
+    monkeypatch.setattr(system, "systemctl", fake.systemctl)
+    monkeypatch.setattr(system, "is_active", lambda unit: bool(fake.runs_with))
+    monkeypatch.setattr(system, "invocation_of", lambda unit: str(fake.starts))
+    monkeypatch.setattr(system, "replaced_programs", lambda unit: [])
+    monkeypatch.setattr(system, "log_of", lambda unit, since: "its last words")
+    return fake
+
+
+async def test_a_server_that_exits_gets_its_previous_files_back(host: Host) -> None:
+    await host.install("first")
+    await host.install("second")
+    with pytest.raises(Refused, match=r"its last words\nThe change was rolled back"):
+        await host.install("bad")
+    assert (host.conf.read_text(), host.runs_with) == ("second", "second")
+
+
+async def test_a_refusal_is_passed_on_and_its_files_do_not_count_as_the_previous_ones(host: Host) -> None:
+    await host.install("first")
+    host.refusal = "The replica is drained"
+    with pytest.raises(Refused, match="The replica is drained\nserver was not restarted"):
+        await host.install("bad")
+    host.refusal = ""
+    with pytest.raises(Refused, match="rolled back"):
+        await host.install("bad")
+    assert host.runs_with == "first"
+
+
+async def test_a_first_installation_that_fails_shows_the_log(host: Host) -> None:
+    with pytest.raises(Refused, match=r"its last words$"):
+        await host.install("bad")

@@ -1,0 +1,91 @@
+"""What the installer remembers on a host: what it has installed, and the files to which a failed change returns."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import Final
+
+import msgspec
+from msgspec import Struct
+
+from trio_sentinel.provision import manifest
+from trio_sentinel.provision.atomic import write_file
+from trio_sentinel.provision.deployment import Refused
+from trio_sentinel.provision.install import system
+from trio_sentinel.provision.manifest import Service
+
+RECORD: Final = Path(manifest.ETC, "installed.json")
+LINKS: Final = (manifest.PROGRAM, manifest.SERVER_PROGRAM)
+
+
+class Copy(Struct, frozen=True, kw_only=True):
+    """A file as it was."""
+
+    content: bytes
+    mode: int
+    owner: tuple[int, int]
+
+
+class Previous(Struct, frozen=True, kw_only=True):
+    """The host before a change."""
+
+    serial: int
+    files: dict[str, Copy]
+    links: dict[str, str]
+    services: dict[str, Service]
+
+
+class Installed(Struct, kw_only=True):
+    """`RECORD`: what earlier runs have done on this host."""
+
+    deployment: str = ""
+    host: str = ""
+    serial: int = 0
+    files: list[str] = []
+    services: dict[str, Service] = {}
+    """By unit, as each was last applied."""
+    previous: Previous | None = None
+    """Kept until all services run with the new files, which may take several runs."""
+
+    def save(self) -> None:
+        """Write it to `RECORD`."""
+        RECORD.parent.mkdir(exist_ok=True)
+        write_file(RECORD, msgspec.json.encode(self, order="deterministic"), mode=0o600)
+
+    def keep_previous(self) -> None:
+        """Copy the installed files, unless an unfinished change has replaced them, or no service runs with them."""
+        if self.previous is None and self.services:
+            self.previous = Previous(
+                serial=self.serial,
+                files={path: _copy(Path(path)) for path in self.files if Path(path).exists()},
+                links={path: str(Path(path).readlink()) for path in LINKS if Path(path).is_symlink()},
+                services=dict(self.services),
+            )
+
+    def replace_files(self, files: dict[str, Copy], links: dict[str, str]) -> None:
+        """Install these, and remove the files that are not among them."""
+        for path, file in files.items():
+            Path(path).parent.mkdir(parents=True, exist_ok=True)
+            write_file(Path(path), file.content, mode=file.mode, owner=file.owner)
+        for old in set(self.files) - files.keys():
+            Path(old).unlink(missing_ok=True)
+        self.files = list(files)
+        self.save()
+        for path, target in links.items():
+            system.link(path, target)
+        system.systemctl("daemon-reload")
+
+
+def _copy(path: Path) -> Copy:
+    about = path.stat()
+    return Copy(content=path.read_bytes(), mode=about.st_mode & 0o777, owner=(about.st_uid, about.st_gid))
+
+
+def read_record() -> Installed | None:
+    """None on a new host. Raises Refused and OSError."""
+    try:
+        return msgspec.json.decode(RECORD.read_bytes(), type=Installed)
+    except FileNotFoundError:
+        return None
+    except msgspec.DecodeError as error:
+        raise Refused(f"{RECORD} is damaged: {error}. Remove it, and add --force") from None
