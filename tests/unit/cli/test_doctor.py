@@ -142,6 +142,28 @@ def test_an_old_replica_without_a_link_is_not_blamed_for_its_password() -> None:
     assert "version" in found.hint and "masterauth" not in found.hint
 
 
+def test_a_detached_server_is_not_blamed_for_its_password() -> None:
+    reading = InfoReading(role=Role.REPLICA, master_link_up=False, master_host="127.0.0.7", master_port=0)
+    detached = [evolve(one, reading=reading) for one in GOOD]
+    assert codes(preflight.about_server(MM, detached[1])) == ["detached"]
+    (found,) = preflight.about_data(MM, detached, durable=True)
+    assert (found.code, found.hint.endswith("trio-sentinel explain mm")) == ("no-master", True)
+
+
+def test_a_replica_whose_password_works_is_not_blamed_for_it() -> None:
+    reading = InfoReading(role=Role.REPLICA, master_link_up=False, master_host=A.host, master_port=A.port)
+    (found,) = preflight.about_server(MM, evolve(REPLICA, reading=reading), has_login=True)
+    assert (str(A) in found.text, "network" in found.hint, "masterauth" in found.hint) == (True, True, False)
+
+
+def test_replicas_that_refuse_the_login_of_doctor_may_still_replicate() -> None:
+    master = evolve(MASTER, reading=InfoReading(role=Role.MASTER, has_config_file=True, good_replicas=2))
+    locked = [evolve(one, unreachable=Reason(code="wrong-password", text="wrong")) for one in GOOD[1:]]
+    assert codes(preflight.about_durable_mode(MM, [master, *locked], 1)) == []
+    alone = evolve(master, reading=replace(master.reading, good_replicas=0))
+    assert codes(preflight.about_durable_mode(MM, [alone, *locked], 1)) == ["not-writable"]
+
+
 def test_a_masterauth_that_another_server_refuses() -> None:
     found = list(preflight.about_masterauth(MM, GOOD, {(C, (None, "pw")): "wrong"}))
     assert [finding.about for finding in found] == [str(A), str(B)]

@@ -2,7 +2,10 @@
 
 from __future__ import annotations
 
+import errno
+import os
 import secrets
+import shutil
 import time
 from collections.abc import Iterator, Sequence
 from pathlib import Path
@@ -98,6 +101,10 @@ def _save(checked: Checked) -> Iterator[Finding]:
 
     path = checked.configuration.path
     assert path is not None
+    usage = shutil.disk_usage(Path(path).parent) if Path(path).exists() else None
+    if usage is not None and usage.total and not usage.free:  # root could still save, in the blocks reserved for it
+        yield finding("problem", path, because(Code.DISK, cause=os.strerror(errno.ENOSPC)))
+        return
     copy = Path(f"{path}.doctor-{secrets.token_hex(6)}")
     begun_s = time.monotonic()
     try:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Collection, Sequence
 from itertools import chain, islice
+from pathlib import Path
 from typing import Final, TypeAlias
 
 import trio
@@ -14,6 +15,7 @@ from trio_sentinel.adapters.tls import make_contexts
 from trio_sentinel.cli.check import Checked
 from trio_sentinel.cli.client.cluster import MAX_ASKED
 from trio_sentinel.cli.doctor.files import about_files
+from trio_sentinel.cli.doctor.inventory import about_inventory
 from trio_sentinel.cli.doctor.sentinels import (
     SILENT,
     about_itself,
@@ -22,6 +24,7 @@ from trio_sentinel.cli.doctor.sentinels import (
     fence_problems,
     foreign_servers,
     is_running,
+    own_problems,
 )
 from trio_sentinel.cli.doctor.servers import ask_server, hear_hellos, refused_logins, stream_rate
 from trio_sentinel.cli.doctor.trust import Trust
@@ -72,7 +75,8 @@ async def _about_master(
     settings, snapshot, trust = master.settings, checked.configuration.snapshot, Trust(checked.proofs)
     login = replace(peers, user=settings.auth_user, password=settings.auth_pass)
     directives = checked.configuration.directives
-    own = await ask_own(directives, master.name, peers) if answer is True else ()
+    master, report = await ask_own(directives, master, peers) if answer is True else (master, None)
+    own = () if report is None else report.masters
     foreign = foreign_servers(own)
     salvage = checked.extras.salvage is not None
 
@@ -91,7 +95,9 @@ async def _about_master(
     durable = checked.extras.confirmations(master.name)
     has_overlap = not durable or len(known) - len(reached) < durable  # the master's failure must leave all but W
     version = next((server.profile.version for server in known if server.is_master), None)
-    found = [
+    accepted = [one for one in logins if (master.address, one) not in refused]
+    found = [*own_problems(directives, report)]
+    found += [
         one
         for server in known
         for one in preflight.about_server(
@@ -100,6 +106,7 @@ async def _about_master(
             is_spare=server.address != master.address and bool(set(replicas) - {server.address}) and has_overlap,
             is_master_ready=master.address in ready,
             master_version=version,
+            has_login=preflight.login_of(server) in accepted,
         )
     ]
     found += [finding("warning", at, why) for at, why in foreign.items()]
@@ -109,7 +116,8 @@ async def _about_master(
     found += preflight.about_masterauth(master, known, refused)
     found += preflight.about_data(master, known, durable=durable > 0)
     found += preflight.about_backlog(master, known, rate)
-    found += await about_files(known)
+    found += await about_files(master.name, known, durable=durable > 0)
+    found += await about_inventory(Path(checked.path).parent, master.name, known, login)
     found += preflight.about_durable_mode(master, known, durable) if durable else ()
     found += preflight.about_ids(master, snapshot.my_id, hellos, running=bool(answer))  # also if it does not let us in
     others = _peers(master, snapshot.my_id, hellos)

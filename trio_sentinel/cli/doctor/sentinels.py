@@ -6,6 +6,8 @@ from collections.abc import Iterable, Iterator
 from functools import partial
 from typing import Final
 
+from msgspec.structs import replace
+
 from trio_sentinel.adapters import system
 from trio_sentinel.cli.client.cluster import explained
 from trio_sentinel.cli.doctor.trust import Trust
@@ -18,13 +20,14 @@ from trio_sentinel.client.connection import (
     open_connection,
 )
 from trio_sentinel.model.diagnosis.preflight import Finding, finding
-from trio_sentinel.model.diagnosis.reasons import Code, Reason, because, noted
+from trio_sentinel.model.diagnosis.reasons import Code, Reason, because, can_vote, noted
 from trio_sentinel.model.diagnosis.wording import Note
+from trio_sentinel.model.snapshot import MasterSnapshot
 from trio_sentinel.model.values import Address, RunId
-from trio_sentinel.reports.status import MasterReport
+from trio_sentinel.reports.status import MasterReport, StatusReport
 from trio_sentinel.reports.viewpoints import Identity, adds_to, identity
 from trio_sentinel.wire.conf import Directives
-from trio_sentinel.wire.fields import Fields, flags_of, instances_of
+from trio_sentinel.wire.fields import Fields, flags_of, instances_of, master_address
 from trio_sentinel.wire.replies import ErrorText
 
 SILENT: Final = Code.TIMEOUT.value
@@ -50,14 +53,28 @@ async def is_running(directives: Directives, my_id: RunId | None, access: Access
     return refusal or (my_id is not None and reply == my_id)
 
 
-async def ask_own(directives: Directives, master: str, access: Access) -> tuple[MasterReport, ...]:
-    """The running sentinel's report on a master, if it has one."""
+async def ask_own(
+    directives: Directives, master: MasterSnapshot, access: Access
+) -> tuple[MasterSnapshot, StatusReport | None]:
+    """The master as the running sentinel knows it, which may have failed to save a failover. And its report, if it is
+    one of ours."""
     try:
         async with open_connection(own_address(directives), access) as connection:
-            report = await explained(connection, [master])
+            address = master_address(await connection.ask("SENTINEL", "GET-MASTER-ADDR-BY-NAME", master.name))
+            report = await explained(connection, [master.name])
     except NoAnswer:
-        return ()
-    return () if report is None else report.masters
+        return master, None
+    if address is None or address == master.address:
+        return master, report
+    others = tuple(one for one in (master.address, *master.replicas) if one != address)
+    return replace(master, address=address, replicas=others), report
+
+
+def own_problems(directives: Directives, report: StatusReport | None) -> Iterator[Finding]:
+    """What the running sentinel has found on its host. ``doctor`` may be able to write where it cannot: a full disk
+    keeps a reserve for root."""
+    for reason in () if report is None else report.sentinel.problems:
+        yield finding("warning" if can_vote([reason]) else "problem", own_address(directives), reason)
 
 
 def fence_problems(reports: Iterable[MasterReport]) -> list[Reason]:

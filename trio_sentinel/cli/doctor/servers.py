@@ -104,6 +104,7 @@ async def ask_server(
         reading=readings.info(text) if text else NO_INFO,
         profile=profile,
         config_file=facts.get("config_file", ""),
+        executable=facts.get("executable", ""),
         process_id=number(facts, "process_id"),
     )
     return server if reader is None else await _read_as(reader, server, settings)

@@ -15,6 +15,7 @@ from trio_sentinel.model.comparison.profile import UNKNOWN, Profile, Users, Vers
 from trio_sentinel.model.diagnosis import zone_loss
 from trio_sentinel.model.diagnosis.reasons import LOGIN, Code, Reason, because, hint_about, noted, size
 from trio_sentinel.model.diagnosis.wording import Note
+from trio_sentinel.model.durable import marks
 from trio_sentinel.model.settings import ExtraSettings
 from trio_sentinel.model.snapshot import MasterSnapshot
 from trio_sentinel.model.values import Address, Hello, InfoReading, Role, RunId
@@ -49,12 +50,18 @@ class Server:
     reader_refused: Reason | None = None
     """Why the second login failed."""
     config_file: str = ""
+    executable: str = ""
     process_id: int = 0
 
     @property
     def is_master(self) -> bool:
         """Whether it says so itself."""
         return self.reading.role is Role.MASTER
+
+    @property
+    def source(self) -> Address:
+        """The master of a replica."""
+        return Address(self.reading.master_host or "", self.reading.master_port or 0)
 
 
 @frozen(kw_only=True)
@@ -83,8 +90,10 @@ def about_server(
     is_spare: bool = False,
     is_master_ready: bool = True,
     master_version: Version | None = None,
+    has_login: bool = False,
 ) -> Iterator[Finding]:
-    """Login, rights and CONFIG at one server. `is_spare`: a failover would work without it."""
+    """Login, rights and CONFIG at one server. `is_spare`: a failover would work without it. `has_login`: the master is
+    known to accept its ``masterauth``."""
     about = server.address
     if server.unreachable is not None:
         yield finding("warning" if is_spare else "problem", about, _unreachable(master, about, server.unreachable))
@@ -97,16 +106,19 @@ def about_server(
         yield finding("warning", about, noted(server.reader_refused, Note.SECOND_LOGIN))
     if server.config is None and "CONFIG REWRITE" not in server.refused:
         yield finding("ok", about, because(Code.NO_CONFIG_GET, user=master.settings.auth_user or "default"))
-    if server.reading.role is Role.REPLICA and server.reading.master_link_up is False and is_master_ready:
-        yield _unlinked(server, master_version)
+    if marks.is_mark(server.source):
+        yield finding("warning" if is_spare else "problem", about, because(Code.DETACHED))
+    elif server.reading.role is Role.REPLICA and server.reading.master_link_up is False and is_master_ready:
+        yield _unlinked(server, master_version, has_login)
 
 
-def _unlinked(server: Server, master_version: Version | None) -> Finding:
+def _unlinked(server: Server, master_version: Version | None, has_login: bool) -> Finding:
     if rules.incompatibility(master_version, server.profile.version) is not None:
         return finding("problem", server.address, noted(because(Code.UNLINKED), Note.VERSION_IS_CAUSE))
     if server.reading.syncing:
         return finding("warning", server.address, because(Code.SYNCING))
-    return finding("problem", server.address, because(Code.UNLINKED))
+    row = Code.UNLINKED_WITH_LOGIN if has_login else Code.UNLINKED
+    return finding("problem", server.address, because(row, address=server.source))
 
 
 def without_mirrors(servers: Sequence[Server]) -> tuple[list[Server], list[Address]]:
@@ -184,7 +196,8 @@ def about_data(master: MasterSnapshot, servers: Sequence[Server], *, durable: bo
     reached = [server for server in servers if server.unreachable is None]
     masters = [server for server in reached if server.is_master]
     if not masters and len(reached) == len(servers):
-        yield finding("problem", master.name, because(Code.NO_MASTER))
+        row = Code.NO_MASTER_CHOSEN if any(marks.is_mark(one.source) for one in reached) else Code.NO_MASTER
+        yield finding("problem", master.name, because(row, master=master.name))
     if masters and any(one.address == master.address and one.reading.role is Role.REPLICA for one in reached):
         host, port = masters[0].address
         reason = because(Code.MONITORS_REPLICA, address=master.address, master=master.name, host=host, port=port)
@@ -260,7 +273,9 @@ def about_durable_mode(master: MasterSnapshot, servers: Sequence[Server], replic
         yield finding("problem", master.name, because(Code.NO_CONFIG_FILE, servers=", ".join(fileless)))
     if tools := [tool.host for server in reached if server.is_master for tool in server.reading.readers]:
         yield finding("problem", master.name, because(Code.STREAM_READER, hosts=", ".join(tools)))
-    count = len(reached) - 1
+    # By the master's own count: a replica that cannot be asked from here may still replicate.
+    counts = (one.reading for one in reached if one.is_master)
+    count = max((len(one.replicas) if one.good_replicas is None else one.good_replicas for one in counts), default=-1)
     if 0 <= count < replicas:
         yield finding(
             "problem", master.name, because(Code.NOT_WRITABLE, count=count, needed=replicas, master=master.name)
