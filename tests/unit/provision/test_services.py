@@ -27,6 +27,7 @@ class Host:
     conf: Path
     runs_with: str = ""
     starts: int = 0
+    stays_down: bool = False
     refusal: str = ""
     masters: list[str] = field(factory=list)
 
@@ -41,8 +42,9 @@ class Host:
         return False
 
     async def why_not_in_sync(self, server: Service) -> str:
+        self.runs_with = "" if self.runs_with == "bad" and self.stays_down else self.runs_with
         self.starts += self.runs_with == "bad"  # systemd restarts it
-        return "Connection refused" if self.runs_with == "bad" else ""
+        return "Connection refused" if self.runs_with in ("bad", "") else ""
 
     async def install(self, text: str) -> None:
         installed = read_record() or Installed()
@@ -84,6 +86,14 @@ async def test_a_refusal_is_passed_on_and_its_files_do_not_count_as_the_previous
     with pytest.raises(Refused, match="rolled back"):
         await host.install("bad")
     assert host.runs_with == "first"
+
+
+async def test_a_rollback_that_does_not_help_says_so(host: Host) -> None:
+    await host.install("first")
+    host.conf.write_text("bad")
+    host.stays_down = True
+    with pytest.raises(Refused, match="the host has not recovered"):
+        await host.install("bad")
 
 
 async def test_a_first_installation_that_fails_shows_the_log(host: Host) -> None:

@@ -109,6 +109,8 @@ async def _roll_back(services: Services, failure: Failed) -> NoReturn:
     try:
         for service in sorted(previous.services.values(), key=lambda one: one.kind != "sentinel"):
             await services.apply(service)
+        for service in (one for one in previous.services.values() if one.kind == "server"):
+            await services.wait_in_sync(service)
     except Refused as error:
         raise Refused(f"{failure}\nThe previous files were restored, but the host has not recovered. {error}") from None
     record.previous = None

@@ -192,7 +192,7 @@ class Live:
 
     async def configure(self, port: int, values: Mapping[str, str]) -> dict[str, str]:
         """Change settings in one command, so that no new ``maxmemory`` meets an old policy. Returns those that were
-        set: the server may refuse some, such as the second name of a setting. Raises NoAnswer."""
+        set: the server may refuse some. Raises NoAnswer."""
         left, server = dict(sorted(values.items())), Address(self.host, port)
         async with open_connection(server, self.access, resp3=False) as connection:
             while left:

@@ -138,6 +138,10 @@ class Services:
         if wanted is None or not wanted.values:
             return False
         changes = wanted.differences(await self.live.config(server.ports[0]))
+        if (applied := self.record.services.get(server.unit)) is not None:
+            # If this run ends early, the next one compares the settings, even with the earlier inventory.
+            self.record.services[server.unit] = replace(applied, settings="interrupted")
+            self.record.save()
         done = await self.live.configure(
             server.ports[0], {name: changes[name] for name in changes.keys() - server_settings.READ_BY_SERVE}
         )
