@@ -5,6 +5,12 @@
 #       - job_name: sentinel
 #         static_configs: [{targets: ["10.0.0.2:8080", "10.0.0.3:8080", "10.0.0.4:8080"]}]
 #
+# For a deployment from `trio-sentinel init`, add this to the job. The files are in its folder: see docs/metrics.md.
+#
+#         scheme: https
+#         tls_config: {ca_file: ca.crt}
+#         basic_auth: {username: monitoring, password_file: monitoring}
+#
 # Scrape every sentinel: each one reports its own view. Names that begin with redis_ match redis_exporter, so these
 # rules also work for Redis Sentinel behind that exporter.
 #

@@ -15,14 +15,14 @@ from tests.lab.harness.waiting import Wrong
 from tests.lab.systemd.containers import Container
 from tests.lab.systemd.image import ROOT, VALKEY
 
-PAGES = ("getting-started", "rotation")
+PAGES = ("getting-started", "rotation", "inventory", "upgrades", "durability")
 SESSION = "/root/.session"
 
 
 def blocks(heading: str) -> list[str]:
     """The commands under a heading of the manual."""
-    text = "".join((ROOT / f"docs/{page}.md").read_text() for page in PAGES)
-    section = text.partition(f"\n## {heading}\n")[2].partition("\n#")[0]
+    text = "\n".join((ROOT / f"docs/{page}.md").read_text() for page in PAGES)
+    section = text.partition(f"## {heading}\n")[2].partition("\n#")[0]
     found = [textwrap.dedent(block) for block in re.findall(r"(?m)(?:^ {4}.*\n)+", section)]
     assert found, f"the manual has no commands under '{heading}'"
     return found
@@ -30,7 +30,7 @@ def blocks(heading: str) -> list[str]:
 
 def commands_in(block: str) -> int:
     """Those in a loop count once."""
-    return sum(not re.match(r"for |done", line) for line in block.splitlines())
+    return sum(not re.match(r"\(?for |done", line) for line in block.splitlines())
 
 
 @define
@@ -62,7 +62,6 @@ class User:
         """Run commands that must succeed, and keep the directory and the variables for the next ones."""
         if self.flavour is Flavour.VALKEY9:
             commands = commands.replace(" redis-server", "")
-        commands = commands.replace("|| break", "|| exit 1")
         with open(self.transcript, "a") as file:
             print(textwrap.indent(commands, "$ "), file=file, flush=True)
             output = self.workstation.check(f'. {SESSION}\n{commands}\n(export -p; echo "cd $PWD") > {SESSION}')
@@ -73,12 +72,12 @@ class User:
         """Run a command that may fail."""
         return self.workstation.run(f". {SESSION}\n{command}")
 
-    def expect_refusal(self, command: str, message: str) -> None:
+    def expect_refusal(self, command: str, *messages: str) -> None:
         done = self.attempt(command)
         with open(self.transcript, "a") as file:
             print(f"$ {command}\n{done.stdout}", file=file)
-        if done.returncode != 1 or message not in done.stdout:
-            raise Wrong(f"{command} should have failed with '{message}':\n{done.stdout}")
+        if done.returncode != 1 or not all(one in done.stdout for one in messages):
+            raise Wrong(f"{command} should have failed with {messages}:\n{done.stdout}")
 
     def read(self, path: str) -> str:
         """A file in the home directory."""

@@ -10,77 +10,20 @@ from __future__ import annotations
 import argparse
 import itertools
 import shutil
-import ssl
 import time
 import traceback
 from collections.abc import Callable
 from pathlib import Path
-from typing import Any
 
 import redis
-from attrs import define, field
 
 from tests.lab.harness.waiting import Wrong, check, wait_until
 from tests.lab.harness.writer import Writer
-from tests.lab.systemd import image
-from tests.lab.systemd.application import MASTER, AppClient, login, not_refused
-from tests.lab.systemd.containers import Container, open_containers, own_cgroup
+from tests.lab.systemd import changes, faults, image, rotations
+from tests.lab.systemd.application import AppClient, not_refused
+from tests.lab.systemd.containers import open_containers, own_cgroup
 from tests.lab.systemd.guide import User, blocks, commands_in
-
-SERVER_UNIT = f"trio-sentinel-server@{MASTER}"
-DOCTOR = "trio-sentinel doctor /etc/trio-sentinel/sentinel.conf"
-SETTLE_S = 180
-
-
-@define
-class Site:
-    """The deployment, its operator and its application."""
-
-    user: User
-    hosts: list[Container]
-    spare: Container
-    options: dict[str, Any] = field(factory=dict)
-
-    def update_application(self) -> None:
-        self.options = login(self.user.read("shop/passwords/shop/app").strip(), self.user.read("shop/ca.crt"))
-
-    def ask(self, host: Container, port: int, *words: object, **options: Any) -> Any:
-        """As the application."""
-        with (
-            self.user.workstation.machine.inside(),
-            redis.Redis(host.address, port, **self.options | options) as client,
-        ):
-            return client.execute_command(*words)
-
-    def master(self, seen_by: Container | None = None) -> Container:
-        address, _ = self.ask(seen_by or self.hosts[0], 26379, "SENTINEL", "GET-MASTER-ADDR-BY-NAME", MASTER)
-        return next(host for host in self.hosts if host.address == address.decode())
-
-    def wait_replaced(self, old: Container) -> None:
-        other = next(host for host in self.hosts if host is not old)
-        wait_until(lambda: self.master(other) is not old, f"{old.machine} is replaced", seconds=SETTLE_S, pause=0.3)
-
-    def wait_ok(self) -> None:
-        def is_ok() -> bool:
-            status = self.user.attempt("trio-sentinel status --profile ~/shop/profile.toml")
-            check(status.returncode == 0, status.stdout)
-            return True
-
-        wait_until(is_ok, "status is ok", seconds=SETTLE_S, pause=2)
-
-    def apply(self) -> str:
-        return self.user.follow("Apply a change")
-
-    def identities(self) -> list[bytes]:
-        return [self.ask(host, 26379, "SENTINEL", "MYID") for host in self.hosts]
-
-
-def expect(holds: object, wrong: str) -> None:
-    if not holds:
-        raise Wrong(wrong)
-
-
-# ---------------------------------------------------------------- the steps
+from tests.lab.systemd.site import DOCTOR, Site, expect
 
 
 def permissions(site: Site) -> None:
@@ -90,161 +33,16 @@ def permissions(site: Site) -> None:
         expect(tried and not passed, f"the application may run these at a sentinel: {passed}")
 
 
-def kill(site: Site) -> None:
-    master = site.master()
-    master.check(f"kill -KILL $(pgrep --parent $(systemctl show --value --property MainPID {SERVER_UNIT}))")
-    time.sleep(3)
-
-
-def partition(site: Site) -> None:
-    """The clients stay connected to both sides."""
-    master = site.master()
-    pairs = [pair for host in site.hosts if host is not master for pair in itertools.permutations((master, host))]
-    for one, other in pairs:
-        one.machine.block(other.machine)
-    site.wait_replaced(master)
-    time.sleep(5)
-    for one, other in pairs:
-        one.machine.unblock(other.machine)
-
-
-def reboot(site: Site) -> None:
-    master = site.master()
-    master.shut_down()
-    site.wait_replaced(master)
-    master.boot()
-    master.wait_booted()
-
-
-def power_cut(site: Site) -> None:
-    master = site.master()
-    master.machine.unplug()
-    master.power_off()
-    site.wait_replaced(master)
-    master.machine.plug_in(master.address)
-    master.boot()
-    master.wait_booted()
-
-
-def switchover(site: Site) -> None:
-    master = site.master()
-    site.user.type(f"trio-sentinel switchover {MASTER}")
-    site.wait_replaced(master)
-
-
-def add_host(site: Site) -> None:
-    """The inventory's first host is not the master at that time."""
-    if site.master() is site.hosts[0]:
-        switchover(site)
-    before = site.master(), site.identities()
-    site.user.follow("Add a host")
-    site.apply()
-    expect(
-        before == (site.master(), site.identities()), "adding a host moved the master, or replaced a sentinel's state"
-    )
-    site.hosts.append(site.spare)
-
-
-def renew(site: Site) -> None:
-    site.user.follow("Renewing certificates")
-    expect("Restarting" not in site.apply(), "a service was restarted for a certificate")
-    for host in site.hosts:
-        wanted = site.user.read(f"shop/hosts/{host.address}/tls/host.crt")
-        for port in (6379, 26379, 8080):
-            with site.user.workstation.machine.inside():
-                expect(ssl.get_server_certificate((host.address, port)) == wanted, f"old certificate on port {port}")
-
-
-def password(site: Site) -> None:
-    def accepted(word: str) -> set[bool]:
-        return {_accepts(site, host, port, word) for host in site.hosts for port in (6379, 26379)}
-
-    old = site.options["password"]
-    site.user.follow("Changing a password")
-    site.apply()
-    site.update_application()
-    new = site.options["password"]
-    expect(new != old and accepted(old) == accepted(new) == {True}, "the two passwords are not both valid")
-    site.user.follow("Changing a password", 1)
-    site.apply()
-    expect((accepted(old), accepted(new)) == ({False}, {True}), "the old password was not retired")
-
-
-def _accepts(site: Site, host: Container, port: int, word: str) -> bool:
-    try:
-        return bool(site.ask(host, port, "PING", password=word))
-    except redis.AuthenticationError:
-        return False
-
-
-def all_secrets(site: Site) -> None:
-    users = "".join(f" --rotate {user}" for user in ("sentinel", "replication", "operator", "haproxy"))
-    site.user.type(blocks("Replacing the peer secret or the CA")[0].strip() + users)
-    site.apply()
-    site.update_application()
-    site.user.follow("Changing a password", 1)
-    site.apply()
-
-
-def remove_host(site: Site) -> None:
-    if site.spare in site.hosts:
-        site.user.type(f"trio-sentinel switchover {MASTER} --to {site.spare.address}:6379")
-        site.user.follow("Remove a host")
-        site.hosts.remove(site.spare)
-        for port in (6379, 26379):
-            plan = f"trio-sentinel forget {MASTER} {site.spare.address}:{port} --plan"
-            wait_until(lambda plan=plan: site.user.attempt(plan).returncode == 0, "the host is marked as down", pause=2)
-        site.user.follow("Remove a host", 1)
-        site.apply()
-
-
-def reconfigure(site: Site) -> None:
-    """A setting with a typo, then the right one while a server is down, then with all servers up."""
-    host, down = site.master(), next(host for host in site.hosts if host is not site.master())
-    install = f"scp -r shop/hosts/{host.address} root@{host.address}: && ssh root@{host.address} sh {host.address}/"
-    site.user.type("echo \"server_config = ['maxmemroy 1gb']\" >> shop.toml; trio-sentinel init shop")
-    site.user.expect_refusal(f"{install}install.sh", "maxmemroy")
-    site.user.type("sed -i s/maxmemroy/maxmemory/ shop.toml; trio-sentinel init shop")
-    others = [one for one in site.hosts if one not in (host, down)][1:]
-    for one in (down, *others):
-        one.check(f"systemctl stop {SERVER_UNIT}")
-    site.user.expect_refusal(f"{install}install.sh --timeout 3", "would interrupt writes")
-    for one in (down, *others):
-        one.check(f"systemctl start {SERVER_UNIT}")
-    site.wait_ok()
-    site.apply()
-    for one in site.hosts:
-        expect(site.ask(one, 6379, "INFO", "memory")["maxmemory"] == 2**30, f"{one.machine} has the old setting")
-
-
-def rebuild_host(site: Site) -> None:
-    """The inventory's first master loses its state, and must not come back as an empty master."""
-    host = site.hosts[0]
-    host.check(f"sh /root/{host.address}/install.sh --stop; rm -r /etc/trio-sentinel /var/lib/trio-sentinel*")
-    site.user.type(f"ssh root@{host.address} sh {host.address}/install.sh")
-
-
-def reboot_all(site: Site) -> None:
-    """All data comes back from the append-only files."""
-    master = site.master()
-    for host in sorted(site.hosts, key=lambda host: host is master):
-        host.shut_down()
-    for host in site.hosts:
-        host.boot()
-    for host in site.hosts:
-        host.wait_booted()
-
-
 STEPS: dict[str, Callable[[Site], None]] = {
     step.__name__.replace("_", "-"): step
     for step in (
-        *(permissions, kill, partition, reboot, power_cut, switchover),
-        *(add_host, renew, password, all_secrets, remove_host, reconfigure, rebuild_host, reboot_all),
+        *(permissions, faults.kill, faults.partition, faults.reboot, faults.power_cut, faults.late_address),
+        *(changes.switchover, changes.add_host, rotations.renew, rotations.password, rotations.all_secrets),
+        *(changes.remove_host, changes.reconfigure, changes.bad_config, changes.lower_maxmemory),
+        *(changes.config_rewrite, changes.upgrade_server, changes.rebuild_host, rotations.lost_secrets),
+        *(faults.reboot_all, faults.power_cut_all),
     )
 }
-
-
-# ---------------------------------------------------------------- the run
 
 
 def add_options(parser: argparse.ArgumentParser) -> None:
@@ -271,6 +69,7 @@ def run(options: argparse.Namespace) -> int:
         try:
             _set_up(site)
             _under_load(site, options.steps)
+            changes.uninstall(site)
         except redis.RedisError as error:
             raise Wrong(traceback.format_exc()) from error
     kept = shutil.copy(transcript, Path(image.CACHE, f"transcript-{options.servers.value}"))
