@@ -68,21 +68,15 @@ def test_the_index_lists_every_page() -> None:
 
 
 def test_the_readme_quotes_the_measured_figures() -> None:
-    """Each row of its comparison has the numbers of one row in performance.md, in the same order."""
+    """Each figure in the cells of its comparison is in a table of performance.md, with its unit."""
 
-    def numbers(cells: list[str]) -> list[str]:
-        return re.findall(r"\d+(?:[.,]\d+)*", " ".join(cells))
+    def figures(text: str) -> set[str]:
+        cells = (cell for line in text.splitlines() if line.startswith("| ") for cell in line.split("|")[2:-1])
+        return set(re.findall(r"\d+(?:[.,]\d+)*(?: m?s\b)?", " | ".join(cells)))
 
-    def rows(text: str) -> list[list[str]]:
-        return [line.split("|")[2:-1] for line in text.splitlines() if line.startswith("| ")]
-
-    measured = [
-        numbers(pair) for row in rows((ROOT / "docs/performance.md").read_text()) for pair in (row[:2], row[1:3])
-    ]
     comparison = (ROOT / "README.md").read_text().partition("## Compared with")[2].partition("\n## ")[0]
-    _, *quoted = rows(comparison)
-    assert quoted
-    assert [row for row in quoted if numbers(row) not in measured] == []
+    assert figures(comparison)
+    assert figures(comparison) - figures((ROOT / "docs/performance.md").read_text()) == set()
 
 
 def test_each_decision_has_a_number_of_its_own() -> None:

@@ -255,8 +255,9 @@ def _problems(configuration: Configuration) -> Iterator[str]:
 
 
 def _problems_with_services(extras: Extras) -> Iterator[str]:
-    if extras.notify is not None:
-        yield from extras.notify.faults()
+    from trio_sentinel.wire.conf.extras import unusable_urls
+
+    yield from unusable_urls(extras.notify)
     if extras.http is not None:
         from trio_sentinel.web.start import missing_packages
 

@@ -15,7 +15,7 @@ from trio_sentinel.model.diagnosis.hosts import fault_of
 from trio_sentinel.model.values import Address, canonical_ip, is_loopback
 from trio_sentinel.provision import permissions
 from trio_sentinel.provision.deployment import Deployment, Group, Master, Refused
-from trio_sentinel.wire.conf.extras import Notify
+from trio_sentinel.wire.conf.extras import Notify, unusable_urls
 from trio_sentinel.wire.lexer import Unbalanced, split_line
 from trio_sentinel.wire.toml_files import Invalid, as_struct, parse_toml
 
@@ -114,7 +114,7 @@ def deployment_of(inventory: Inventory) -> Deployment:
         raise Refused(f"exclude_zones lists {zone!r}, but no host is in that zone")
     if inventory.notify is not None and inventory.notify.secret_file is not None:
         raise Refused("Remove notify.secret_file: init generates the secret of the webhook")
-    for fault in () if inventory.notify is None else inventory.notify.faults():
+    for fault in unusable_urls(inventory.notify):
         raise Refused(fault)
     owners = {name: _group_of(name, entry, hosts) for name, entry in inventory.masters.items()}
     groups = [

@@ -117,8 +117,8 @@ def _unlinked(server: Server, master_version: Version | None, has_login: bool) -
         return finding("problem", server.address, noted(because(Code.UNLINKED), Note.VERSION_IS_CAUSE))
     if server.reading.syncing:
         return finding("warning", server.address, because(Code.SYNCING))
-    row = Code.UNLINKED_WITH_LOGIN if has_login else Code.UNLINKED
-    return finding("problem", server.address, because(row, address=server.source))
+    reason = because(Code.UNLINKED_WITH_LOGIN, address=server.source) if has_login else because(Code.UNLINKED)
+    return finding("problem", server.address, reason)
 
 
 def without_mirrors(servers: Sequence[Server]) -> tuple[list[Server], list[Address]]:

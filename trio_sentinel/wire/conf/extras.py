@@ -100,14 +100,17 @@ class Notify(Struct, frozen=True, kw_only=True):
     def __post_init__(self) -> None:
         _refuse_empty(webhook=self.webhook, secret_file=self.secret_file)
 
-    def faults(self) -> Iterator[str]:
-        """The URLs that cannot work, without their text, which may be secret. They do not keep a sentinel from
-        starting: it is needed for failovers more than for notifications."""
-        if self.webhook is not None and not re.match(r"https?://[^/\s]", self.webhook):
-            yield "notify.webhook must begin with http:// or https:// and a host"
-        for index, url in enumerate(self.urls):
-            if not re.match(r"\s*[A-Za-z0-9][A-Za-z0-9+.-]*://", url):
-                yield f"notify.urls[{index}] must begin with a scheme, such as mailto:// or slack://"
+
+def unusable_urls(notify: Notify | None) -> Iterator[str]:
+    """What is wrong with each URL that cannot work, without its text, which may be secret. This does not keep a
+    sentinel from starting: it is needed for failovers more than for notifications."""
+    if notify is None:
+        return
+    if notify.webhook is not None and not re.match(r"https?://[^/\s]", notify.webhook):
+        yield "notify.webhook must begin with http:// or https:// and a host"
+    for index, url in enumerate(notify.urls):
+        if not re.match(r"\s*[A-Za-z0-9][A-Za-z0-9+.-]*://", url):
+            yield f"notify.urls[{index}] must begin with a scheme, such as mailto:// or slack://"
 
 
 SERVICE_ACCOUNT: Final = "/var/run/secrets/kubernetes.io/serviceaccount"
