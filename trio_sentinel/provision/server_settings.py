@@ -17,7 +17,7 @@ from msgspec import Struct
 from trio_sentinel.files import read_small
 from trio_sentinel.model.comparison.profile import Version
 from trio_sentinel.provision import manifest
-from trio_sentinel.provision.inventory import MANAGED
+from trio_sentinel.provision.inventory import MANAGED, NAME
 from trio_sentinel.wire.lexer import split_line
 
 LEFT_OUT: Final = re.compile(
@@ -60,6 +60,8 @@ def lines_of(conf: bytes) -> list[list[str]]:
 
 def load(directory: Path, master: str) -> Settings | None:
     """Those that are installed in `directory`, if any. Raises OSError and msgspec.DecodeError."""
+    if NAME.fullmatch(master) is None:  # not from an inventory, and perhaps no file name
+        return None
     try:
         return msgspec.json.decode(read_small(directory / manifest.server_settings(master)), type=Settings)
     except (FileNotFoundError, NotADirectoryError):

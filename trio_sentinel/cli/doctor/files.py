@@ -21,7 +21,7 @@ async def about_files(master: str, servers: Sequence[Server], *, durable: bool) 
     """Which of them would not start again, or would start differently."""
 
     def look(server: Server) -> list[Finding]:
-        if not is_local(server.address.host):
+        if server.unreachable is not None or not is_local(server.address.host):
             return []
         reasons = (*_about_file(master, server, durable), *_about_program(server))
         return [finding("warning", server.address, one) for one in reasons]
