@@ -53,6 +53,7 @@ SCENARIOS = {
     "systemd": Scenario("systemd.run", "as root: the getting-started guide on empty hosts under systemd, then faults"),
     "cluster": Scenario("cluster.run", "as root: the Helm chart in a real Kubernetes on this machine", False),
     "restarts": Scenario("restarts", "servers under serve are stopped, emptied and restored without data loss", False),
+    "confirmed": Scenario("confirmed_writers", "switchovers under nine writers of confirmed_client", False),
     "hostile": Scenario("hostile.run", "a deployment with and without 500 hostile connections", False),
     "strangers": Scenario("hostile.strangers", "failover time under each attack of unauthenticated peers", False),
 }
