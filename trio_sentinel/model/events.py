@@ -7,7 +7,7 @@ then. ``durable`` marks events that must be on disk before they are announced (p
 from __future__ import annotations
 
 import enum
-from typing import ClassVar, TypeAlias
+from typing import ClassVar, Final, TypeAlias
 
 from msgspec import Struct
 
@@ -396,6 +396,8 @@ class ConfigEpochAdopted(Struct, frozen=True, kw_only=True):
     epoch: Epoch
     freed: Subject | None = None
     """The stock leader whose failover is ended by this epoch."""
+    by: Subject | None = None
+    """Durable mode: the sentinel that announced it. An election has reinstated the master."""
 
 
 # ---------------------------------------------------------------- detection
@@ -415,6 +417,8 @@ class WentDown(Struct, frozen=True, kw_only=True):
     """True if crash detection marked the master as down, because it refuses connections."""
     failing_ms: Millis | None = None
     """How long the master had gone without a valid reply."""
+    never_worked: bool = False
+    """True if this sentinel has not seen it work as the master, so `failing_ms` is a lower bound."""
     hint: str = ""
     """Advice for an operator, in case this was unintended."""
     at_ms: Millis
@@ -549,6 +553,10 @@ class Abort(enum.Enum):
     REPLICA_TIMEOUT = "slave-timeout"
     MASTER_TIMEOUT = "master-timeout"
     BY_OPERATOR = "by-operator"
+
+
+MASTER_IS_BACK: Final = "the master is back"
+"""A `FailoverAborted.why`. Do not reword it: the history recognises a needless attempt by it."""
 
 
 class Unpause(enum.Enum):

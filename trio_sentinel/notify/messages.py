@@ -74,7 +74,9 @@ def told_failover(record: FailoverRecord, leader: str, now: MasterReport | None 
     """A failover that is over; `leader` is the address of the sentinel that led it, and `now` the master's status."""
     is_harmless = now is not None and now.down_ms is None and now.address == record.old_address
     cause = record.given_up_because or "its sentinel stopped"
-    if record.result == "switched":
+    if record.reinstated:
+        title = f"{record.master}: the master {record.new_address} was reinstated"
+    elif record.result == "switched":
         title = f"{record.master}: the master changed from {record.old_address} to {record.new_address}"
     else:
         what = "switchover" if record.mode == "coordinated" else "failover"
@@ -85,11 +87,12 @@ def told_failover(record: FailoverRecord, leader: str, now: MasterReport | None 
         lines.append(f"Aborted because {cause}")
     if parts := record.gap():
         what = "There was no master for" if parts[0].name == "detection" else "It took"
+        what += " at least" if record.began_earlier else ""
         told = ", ".join(f"{one.name} {length(one.ms)}" for one in parts)
         lines.append(f"{what} {length(sum(one.ms for one in parts))}: {told}")
     if record.lag_bytes and record.mode != "coordinated":
         lines.append(f"The new master was at least {record.lag_bytes} bytes behind the old one: these writes are lost")
-    if record.result == "switched" and record.mode != "coordinated":
+    if record.result == "switched" and record.mode != "coordinated" and not record.reinstated:
         lines.append(f"Data loss: unknown until {record.old_address} is resynchronised")
     lines += [f"Not chosen: {address}. {reason}" for address, reason in list(record.not_chosen.items())[:MAX_LINES]]
     lines.append(f"Led by sentinel {leader}")

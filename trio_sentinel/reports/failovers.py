@@ -6,11 +6,13 @@ This is a pure function, so the running sentinel, a restarted one and the simula
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
+from datetime import datetime, timedelta
 from typing import Any, Final, TypeAlias
 
 from msgspec import Struct, field
 from msgspec.structs import replace
 
+from trio_sentinel.model.events import MASTER_IS_BACK
 from trio_sentinel.model.values import Address, Origin, RunId
 from trio_sentinel.reports.history import FailoverRecord, JournalEntry, PhaseTime
 
@@ -27,9 +29,17 @@ ABORTS: Final = {
     "-failover-abort-no-good-slave": "no replica could be promoted",
     "-failover-abort-slave-timeout": "the chosen replica did not become a master in time",
     "-failover-abort-master-timeout": "the master did not hand over in time",
-    "failover-aborted-by-operator": "it was cancelled by SENTINEL RESET or REMOVE",
+    **dict.fromkeys(
+        ("failover-aborted-by-operator", "+reset-master", "-monitor"), "it was cancelled by SENTINEL RESET or REMOVE"
+    ),
 }
 """The events that end an attempt, and why."""
+STARTED, STOPPED = "sentinel-started", "sentinel-stopped"
+NEWS: Final = timedelta(seconds=10)
+"""A reinstated master keeps its address, so each sentinel learns separately that it is up, and that it was elected.
+Both take at most this long."""
+STARTUP: Final = timedelta(minutes=2)
+"""An outage that a sentinel notices this soon after its start is reported with the time for which it was stopped."""
 
 
 class _Progress(Struct):
@@ -43,6 +53,14 @@ class _Progress(Struct):
     """Whom this sentinel voted for, in the last epochs."""
     running: FailoverRecord | None = None
     phase_began: JournalEntry | None = None
+    lost: FailoverRecord | None = None
+    """The last attempt in this outage, if it was aborted because of another leader."""
+    recovered: tuple[_Progress, JournalEntry] | None = None
+    """The last outage from which the master came back, and the end of that."""
+    reinstated_at: datetime | None = None
+    """When the master was reinstated, while this sentinel still marks it as down."""
+    is_late: bool = False
+    """Whether the running attempt is about an outage that has ended. It gets no record unless it has an effect."""
 
 
 def failovers(entries: Iterable[JournalEntry], my_id: RunId) -> tuple[FailoverRecord, ...]:
@@ -58,19 +76,34 @@ class FailoverReader(Struct):
     """Reads a journal entry by entry."""
 
     _by_master: dict[str, _Progress] = field(default_factory=dict)
+    _offline: dict[str, datetime] = field(default_factory=dict)
+    """The last stop and start of the sentinel. The journal supplies the stop only once its file is open."""
 
     def read(self, entry: JournalEntry, my_id: RunId) -> tuple[FailoverRecord, ...]:
         """The records that are new or changed with this entry."""
-        if entry.event == "sentinel-started":
-            running = [progress.running for progress in self._by_master.values() if progress.running is not None]
+        if entry.event in (STARTED, STOPPED):
+            if entry.event == STARTED and self._has_restarted():
+                del self._offline[STOPPED]  # that stop came before an earlier start
+            self._offline[entry.event] = entry.at
+        if entry.event == STARTED:
+            running = [one.running for one in self._by_master.values() if one.running is not None and not one.is_late]
             self._by_master.clear()
             return tuple(map(interrupted, running))
         if entry.master is None or (rule := _RULES.get(entry.event)) is None:
             return ()
-        record = rule(self._by_master.setdefault(entry.master, _Progress()), entry, my_id)
+        progress = self._by_master.setdefault(entry.master, _Progress())
+        record = rule(progress, entry, my_id)
         if entry.event == "-monitor":
             del self._by_master[entry.master]
-        return () if record is None else (record,)
+        if record is None or (progress.is_late and record.result == "running"):
+            return ()
+        if record.began_earlier and self._has_restarted() and record.started_at - self._offline[STARTED] <= STARTUP:
+            offline = self._offline[STARTED] - self._offline[STOPPED]
+            record = replace(record, offline_ms=round(offline.total_seconds() * 1000))
+        return (record,)
+
+    def _has_restarted(self) -> bool:
+        return len(self._offline) == 2 and self._offline[STOPPED] <= self._offline[STARTED]
 
 
 def interrupted(record: FailoverRecord) -> FailoverRecord:
@@ -98,12 +131,18 @@ def _is_master(entry: JournalEntry) -> bool:
 
 def _went_down(progress: _Progress, entry: JournalEntry, my_id: RunId) -> None:
     if _is_master(entry):
-        progress.down = entry
+        progress.down, progress.lost = entry, None
 
 
 def _came_back(progress: _Progress, entry: JournalEntry, my_id: RunId) -> None:
     if _is_master(entry):
-        progress.down = progress.agreed = None
+        progress.recovered = _Progress(down=progress.down, agreed=progress.agreed, votes=progress.votes), entry
+        progress.down = progress.agreed = progress.reinstated_at = None
+
+
+def _reset(progress: _Progress, entry: JournalEntry, my_id: RunId) -> FailoverRecord | None:
+    _came_back(progress, entry, my_id)
+    return _given_up(progress, entry, my_id)
 
 
 def _agreed_down(progress: _Progress, entry: JournalEntry, my_id: RunId) -> None:
@@ -152,18 +191,22 @@ def _started(progress: _Progress, entry: JournalEntry, my_id: RunId) -> Failover
         mode=mode,
         cause=cause,
         origin=origin,
-        failing_ms=_failing_ms(down),
+        **_failing(down),
         leader=my_id,
         old_address=_address(entry),
         result="running",
         phases=phases,
     )
     progress.agreed = progress.released = None  # a second attempt needs no new agreement
+    reinstated_at, progress.lost = progress.reinstated_at, None
+    progress.is_late = mode == "automatic" and reinstated_at is not None and entry.at - reinstated_at <= NEWS
     return progress.running
 
 
-def _failing_ms(down: JournalEntry | None) -> int | None:
-    return None if down is None else down.fields.get("failing_ms")
+def _failing(down: JournalEntry | None) -> dict[str, Any]:
+    """The fields of a record about the time before the master was marked as down."""
+    fields = {} if down is None else down.fields
+    return {"failing_ms": fields.get("failing_ms"), "began_earlier": fields.get("never_worked", False)}
 
 
 def _found_down(agreed: JournalEntry, down: JournalEntry | None) -> str:
@@ -179,7 +222,7 @@ def _phase(name: str, more: Callable[[JournalEntry], dict[str, Any]] = lambda en
         if progress.running is None or progress.phase_began is None:
             return None
         phase = PhaseTime(name=name, ms=_ms(progress.phase_began, entry))
-        progress.phase_began = entry
+        progress.phase_began, progress.is_late = entry, progress.is_late and name == "election"
         progress.running = replace(progress.running, phases=(*progress.running.phases, phase), **more(entry))
         return progress.running
 
@@ -193,7 +236,44 @@ def _selected(entry: JournalEntry) -> dict[str, Any]:
 def _given_up(progress: _Progress, entry: JournalEntry, my_id: RunId) -> FailoverRecord | None:
     record, progress.running = progress.running, None
     why = f": {entry.fields['why']}" if "why" in entry.fields else ""
-    return record and replace(record, result="given-up", ended_at=entry.at, given_up_because=ABORTS[entry.event] + why)
+    if record is None:
+        return None
+    record = replace(record, result="given-up", ended_at=entry.at, given_up_because=ABORTS[entry.event] + why)
+    is_overtaken = entry.event == "-failover-abort-not-elected" or entry.fields.get("why") == MASTER_IS_BACK
+    if is_overtaken and progress.is_late:
+        return None
+    progress.lost = record if is_overtaken and record.mode == "automatic" else None
+    return record
+
+
+def _reinstated(progress: _Progress, entry: JournalEntry, my_id: RunId) -> FailoverRecord | None:
+    record = _phase("promotion")(progress, entry, my_id)
+    progress.running, progress.reinstated_at = None, entry.at
+    return record and _kept(record, entry)
+
+
+def _kept(record: FailoverRecord, end: JournalEntry) -> FailoverRecord:
+    address = _address(end)
+    return replace(
+        record, result="switched", reinstated=True, ended_at=end.at, old_address=address, new_address=address
+    )
+
+
+def _reinstated_elsewhere(progress: _Progress, entry: JournalEntry, my_id: RunId) -> FailoverRecord | None:
+    """The record replaces that of this sentinel's own attempt. If that is still running, it goes on as a late one."""
+    outage, end, running = progress, entry, progress.running
+    if progress.down is None and progress.recovered is not None and entry.at - progress.recovered[1].at <= NEWS:
+        outage, end = progress.recovered
+    if "reported_by" not in entry.fields or (
+        outage.down is None and entry.fields["config_epoch"] not in progress.votes
+    ):
+        return None
+    record = _kept(_led_elsewhere(outage, entry, None, my_id), end)
+    mine = progress.lost if outage.down is not None else None
+    if running is not None and running.mode == "automatic" and not progress.is_late:
+        mine, progress.running, progress.is_late = running, replace(running, id=entry.id), True
+    progress.lost, progress.reinstated_at = None, entry.at
+    return record if mine is None else replace(record, id=mine.id, cause=mine.cause)
 
 
 def _switched(progress: _Progress, entry: JournalEntry, my_id: RunId) -> FailoverRecord | None:
@@ -203,7 +283,7 @@ def _switched(progress: _Progress, entry: JournalEntry, my_id: RunId) -> Failove
         return None  # nobody was promoted: the file named a replica of the master
     if record is None or told_by is not None:
         record = _led_elsewhere(progress, entry, record, my_id)
-    progress.down = progress.agreed = None
+    progress.down = progress.agreed = progress.lost = progress.recovered = progress.reinstated_at = None
     return replace(
         record,
         result="switched",
@@ -231,7 +311,7 @@ def _led_elsewhere(
         epoch=epoch,
         mode="unknown" if first is entry else "automatic",
         cause="reported by another sentinel" if agreed is None else _found_down(agreed, progress.down),
-        failing_ms=_failing_ms(progress.down),
+        **_failing(progress.down),
         leader=leader,
         result="switched",
         phases=() if agreed is None else (PhaseTime(name="agreement", ms=_ms(first, agreed)),),
@@ -241,10 +321,8 @@ def _led_elsewhere(
 _Rule: TypeAlias = Callable[[_Progress, JournalEntry, RunId], FailoverRecord | None]
 
 _RULES: Final[dict[str, _Rule]] = {
-    "-monitor": lambda progress, entry, my_id: None,
     "+sdown": _went_down,
     "-sdown": _came_back,
-    "+reset-master": _came_back,
     "+odown": _agreed_down,
     "-odown": _no_longer_agreed,
     "-failover-held": _is_released,
@@ -256,7 +334,8 @@ _RULES: Final[dict[str, _Rule]] = {
     "+failover-end": _phase("reconfiguration"),
     "+failover-end-for-timeout": _phase("reconfiguration"),
     "+switch-master": _switched,
+    "+reinstate-master": _reinstated,
+    "config-epoch-adopted": _reinstated_elsewhere,
     **dict.fromkeys(ABORTS, _given_up),
+    "+reset-master": _reset,
 }
-TOLD_BY: Final = frozenset({*_RULES, "sentinel-started"})
-"""The events that say something of a failover."""

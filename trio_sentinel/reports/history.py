@@ -16,7 +16,7 @@ from trio_sentinel.model.values import Origin
 Moment: TypeAlias = Annotated[datetime, Meta(tz=True)]
 """A time without a zone is refused when a document is read: it could not be compared with others."""
 FailoverResult: TypeAlias = Literal["switched", "given-up", "running", "unknown"]
-"""``unknown``: this sentinel stopped before the end, or the end was lost."""
+"""``switched`` includes a reinstated master. ``unknown``: this sentinel stopped before the end, or the end was lost."""
 
 
 class JournalEntry(Struct, frozen=True, kw_only=True):
@@ -64,12 +64,18 @@ class FailoverRecord(Struct, frozen=True, kw_only=True):
     """Who requested a switchover."""
     failing_ms: int | None = None
     """How long the master had been failing when it was marked as down, if known."""
+    began_earlier: bool = False
+    """This sentinel never saw the old master work, as after a restart of all hosts. The downtime is a lower bound."""
+    offline_ms: int | None = None
+    """In that case, how long this sentinel was stopped before; None unless it was stopped cleanly."""
     leader: str | None = None
     """The leader's ID. Other sentinels report the candidate they voted for, or else whoever announced the new
     master."""
     old_address: str | None = None
     new_address: str | None = None
     result: FailoverResult
+    reinstated: bool = False
+    """Durable mode: the old master had the best data and was elected again, so both addresses are the same."""
     given_up_because: str | None = None
     phases: tuple[PhaseTime, ...] = ()
     not_chosen: dict[str, str] = field(default_factory=dict)
@@ -79,7 +85,7 @@ class FailoverRecord(Struct, frozen=True, kw_only=True):
 
     def gap(self) -> tuple[PhaseTime, ...]:
         """The downtime by phase, from ``detection`` until the new address was published. Non-leaders report the phases
-        they did not see as ``failover``. Empty unless the master was replaced."""
+        they did not see as ``failover``. Empty unless a master was promoted."""
         if self.result != "switched" or self.ended_at is None or self.mode == "unknown":
             return ()
         silence = () if self.failing_ms is None else (PhaseTime(name="detection", ms=self.failing_ms),)

@@ -25,7 +25,7 @@ from trio_sentinel.model.events import Event, MasterMonitored
 from trio_sentinel.model.inputs import FormerMasters
 from trio_sentinel.model.state import SentinelState
 from trio_sentinel.model.values import Address, Level
-from trio_sentinel.reports.failovers import FailoverReader, interrupted
+from trio_sentinel.reports.failovers import STOPPED, FailoverReader, interrupted
 from trio_sentinel.reports.history import DataLoss, FailoverRecord, HistoryReport, JournalEntry
 from trio_sentinel.reports.journal import entry_of
 from trio_sentinel.reports.losses import best_losses, loss_in
@@ -159,6 +159,9 @@ class Journal:
     def _tell(self, event: str, text: str) -> None:
         """Say in the log and in the journal what happened to the journal."""
         self._log(Level.WARNING, text)
+        self._note(event, text)
+
+    def _note(self, event: str, text: str) -> None:
         at = datetime.fromtimestamp(self._clock.wall_ms() / 1000, UTC)
         self._add(JournalEntry(id=self._last.value + 1, at=at, event=event, epoch=self._state.current_epoch, text=text))
 
@@ -180,6 +183,9 @@ class Journal:
                 if not await self._save():
                     await trio.sleep(RETRY_S)
                     self._unsaved.value = True
+        except trio.Cancelled:
+            self._note(STOPPED, "sentinel stopped")
+            raise
         finally:
             self._unsaved.value = True  # for a restart after an exception
             with trio.move_on_after(LAST_WRITE_S, shield=True) as end:
@@ -240,7 +246,10 @@ class Journal:
         self._changed = {key: record for key, record in self._changed.items() if records.get(key) is not record}
 
     async def _remember(self, store: JournalStore) -> None:
-        """Tell who was a master before: such a server may come back as one. And recall the last losses."""
+        """Tell who was a master before: such a server may come back as one. And recall the last stop and losses."""
+        for entry in await self._in_thread(partial(store.entries, None, None, 1)):
+            if entry.event == STOPPED:
+                self._reader.read(entry, self._state.my_id)
         for entry in await self._in_thread(partial(store.data_losses, None, MAX_LIMIT)):
             self._keep_loss(entry)
         records = await self._in_thread(partial(store.failovers, None, MAX_LIMIT))

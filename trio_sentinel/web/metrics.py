@@ -17,7 +17,7 @@ from prometheus_client.metrics_core import Metric
 
 from trio_sentinel.model.values import RunId
 from trio_sentinel.model.views import QuorumView
-from trio_sentinel.reports.failovers import ABORTS, TOLD_BY, failovers
+from trio_sentinel.reports.failovers import FailoverReader
 from trio_sentinel.reports.figures import MasterFigures, ProcessFigures
 from trio_sentinel.reports.history import DataLoss, FailoverRecord, JournalEntry
 from trio_sentinel.reports.losses import loss_in
@@ -28,9 +28,8 @@ from trio_sentinel.wire.documents import as_utf8
 CONTENT_TYPE: Final = "text/plain; version=0.0.4; charset=utf-8"
 RESULTS: Final = ("switched", "given-up")
 PHASES: Final = ("agreement", "election", "selection", "promotion", "reconfiguration")
-ENDS: Final = frozenset({"+switch-master", *ABORTS})
 MAX_ENTRIES: Final = 64
-"""At most this many entries about one master are kept until its failover ends."""
+"""The lost bytes of this many replication IDs are remembered for each master."""
 Value: TypeAlias = float | int
 
 
@@ -150,7 +149,7 @@ class Counters:
         )
         for phase in PHASES:
             self._phases.labels(phase)  # so that it begins with 0
-        self._unfinished: dict[str, list[JournalEntry]] = {}
+        self._reader = FailoverReader()
         self._failovers: dict[tuple[str, str], int] = {}
         self.losses: dict[str, LossCounts] = {}
         """By the name of the master; only those that had a report."""
@@ -163,15 +162,9 @@ class Counters:
         for entry in entries:
             if (loss := loss_in(entry)) is not None:
                 self.losses.setdefault(loss.master, LossCounts()).add(loss)
-            if entry.master is None or entry.event not in TOLD_BY:
-                continue
-            seen = self._unfinished.setdefault(entry.master, [])
-            seen.append(entry)
-            if entry.event in ENDS:
-                for record in failovers(seen, self._my_id):
+            for record in self._reader.read(entry, self._my_id):
+                if record.result in RESULTS:
                     self._count(record)
-                del self._unfinished[entry.master]
-            del seen[:-MAX_ENTRIES]
 
     def _count(self, record: FailoverRecord) -> None:
         key = record.master, record.result
@@ -192,7 +185,6 @@ class Counters:
     def keep(self, names: Collection[str]) -> None:
         """Forget masters that are no longer monitored."""
         self._failovers = {key: count for key, count in self._failovers.items() if key[0] in names}
-        self._unfinished = {name: seen for name, seen in self._unfinished.items() if name in names}
         self.losses = {name: counts for name, counts in self.losses.items() if name in names}
 
 

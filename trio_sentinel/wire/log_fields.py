@@ -159,8 +159,12 @@ FIELDS: Final[dict[type[e.Event], Callable[[Any], dict[str, Any]]]] = {
     e.FenceFailed: _about,
     e.ReplicaRepointed: _about,
     e.MasterSwitched: _master_switched,
-    e.ConfigEpochAdopted: lambda event: _about(event, config_epoch=event.epoch),
-    e.WentDown: lambda event: _about(event, why=event.why or None, failing_ms=event.failing_ms),
+    e.ConfigEpochAdopted: lambda event: _about(
+        event, config_epoch=event.epoch, reported_by=None if event.by is None else event.by.name
+    ),
+    e.WentDown: lambda event: _about(
+        event, why=event.why or None, failing_ms=event.failing_ms, never_worked=event.never_worked or None
+    ),
     e.CameBack: _about,
     e.AgreedDown: lambda event: _about(
         event, sentinels_down=event.agreed, quorum=event.quorum, election_in_ms=event.stand_at_ms - event.at_ms

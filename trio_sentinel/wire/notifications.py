@@ -256,6 +256,8 @@ def _master_switched(event: e.MasterSwitched) -> Notifications:
 
 
 def _epoch_adopted(event: e.ConfigEpochAdopted) -> Notifications:
+    if event.by is not None:
+        return (log_line(NOTICE, f"{event.subject} stays the master in epoch {event.epoch}, reported by {event.by}"),)
     if event.freed is None:
         return ()
     text = f"{event.freed} has a stuck failover whose new master is down. Epoch {event.epoch} supersedes it"

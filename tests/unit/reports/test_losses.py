@@ -9,7 +9,7 @@ from pathlib import Path
 from msgspec.structs import replace
 
 from tests.unit.cli.test_history_page import shown
-from tests.unit.reports.journals import journal
+from tests.unit.reports.journals import journal, merged_history
 from tests.unit.reports.test_failovers import MASTER, after_a_crash
 from trio_sentinel.adapters.journal_file import JournalFile
 from trio_sentinel.cli.screens.history import history_page
@@ -18,10 +18,8 @@ from trio_sentinel.model.values import RunId
 from trio_sentinel.notify.messages import Notice
 from trio_sentinel.notify.notices import Notices
 from trio_sentinel.reports.cluster import ClusterReport
-from trio_sentinel.reports.failovers import failovers
-from trio_sentinel.reports.history import DataLoss, HistoryReport
+from trio_sentinel.reports.history import DataLoss
 from trio_sentinel.reports.losses import best_losses, loss_in
-from trio_sentinel.reports.merged import SentinelHistory, merged
 from trio_sentinel.reports.status import MasterReport, report_of_master, status
 from trio_sentinel.sim.fast.cluster import Cluster, simple_cluster
 from trio_sentinel.sim.fast.sentinel import SimSentinel
@@ -48,13 +46,7 @@ def after_a_partition() -> Cluster:
 
 
 def history(cluster: Cluster) -> str:
-    histories = []
-    for one in cluster.each_up():
-        entries, my_id = tuple(journal(cluster, one)), one.engine.state.my_id
-        losses = best_losses(filter(None, map(loss_in, entries)))
-        report = HistoryReport(failovers=failovers(entries, my_id), entries=entries, data_losses=losses)
-        histories.append(SentinelHistory(address=one.name, id=my_id, report=report))
-    return shown(history_page(merged(histories), 3, (), limit=20))
+    return shown(history_page(merged_history(cluster), 3, (), limit=20))
 
 
 def notices(cluster: Cluster) -> list[Notice]:

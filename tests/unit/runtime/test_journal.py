@@ -278,7 +278,7 @@ async def test_ids_grow_when_the_clock_was_set_back_between_two_starts(quick: No
     one = Recorder()
     async with running(one):
         one.hear(1)
-    (old,) = one.store.kept
+    *_, old = one.store.kept
     later = 10**15
     one.store.kept = {later: replace(one.store.kept[old], id=later)}
     after = Recorder(one.store)

@@ -21,7 +21,7 @@ from trio_sentinel.reports.losses import DATA_LOSS, loss_of
 from trio_sentinel.reports.merged import DIFFERS, MergedHistory, SeenEntry
 from trio_sentinel.terminal import counted
 
-SHORTENED: Final = ("instance_type", "name", "host", "port", "election_in_ms", "failing_ms")
+SHORTENED: Final = ("instance_type", "name", "host", "port", "election_in_ms", "failing_ms", "never_worked")
 ALARMS: Final = ("+sdown", "+odown", "+tilt", "-failover-abort", "disk-failed")
 STEPS: Final = (
     "+new-epoch",
@@ -36,6 +36,8 @@ STEPS: Final = (
     "-slave-reconf-",
     "+config-update-from",
     "+switch-master",
+    "+reinstate-master",
+    "config-epoch-adopted",
     "+role-change",
     "-role-change",
     DATA_LOSS,
@@ -139,6 +141,8 @@ def _began(record: FailoverRecord, elections: Sequence[FailoverRecord]) -> datet
 
 
 def _result(record: FailoverRecord) -> Text:
+    if record.reinstated:
+        return say(f"{record.new_address} reinstated", page.GOOD)
     if record.result == "switched":
         return say(f"{record.old_address or '?'} -> {record.new_address or '?'}", page.GOOD)
     words = {"given-up": "ABORTED", "running": "RUNNING", "unknown": "outcome unknown"}
@@ -167,7 +171,7 @@ def _facts(
 def _data_loss(record: FailoverRecord, losses: Sequence[DataLoss]) -> Iterator[tuple[str, str]]:
     if (loss := loss_of(record, losses)) is not None:
         yield from loss_facts(loss)
-    elif record.result == "switched" and record.mode != "coordinated":
+    elif record.result == "switched" and record.mode != "coordinated" and not record.reinstated:
         yield "data loss", "unknown: no sentinel has compared the old master with the new one"
 
 
@@ -176,7 +180,10 @@ def _times(record: FailoverRecord) -> Iterator[tuple[str, str]]:
     if parts := record.gap():
         whole = page.length(sum(part.ms for part in parts))
         name = "no master" if parts[0].name == "detection" else "took"
+        whole = f"at least {whole}" if record.began_earlier else whole
         yield name, f"{whole}: {', '.join(f'{part.name} {page.length(part.ms)}' for part in parts)}"
+        if record.offline_ms is not None:
+            yield "before that", f"the sentinel itself was stopped for {page.length(record.offline_ms)}"
     for phase in record.phases:
         if phase.name == "reconfiguration":
             yield "then", f"{page.length(phase.ms)} until the other replicas followed"

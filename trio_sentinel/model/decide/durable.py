@@ -18,6 +18,7 @@ from trio_sentinel.model.data import divergence, restarts
 from trio_sentinel.model.data.ranking import rank
 from trio_sentinel.model.durable import choice, fence, markers, marks, membership, originals
 from trio_sentinel.model.events import (
+    MASTER_IS_BACK,
     Abort,
     CopyOrdered,
     Event,
@@ -93,7 +94,7 @@ def _detach(s: Situation, master: Master, running: Failover) -> Iterator[Event]:
     servers = [s.server(master, address) for address in choice.reachable(s, master)]
     begun = any(s.server(master, one).durability.commanded_in == running.epoch for one in membership.members(master))
     if not begun and not master.s_down and running.mode is FailoverMode.AUTOMATIC:
-        yield _abort(s, master, running, Abort.NO_GOOD_REPLICA, "the master is back")
+        yield _abort(s, master, running, Abort.NO_GOOD_REPLICA, MASTER_IS_BACK)
         return
     waiting = [one for one in servers if marks.detached_in(one, running.epoch) != running.epoch]
     unsent = [one for one in waiting if one.durability.commanded_in != running.epoch]

@@ -102,8 +102,13 @@ def _has_handed_over(s: Situation, master: Master) -> bool:
 
 
 def failing_ms(s: Situation, master: Master) -> Millis:
-    """For how long the master has given no good answer."""
-    return s.now_ms - min((since_ms for _, since_ms, _ in doubts(s, master)), default=s.now_ms)
+    """For how long the master has given no good answer. One that is back from a restart as a replica has failed since
+    it stopped, although it answers again."""
+    observed, began = s.server(master), [since_ms for _, since_ms, _ in doubts(s, master)]
+    if master.role is Role.REPLICA and observed.wrote_at_ms is not None:
+        lost_at_ms = observed.command.lost_at_ms or 0
+        began += [lost_at_ms] if observed.wrote_at_ms <= lost_at_ms <= (observed.restarted_at_ms or 0) else []
+    return s.now_ms - min(began, default=s.now_ms)
 
 
 def _master_down(s: Situation, master: Master) -> bool:
@@ -147,6 +152,7 @@ def check(s: Situation, master: Master) -> Iterator[Event]:
             found = {code: since_ms for code, since_ms, limit_ms in doubts(s, master) if s.now_ms - since_ms > limit_ms}
             why, crashed = _why_down(s, master, found), Code.MASTER_GONE in found
             event = replace(event, why=why, crashed=crashed, hint=hint, failing_ms=failing_ms(s, master))
+            event = replace(event, never_worked=s.server(master).wrote_at_ms is None)
         yield event
     for replica in master.replicas.values():
         observed = s.server(master, replica.address)

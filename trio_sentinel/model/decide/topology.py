@@ -396,6 +396,7 @@ def _newer_configuration(s: Situation, master: Master, hello: Hello, switch: Swi
         return
     if s.state.ip(new.host) == "" or s.awaits_ip(master.address.host):
         return  # Not resolved yet: it may be the same machine. The next hello comes in two seconds.
+    by = s.state.subject_of_peer(master, hello.run_id, Address(hello.host, hello.port))
     if s.state.names_same_server(master.address, new) and not promoted:
         if running is not None and hello.config_epoch >= running.epoch:  # equal: operators forced both failovers
             yield FailoverAborted(
@@ -404,9 +405,9 @@ def _newer_configuration(s: Situation, master: Master, hello: Hello, switch: Swi
                 unpause=s.unpause(master),
                 at_ms=s.now_ms,
             )
-        yield ConfigEpochAdopted(subject=s.state.subject_of_master(master), epoch=hello.config_epoch)
+        subject = s.state.subject_of_master(master)
+        yield ConfigEpochAdopted(subject=subject, epoch=hello.config_epoch, by=by if s.confirmations(master) else None)
         return
-    by = s.state.subject_of_peer(master, hello.run_id, Address(hello.host, hello.port))
     only_in_file = master.config_epoch == 0 and not s.observations.masters[master.name].lineage.from_file
     only_in_file = only_in_file and not any(_has_named(s, master, run_id) for run_id in master.peers)
     yield replace(switch(s, master, new, hello.config_epoch, by), only_in_file=only_in_file)

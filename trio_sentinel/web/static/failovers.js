@@ -8,12 +8,12 @@ const SHOWN = 5;
 const RESULTS = { switched: "", "given-up": "aborted", running: "in progress", unknown: "result unknown" };
 
 // One record for each outage. Its attempts share their start: the time when the master was marked as down. They are
-// represented by the one that replaced the master, or else by the last.
+// represented by the last one that promoted a server, or else by the last.
 export function outages(records) {
   const found = new Map();
   for (const record of records) {
     const before = found.get(record.started_at);
-    const shown = before?.result === "switched" ? before : record;
+    const shown = before?.result === "switched" && record.result !== "switched" ? before : record;
     found.set(record.started_at, { ...shown, attempts: (before?.attempts ?? 0) + 1 });
   }
   const all = [...found.values()];
@@ -41,22 +41,25 @@ function Failover({ it, longest, led, leader }) {
   const seen = it.result === "switched" && it.ended_at ? new Date(it.ended_at) - new Date(it.started_at) : 0;
   const switched = it.phases.slice(0, until).reduce((sum, phase) => sum + phase.ms, 0) || seen;
   const silence = it.failing_ms ?? null; // null: the master worked until its failover
-  const outcome = RESULTS[it.result];
+  const outcome = it.reinstated ? "reinstated" : RESULTS[it.result];
+  const moved = it.new_address && !it.reinstated;
   const facts = [
     led ? "led by this sentinel" : leader && `led by ${leader}`,
     it.mode !== "automatic" && it.mode !== "unknown" && it.mode,
     `epoch ${it.epoch}`,
     it.attempts > 1 && `${it.truncated ? "at least " : ""}${it.attempts} attempts`,
     it.cause,
+    it.offline_ms && `before that, this sentinel was stopped for ${duration(it.offline_ms)}`,
     it.given_up_because,
   ];
   return html`<li>
     <p class="title">
       <time datetime=${it.started_at}>${clock(it.started_at)}</time>
-      <span class="address">${it.old_address ?? "unknown"}${it.new_address && ` → ${it.new_address}`}</span>
+      <span class="address">${it.old_address ?? "unknown"}${moved ? ` → ${it.new_address}` : ""}</span>
       ${switched > 0 &&
       html`<span>
-        <strong>${duration(switched + silence)}</strong> ${silence === null ? "to switch" : "of downtime"}
+        ${it.began_earlier ? "at least " : ""}<strong>${duration(switched + silence)}</strong>
+        ${silence === null ? " to switch" : " of downtime"}
       </span>`}
       ${outcome && html`<span class="tag">${outcome}</span>`}
     </p>
