@@ -1,6 +1,6 @@
 """Switchovers under nine busy writers of ``confirmed_client``: what the writers are told, and whether it is true.
 
-Three servers under ``serve`` and three sentinels run on loopback. Each write appends its own name to a list, which shows
+Three servers under ``serve`` and three sentinels run on loopback. Each write appends its name to a list, which shows
 at the end how often it was applied. Status 1 if a result was untrue, or more than ``--unknown`` outcomes were unknown.
 """
 
@@ -18,6 +18,7 @@ from pathlib import Path
 from typing import Any
 
 import anyio
+import trio  # noqa: F401 - imported here, and not by several threads at once
 from attrs import Factory, define
 
 from tests.lab.harness.lab import MASTER, Flavour, open_lab

@@ -191,6 +191,25 @@ async def test_a_server_is_probed_promoted_and_repointed(tmp_path: Path, ports: 
         assert f"replicaof 127.0.0.1 {other_port}" not in (tmp_path / "one" / "server.conf").read_text()
 
 
+@pytest.mark.parametrize("closes", [False, True], ids=["the link stays", "the link is closed"])
+async def test_a_paused_write_is_refused_before_its_client_is_disconnected(
+    tmp_path: Path, ports: PortClaims, closes: bool
+) -> None:
+    port = ports.claim()
+    with running(valkey_binary(), tmp_path / "one", f"port {port}"), redis.Redis(port=port, protocol=2) as operator:
+        async with open_links() as links, await trio.open_tcp_stream("127.0.0.1", port) as client:
+            link = links.model.know(Address("127.0.0.1", port))
+            await links.open(fx.OpenLink(link, link.address, Channel.COMMAND))
+            operator.client_pause(60_000, all=False)
+            await client.send_all(b"INCR n\r\n")
+            with trio.fail_after(60):
+                while not operator.info("clients")["blocked_clients"]:
+                    await trio.sleep(0.01)
+                operator.replicaof("127.0.0.1", "0")
+                links.do(fx.KillClients(link, refuses_first=True), *[fx.CloseLink(link, Channel.COMMAND, "")] * closes)
+                assert b"".join([data async for data in client]).startswith(b"-READONLY")
+
+
 @pytest.mark.parametrize("at_once", [False, True])
 async def test_a_master_hands_over(tmp_path: Path, ports: PortClaims, at_once: bool) -> None:
     port, other_port = ports.claim(), ports.claim()

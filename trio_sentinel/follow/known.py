@@ -56,13 +56,13 @@ class Connections:
         self._open: WeakKeyDictionary[Any, tuple[Address, Callable[[], object]]] = WeakKeyDictionary()
         self._allowed: Collection[Address] = ()
 
-    def add(self, connection: Any, address: Address, link: Any) -> bool:
-        """Remember to shut down the socket `link` when `connection` leads to the wrong server, of which only a weak
-        reference is kept. False if it does already."""
+    def add(self, connection: Any, address: Address, link: Any, close: Callable[[Any], object] | None = None) -> bool:
+        """Remember to `close` the socket `link`, by default with `shut_down`, when `connection` leads to the wrong
+        server. Only a weak reference to the connection is kept. False if it does already."""
         with self._lock:
             if address not in self._allowed:
                 return False
-            self._open[connection] = address, partial(shut_down, link)
+            self._open[connection] = address, partial(close or shut_down, link)
             return True
 
     def counts(self) -> Counter[Address]:

@@ -47,7 +47,7 @@ def _run_soon() -> Callable[[Callable[[], object]], object]:
     """How another thread calls a function in this event loop."""
     trio = sys.modules.get("trio")
     if trio is not None:
-        with suppress(RuntimeError):
+        with suppress(RuntimeError, AttributeError):  # another event loop; another thread is still importing it
             run_soon: Callable[[Callable[[], object]], object] = trio.lowlevel.current_trio_token().run_sync_soon
             return run_soon
     return asyncio.get_running_loop().call_soon_threadsafe

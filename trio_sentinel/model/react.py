@@ -88,7 +88,7 @@ def _promotion_published(s: Situation, event: e.PromotionPublished) -> Iterator[
     failover = master.failover
     assert failover is not None and failover.promoted is not None
     if failover.mode is FailoverMode.COORDINATED:
-        yield KillClients(master.link())
+        yield KillClients(master.link(), refuses_first=bool(s.confirmations(master)))
         old = s.server(master).failover_state is None
         yield KillClients(master.link(failover.promoted), keeps_clients=old, saves_role=not s.confirmations(master))
         if not old:

@@ -63,7 +63,14 @@ class Awaited(enum.Enum):
     LOGIN = "the reply to a login over a connection that works"
 
 
-Expected: TypeAlias = Awaited | SayHello | AskPeer | TellOrders | TellMembers
+class Sequel(NamedTuple):
+    """A reply that is ignored. `commands` are sent when it has come, and their `replies` are ignored too."""
+
+    commands: bytes
+    replies: int
+
+
+Expected: TypeAlias = Awaited | Sequel | SayHello | AskPeer | TellOrders | TellMembers
 """The reply to a hello or a question is expected as that effect, because the model needs its values."""
 PROVEN: Final = (SayHello, AskPeer, TellOrders, TellMembers)
 """What has a proof, and gets one with the reply, where sentinels prove themselves."""
@@ -282,8 +289,14 @@ def hand_over(effect: HandOver, renamed: Renamed | None) -> Order:
     return Order(commands(renamed, *lines), _NOTHING * len(lines))
 
 
-def kill_clients(renamed: Renamed | None, *, keeps_clients: bool = False, saves_role: bool = True) -> Order:
-    """After a handover: save the new role, close the connections of clients, and unpause the writers."""
+def kill_clients(
+    renamed: Renamed | None, *, keeps_clients: bool = False, saves_role: bool = True, refuses_first: bool = False
+) -> Order:
+    """After a handover: save the new role, close the connections of clients, and unpause the writers. A server answers
+    unpaused commands only at the end of its event loop's iteration, so `refuses_first` takes two round trips."""
+    if refuses_first:
+        kill = Sequel(commands(renamed, *_KILL_CLIENTS), len(_KILL_CLIENTS))
+        return Order(commands(renamed, *_saved(saves_role), ("CLIENT", "UNPAUSE")), (*_NOTHING * saves_role, kill))
     if keeps_clients:
         return Order(commands(renamed, *_saved(saves_role)), _NOTHING * saves_role)
     lines = (("MULTI",), *_saved(saves_role), *_KILL_CLIENTS, ("CLIENT", "UNPAUSE"), ("EXEC",))
@@ -319,7 +332,7 @@ ORDERS: Final[dict[type, Callable[[Any, str, Renamed | None], Order]]] = {
     UnpauseWriters: lambda effect, local_host, renamed: unpause_writers(effect, renamed),
     HandOver: lambda effect, local_host, renamed: hand_over(effect, renamed),
     KillClients: lambda effect, local_host, renamed: kill_clients(
-        renamed, keeps_clients=effect.keeps_clients, saves_role=effect.saves_role
+        renamed, keeps_clients=effect.keeps_clients, saves_role=effect.saves_role, refuses_first=effect.refuses_first
     ),
     ReadSettings: lambda effect, local_host, renamed: read_settings(effect, renamed),
     SetFence: lambda effect, local_host, renamed: set_fence(effect, renamed),

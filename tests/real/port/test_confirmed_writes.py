@@ -5,19 +5,20 @@ from __future__ import annotations
 import inspect
 import threading
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
-from contextlib import asynccontextmanager, contextmanager
+from contextlib import asynccontextmanager, contextmanager, nullcontext
 from typing import Any, TypeAlias
 
 import anyio
 import anyio.lowlevel
 import pytest
 import redis
-from attrs import frozen
+from attrs import evolve, frozen
 
 from tests.lab.harness.lab import DataServer, Lab, open_lab
 from tests.lab.harness.servers import FLAVOURS
-from tests.unit.follow.fakes import FakeSentinel
+from tests.unit.follow.fakes import FakeSentinel, wait_for
 from trio_sentinel import Address, OutcomeUnknown, SentinelError, WriteRefused, follow_master
+from trio_sentinel.follow import lease
 
 pytestmark = [pytest.mark.real, pytest.mark.any_server]
 
@@ -66,6 +67,8 @@ class Client:
 
     library: str
     it: Any
+    master: Any = None
+    sentinel: Any = None
 
     async def call(self, method: str, *args: Any) -> Any:
         return await done(getattr(self.it, method)(*args))
@@ -108,10 +111,10 @@ async def opened(kind: str, url: str, options: dict[str, Any]) -> AsyncIterator[
     library: Any = kind.split(maxsplit=1)[0]
     if kind == library:
         with follow_master(url) as blocking, blocking.confirmed_client(library, **options) as client:
-            yield Client(library, client)
+            yield Client(library, client, blocking)
     else:
         async with follow_master(url) as master, master.confirmed_client(library, **options) as client:
-            yield Client(library, client)
+            yield Client(library, client, master)
 
 
 def run(kind: str, pair: Pair, story: Story, *, query: str = "", **options: Any) -> None:
@@ -121,7 +124,7 @@ def run(kind: str, pair: Pair, story: Story, *, query: str = "", **options: Any)
     async def main() -> None:
         with FakeSentinel(Address(*pair.master.address)) as sentinel:
             async with opened(kind, f"sentinel://{sentinel.address}/m{query}", options) as client:
-                await story(client)
+                await story(evolve(client, sentinel=sentinel))
 
     anyio.run(main, backend="trio" if kind.endswith("trio") else "asyncio")
 
@@ -181,33 +184,136 @@ def test_a_retry_that_changes_nothing_is_not_confirmed_by_that(kind: str, pair: 
         run(kind, pair, story, wait_timeout=0.01)
 
 
-@each_library
-def test_a_connection_that_breaks_before_the_confirmation_is_not_replaced(kind: str, pair: Pair) -> None:
-    def cut() -> None:
+@contextmanager
+def when_a_client_waits(pair: Pair, act: Callable[[], object]) -> Iterator[None]:
+    def watch() -> None:
         pair.lab.wait_until(lambda: pair.master.info("clients")["blocked_clients"], "a client waits")
+        act()
+
+    thread = threading.Thread(target=watch)
+    thread.start()
+    try:
+        yield
+    finally:
+        thread.join()
+
+
+@each_library
+def test_a_write_whose_connection_breaks_is_confirmed_on_another_and_not_sent_again(kind: str, pair: Pair) -> None:
+    def cut() -> None:
         pair.master.ask("CLIENT", "KILL", "TYPE", "normal")
+        pair.replica.cont()
 
     async def story(client: Client) -> None:
-        for write in each_form(client):
-            cutting = threading.Thread(target=cut)
-            cutting.start()
-            with pytest.raises(OutcomeUnknown, match="ConnectionError"):
-                await write()
-            cutting.join()
+        for write, result, total in zip(each_form(client), (1, [2, 3], [4, 5], 6), "1356", strict=True):
+            with pair.replica_frozen(), when_a_client_waits(pair, cut):
+                assert (await write(), pair.replica.ask("GET", "n")) == (result, total)
+
+    run(kind, pair, story, wait_timeout=LONG_S, **({"max_connections": 1} if "coredis" in kind else {}))
+
+
+@each_library
+def test_without_the_permission_for_info_such_a_write_is_unknown(kind: str, pair: Pair) -> None:
+    async def story(client: Client) -> None:
+        assert [await client.call("incr", "n") for _ in range(2)] == [1, 2]
+        with (
+            pair.replica_frozen(),
+            when_a_client_waits(pair, lambda: pair.master.ask("CLIENT", "KILL", "USER", "app")),
+            pytest.raises(OutcomeUnknown, match="ConnectionError"),
+        ):
+            await client.call("incr", "n")
+
+    pair.master.ask("ACL", "SETUSER", "app", "on", ">secret", "~*", "&*", "+@all", "-info")
+    run(kind, pair, story, wait_timeout=LONG_S, username="app", password="secret")
+
+
+@contextmanager
+def roles_restored(pair: Pair) -> Iterator[None]:
+    try:
+        yield
+    finally:
+        pair.master.ask("REPLICAOF", "NO", "ONE")
+        pair.master.ask("CLIENT", "UNPAUSE")
+        pair.replica.ask("REPLICAOF", *pair.master.address)
+
+
+@each_library
+@pytest.mark.parametrize("is_replicated", [True, False])
+def test_a_new_master_confirms_a_write_only_if_it_has_it(kind: str, pair: Pair, is_replicated: bool) -> None:
+    """The old master has one replica, so WAIT for two blocks there. The new master has two."""
+
+    async def story(client: Client) -> None:
+        def move() -> None:
+            if is_replicated:
+                pair.lab.wait_until(lambda: pair.replica.ask("GET", "n") == "1", "the replica has the write")
+                pair.replica.ask("REPLICAOF", "NO", "ONE")
+            others.append(pair.lab.server(pair.master.flavour, replica_of=pair.replica))
+            client.sentinel.switch("m", Address(*pair.replica.address))
+            pair.master.ask("REPLICAOF", *pair.replica.address)
+
+        if not is_replicated:
+            pair.replica.ask("REPLICAOF", "NO", "ONE")
+        with when_a_client_waits(pair, move), nullcontext() if is_replicated else pytest.raises(OutcomeUnknown):
+            assert await client.call("incr", "n") == 1
+
+    others: list[DataServer] = []
+    with roles_restored(pair):
+        run(kind, pair, story, replicas=2, wait_timeout=LONG_S)
+        assert pair.replica.ask("GET", "n") == ("1" if is_replicated else None)
+        others[0].kill()
+
+
+@each_library
+@pytest.mark.parametrize("form", range(3), ids=["command", "pipeline", "transaction"])
+def test_a_paused_write_is_refused_although_the_new_master_is_known_first(
+    kind: str, pair: Pair, form: int, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(lease, "GRACE_S", LONG_S)
+
+    async def story(client: Client) -> None:
+        def move() -> None:
+            pair.replica.ask("REPLICAOF", "NO", "ONE")
+            pair.master.ask("REPLICAOF", *pair.replica.address)
+            client.sentinel.switch("m", Address(*pair.replica.address))
+            wait_for(lambda: client.master.current == Address(*pair.replica.address))
+            pair.master.ask("CLIENT", "UNPAUSE")
+
+        pair.master.ask("CLIENT", "PAUSE", 60_000, "WRITE")
+        with when_a_client_waits(pair, move), pytest.raises(WriteRefused, match="read only replica"):
+            await each_form(client)[form]()
+
+    with roles_restored(pair):
+        run(kind, pair, story, wait_timeout=LONG_S)
+        assert pair.replica.ask("GET", "n") is None
+
+
+@each_library
+def test_a_write_to_a_silent_master_ends_when_the_master_moves(kind: str, pair: Pair) -> None:
+    async def story(client: Client) -> None:
+        pair.master.ask("CLIENT", "PAUSE", 600_000, "WRITE")
+        with (
+            when_a_client_waits(pair, lambda: client.sentinel.switch("m", Address(*pair.replica.address))),
+            pytest.raises(OutcomeUnknown),
+        ):
+            await client.call("incr", "n")
+
+    with roles_restored(pair):
+        run(kind, pair, story, wait_timeout=LONG_S, socket_timeout=None)
+
+
+@pytest.mark.parametrize("kind", KINDS[:4])
+def test_a_connection_that_watches_keys_is_not_replaced(kind: str, pair: Pair) -> None:
+    async def story(client: Client) -> None:
+        pipeline = client.it.pipeline()
+        with (
+            when_a_client_waits(pair, lambda: pair.master.ask("CLIENT", "KILL", "TYPE", "normal")),
+            pytest.raises(OutcomeUnknown),
+        ):
+            await done(pipeline.watch("n"))
+        await done(pipeline.reset())
 
     with pair.replica_frozen():
         run(kind, pair, story, wait_timeout=LONG_S)
-    assert pair.master.ask("GET", "n") == "6"
-
-
-@pytest.mark.parametrize("kind", ["redis", "valkey"])
-def test_wait_is_not_sent_on_a_connection_that_the_library_opens_again(kind: str, pair: Pair) -> None:
-    async def story(client: Client) -> None:
-        client.it.set_response_callback("INCRBY", lambda reply: client.it.connection_pool.disconnect())
-        with pytest.raises(OutcomeUnknown, match="the connection was closed"):
-            await client.call("incr", "n")
-
-    run(kind, pair, story, wait_timeout=LONG_S)
 
 
 @each_library
@@ -322,14 +428,17 @@ def test_tasks_that_share_a_client_get_their_own_results(kind: str, pair: Pair) 
     run(kind, pair, story, wait_timeout=LONG_S)
 
 
-@pytest.mark.parametrize("kind", KINDS[:4])
+@each_library
 def test_what_would_bypass_the_confirmation_fails(kind: str, pair: Pair) -> None:
     async def story(client: Client) -> None:
         plain = type(client.it).__mro__[1](connection_pool=client.it.connection_pool)  # as json().pipeline() does
         with pytest.raises(SentinelError, match="would not be confirmed"):
             await Client(client.library, plain).batch(twice, transaction=True)
-        with pytest.raises(OutcomeUnknown, match="QUEUED"):
-            await client.call("execute_command", "MULTI")
+        with pytest.raises(SentinelError, match="would not be confirmed"):
+            await Client(client.library, plain).call("incr", "n")
+        if client.library != "coredis":
+            with pytest.raises(OutcomeUnknown, match="QUEUED"):
+                await client.call("execute_command", "MULTI")
 
     run(kind, pair, story, wait_timeout=LONG_S)
     assert pair.master.ask("GET", "n") is None

@@ -169,3 +169,12 @@ def test_our_hello_is_what_a_sentinel_reads() -> None:
 def test_an_endless_hello_is_cut_where_stock_cuts() -> None:
     order = orders.say_hello(SayHello(LINK, hello(master="m" * 2000)), "")
     assert len(lines(order)[0].split(" ", 2)[2]) == 1069
+
+
+def test_in_durable_mode_the_old_master_disconnects_its_clients_only_after_it_has_answered_them() -> None:
+    order = orders.kill_clients(None, refuses_first=True)
+    assert lines(order) == ["CONFIG REWRITE", "CLIENT UNPAUSE"]
+    assert lines(orders.Order(order.expected[-1].commands, ())) == [
+        "CLIENT KILL TYPE normal",
+        "CLIENT KILL TYPE pubsub",
+    ]

@@ -11,10 +11,20 @@ from functools import cache, partial
 from types import ModuleType
 from typing import Any
 
-from trio_sentinel.errors import SentinelError
-from trio_sentinel.follow.confirmation import Confirmation, OutcomeUnknown, Write, WriteRefused, not_sent, unknown
+from trio_sentinel.follow.confirmation import (
+    POSITION,
+    Confirmation,
+    OutcomeUnknown,
+    Write,
+    WriteRefused,
+    check_is_no_write,
+    foreign_client,
+    not_sent,
+    unknown,
+)
+from trio_sentinel.follow.lease import Lease
 from trio_sentinel.follow.plugins import blocking_pools
-from trio_sentinel.follow.plugins.options import FOREIGN_PIPELINE, WRAPPED, client_of, confirmed_options, relied_on
+from trio_sentinel.follow.plugins.options import WRAPPED, client_of, confirmed_options, relied_on, with_position
 from trio_sentinel.follow.targets import MasterTarget
 
 
@@ -30,59 +40,131 @@ def _connection_class(library: ModuleType) -> type[Any]:
     base: Any = blocking_pools.connection_class(library)
 
     class ConfirmingConnection(base):  # type: ignore[misc]
-        """Sends WAIT after a write, and never connects again between the two."""
+        """Sends INFO with a write and WAIT after it, and never sends a write again."""
 
         def __init__(self, *, confirmation: Confirmation, **options: Any) -> None:
             self._confirmation = confirmation
             self._write: Write | None = None
+            self._lease = Lease()
+            self._has_info = True
+            """Whether the user may run INFO, as far as this socket has shown."""
             super().__init__(**options)
 
-        def confirmed(self, run: Callable[[], Any], parts: int = 1) -> Any:
-            """What `run` returns or raises, after the confirmation. Raises OutcomeUnknown or WriteRefused."""
-            if self._sock is None:
-                self.connect()
-            self._write = write = Write(self._confirmation, parts)
+        def confirmed(self, run: Callable[[], Any], parts: int = 1, *, watching: bool = False) -> Any:
+            """What `run` returns or raises, after the confirmation. Raises OutcomeUnknown or WriteRefused. A new
+            connection would not be `watching` the keys."""
             try:
+                if self._sock is None:
+                    self.connect()
+                self.check_health()
+            except (library.ConnectionError, library.TimeoutError) as error:
+                raise not_sent(error)  # noqa: B904 - it sets the cause
+            write = Write(self._confirmation, parts)
+            with self._lease.used():
                 try:
-                    result = run()
-                except (library.DataError, library.WatchError):  # it was not sent, or not run
-                    raise
+                    result = self._apply(write, run)
                 except library.ResponseError:  # a script or a transaction may have written before its error
-                    self._confirm(write)
+                    self._confirm(write, may_move=not watching)
                     raise
-                except Exception as error:
-                    self.disconnect()
-                    write.check_not_refused()
-                    raise unknown(error) from error
-                self._confirm(write)
+                self._confirm(write, may_move=not watching)
                 return result
+
+        def _apply(self, write: Write, run: Callable[[], Any]) -> Any:
+            self._write = write
+            try:
+                return run()
+            except library.ResponseError:
+                raise
+            except (library.DataError, library.WatchError):  # it was not sent, or not run
+                if write.awaits_position and self._sock is not None:
+                    self._read_position(write)
+                raise
+            except BaseException as error:
+                self.disconnect()
+                if not isinstance(error, Exception):
+                    raise
+                write.check_not_refused()
+                raise unknown(error) from error
             finally:
                 self._write = None
 
-        def _confirm(self, write: Write) -> None:
-            write.check_not_refused()
+        def _read_position(self, write: Write) -> None:
+            write.awaits_position = False
             try:
-                self.send_packed_command(self.pack_commands(self._confirmation.commands), check_health=False)
-                self.read_response()
-                write.check_confirmed(self.read_response())
+                write.on_position(self.read_response())
+            except library.ResponseError:
+                self._has_info = False
+
+        def _confirm(self, write: Write, *, may_move: bool) -> None:
+            try:
+                try:
+                    if write.awaits_position:
+                        self._read_position(write)
+                    write.check_not_refused()
+                    reply = self._wait()
+                except (library.ConnectionError, library.ResponseError) as error:
+                    write.check_not_refused()
+                    if not (may_move and write.may_be_inherited(error)):
+                        raise
+                    reply = self._wait_at_successor(write)
+                write.check_confirmed(reply)
+            except WriteRefused:
+                if write.is_demoted:
+                    self._leave()
+                raise
             except BaseException as error:
                 self.disconnect()  # a reply may be unread
                 if isinstance(error, OutcomeUnknown) or not isinstance(error, Exception):
                     raise
                 raise unknown(error) from error
 
+        def _wait(self) -> Any:
+            if self._sock is None:  # WAIT on a new connection would confirm nothing
+                raise library.ConnectionError("the connection was closed")
+            self.send_packed_command(super().pack_commands(self._confirmation.commands), check_health=False)
+            self.read_response()
+            return self.read_response()
+
+        def _wait_at_successor(self, write: Write) -> Any:
+            """The address of the old master is handed out again only if it still is the master."""
+            self._leave()
+            self._target.wait(self._confirmation.timeout)
+            self.connect()
+            self.send_packed_command(self.pack_command(*POSITION), check_health=False)
+            write.check_inherited(self.read_response())
+            return self._wait()
+
         def _connect(self) -> Any:
-            if self._write is not None:  # WAIT on a new connection would confirm nothing
+            if self._write is not None:  # the library would send the write again
                 raise library.ConnectionError("the connection was closed")
             return super()._connect()
 
-        def _on_error_reply(self, error: Exception) -> None:
+        def _closer(self) -> Callable[[Any], object]:
+            self._lease, self._has_info = Lease(), True
+            return self._lease.retire
+
+        def _must_leave(self, error: Exception) -> bool:
+            """After READONLY, the replies to the rest of a pipeline show whether all of it was refused."""
             if self._write is not None:
                 self._write.on_error_reply(error)
+            return (self._write is None or not self._write.is_demoted) and bool(super()._must_leave(error))
+
+        def send_packed_command(self, command: Any, check_health: bool = True) -> None:
+            write = self._write
+            if write is not None and write.awaits_position:  # the library has prepared the write with another command
+                self._read_position(write)
+            if write is not None and self._has_info:  # in one piece, so that the master answers both before it pauses
+                command, write.awaits_position = with_position(command, self.pack_command(*POSITION)), True
+            super().send_packed_command(command, check_health and write is None)
+
+        def send_command(self, *args: Any, **options: Any) -> None:
+            if self._write is None:
+                check_is_no_write(args[0])
+            super().send_command(*args, **options)
 
         def pack_commands(self, commands: Any) -> Any:
             if self._write is None:
-                raise SentinelError(FOREIGN_PIPELINE)
+                raise foreign_client()
             return super().pack_commands(commands)
 
     return ConfirmingConnection
@@ -114,7 +196,7 @@ def _client_class(library: ModuleType) -> type[Any]:
 
         def _send_command_parse_response(self, connection: Any, *args: Any, **options: Any) -> Any:
             return self._confirmed(
-                connection, partial(super()._send_command_parse_response, connection, *args, **options)
+                connection, partial(super()._send_command_parse_response, connection, *args, **options), watching=True
             )
 
         def _execute_transaction(self, connection: Any, *args: Any) -> Any:
@@ -124,9 +206,9 @@ def _client_class(library: ModuleType) -> type[Any]:
             run = partial(super()._execute_pipeline, connection, commands, *args)
             return self._confirmed(connection, run, len(commands))
 
-        def _confirmed(self, connection: Any, run: Callable[[], Any], parts: int = 1) -> Any:
+        def _confirmed(self, connection: Any, run: Callable[[], Any], parts: int = 1, *, watching: bool = False) -> Any:
             try:
-                return connection.confirmed(run, parts)
+                return connection.confirmed(run, parts, watching=watching)
             except (OutcomeUnknown, WriteRefused):
                 if connection._sock is None:  # or it would connect to send UNWATCH, and that error would hide this one
                     self.watching = False

@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import socket
+from collections.abc import Callable
 from functools import cache
 from types import ModuleType
 from typing import Any
 
+from trio_sentinel.follow.known import shut_down
 from trio_sentinel.follow.plugins.options import NoAddress, Patience, pool_options, relied_on
 from trio_sentinel.follow.targets import MasterTarget
 from trio_sentinel.model.values import Address
@@ -57,7 +59,7 @@ def connection_class(library: ModuleType) -> type[Any]:
                         raise
                     has_failed = True
                     continue
-                if self._target.connections.add(self, address, link):
+                if self._target.connections.add(self, address, link, self._closer()):
                     self._address = address
                     return link
                 link.close()  # the master has moved meanwhile
@@ -78,14 +80,22 @@ def connection_class(library: ModuleType) -> type[Any]:
             try:
                 return super().read_response(*args, **options)
             except library.ResponseError as error:
-                self._on_error_reply(error)
-                if self._address is None or not self._target.tells_demotion(error):
+                if not self._must_leave(error):
                     raise
-                self._target.failed(self._address)
-                self.disconnect()
+                self._leave()
                 raise library.ConnectionError("the master has become a replica") from error
 
-        def _on_error_reply(self, error: Exception) -> None:
-            """For subclasses."""
+        def _closer(self) -> Callable[[Any], object]:
+            """What ends a new socket when the master moves."""
+            return shut_down
+
+        def _must_leave(self, error: Exception) -> bool:
+            return self._address is not None and self._target.tells_demotion(error)
+
+        def _leave(self) -> None:
+            """Disconnect from a server that may no longer be the master."""
+            if self._address is not None:
+                self._target.failed(self._address)
+            self.disconnect()
 
     return FollowingConnection

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from typing import Any
 
 from anyio.abc import ByteStream, SocketAttribute
@@ -10,6 +11,7 @@ from coredis.exceptions import ConnectionError as LostConnection
 from coredis.exceptions import RedisError
 from coredis.pool import ConnectionPool
 
+from trio_sentinel.follow.known import shut_down
 from trio_sentinel.follow.plugins.options import Patience, relied_on
 from trio_sentinel.follow.targets import MasterTarget
 from trio_sentinel.follow.waiting import wait_address
@@ -81,18 +83,27 @@ class FollowingConnection(TCPConnection):
                     raise
                 has_failed = True
                 continue
-            if self._target.connections.add(self, address, stream.extra(SocketAttribute.raw_socket)):
+            if self._target.connections.add(self, address, stream.extra(SocketAttribute.raw_socket), self._closer()):
                 self._address = address
                 return stream
             await stream.aclose()  # the master has moved meanwhile
+
+    def _closer(self) -> Callable[[Any], object]:
+        """What ends a new socket when the master moves."""
+        return shut_down
 
     def hear_error(self, error: RedisError) -> Exception:
         """What the program gets for an error reply."""
         if self._address is None or not self._target.tells_demotion(error):
             return error
-        self._target.failed(self._address)
-        self.invalidate("the master has become a replica")
+        self._leave()
         return LostConnection("the master has become a replica")
+
+    def _leave(self) -> None:
+        """Disconnect from a server that may no longer be the master."""
+        if self._address is not None:
+            self._target.failed(self._address)
+        self.invalidate("the master has become a replica")
 
 
 class _Listening:

@@ -21,9 +21,6 @@ SAME_S: Final = 2.0
 LEAST_S: Final = 0.1
 WRAPPED: Final = ("_send_command_parse_response", "_execute_transaction", "_execute_pipeline")
 """The methods of clients and pipelines that send commands and read their replies."""
-FOREIGN_PIPELINE: Final = (
-    "Writes in this pipeline would not be confirmed: call pipeline() on the confirmed client instead"
-)
 
 
 def relied_on(one: Any, *names: str) -> Any:
@@ -91,6 +88,12 @@ def confirmed_options(
     options = pool_options(library, target, confirmation.pool_options(given, "socket_timeout"))
     options.pop("retry", None)
     return options
+
+
+def with_position(packed: Any, info: Any) -> list[bytes]:
+    """Two packed commands. The libraries send each piece separately, so `info` joins the last one."""
+    *pieces, last = [packed] if isinstance(packed, bytes) else packed
+    return [*pieces, b"".join([last, *info])]
 
 
 def client_of(library: ModuleType) -> Any:
