@@ -32,17 +32,38 @@ if TYPE_CHECKING:
     from trio_sentinel.library.config import SentinelConfig as SentinelConfig
     from trio_sentinel.library.config import Tls as Tls
     from trio_sentinel.library.opening import open_sentinel as open_sentinel
+    from trio_sentinel.library.sentinel import GlobalChanges as GlobalChanges
+    from trio_sentinel.library.sentinel import MasterChanges as MasterChanges
     from trio_sentinel.library.sentinel import Sentinel as Sentinel
     from trio_sentinel.model import events as events
+    from trio_sentinel.model.comparison.rules import Difference as Difference
+    from trio_sentinel.model.diagnosis.reasons import Reason as Reason
     from trio_sentinel.model.settings import Detect as Detect
     from trio_sentinel.model.settings import Expected as Expected
     from trio_sentinel.model.settings import Salvage as Salvage
     from trio_sentinel.model.settings import Zones as Zones
     from trio_sentinel.model.values import Address as Address
+    from trio_sentinel.model.values import Origin as Origin
     from trio_sentinel.model.views import MasterView as MasterView
     from trio_sentinel.model.views import PeerView as PeerView
     from trio_sentinel.model.views import QuorumView as QuorumView
     from trio_sentinel.model.views import ReplicaView as ReplicaView
+    from trio_sentinel.reports.certificates import CertificateReport as CertificateReport
+    from trio_sentinel.reports.history import DataLoss as DataLoss
+    from trio_sentinel.reports.history import FailoverRecord as FailoverRecord
+    from trio_sentinel.reports.history import HistoryReport as HistoryReport
+    from trio_sentinel.reports.history import JournalEntry as JournalEntry
+    from trio_sentinel.reports.history import PhaseTime as PhaseTime
+    from trio_sentinel.reports.standing import Hearer as Hearer
+    from trio_sentinel.reports.standing import OrderReport as OrderReport
+    from trio_sentinel.reports.status import FailoverReport as FailoverReport
+    from trio_sentinel.reports.status import MasterReport as MasterReport
+    from trio_sentinel.reports.status import OwnReport as OwnReport
+    from trio_sentinel.reports.status import ReplicaReport as ReplicaReport
+    from trio_sentinel.reports.status import SentinelReport as SentinelReport
+    from trio_sentinel.reports.status import StatusReport as StatusReport
+    from trio_sentinel.reports.status import StrangerReport as StrangerReport
+    from trio_sentinel.reports.switchover import SwitchoverReport as SwitchoverReport
     from trio_sentinel.runtime.publisher import EventReaderTooSlow as EventReaderTooSlow
     from trio_sentinel.wire.conf.extras import Http as Http
     from trio_sentinel.wire.conf.extras import Journal as Journal
@@ -63,10 +84,19 @@ if not TYPE_CHECKING:  # a type checker must not take a misspelt name for one th
         "trio_sentinel.follow.threads": "BlockingMaster",
         "trio_sentinel.library.config": "ANY_PORT BufferLimit Monitor SentinelConfig Tls",
         "trio_sentinel.library.opening": "open_sentinel",
-        "trio_sentinel.library.sentinel": "Sentinel",
+        "trio_sentinel.library.sentinel": "GlobalChanges MasterChanges Sentinel",
         "trio_sentinel.model.settings": "Detect Expected Salvage Zones",
-        "trio_sentinel.model.values": "Address",
+        "trio_sentinel.model.values": "Address Origin",
         "trio_sentinel.model.views": "MasterView PeerView QuorumView ReplicaView",
+        "trio_sentinel.model.comparison.rules": "Difference",
+        "trio_sentinel.model.diagnosis.reasons": "Reason",
+        "trio_sentinel.reports.certificates": "CertificateReport",
+        "trio_sentinel.reports.history": "DataLoss FailoverRecord HistoryReport JournalEntry PhaseTime",
+        "trio_sentinel.reports.standing": "Hearer OrderReport",
+        "trio_sentinel.reports.status": (
+            "FailoverReport MasterReport OwnReport ReplicaReport SentinelReport StatusReport StrangerReport"
+        ),
+        "trio_sentinel.reports.switchover": "SwitchoverReport",
         "trio_sentinel.runtime.publisher": "EventReaderTooSlow",
         "trio_sentinel.wire.conf.extras": "Http Journal Kubernetes Notify Peers",
         "trio_sentinel.wire.conf.peers": "peer_proofs",

@@ -127,7 +127,7 @@ def journal_maker(configuration: Configuration, settings: Journal) -> Callable[[
         from trio_sentinel.adapters.journal_file import DAY_MS, JournalFile
 
         return JournalFile(
-            path=settings.path or f"{os.path.realpath(configuration.path or '')}.journal",
+            path=str(settings.path or "") or f"{os.path.realpath(configuration.path or '')}.journal",
             is_usual=settings.path is None,
             max_bytes=settings.max_mb * 1024 * 1024,
             max_age_ms=settings.max_days * DAY_MS,

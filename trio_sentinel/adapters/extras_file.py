@@ -50,5 +50,5 @@ def load_proofs(peers: extras.Peers | None) -> PeerProofs | None:
         return None
     from trio_sentinel.wire.conf.peers import peer_proofs  # imported only when needed, for a quick start
 
-    path = peers.secret_file
+    path = str(peers.secret_file)
     return peer_proofs(disk.read_configuration(path), require=peers.require, admit=peers.admit, path=path)

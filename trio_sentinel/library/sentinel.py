@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from collections.abc import Mapping
 from functools import partial
 from typing import Any, TypedDict, TypeVar, Unpack, cast, overload
@@ -11,6 +12,7 @@ from msgspec.structs import replace
 
 from trio_sentinel.adapters import disk
 from trio_sentinel.errors import CommandRefused, FailoverFailed
+from trio_sentinel.library.config import StrPath
 from trio_sentinel.library.text import to_ms
 from trio_sentinel.model import events, views
 from trio_sentinel.model.effects import Answer
@@ -64,8 +66,8 @@ class MasterChanges(TypedDict, total=False):
     failover_timeout: float
     parallel_syncs: int
     reboot_down_after: float
-    notification_script: str | None
-    client_reconfig_script: str | None
+    notification_script: StrPath | None
+    client_reconfig_script: StrPath | None
     auth_user: str | None
     auth_pass: str | None
     rename_command: tuple[str, str]
@@ -433,12 +435,12 @@ for _kind in (
 def _in_ms(settings: MasterChanges) -> dict[str, SettingValue]:
     """The settings with the names and the unit of the model."""
     found: dict[str, SettingValue] = {}
-    for name, value in cast("dict[str, SettingValue]", settings).items():
+    for name, value in cast("dict[str, Any]", settings).items():
         if any(option.is_time and option.keyword == name for option in OPTIONS.values()):
             try:
                 found[f"{name}_ms"] = to_ms(value)
             except (TypeError, ValueError) as error:
                 raise type(error)(f"{name} {error}") from None
         else:
-            found[name] = value
+            found[name] = os.fspath(value) if isinstance(value, os.PathLike) else value
     return found

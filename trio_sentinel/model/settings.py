@@ -9,7 +9,7 @@ from msgspec import Struct
 from msgspec.structs import force_setattr
 
 from trio_sentinel.model.diagnosis.hosts import usable_host
-from trio_sentinel.model.structs import hiding
+from trio_sentinel.model.structs import StrPath, hiding, paths_as_text
 from trio_sentinel.model.values import Address, Millis, RunId, canonical_ip
 
 DEFAULT_DOWN_AFTER_MS = 30_000
@@ -97,7 +97,7 @@ class Detect(Struct, frozen=True, kw_only=True):
 class Salvage(Struct, frozen=True, kw_only=True):
     """The table ``[salvage]``: save a server's diverged writes before it is overwritten (docs/durability.md)."""
 
-    dir: str
+    dir: StrPath
     """The directory for salvaged writes."""
     max_mb: int = 1024
     """The oldest salvages are removed above this total size, in MB."""
@@ -107,7 +107,8 @@ class Salvage(Struct, frozen=True, kw_only=True):
     """Overwrite the server anyway after this many seconds (1 to 600)."""
 
     def __post_init__(self) -> None:
-        if not self.dir or "\0" in self.dir:
+        paths_as_text(self)
+        if not self.dir or "\0" in str(self.dir):
             raise ValueError("'dir' must be the path of a directory")
         for name, value in (("max_mb", self.max_mb), ("max_days", self.max_days)):
             if value < 1:

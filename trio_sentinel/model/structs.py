@@ -1,11 +1,21 @@
-"""What structs of msgspec lack: fields that are hidden from a `repr`, and attributes that are set quickly."""
+"""What structs of msgspec lack: fields that are hidden from a `repr`, paths, and attributes that are set quickly."""
 
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import Any, Final, TypeVar
+from typing import TYPE_CHECKING, Any, Final, Protocol, TypeAlias, TypeVar
 
 from msgspec import Struct
+from msgspec.structs import force_setattr
+
+if TYPE_CHECKING:
+
+    class _PathLike(Protocol):
+        def __fspath__(self) -> str: ...
+
+    StrPath: TypeAlias = str | _PathLike
+else:
+    StrPath = str  # as msgspec reads it from a file, and as `paths_as_text` leaves it
 
 S = TypeVar("S", bound=Struct)
 
@@ -22,6 +32,13 @@ def hiding(*hidden: str) -> Callable[[object], str]:
         return f"{type(self).__name__}({', '.join(parts)})"
 
     return shown
+
+
+def paths_as_text(struct: Struct) -> None:
+    """For `__post_init__`: replace each path object with its string."""
+    for name in struct.__struct_fields__:
+        if hasattr(value := getattr(struct, name), "__fspath__"):
+            force_setattr(struct, name, value.__fspath__())
 
 
 def often_set(struct: type[S]) -> type[S]:

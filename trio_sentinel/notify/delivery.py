@@ -73,7 +73,8 @@ class Receiver:
 def receivers_of(settings: Notify) -> Iterator[Receiver]:
     """The receivers in ``[notify]``."""
     if settings.webhook is not None:
-        yield Receiver(name="the webhook", webhook=settings.webhook, secret_file=settings.secret_file)
+        secret_file = None if settings.secret_file is None else str(settings.secret_file)
+        yield Receiver(name="the webhook", webhook=settings.webhook, secret_file=secret_file)
     for number, url in enumerate(settings.urls, 1):
         service = re.match(r"([\w+]+)://", url)  # anything else before the slashes may be a password
         yield Receiver(name=f"url {number} ({service[1]})" if service else f"url {number}", url=url)

@@ -8,10 +8,21 @@ from typing import Any
 import pytest
 from attrs import fields
 
-from trio_sentinel import BufferLimit, ConfigError, Monitor, SentinelConfig, Tls
+from trio_sentinel import (
+    BufferLimit,
+    ConfigError,
+    Journal,
+    Kubernetes,
+    Monitor,
+    Notify,
+    Peers,
+    Salvage,
+    SentinelConfig,
+    Tls,
+)
 from trio_sentinel.adapters import disk
 from trio_sentinel.library import text
-from trio_sentinel.library.sentinel import GlobalChanges, MasterChanges
+from trio_sentinel.library.sentinel import GlobalChanges, MasterChanges, _in_ms
 from trio_sentinel.model.settings import GlobalSettings, MasterSettings
 from trio_sentinel.wire.conf import Configuration, directives
 from trio_sentinel.wire.conf.directives import Directives
@@ -144,3 +155,15 @@ def test_an_error_does_not_show_a_password() -> None:
     with pytest.raises(ConfigError) as error:
         read(masters=[Monitor(*MASTER, quorum=1, auth_pass=wrong)])
     assert str(error.value) == "Monitor('m').auth_pass: must be str, not bytes"
+
+
+@pytest.mark.parametrize(
+    ("table", "name"),
+    [(Salvage, "dir"), (Journal, "path"), (Peers, "secret_file"), (Notify, "secret_file"), (Kubernetes, "account_dir")],
+)
+def test_the_tables_take_a_path_object(table: Any, name: str) -> None:
+    assert table(**{name: Path("some/where")}) == table(**{name: "some/where"})
+
+
+def test_a_script_can_be_changed_to_a_path_object() -> None:
+    assert _in_ms({"notification_script": Path("/bin/true")}) == {"notification_script": "/bin/true"}

@@ -13,14 +13,14 @@ from msgspec import Struct
 
 from trio_sentinel.errors import ConfigError
 from trio_sentinel.model.settings import ExtraSettings
-from trio_sentinel.model.structs import hiding
+from trio_sentinel.model.structs import StrPath, hiding, paths_as_text
 from trio_sentinel.model.values import Address
 from trio_sentinel.wire.toml_files import Invalid, as_struct, parse_toml
 
 LogFormat: TypeAlias = Literal["stock", "json"]
 
 
-def _refuse_empty(**values: str | None) -> None:
+def _refuse_empty(**values: StrPath | None) -> None:
     for name, value in values.items():
         if value == "":
             raise ValueError(f"'{name}' must not be empty")
@@ -44,7 +44,7 @@ class Http(Struct, frozen=True, kw_only=True):
 class Peers(Struct, frozen=True, kw_only=True):
     """The table ``[peers]``: sentinels authenticate each other with a shared secret (docs/security.md)."""
 
-    secret_file: str
+    secret_file: StrPath
     """The file that contains the shared secret."""
     require: bool = False
     """Ignore unauthenticated sentinels."""
@@ -52,6 +52,7 @@ class Peers(Struct, frozen=True, kw_only=True):
     """Sentinels that are trusted without authentication, by ID or ``host:port``."""
 
     def __post_init__(self) -> None:
+        paths_as_text(self)
         _refuse_empty(secret_file=self.secret_file)
 
 
@@ -60,7 +61,7 @@ class Journal(Struct, frozen=True, kw_only=True):
 
     enabled: bool = True
     """Write the journal to disk."""
-    path: str | None = None
+    path: StrPath | None = None
     """The journal file. Defaults to the path of the state file plus ``.journal``."""
     max_mb: int = 32
     """The size limit, in MB."""
@@ -68,6 +69,7 @@ class Journal(Struct, frozen=True, kw_only=True):
     """How many days to keep entries."""
 
     def __post_init__(self) -> None:
+        paths_as_text(self)
         _refuse_empty(path=self.path)
         for name, value in (("max_mb", self.max_mb), ("max_days", self.max_days)):
             if value < 1:
@@ -89,7 +91,7 @@ class Notify(Struct, frozen=True, kw_only=True):
     """Which events to send. ``"change"`` can be added."""
     webhook: str | None = None
     """A URL that receives each notification as JSON."""
-    secret_file: str | None = None
+    secret_file: StrPath | None = None
     """The file with the secret that signs webhook requests."""
     urls: tuple[str, ...] = ()
     """Apprise URLs for mail, chat and pagers."""
@@ -97,6 +99,7 @@ class Notify(Struct, frozen=True, kw_only=True):
     __repr__ = hiding("webhook", "urls")
 
     def __post_init__(self) -> None:
+        paths_as_text(self)
         _refuse_empty(webhook=self.webhook, secret_file=self.secret_file)
 
 
@@ -113,10 +116,11 @@ class Kubernetes(Struct, frozen=True, kw_only=True):
     """The namespace of the Services and the server pods. Defaults to that of the sentinel's pod."""
     api: str | None = None
     """``host:port`` of the API server, for a sentinel outside the cluster."""
-    account_dir: str = SERVICE_ACCOUNT
+    account_dir: StrPath = SERVICE_ACCOUNT
     """A directory with the files ``token``, ``ca.crt`` and ``namespace``. They are reread for each request."""
 
     def __post_init__(self) -> None:
+        paths_as_text(self)
         _refuse_empty(account_dir=self.account_dir)
         for name in (*self.services.values(), *(() if self.namespace is None else (self.namespace,))):
             if DNS_LABEL.fullmatch(name) is None:
