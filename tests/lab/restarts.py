@@ -6,13 +6,18 @@ Each case runs on loopback with three servers and three sentinels, and fails if 
 from __future__ import annotations
 
 import argparse
+import json
+import os
 import shutil
 import signal
+import subprocess
+import sys
 import tempfile
 import time
 import traceback
 from collections.abc import Callable, Sequence
 from pathlib import Path
+from typing import Any
 
 from tests.lab.harness.lab import MASTER, Flavour, Kind, Lab, Monitor, Sentinel, open_lab
 from tests.lab.harness.processes import open_client
@@ -129,6 +134,46 @@ def all_stop(it: Deployment) -> None:
     assert not writer.lost_on(it.master())
 
 
+def _history(it: Deployment, *options: str) -> str:
+    command = [sys.executable, "-m", "trio_sentinel", "history", *options, f"127.0.0.1:{it.sentinels[0].port}"]
+    return subprocess.run(command, capture_output=True, text=True, check=False).stdout
+
+
+def _cold_start(it: Deployment) -> list[dict[str, Any]]:
+    """Start all hosts. Returns the loss reports, after a check of the history."""
+    it.lab.start(*it.sentinels)
+    for server in it.servers:
+        server.spawn()
+    it.write("after the start")
+    it.lab.wait_until(lambda: json.loads(_history(it, "--json"))["data_losses"], "there is a loss report")
+    time.sleep(5)  # for what should not come
+    print(_history(it).partition("Other events")[0])
+    history = json.loads(_history(it, "--json"))
+    results = [one["failover"]["result"] for one in history["failovers"]]
+    assert not it.durable or results[-1:] == ["switched"], results
+    return list(history["data_losses"])
+
+
+def reboot_all(it: Deployment) -> None:
+    it.start(AOF)
+    time.sleep(5)  # for a position marker
+    it.stop(it.servers[::-1], *it.sentinels)
+    assert {one["verdict"] for one in _cold_start(it)} == {"none"}
+
+
+def power_cut(it: Deployment) -> None:
+    """Each disk loses the end of its append-only file."""
+    it.start(AOF)
+    time.sleep(5)
+    it.write("cut off")
+    for process in (*it.sentinels, *it.servers):
+        process.kill()
+    for server in it.servers:
+        *_, last = sorted(server.directory.glob("appendonlydir/*.incr.aof")) or [server.directory / "appendonly.aof"]
+        os.truncate(last, last.read_bytes().index(b"cut off"))
+    assert "at-risk" in {one["confirmed"] for one in _cold_start(it)}
+
+
 def two_stop(it: Deployment) -> None:
     master, leaving, staying = it.start(AOF if it.durable else DUMP)
     for setting in (("replica-priority", 1), ("save", "3600 1"), ("rdb-key-save-delay", 20_000)):
@@ -209,6 +254,8 @@ CASES: dict[str, Callable[[Deployment], None]] = {
         empty_master_first,
         replicas_loading,
         all_stop,
+        reboot_all,
+        power_cut,
         two_stop,
         enable_aof,
         restore,

@@ -64,3 +64,16 @@ def test_machines_are_replaced_while_their_names_stay_and_nobody_who_is_gone_is_
 @pytest.mark.slow
 def test_a_cut_line_is_told_in_the_same_words_on_three_hosts(tmp_path: Path) -> None:
     run("situations line-of-master-cut --limit 240", "--pages", str(tmp_path), limit_s=400)
+
+
+@pytest.mark.real
+@pytest.mark.slow
+def test_switchovers_leave_busy_confirmed_writers_in_no_doubt() -> None:
+    """If the sentinel disconnects paused writers without a reply, about half of the 27 outcomes are unknown."""
+    assert main(["confirmed", "--switchovers", "3", "--unknown", "2"]) == 0
+
+
+@pytest.mark.real
+@pytest.mark.slow
+def test_a_reboot_and_a_power_cut_of_all_hosts_are_told_apart() -> None:
+    assert main(["restarts", "reboot-all", "power-cut", "--mode", "durable"]) == 0

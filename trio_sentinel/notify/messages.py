@@ -21,6 +21,7 @@ LOSS_TITLES: Final[dict[str, tuple[MessageLevel, str]]] = {
     "lost": ("failure", "writes were lost"),
     "possible": ("warning", "a few writes may have been lost"),
     "unknown": ("warning", "unknown data loss"),
+    "at-risk": ("warning", "the last second of writes may have been lost"),
     "none": ("info", "no writes were lost"),
 }
 
@@ -109,7 +110,9 @@ def told_loss(loss: DataLoss, sentinel: str) -> Notice:
         lines.append(f"Salvaged to {loss.salvaged} on sentinel {sentinel}. Inspect it there with trio-sentinel salvage")
     if loss.not_salvaged:
         lines.append(f"Not salvaged: {loss.not_salvaged}")
-    level, what = LOSS_TITLES[loss.verdict]
+    if loss.where:
+        lines.append(f"Where: {loss.where}")
+    level, what = LOSS_TITLES["at-risk" if loss.confirmed == "at-risk" else loss.verdict]
     title = f"{loss.master}: {what} on {loss.server}"
     return Notice(level=level, title=title, text="\n".join(lines), master=loss.master, data_loss=loss)
 

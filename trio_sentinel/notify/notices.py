@@ -112,7 +112,8 @@ class Notices:
         if not loss.pending:
             self._demoted.discard(key)
             self._unknown_loss.discard(key)
-        if not loss.salvaged and (loss.verdict == "unknown" or (loss.verdict == "none" and not awaited)):
+        says_nothing = loss.verdict == "unknown" and loss.confirmed != "at-risk"
+        if not loss.salvaged and (says_nothing or (loss.verdict == "none" and not awaited)):
             return False
         report = self.look(loss.master)
         return bool(loss.salvaged) or (demoted and loss.exact) or (report is not None and self._is_deputy(report))

@@ -10,7 +10,7 @@ from typing import Annotated, Any, Literal, TypeAlias
 
 from msgspec import Meta, Struct, field
 
-from trio_sentinel.model.data.loss import Verdict
+from trio_sentinel.model.data.loss import Confirmed, Verdict
 from trio_sentinel.model.values import Origin
 
 Moment: TypeAlias = Annotated[datetime, Meta(tz=True)]
@@ -107,7 +107,12 @@ class DataLoss(Struct, frozen=True, kw_only=True):
     verdict: Verdict
     """``lost``; ``none``; ``possible`` if it may be only hellos, PINGs, expiry and eviction; or ``unknown``."""
     summary: str
-    """The verdict and the amount, as text."""
+    """Whether confirmed writes were lost, and then `amount`, as text."""
+    confirmed: Confirmed = "unknown"
+    """``kept`` if no write that ``WAIT`` confirmed was lost; ``at-risk`` if a power failure may have cut the last
+    second; or ``unknown``."""
+    amount: str = ""
+    """How many writes were lost, as text."""
     replid: str
     """The replication ID under which it was written. Servers that lost part of the same ID lost the same writes."""
     epoch: int | None = None
@@ -129,6 +134,8 @@ class DataLoss(Struct, frozen=True, kw_only=True):
     """The sentinel whose host has the salvaged writes. Set only in merged reports."""
     not_salvaged: str | None = None
     """Why they could not be saved."""
+    where: str | None = None
+    """Where they are now, if no salvage was tried."""
 
 
 class HistoryReport(Struct, frozen=True, kw_only=True):

@@ -8,6 +8,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from trio_sentinel.model.data.loss import Confirmed, summary_of
 from trio_sentinel.model.values import Address
 from trio_sentinel.reports.history import DataLoss, FailoverRecord, JournalEntry
 
@@ -30,6 +31,8 @@ def loss_in(entry: JournalEntry) -> DataLoss | None:
         at=entry.at,
         verdict=fields["verdict"],
         summary=fields["summary"],
+        confirmed=fields.get("confirmed", "unknown"),
+        amount=fields.get("amount", ""),
         replid=fields["replid"],
         epoch=fields.get("config_epoch"),
         bytes=fields.get("lost_bytes"),
@@ -40,6 +43,7 @@ def loss_in(entry: JournalEntry) -> DataLoss | None:
         pending=fields["pending"],
         salvaged=fields.get("salvaged"),
         not_salvaged=fields.get("not_salvaged"),
+        where=fields.get("where"),
     )
 
 
@@ -60,8 +64,13 @@ def _best(reports: list[DataLoss]) -> DataLoss:
     best = max(reports, key=_knowledge)
     saved = next((one for one in (best, *reports) if one.salvaged), None)
     failed = next((one.not_salvaged for one in (best, *reports) if one.not_salvaged), None)
+    told = {one.confirmed for one in reports}
+    confirmed: Confirmed = "kept" if "kept" in told and "at-risk" not in told else best.confirmed
     return replace(
         best,
+        confirmed=confirmed,
+        summary=summary_of(best.verdict, confirmed, best.amount) if best.amount else best.summary,
+        where=None if saved or failed else best.where,
         since=None if best.verdict == "none" else max(filter(None, (one.since for one in reports)), default=None),
         salvaged=saved and saved.salvaged,
         salvaged_by=saved and saved.salvaged_by,
@@ -69,9 +78,12 @@ def _best(reports: list[DataLoss]) -> DataLoss:
     )
 
 
-def _knowledge(loss: DataLoss) -> tuple[bool, bool, bool, bool, int, bool]:
-    certain = loss.verdict in ("lost", "none")
-    return loss.exact and certain, loss.commands is not None, certain, loss.exact, loss.bytes or 0, not loss.pending
+def _knowledge(loss: DataLoss) -> tuple[int, ...]:
+    """A salvage has counted the writes. The length of a stream includes Pub/Sub messages."""
+    certain, is_counted = loss.verdict in ("lost", "none"), loss.commands is not None
+    is_cut = loss.confirmed == "at-risk"
+    kind = is_counted and loss.exact, loss.exact and certain, is_counted, certain, is_cut, loss.exact
+    return *kind, loss.bytes or 0, not loss.pending
 
 
 def loss_of(record: FailoverRecord, losses: Iterable[DataLoss]) -> DataLoss | None:

@@ -151,6 +151,9 @@ def reject_backup(conf: ServerConf) -> Path:
 
 def note_start(conf: ServerConf) -> None:
     """The server is about to start."""
+    with suppress(OSError):
+        _clean_file(conf).unlink()
+        sync(_clean_file(conf).parent)  # a power failure must not bring it back
     if conf.appendonly:
         with suppress(OSError):
             _stop_file(conf).unlink()
@@ -158,10 +161,29 @@ def note_start(conf: ServerConf) -> None:
         _note_aof_unused(conf)
 
 
-def note_stop(conf: ServerConf) -> None:
-    """The server has exited."""
+def note_stop(conf: ServerConf, *, is_clean: bool = False) -> None:
+    """The server has exited. After a clean shutdown, all its data is on the disk."""
     if conf.appendonly:
         _note_aof_unused(conf)
+        with suppress(OSError):
+            if is_clean:
+                _clean_file(conf).write_bytes(_fingerprint(conf))
+
+
+def was_stop_clean(conf: ServerConf) -> bool:
+    """Whether the append-only files are as a clean shutdown left them. `note_start` ends that."""
+    with suppress(OSError):
+        return uses_aof(conf) and not exists(conf, BACKUP_FILE) and _head(_clean_file(conf)) == _fingerprint(conf)
+    return False
+
+
+def _clean_file(conf: ServerConf) -> Path:
+    return Path(f"{conf.aof_file}.clean")
+
+
+def _fingerprint(conf: ServerConf) -> bytes:
+    """The names and sizes of the append-only files. Raises OSError."""
+    return repr(sorted((path.name, path.stat().st_size) for path in _aof_files(conf))).encode()[:HEAD_BYTES]
 
 
 def was_stop_noted(conf: ServerConf) -> bool:

@@ -4,7 +4,6 @@ server cannot be asked, because its role must be known before it starts. Pure: t
 from __future__ import annotations
 
 import posixpath
-import re
 from collections.abc import Callable, Iterator, Sequence
 from typing import Final, NamedTuple
 
@@ -14,7 +13,7 @@ from trio_sentinel.model.durable import marks
 from trio_sentinel.model.values import Address
 from trio_sentinel.wire.conf.directives import Directives
 from trio_sentinel.wire.lexer import Unbalanced, split_line
-from trio_sentinel.wire.marker import TITLE_SETTING
+from trio_sentinel.wire.marker import TITLE_SETTING, without_notes
 from trio_sentinel.wire.resp import decode, encode
 
 PORT: Final = 6379
@@ -22,7 +21,7 @@ EVERYWHERE: Final = ("", "*", "::*", "0.0.0.0", "::")
 DETACHED: Final = marks.mark(0)
 """What a master with a ``replicaof`` line replicates from until it is promoted. No election has this epoch."""
 TITLE: Final = "{title} {listen-addr} {server-mode}"
-_POSITION_NOTE: Final = re.compile(r" ?position=([0-9]+:[0-9]+|base)\+[0-9]+(,whole)?")
+
 MAX_INCLUDED: Final = 200
 """Ends a cycle of files that include each other."""
 INFORMS: Final = frozenset({"-v", "--version", "-h", "--help", "--test-memory", "--check-system"})
@@ -165,15 +164,15 @@ def arguments(words: Sequence[str]) -> Sequence[str]:
 def with_master(words: Sequence[str], master: Address | None, conf: ServerConf, note: str = "") -> list[str]:
     """The command that starts the server as a replica of `master`, or as a master if that is None. The last option
     overrides a ``replicaof`` line, which the server itself may have written. A master with such a line starts
-    detached: see ``promotion.py``. `note` replaces any earlier position note in the process title."""
+    detached: see ``promotion.py``. `note` replaces any earlier note in the process title."""
     reads_stdin = words[-1] == "-"
     more = []
     if master is None and conf.has_replicaof:
         master = DETACHED
     if master is not None:
         more += ["--replicaof", master.host, str(master.port)]
-    if note or _POSITION_NOTE.search(conf.title):
-        title = _POSITION_NOTE.sub("", conf.title) or TITLE
+    if note or without_notes(conf.title) != conf.title:
+        title = without_notes(conf.title) or TITLE
         more += [f"--{TITLE_SETTING}", f"{title} {note}" if note else title]
     if conf.daemonize:
         more += ["--daemonize", "no"]

@@ -20,7 +20,7 @@ from trio_sentinel.model.durable import marks
 from trio_sentinel.model.settings import Salvage
 from trio_sentinel.model.values import Address, Level
 from trio_sentinel.serve.aof_tail import position_note
-from trio_sentinel.serve.data_files import BACKUP_FILE, exists, note_stop, was_stop_noted
+from trio_sentinel.serve.data_files import BACKUP_FILE, exists, note_stop, was_stop_clean, was_stop_noted
 from trio_sentinel.serve.machine import (
     CANNOT_START,
     ended_with,
@@ -37,6 +37,7 @@ from trio_sentinel.serve.sentinels import Sentinels, open_sentinels
 from trio_sentinel.serve.server_conf import ServerConf, with_master
 from trio_sentinel.serve.start import find_master, wait_standing
 from trio_sentinel.serve.stop import end_drain, pause_if_master, step_down
+from trio_sentinel.wire.marker import start_note
 from trio_sentinel.wire.replies import ErrorText
 
 STOPS: Final = (signal.SIGTERM, signal.SIGINT)
@@ -99,9 +100,10 @@ class Supervisor:
         async with open_sentinels(plan.settings, plan.sentinels, plan.servers) as sentinels:
             try:
                 with self._preparing:
-                    saw_exit = was_stop_noted(plan.conf)
+                    saw_exit, was_clean = was_stop_noted(plan.conf), was_stop_clean(plan.conf)
                     master = await self._prepare(sentinels)
                     note = "" if master is None else await position_note(plan.conf, saw_exit=saw_exit)
+                    note = start_note(note, was_clean=was_clean)
             except StartupError as error:
                 self._log(Level.WARNING, str(error))
                 return REFUSED
@@ -119,7 +121,7 @@ class Supervisor:
         if server.poll() is None:
             return status_of(await self._shut_down(server))
         code = await server.wait()
-        note_stop(plan.conf)
+        note_stop(plan.conf, is_clean=code == 0)
         where = f". See its log, {plan.conf.logfile}" if plan.conf.logfile else ""
         self._log(Level.WARNING, f"The server exited with {ended_with(code)}{where}")
         async with move_on_when(self._stop.wait):
@@ -193,7 +195,7 @@ class Supervisor:
             self._hurry.set()  # from now on the server gets every signal
             server.send_signal(self._stop_signal)
             code = await server.wait()
-            note_stop(plan.conf)
+            note_stop(plan.conf, is_clean=code == 0)
             await end_drain(sentinels, plan.conf)
         return code
 

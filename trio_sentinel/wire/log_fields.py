@@ -104,7 +104,9 @@ def _data_loss(event: e.DataLossAssessed) -> dict[str, Any]:
     return _about(
         event,
         verdict=loss.verdict,
+        confirmed=loss.confirmed,
         summary=loss.summary,
+        amount=loss.amount,
         replid=loss.replid,
         config_epoch=loss.epoch,
         lost_bytes=loss.bytes,
@@ -115,6 +117,7 @@ def _data_loss(event: e.DataLossAssessed) -> dict[str, Any]:
         pending=loss.pending,
         salvaged=loss.salvaged or None,
         not_salvaged=loss.not_salvaged or None,
+        where=loss.where or None,
     )
 
 

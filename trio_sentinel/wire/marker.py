@@ -11,6 +11,7 @@ from __future__ import annotations
 import re
 from typing import Final
 
+from trio_sentinel.model.data.file_starts import CLEAN_NOTE
 from trio_sentinel.model.durable import originals
 from trio_sentinel.model.values import Marker, Position
 
@@ -42,6 +43,7 @@ return 1"""
 
 _VALUE: Final = re.compile(rb"([0-9]{1,19}) ([0-9]{1,19}) (?:([0-9]{1,19})/)?[!-~]*")
 _NOTE: Final = re.compile(rb"position=(?:([0-9]{1,19}):([0-9]{1,19})|base)\+([0-9]{1,19})(,whole)?")
+_ANY_NOTE: Final = re.compile(f" ?(?:{_NOTE.pattern.decode()}|{CLEAN_NOTE})")
 
 
 def parse(value: bytes) -> Position | None:
@@ -54,6 +56,17 @@ def title_note(marker: Position | None, tail_bytes: int, *, is_whole: bool = Fal
     """The note for a server whose file has `tail_bytes` of writes after `marker`, or with None, after its base file."""
     start = "base" if marker is None else f"{marker.epoch}:{marker.offset}"
     return f"position={start}+{tail_bytes}" + (",whole" if is_whole else "")
+
+
+def start_note(position: str, *, was_clean: bool) -> str:
+    """All that ``serve`` notes. A file that was cut before the last clean shutdown is still cut."""
+    is_clean = was_clean and (not position or position.endswith(",whole"))
+    return f"{position} {CLEAN_NOTE}".strip() if is_clean else position
+
+
+def without_notes(title: str) -> str:
+    """A title without what ``serve`` noted at an earlier start, which CONFIG REWRITE saves."""
+    return _ANY_NOTE.sub("", title)
 
 
 def with_note(marker: Position, title: bytes) -> Marker:

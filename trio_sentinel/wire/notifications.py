@@ -210,11 +210,13 @@ def _history_found(event: e.HistoryFound) -> Notifications:
 def _data_loss(event: e.DataLossAssessed) -> Notifications:
     loss, subject = event.loss, event.subject
     text = f"Data loss on {Address(subject.host, subject.port)} of {subject.master}: {loss.summary}"
-    if period := written(loss.since_ms, loss.until_ms, lambda at: f"{length(event.at_ms - at)} ago"):
+    until_ms = None if loss.until_ms == event.at_ms else loss.until_ms
+    if period := written(loss.since_ms, until_ms, lambda at: f"{length(event.at_ms - at)} ago"):
         text += f". Written {period}"
     if loss.salvaged or loss.not_salvaged:
         text += f". Salvaged to {loss.salvaged}" if loss.salvaged else f". Not salvaged: {loss.not_salvaged}"
-    return (log_line(WARNING if loss.verdict == "lost" else NOTICE, text),)
+    text += f". Where: {loss.where}" if loss.where else ""
+    return (log_line(WARNING if loss.verdict == "lost" or loss.confirmed == "at-risk" else NOTICE, text),)
 
 
 def _went_down(event: e.WentDown) -> Notifications:

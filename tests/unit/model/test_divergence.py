@@ -6,7 +6,7 @@ import pytest
 
 from tests.unit.model.given import MASTER, NAME, P1, P2, R1, R2, Given, given, master_info, replica_info
 from trio_sentinel.model import events as e
-from trio_sentinel.model.data import divergence
+from trio_sentinel.model.data import divergence, file_starts
 from trio_sentinel.model.data.loss import Loss, SalvageResult
 from trio_sentinel.model.inputs import SalvageEnded
 from trio_sentinel.model.settings import ExtraSettings
@@ -52,7 +52,7 @@ def losses(kit: Given, server: Address = MASTER) -> list[Loss]:
 
 def after(kit: Given, *readings: InfoReading, server: Address = MASTER) -> Loss:
     """The only report after a server has sent these INFOs, a second apart, and repeated the last one."""
-    for reading in (*readings, readings[-1]):
+    for reading in (*readings, *[readings[-1]] * 4):
         kit.wait(1000)
         kit.info(server, reading)
     (loss,) = losses(kit, server)
@@ -69,7 +69,8 @@ def test_a_demoted_master_is_reported_with_the_exact_amount_when_it_is_resynchro
     loss = after(kit, follower("B", 5000))
     assert (loss.verdict, loss.bytes, loss.exact, loss.replid, loss.epoch) == ("lost", 117_000, True, "A", 0)
     assert loss.since_ms is not None and loss.since_ms < demoted_at_ms == loss.until_ms
-    assert loss.summary == "117,000 bytes of replication stream lost"
+    assert loss.summary == "confirmed writes may be affected. Writes lost: some, at most 117,000 bytes"
+    assert loss.where == divergence.NO_SALVAGE
 
 
 @pytest.mark.parametrize(("removed_keys", "verdict"), [(9000, "lost"), (10_000, "possible")])
@@ -79,23 +80,23 @@ def test_keys_that_expired_since_the_fork_are_no_lost_writes(removed_keys: int, 
 
 
 @pytest.mark.parametrize(
-    ("removed_keys", "deletions", "summary"),
+    ("removed_keys", "deletions", "amount"),
     [
-        (500, 500, "at most 500 deletions, which may be only expiry or eviction"),
-        (500, 499, "17,000 bytes of replication stream (500 commands) lost"),
-        (0, 500, "17,000 bytes of replication stream (500 commands) lost"),
+        (500, 500, "possibly none, at most 500 deletions"),
+        (500, 499, "exactly 500 commands"),
+        (0, 500, "exactly 500 commands"),
     ],
 )
-def test_salvaged_deletions_are_a_loss_if_no_key_has_expired(removed_keys: int, deletions: int, summary: str) -> None:
+def test_salvaged_deletions_are_a_loss_if_no_key_has_expired(removed_keys: int, deletions: int, amount: str) -> None:
     kit = replace_master(healthy())
     kit.info(MASTER, follower("A", 18_000, removed_keys=removed_keys))
     kit.hear(SalvageEnded(ServerLink(NAME, MASTER), SalvageResult(commands=500, deletions=deletions)))
-    assert after(kit, follower("B", 5000)).summary == summary
+    assert after(kit, follower("B", 5000)).amount == amount
 
 
 def test_a_sentinel_that_missed_the_demotion_gives_a_lower_bound() -> None:
     loss = after(replace_master(healthy()), old_master(50_000), follower("B", 5000))
-    assert loss.summary == f"at least 49,000 bytes of replication stream lost: {divergence.UNSEEN}"
+    assert loss.amount == f"some, in at least 49,000 bytes of replication stream; {divergence.UNSEEN}"
 
 
 def test_a_sentinel_that_saw_only_the_before_and_after_does_not_say_none() -> None:
@@ -104,7 +105,7 @@ def test_a_sentinel_that_saw_only_the_before_and_after_does_not_say_none() -> No
 
 def test_a_partial_resynchronisation_of_the_same_process_proves_that_nothing_was_lost() -> None:
     loss = after(replace_master(healthy()), follower("B", 5000, replid2="A", replid2_until=FORK + 1))
-    assert (loss.verdict, loss.summary) == ("none", "none")
+    assert (loss.verdict, loss.amount) == ("none", "none")
 
 
 @pytest.mark.parametrize(
@@ -117,7 +118,7 @@ def test_a_partial_resynchronisation_of_the_same_process_proves_that_nothing_was
     ids=["from a dump", "from a dump, seen before its link", "from an append-only file"],
 )
 def test_what_a_master_had_in_memory_before_a_restart_is_unknown(readings: list[InfoReading]) -> None:
-    assert after(replace_master(healthy()), *readings).summary == f"unknown: {divergence.RESTARTED}"
+    assert after(replace_master(healthy()), *readings).amount == f"unknown, because {divergence.RESTARTED}"
 
 
 @pytest.mark.parametrize(
@@ -177,7 +178,7 @@ def test_a_dead_master_is_reported_once_as_unknown_and_again_when_it_is_back() -
     kit.master_down()
     replace_master(kit).wait(60_000)
     (first,) = losses(kit)
-    assert (first.pending, first.summary) == (True, f"unknown: {divergence.IS_DOWN}")
+    assert (first.pending, first.amount) == (True, f"unknown, because {divergence.IS_DOWN}")
     kit.servers[MASTER].info = follower("A", 900_000)
     kit.find(MASTER)
     kit.info(MASTER, follower("B", 5000))
@@ -207,17 +208,17 @@ def test_writes_before_and_after_a_restart_of_the_old_master_add_up() -> None:
 
 
 @pytest.mark.parametrize(
-    ("now", "summary"),
+    ("now", "amount"),
     [
-        ({"replid2": "A", "replid2_until": 501}, "at least 89,500 bytes of replication stream lost"),
-        ({"keys": 0}, f"an unknown amount was lost: {divergence.RESTARTED_EMPTY}"),
-        ({"aof_bytes": 77}, f"unknown: {divergence.UNPLACED}"),
+        ({"replid2": "A", "replid2_until": 501}, "some, in at least 89,500 bytes"),
+        ({"keys": 0}, f"some; {divergence.RESTARTED_EMPTY}"),
+        ({"aof_bytes": 77}, f"unknown, because {file_starts.MAY_BE_CUT}"),
     ],
 )
-def test_a_master_that_restarts_with_less_and_stays_is_reported(now: dict[str, object], summary: str) -> None:
+def test_a_master_that_restarts_with_less_and_stays_is_reported(now: dict[str, object], amount: str) -> None:
     kit = given(replicas=0)
     kit.info(MASTER, old_master(90_000, uptime_ms=60_000))
-    assert after(kit, old_master(500, run_id=RESTARTED, replid="C", **now)).summary.startswith(summary)
+    assert after(kit, old_master(500, run_id=RESTARTED, replid="C", **now)).amount.startswith(amount)
 
 
 def test_a_master_that_changes_its_id_for_its_first_replica_has_lost_nothing() -> None:
@@ -233,3 +234,30 @@ def test_the_amount_is_exact_if_a_salvage_promoted_the_replica_between_two_infos
     demoted = follower("C", 50_000, run_id=SECOND, replid2="A", replid2_until=50_001)
     loss = after(replace_master(kit), demoted, follower("B", 5000, run_id=SECOND), server=R2)
     assert (loss.verdict, loss.bytes, loss.exact) == ("lost", 49_000, True)
+
+
+def test_an_unknown_loss_has_no_amount_and_no_end() -> None:
+    loss = after(replace_master(healthy()), old_master(FORK + 200), follower("B", 5000, run_id=RESTARTED))
+    assert (loss.verdict, loss.bytes, loss.until_ms) == ("unknown", None, None)
+    assert not any(map(str.isdigit, loss.summary))
+
+
+def test_messages_in_which_a_salvage_found_no_write_are_no_loss() -> None:
+    kit = replace_master(healthy())
+    kit.info(MASTER, old_master(900_000))
+    kit.hear(SalvageEnded(ServerLink(NAME, MASTER), SalvageResult(commands=0)))
+    assert after(kit, follower("B", 5000)).verdict == "unknown"
+
+
+@pytest.mark.parametrize(("at_master", "verdict"), [((7, 3), "lost"), ((7, 4), "possible")])
+def test_a_few_writes_after_a_promotion_by_hand_are_lost_if_the_master_was_idle(
+    at_master: tuple[int, int], verdict: str
+) -> None:
+    kit = healthy(changes=(7, 3))
+    kit.info(R2, replica_info(run_id=SECOND, replid="A", repl_offset=FORK, keys=9, changes=(5, 0)))
+    kit.info(MASTER, old_master(FORK + 900, replicas=(R1,), changes=at_master))
+    fork = {"run_id": SECOND, "replid": "C", "replid2": "A", "replid2_until": FORK + 401, "keys": 10, "changes": (5, 1)}
+    kit.info(R2, master_info(written_offset=FORK + 450, **fork))
+    kit.info(R2, replica_info(repl_offset=FORK + 450, master_link_up=False, **fork))
+    loss = after(kit, replica_info(run_id=SECOND, replid="A", repl_offset=FORK + 900, keys=9), server=R2)
+    assert loss.verdict == verdict

@@ -121,8 +121,8 @@ def test_the_fork_is_the_last_common_point(reading: InfoReading, fork: Point | N
 @pytest.mark.parametrize(
     ("result", "summary", "path"),
     [
-        (SAVED, "90 bytes of replication stream (2 commands) lost", "/salvage/one"),
-        (replace(SAVED, path="", commands=0), "none (the 90 bytes of replication stream that were", ""),
+        (SAVED, "exactly 2 commands", "/salvage/one"),
+        (replace(SAVED, path="", commands=0), "none", ""),
         (replace(SAVED, fenced=False, commands=None), "unknown", "/salvage/one"),
     ],
     ids=["writes", "only hellos", "the pause has lapsed"],
@@ -131,7 +131,7 @@ def test_the_report_has_what_the_salvage_counted(result: SalvageResult, summary:
     kit, _ = planned()
     kit.hear(i.SalvageEnded(LINK, result))
     loss = after(kit, follower("B", 5000))
-    assert loss.summary.startswith(summary)
+    assert loss.amount.startswith(summary)
     assert loss.salvaged == path
 
 

@@ -18,7 +18,7 @@ from trio_sentinel.model.values import RunId
 from trio_sentinel.notify.messages import Notice
 from trio_sentinel.notify.notices import Notices
 from trio_sentinel.reports.cluster import ClusterReport
-from trio_sentinel.reports.history import DataLoss
+from trio_sentinel.reports.history import DataLoss, JournalEntry
 from trio_sentinel.reports.losses import best_losses, loss_in
 from trio_sentinel.reports.status import MasterReport, report_of_master, status
 from trio_sentinel.sim.fast.cluster import Cluster, simple_cluster
@@ -66,13 +66,13 @@ def notices(cluster: Cluster) -> list[Notice]:
 def test_history_shows_the_amount_and_the_times_once_with_the_failover() -> None:
     text = history(after_a_partition())
     assert text.count("data loss") == 1
-    assert f"data loss {WRITES * WRITE_BYTES // 1000}," in text
-    assert "bytes of replication stream lost written between 1970" in text
+    assert f"Writes lost: some, at most {WRITES * WRITE_BYTES // 1000}," in text
+    assert "bytes written between 1970" in text
 
 
 def test_history_says_unknown_while_the_old_master_is_dead() -> None:
     cluster = after_a_crash(simple_cluster(1, down_after_ms=2000))
-    assert "data loss unknown: the server has not come back" in history(cluster)
+    assert "Writes lost: unknown, because the server has not come back" in history(cluster)
     assert not notices(cluster)
 
 
@@ -126,3 +126,18 @@ def test_status_shows_a_loss_for_a_day_and_keeps_its_exit_status() -> None:
     assert "a:1 data loss 10 bytes lost salvaged /there" in shown(status_page(recent))
     assert "data loss" not in shown(status_page(old))
     assert worst(recent) == 0
+
+
+def test_a_proof_about_confirmed_writes_joins_the_best_amount_unless_a_file_may_be_cut() -> None:
+    exact = replace(LOSS, exact=True, amount="exactly 3 commands")
+    proven = replace(LOSS, verdict="unknown", confirmed="kept", amount="unknown")
+    (best,) = best_losses([exact, proven])
+    assert best.summary == "no confirmed write was lost. Unconfirmed writes lost: exactly 3 commands"
+    assert best_losses([proven, replace(proven, confirmed="at-risk")])[0].confirmed == "at-risk"
+
+
+def test_an_entry_of_an_earlier_release_keeps_its_text() -> None:
+    fields = {"host": "a", "port": 1, "verdict": "lost", "summary": "9 bytes", "replid": "A", "exact": True}
+    entry = JournalEntry(id=1, at=NOW, event="data-loss", master="m", fields={**fields, "pending": False})
+    (loss,) = best_losses(filter(None, [loss_in(entry)]))
+    assert (loss.summary, loss.confirmed) == ("9 bytes", "unknown")

@@ -13,7 +13,7 @@ from tests.unit.serve.fakes import FOLLOWER, ME, OTHER
 from tests.unit.serve.test_saved import HISTORY, OFFSET, REST
 from trio_sentinel.errors import StartupError
 from trio_sentinel.model.values import Address
-from trio_sentinel.serve import server_conf
+from trio_sentinel.serve import data_files, server_conf
 from trio_sentinel.serve.data_files import note_stop, saved_data
 from trio_sentinel.serve.prepare import prepare_files, restore_backup
 from trio_sentinel.serve.rules import Standing
@@ -135,3 +135,17 @@ def test_a_backup_that_cannot_be_restored_now_is_never_restored(
     restore_backup("m", conf, standing, lambda level, text: log.append(text))
     assert reason in log[0]
     assert {path.name for path in tmp_path.iterdir()} == {"appendonlydir", "restore.rdb.ignored"}
+
+
+def test_a_stop_is_clean_until_the_next_start_and_while_the_files_are_unchanged(tmp_path: Path) -> None:
+    conf = ServerConf(appendonly=True, dump=str(tmp_path / "dump.rdb"), aof_file=str(tmp_path / "a.aof"))
+    Path(conf.aof_file).write_bytes(b"writes")
+    data_files.note_stop(conf)
+    assert not data_files.was_stop_clean(conf), "it has crashed"
+    data_files.note_stop(conf, is_clean=True)
+    assert data_files.was_stop_clean(conf)
+    data_files.note_start(conf)
+    assert not data_files.was_stop_clean(conf), "a power failure follows"
+    data_files.note_stop(conf, is_clean=True)
+    Path(conf.aof_file).write_bytes(b"older")
+    assert not data_files.was_stop_clean(conf)

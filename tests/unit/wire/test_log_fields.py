@@ -99,10 +99,12 @@ def test_the_page_names_every_field() -> None:
         "until_ms": 0,
         "salvaged": "x",
         "not_salvaged": "x",
+        "where": "x",
     }
     drain = Switchover(until_ms=1, origin=Origin(), drained="db1")
     full: list[e.Event] = [
         e.WentDown(subject=MASTER, address=ONE, run_id=None, why="it refuses the login", failing_ms=5000, at_ms=0),
+        e.WentDown(subject=MASTER, address=ONE, run_id=None, never_worked=True, at_ms=0),
         e.FailoverAborted(subject=MASTER, reason=e.Abort.NOT_ELECTED, retry_at_ms=1, at_ms=0),
         e.FailoverStarted(
             subject=MASTER, epoch=1, mode=FailoverMode.COORDINATED, attempt_at_ms=0, at_ms=0, order=drain

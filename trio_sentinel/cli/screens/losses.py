@@ -26,6 +26,8 @@ def loss_facts(loss: DataLoss) -> Iterator[tuple[str, str]]:
         yield "salvaged", loss.salvaged + (f" at the sentinel {loss.salvaged_by}" if loss.salvaged_by else "")
     if loss.not_salvaged:
         yield "not salvaged", loss.not_salvaged
+    if loss.where:
+        yield "where", loss.where
 
 
 def loss_lines(loss: DataLoss) -> Iterator[RenderableType]:

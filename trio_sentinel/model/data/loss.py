@@ -7,13 +7,15 @@ from typing import Literal, NamedTuple, TypeAlias, TypeVar
 
 from msgspec import Struct
 
-from trio_sentinel.model.data.ledger import Point
+from trio_sentinel.model.data.ledger import Entry, Point
 from trio_sentinel.model.structs import often_set
 from trio_sentinel.model.values import Address, Epoch, Millis
 from trio_sentinel.terminal import counted
 
 Verdict: TypeAlias = Literal["none", "possible", "lost", "unknown"]
 """``possible``: the amount is known, and may be only hellos, PINGs, expiry and eviction."""
+Confirmed: TypeAlias = Literal["kept", "at-risk", "unknown"]
+"""What became of the writes that WAIT had confirmed. ``at-risk``: a power failure may have cut them from a file."""
 _Moment = TypeVar("_Moment")
 
 
@@ -22,6 +24,17 @@ def written(since: _Moment | None, until: _Moment | None, shown: Callable[[_Mome
     if since is None:
         return "" if until is None else f"before {shown(until)}"
     return f"after {shown(since)}" if until is None else f"between {shown(since)} and {shown(until)}"
+
+
+def summary_of(verdict: Verdict, confirmed: Confirmed, amount: str) -> str:
+    """A report for people: first whether confirmed writes were lost, then how many writes."""
+    if verdict == "none":
+        return amount
+    if confirmed == "kept":
+        return f"no confirmed write was lost. Unconfirmed writes lost: {amount}"
+    if confirmed == "at-risk":
+        return f"the last second may be missing, including confirmed writes. Writes lost: {amount}"
+    return f"confirmed writes may be affected. Writes lost: {amount}"
 
 
 @often_set
@@ -55,6 +68,30 @@ class Holding(Struct, eq=False, kw_only=True):
     """... and the stream after this one has some."""
     announced: bool = False
     """Whether its loss was reported as unknown because the server is down."""
+    failed: bool = False
+    """Whether this sentinel saw it fail as the master, or was replacing it by force."""
+    file_of: str | None = None
+    """If it has nothing under this ID but its append-only file: the ID under which that file was written."""
+    is_intact: bool = False
+    """Durable mode: whether it had every write that it may have confirmed."""
+
+
+class FileStart(Struct, eq=False, kw_only=True):
+    """A process that has started from an append-only file (``file_starts.py``)."""
+
+    seen_at_ms: Millis
+    entry: Entry
+    writer: Address
+    """The ledger's newest entry then, and the master."""
+    has_only_file: bool
+    """Whether it has not replicated since, and has not been reported as the master."""
+    was_cut: bool = False
+    """Whether the process before it had only a file that may have been cut."""
+    is_asked: bool = False
+    title: str | None = None
+    """Its process title; empty if it refuses to report that."""
+    awaits_writer: bool = False
+    """Whether it was promoted after a clean stop, and the writer's file has not been compared with its own."""
 
 
 class Mark(NamedTuple):
@@ -101,12 +138,13 @@ class Loss(Struct, frozen=True, kw_only=True):
     """What one server had that the master does not have."""
 
     verdict: Verdict
+    confirmed: Confirmed = "unknown"
     replid: str
     """The replication ID under which it was written. Reports with the same ID are about the same writes."""
     epoch: Epoch | None = None
     """The last configuration epoch in which the master wrote that ID; None if it never did."""
     bytes: int | None = None
-    """Of the replication stream; None if the two datasets cannot be compared."""
+    """Of the replication stream; None if the amount is unknown."""
     exact: bool = False
     """False: `bytes` is a lower bound."""
     commands: int | None = None
@@ -116,27 +154,32 @@ class Loss(Struct, frozen=True, kw_only=True):
     pending: bool = False
     """The server is down. Another report follows if it is resynchronised."""
     why: str = ""
-    """Why the amount is not known."""
+    """Why the amount is not known, or why nothing was lost."""
     salvaged: str = ""
     """Where this sentinel has saved the writes ..."""
     not_salvaged: str = ""
-    """... or why it could not."""
+    """... or why it could not ..."""
+    where: str = ""
+    """... or else where they are now."""
+
+    @property
+    def amount(self) -> str:
+        """How many writes were lost, for people. The stream has more than writes, so its length is an upper bound."""
+        stream = f"{self.bytes or 0:,} bytes"
+        if self.verdict == "none":
+            return f"none: {self.why}" if self.why else "none"
+        if self.verdict == "unknown":
+            return f"unknown, because {self.why}"
+        if self.verdict == "possible":
+            return f"possibly none, at most {counted(self.commands, 'deletion') if self.commands else stream}"
+        if self.commands:
+            commands = counted(self.commands, "command")
+            return f"exactly {commands}" if self.exact else f"at least {commands}; {self.why}"
+        if self.exact:
+            return f"some, at most {stream}"
+        return f"some, in at least {stream} of replication stream; {self.why}" if self.bytes else f"some; {self.why}"
 
     @property
     def summary(self) -> str:
-        """The verdict and the amount, for people."""
-        stream = f"{self.bytes or 0:,} bytes of replication stream"
-        if self.verdict == "none":
-            return "none" + (f" (the {stream} that were discarded had no writes)" if self.bytes else "")
-        if self.verdict == "possible" and self.commands:
-            return f"at most {counted(self.commands, 'deletion')}, which may be only expiry or eviction"
-        if self.verdict == "possible":
-            return f"at most {stream}, which may be only hellos, PINGs and expiry"
-        if self.verdict == "unknown":
-            seen = f". It was {stream} ahead, which may be only hellos, PINGs and expiry" if self.bytes else ""
-            return f"unknown: {self.why}{seen}"
-        if not self.bytes:
-            return f"an unknown amount was lost: {self.why}"
-        if self.commands:
-            stream += f" ({counted(self.commands, 'command')})"
-        return f"{stream} lost" if self.exact else f"at least {stream} lost: {self.why}"
+        """See `summary_of`."""
+        return summary_of(self.verdict, self.confirmed, self.amount)

@@ -14,9 +14,9 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Final
 
-from trio_sentinel.model.data import divergence, restarts
+from trio_sentinel.model.data import restarts
 from trio_sentinel.model.data.ranking import rank
-from trio_sentinel.model.durable import choice, fence, markers, marks, membership, originals
+from trio_sentinel.model.durable import choice, fence, marks, membership, originals
 from trio_sentinel.model.events import (
     MASTER_IS_BACK,
     Abort,
@@ -144,8 +144,6 @@ def _promote(s: Situation, master: Master, running: Failover, detached: list[Add
         why = f"{found.address} first copies confirmed writes from {found.source}, which may not be promoted"
         yield _abort(s, master, running, Abort.NO_GOOD_REPLICA, why)
     else:
-        if markers.may_be_cut(master, promoted := s.server(master, found.address)):
-            yield divergence.of_file(s, master, promoted)
         yield _promotion(s, master, running, found, found.address)
 
 

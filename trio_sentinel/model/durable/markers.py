@@ -41,12 +41,6 @@ def is_from_file(master: Master, observed: ServerObservation) -> bool:
     return not has_replicated and {observed.replid, observed.replid2}.isdisjoint(master.ledger.replids)
 
 
-def may_be_cut(master: Master, observed: ServerObservation) -> bool:
-    """Whether a server has only its file, and that is not known to be the master's whole one."""
-    marker = observed.durability.marker
-    return is_from_file(master, observed) and not (observed.is_master and marker is not None and marker.is_whole)
-
-
 def is_read(observed: ServerObservation) -> bool:
     """Whether a server has answered the request for its marker: for exactly its data once it is detached."""
     read, point = observed.durability.marker_read_at, observed.point

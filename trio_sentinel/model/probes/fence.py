@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Final
 
 from trio_sentinel.model import inputs as i
-from trio_sentinel.model.durable import fence
+from trio_sentinel.model.durable import fence, originals
 from trio_sentinel.model.effects import DropReplicas, Effect, ReadSettings
 from trio_sentinel.model.identity import belonging
 from trio_sentinel.model.majority import support_of
@@ -27,6 +27,16 @@ def ask(s: Situation, observed: ServerObservation, effects: list[Effect]) -> Mil
         known.settings_asked_at_ms = asked_at_ms = s.now_ms
         effects.append(ReadSettings(observed.link, NAMES))
     return asked_at_ms + s.state.timing.info_period_ms
+
+
+def ask_title(observed: ServerObservation, effects: list[Effect]) -> None:
+    """Ask for the title of a restarted server (``data/file_starts.py``), unless `ask` has."""
+    start = observed.file_start
+    if start is None or start.title is not None or start.is_asked or observed.foreign:
+        return
+    if observed.durability.settings_asked_at_ms is None:
+        start.is_asked = True
+        effects.append(ReadSettings(observed.link, ()))
 
 
 def keep_closed(s: Situation, master: Master, observed: ServerObservation, effects: list[Effect]) -> None:
@@ -51,7 +61,9 @@ def answered(s: Situation, heard: i.SettingHeard) -> tuple[str, ...] | None:
     observed = s.observations.servers.get(heard.link)
     if observed is None:
         return None
-    known = observed.durability
+    known, start = observed.durability, observed.file_start
+    if start is not None and start.title is None and (heard.error or heard.name == originals.TITLE):
+        start.title = heard.value
     if heard.error:
         known.settings_error = heard.error
         return None

@@ -5,7 +5,7 @@ from __future__ import annotations
 from trio_sentinel.model import crash, links
 from trio_sentinel.model import inputs as i
 from trio_sentinel.model.comparison import replicas
-from trio_sentinel.model.data import divergence, positions, restarts
+from trio_sentinel.model.data import divergence, file_starts, positions, restarts
 from trio_sentinel.model.data.ranking import WAIT_MS
 from trio_sentinel.model.decide import (
     failover,
@@ -285,6 +285,7 @@ def _note_data(s: Situation, master: Master, observed: ServerObservation, readin
         return
     observed.earlier_data = before
     positions.note_data(s, master, observed, reading)
+    file_starts.note(s, master, observed, reading)
     divergence.note(s, master, observed, reading)
     if observed.is_master and reading.role is Role.MASTER:
         restarts.note_master(s, master, observed, before)

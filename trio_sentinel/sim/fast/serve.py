@@ -52,6 +52,8 @@ class ServedServer(FakeServer):
     _turn: int = 0
     """Changes with each start and exit, which cancels the steps that were planned."""
     _since_s: float | None = None
+    _is_clean: bool = False
+    """Whether its last exit was a shutdown."""
 
     # ------------------------------------------------------------ start
 
@@ -63,6 +65,8 @@ class ServedServer(FakeServer):
         self.is_waiting = self.host_up = True
 
         def start() -> None:
+            self.started_clean = self._is_clean and not (empty or unsaved) and self.disk.mode is Persistence.AOF
+            self._is_clean = False
             FakeServer.restart(self, run_id, loading_ms=loading_ms, unsaved=unsaved)
 
         if empty:
@@ -142,6 +146,7 @@ class ServedServer(FakeServer):
         """The server saves and exits, without a switchover."""
         if self.up and self.disk.mode is not Persistence.NONE:
             self.save()
+            self._is_clean = True
         self._exit(with_host=False)
         self._end_drain()
 

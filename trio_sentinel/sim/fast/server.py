@@ -60,6 +60,8 @@ class FakeServer(Node):
     """``min-replicas-max-lag``"""
     template: str = "{title}"
     """``proc-title-template``, without the note of ``serve``."""
+    started_clean: bool = False
+    """Whether ``serve`` has started it from the file of a clean shutdown."""
     saved_settings: dict[str, str] | None = None
     """The `settings` in its configuration file, if CONFIG SET has changed any."""
     guests: tuple[Address, ...] = ()
@@ -125,6 +127,7 @@ class FakeServer(Node):
         if self.saved_settings is None:
             self.saved_settings = self.settings
         *numbers, self.template = {**self.settings, **changes}.values()
+        self.template = marker.without_notes(self.template)
         self.min_replicas, self.max_lag_s, ping_s = map(int, numbers)
         self.ping_ms = 1000 * ping_s
 
@@ -170,8 +173,9 @@ class FakeServer(Node):
             self.network.send(connection, i.OrdersTried(link, refused), back=True)
         elif kind is fx.ReadSettings:
             assert isinstance(link, ServerLink)
+            settings = {**self.settings, marker.TITLE_SETTING: self.title.decode()}
             for name in (marker.TITLE_SETTING, *item.names) if self.obeys else ():
-                self.network.send(connection, i.SettingHeard(link, name, self.settings[name]), back=True)
+                self.network.send(connection, i.SettingHeard(link, name, settings[name]), back=True)
         elif kind is fx.ReadMarker:
             self._read_marker(connection, item)
         elif kind is fx.WriteMarker:
@@ -188,11 +192,11 @@ class FakeServer(Node):
     @property
     def title(self) -> bytes:
         """``proc-title-template``"""
-        if self.note is None:
-            return self.template.encode()
-        start = None if self.note.is_rewritten else self.note.position
-        note = marker.title_note(start, self.note.tail_bytes or 0, is_whole=self.note.is_whole)
-        return f"{self.template} {note}".encode()
+        position = ""
+        if self.note is not None:
+            start = None if self.note.is_rewritten else self.note.position
+            position = marker.title_note(start, self.note.tail_bytes or 0, is_whole=self.note.is_whole)
+        return f"{self.template} {marker.start_note(position, was_clean=self.started_clean)}".strip().encode()
 
     def _read_marker(self, connection: Connection, item: fx.ReadMarker) -> None:
         refused = not self.obeys or self.refuses_marker

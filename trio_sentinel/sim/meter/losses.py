@@ -99,15 +99,19 @@ def _seconds(at_ms: int) -> str:
     return f"{(at_ms - 1_000_000) / 1000:.3f}"
 
 
-def losses(record: Record, final_master: Address, final: Tenure) -> Iterator[Loss]:
+def lost_writes(record: Record, final_master: Address) -> list[Accepted]:
     """The acknowledged writes that the final master lacks. If it is dead, the data that it last had counts."""
     states = (moment.servers[final_master] for moment in reversed(record.moments))
     kept = next((state for state in states if state.up), record.moments[-1].servers[final_master])
+    return [write for write in record.writes if write.acknowledged and not kept.has(write)]
+
+
+def losses(record: Record, final_master: Address, final: Tenure) -> Iterator[Loss]:
+    """The `lost_writes`, grouped by their master's term and their verdict."""
     acknowledged = [write for write in record.writes if write.acknowledged]
     groups: dict[tuple[Tenure, Verdict], list[Accepted]] = {}
-    for write in acknowledged:
-        if not kept.has(write):
-            groups.setdefault((write.tenure, classify(record, write, final)), []).append(write)
+    for write in lost_writes(record, final_master):
+        groups.setdefault((write.tenure, classify(record, write, final)), []).append(write)
     for (tenure, verdict), lost in groups.items():
         first_ms, last_ms = lost[0].at_ms, lost[-1].at_ms
         confirmed = [servers for one in lost if one.confirmed and (servers := _keepers(record, one))]

@@ -8,7 +8,7 @@ from contextlib import contextmanager
 from typing import Any, Final
 
 from trio_sentinel.model.values import Address
-from trio_sentinel.sim.meter.losses import Loss, losses
+from trio_sentinel.sim.meter.losses import Loss, classify, losses, lost_writes
 from trio_sentinel.sim.meter.promotions import FlawedPromotion, flawed_promotions
 from trio_sentinel.sim.meter.records import (
     JUST_BACK,
@@ -73,6 +73,7 @@ class Meter:
         tenure.used = True
         number, now_ms = len(record.writes), self._truth.now_ms
         entry = Accepted(write=write, number=number, at_ms=now_ms, tenure=tenure, newest_rank=self._newest_rank)
+        entry.replid = server.replid
         record.writes.append(entry)
         self._unacknowledged[id(write)] = self._unconfirmed[id(write)] = entry
         self._takes_office(server)
@@ -140,6 +141,15 @@ class Meter:
         """Of the servers in the role of a master, the one that last accepted a write or was promoted by a sentinel."""
         latest_first = self._in_office[name][::-1]
         return next((server for server in latest_first if server.master is None), latest_first[0])
+
+    def given_up(self, name: str, server: Address, replid: str, *, by_ms: int) -> list[Accepted]:
+        """The lost writes that `server` accepted under `replid`, and that had been given up by that time."""
+        record, final = self._records[name], self.final_master(name)
+        self._look(record)
+        its = (
+            one for one in lost_writes(record, final.address) if (one.tenure.address, one.replid) == (server, replid)
+        )
+        return [one for one in its if classify(record, one, self._tenures[final]).at_ms <= by_ms]
 
     def losses(self) -> list[Loss]:
         """The acknowledged writes that the final masters lack, if the run ends now."""

@@ -102,6 +102,8 @@ class Accepted:
     tenure: Tenure
     newest_rank: int
     """The highest `Tenure.rank` at that time."""
+    replid: str = ""
+    """The master's replication ID then."""
     acknowledged: bool = False
     confirmed: bool = False
     """Whether WAIT can have returned for it."""

@@ -22,6 +22,10 @@ class Server(Protocol):
     priority: int
 
     @property
+    def replid(self) -> str:
+        """Its replication ID."""
+
+    @property
     def runs(self) -> bool:
         """Whether its process exists and is not frozen."""
 

@@ -14,7 +14,7 @@ from trio_sentinel.sim.fast.cluster import Cluster
 from trio_sentinel.sim.fast.following_client import add_following_client
 from trio_sentinel.sim.fast.serve import ServedServer
 from trio_sentinel.sim.fast.world import World
-from trio_sentinel.sim.properties import durable
+from trio_sentinel.sim.properties import durable, loss_reports
 from trio_sentinel.sim.search.durability import judge_writes
 from trio_sentinel.sim.search.faults.injector import FaultInjector
 from trio_sentinel.sim.search.options import OURS, Options, draw
@@ -155,6 +155,7 @@ def play(cluster: Cluster, options: Options, report: Report, *, settle_ms: int =
         report.final_failover_ms = yield from final_failover(cluster, options)
         if report.final_failover_ms is not None:
             judge_writes(cluster, recovered=True)
+        loss_reports.end(cluster)
     for sentinel in cluster.each_up():
         sentinel.checker.ended(sentinel)
 

@@ -26,12 +26,13 @@ function Loss({ it }) {
     it.verdict !== "none" && period(it),
     it.salvaged && `salvaged to ${it.salvaged}`,
     it.not_salvaged && `not salvaged: ${it.not_salvaged}`,
+    it.where && `where: ${it.where}`,
   ].filter(Boolean);
   return html`<li>
     <p class="title">
       <time datetime=${it.at}>${clock(it.at)}</time>
       <span class="address">${it.server}</span>
-      ${it.verdict === "lost"
+      ${it.verdict === "lost" || it.confirmed === "at-risk"
         ? html`<strong class="warning"><${Icon} name="warning" />${it.summary}</strong>`
         : html`<span>${it.summary}</span>`}
     </p>

@@ -1,0 +1,119 @@
+"""What the sentinels report after a crash, a clean stop and a power failure, with the settings of `init`."""
+
+from __future__ import annotations
+
+import pytest
+from attrs import evolve
+
+from tests.unit.reports.test_failover_endings import after_a_cold_start
+from trio_sentinel.model.data import file_starts
+from trio_sentinel.model.data.loss import Loss
+from trio_sentinel.model.durable import confirmers
+from trio_sentinel.model.events import DataLossAssessed
+from trio_sentinel.model.values import Address
+from trio_sentinel.sim.fast.cluster import Cluster
+from trio_sentinel.sim.properties import loss_reports
+from trio_sentinel.sim.properties.broken import Broken
+from trio_sentinel.sim.search.options import draw
+from trio_sentinel.sim.search.runs import build
+
+each_start = pytest.mark.parametrize(("durable", "with_sentinels"), [(1, True), (1, False), (0, True), (0, False)])
+
+
+def reports(cluster: Cluster) -> list[Loss]:
+    return [one.event.loss for one in cluster.event_log if isinstance(one.event, DataLossAssessed)]
+
+
+def running(seed: int = 1, **changes: int) -> Cluster:
+    cluster = build(evolve(draw(seed, "init"), lasting=0, **changes))
+    cluster.world.run_for(12_000)
+    return cluster
+
+
+@each_start
+@pytest.mark.parametrize("seed", range(2))
+def test_a_clean_stop_of_all_hosts_is_no_loss(seed: int, durable: int, with_sentinels: bool) -> None:
+    cluster = after_a_cold_start(seed, power_fails=False, with_sentinels=with_sentinels, durable=durable)
+    assert {one.verdict for one in reports(cluster)} == {"none"}
+    loss_reports.end(cluster)
+
+
+@each_start
+@pytest.mark.parametrize("seed", range(2))
+def test_a_power_failure_of_all_hosts_puts_confirmed_writes_at_risk(
+    seed: int, durable: int, with_sentinels: bool
+) -> None:
+    found = reports(after_a_cold_start(seed, power_fails=True, with_sentinels=with_sentinels, durable=durable))
+    assert any(one.summary.startswith("the last second may be missing, including confirmed writes") for one in found)
+    assert {(one.verdict, one.bytes) for one in found} == {("unknown", None)}
+
+
+def test_the_property_finds_a_power_failure_that_is_called_clean(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(file_starts, "is_clean", lambda start: True)
+    with pytest.raises(Broken, match=loss_reports.PROPERTY):
+        loss_reports.end(after_a_cold_start(0, power_fails=True, with_sentinels=True, durable=0))
+
+
+def test_a_master_that_comes_late_from_a_clean_stop_shows_that_nothing_was_lost() -> None:
+    cluster = running()
+    master, *replicas = cluster.servers.values()
+    master.pause(60_000)
+    cluster.world.run_for(100)
+    for server in (master, *replicas):
+        server.shut_down()
+    for server in replicas:
+        server.restart(cluster.new_id())
+    cluster.world.run_for(30_000)
+    assert {(one.verdict, one.confirmed) for one in reports(cluster)} == {("unknown", "unknown")}
+    master.restart(cluster.new_id())
+    cluster.world.run_for(30_000)
+    assert reports(cluster)[-1].verdict == "none"
+
+
+@pytest.mark.parametrize("durable", [1, 0])
+@pytest.mark.parametrize("seed", range(3))
+def test_a_restart_of_the_master_is_no_unknown_loss(seed: int, durable: int) -> None:
+    cluster = running(seed, durable=durable)
+    master = next(iter(cluster.servers.values()))
+    master.step_down(master.shut_down)
+    cluster.world.run_for(20_000)
+    master.restart(cluster.new_id())
+    cluster.world.run_for(30_000)
+    assert {one.verdict for one in reports(cluster)} == {"none"}
+
+
+def after_a_crash(cluster: Cluster) -> set[str]:
+    master = next(iter(cluster.servers.values()))
+    master.kill()
+    cluster.world.run_for(10_000)
+    master.restart(cluster.new_id())
+    cluster.world.run_for(40_000)
+    return {one.confirmed for one in reports(cluster)}
+
+
+@pytest.mark.parametrize(("durable", "confirmed"), [(1, "kept"), (0, "unknown")])
+def test_a_crash_loses_no_confirmed_write_in_durable_mode(durable: int, confirmed: str) -> None:
+    assert after_a_crash(running(durable=durable)) == {confirmed}
+
+
+def test_that_is_not_claimed_while_a_replica_is_missing() -> None:
+    cluster = running()
+    [*cluster.servers.values()][-1].kill(with_host=True)
+    cluster.world.run_for(20_000)
+    assert after_a_crash(cluster) == {"unknown"}
+
+
+def test_nor_if_a_tool_could_acknowledge_writes(monkeypatch: pytest.MonkeyPatch) -> None:
+    """The tool has left by the time of the crash, but the sentinels do not know how much it had."""
+    cluster, note = running(), confirmers.note
+
+    def with_tool(s, master, observed) -> None:
+        with monkeypatch.context() as patch:
+            everyone = confirmers.membership.everyone(s, master)
+            patch.setattr(confirmers.membership, "everyone", lambda *_: [*everyone, Address("10.0.0.9", 0)])
+            note(s, master, observed)
+
+    monkeypatch.setattr(confirmers, "note", with_tool)
+    cluster.world.run_for(2000)
+    monkeypatch.setattr(confirmers, "note", note)
+    assert after_a_crash(cluster) == {"unknown"}
