@@ -54,7 +54,7 @@ class _Progress(Struct):
     running: FailoverRecord | None = None
     phase_began: JournalEntry | None = None
     lost: FailoverRecord | None = None
-    """The last attempt in this outage, if it was aborted because of another leader."""
+    """The last attempt, if it was aborted because of another leader."""
     recovered: tuple[_Progress, JournalEntry] | None = None
     """The last outage from which the master came back, and the end of that."""
     reinstated_at: datetime | None = None
@@ -131,7 +131,7 @@ def _is_master(entry: JournalEntry) -> bool:
 
 def _went_down(progress: _Progress, entry: JournalEntry, my_id: RunId) -> None:
     if _is_master(entry):
-        progress.down, progress.lost = entry, None
+        progress.down = entry
 
 
 def _came_back(progress: _Progress, entry: JournalEntry, my_id: RunId) -> None:
@@ -269,11 +269,14 @@ def _reinstated_elsewhere(progress: _Progress, entry: JournalEntry, my_id: RunId
     ):
         return None
     record = _kept(_led_elsewhere(outage, entry, None, my_id), end)
-    mine = progress.lost if outage.down is not None else None
+    mine = progress.lost
+    if mine is not None and entry.at - (mine.ended_at or entry.at) > NEWS:
+        mine = None
     if running is not None and running.mode == "automatic" and not progress.is_late:
         mine, progress.running, progress.is_late = running, replace(running, id=entry.id), True
     progress.lost, progress.reinstated_at = None, entry.at
-    return record if mine is None else replace(record, id=mine.id, cause=mine.cause)
+    beginning = ("id", "started_at", "mode", "cause", "failing_ms", "began_earlier")
+    return record if mine is None else replace(record, **{name: getattr(mine, name) for name in beginning})
 
 
 def _switched(progress: _Progress, entry: JournalEntry, my_id: RunId) -> FailoverRecord | None:

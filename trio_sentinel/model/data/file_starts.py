@@ -19,6 +19,8 @@ from trio_sentinel.model.values import InfoReading
 
 CLEAN_NOTE: Final = "stopped=clean"
 _POSITION: Final = re.compile(r"position=[0-9]+:[0-9]+\+[0-9]+")
+_WHOLE: Final = re.compile(r"position=\S+,whole")
+"""``serve`` has seen the server exit, so its host had power."""
 TITLE_MS: Final = 3000
 """A report waits this long for a server's title."""
 RECENT_MS: Final = 3_600_000
@@ -26,6 +28,7 @@ RECENT_MS: Final = 3_600_000
 
 STOPPED_CLEANLY: Final = "it was stopped cleanly"
 MAY_BE_CUT: Final = "the master has only its append-only file, and no clean shutdown is known, as after a power failure"
+CRASHED: Final = "the master crashed. Its append-only file has all writes, unless a slow fsync had delayed some"
 OF_A_REPLICA: Final = "a replica was promoted with only its append-only file, and may have been lagging"
 UNCOMPARED: Final = "its append-only file cannot be compared with the master's"
 IN_FILES: Final = "nowhere, unless another server's file had them and was salvaged"
@@ -88,12 +91,13 @@ def of_master(s: Situation, master: Master, observed: ServerObservation, start: 
     if is_complete:
         return _nothing_lost(start.entry)
     start.awaits_writer = not own and is_clean(start)
+    has_crashed = own and _WHOLE.search(start.title or "") is not None and not start.was_cut
     return Loss(
         verdict="unknown",
-        confirmed="unknown" if start.awaits_writer else "at-risk",
+        confirmed="unknown" if start.awaits_writer or has_crashed else "at-risk",
         replid=start.entry.replid,
         epoch=start.entry.epoch,
-        why=MAY_BE_CUT if own else OF_A_REPLICA,
+        why=CRASHED if has_crashed else MAY_BE_CUT if own else OF_A_REPLICA,
         where=IN_FILES,
     )
 
