@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import subprocess
 from collections.abc import AsyncIterator, Iterator
+from contextlib import AsyncExitStack
 from pathlib import Path
 from typing import Any, TypeVar
 
@@ -197,9 +198,10 @@ async def test_a_paused_write_is_refused_before_its_client_is_disconnected(
 ) -> None:
     port = ports.claim()
     with running(valkey_binary(), tmp_path / "one", f"port {port}"), redis.Redis(port=port, protocol=2) as operator:
-        async with open_links() as links, await trio.open_tcp_stream("127.0.0.1", port) as client:
+        async with open_links() as links, AsyncExitStack() as stack:
             link = links.model.know(Address("127.0.0.1", port))
             await links.open(fx.OpenLink(link, link.address, Channel.COMMAND))
+            client = await stack.enter_async_context(await trio.open_tcp_stream("127.0.0.1", port))
             operator.client_pause(60_000, all=False)
             await client.send_all(b"INCR n\r\n")
             with trio.fail_after(60):
