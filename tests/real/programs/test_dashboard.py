@@ -123,7 +123,7 @@ def test_the_dashboard_shows_a_failover_and_says_when_its_sentinel_is_gone(lab: 
     master.kill()
     shown = browser.wait_other(f"{LOOPBACK}:{master.port}", ".master .box .address")
     browser.expect(f"{LOOPBACK}:{master.port} → {shown}", ".failovers")
-    browser.expect("unknown: the server has not come back", ".losses")
+    browser.expect("unknown, because the server has not come back", ".losses")
 
     assert browser.complaints == []
     assert {urlsplit(url).netloc for url in browser.asked} == {address}
