@@ -9,7 +9,7 @@ from pathlib import Path
 from msgspec.structs import replace
 
 from tests.unit.cli.test_history_page import shown
-from tests.unit.reports.journals import journal
+from tests.unit.reports.journals import journal, merged_history
 from tests.unit.reports.test_failovers import MASTER, after_a_crash
 from trio_sentinel.adapters.journal_file import JournalFile
 from trio_sentinel.cli.screens.history import history_page
@@ -18,10 +18,8 @@ from trio_sentinel.model.values import RunId
 from trio_sentinel.notify.messages import Notice
 from trio_sentinel.notify.notices import Notices
 from trio_sentinel.reports.cluster import ClusterReport
-from trio_sentinel.reports.failovers import failovers
-from trio_sentinel.reports.history import DataLoss, HistoryReport
+from trio_sentinel.reports.history import DataLoss, JournalEntry
 from trio_sentinel.reports.losses import best_losses, loss_in
-from trio_sentinel.reports.merged import SentinelHistory, merged
 from trio_sentinel.reports.status import MasterReport, report_of_master, status
 from trio_sentinel.sim.fast.cluster import Cluster, simple_cluster
 from trio_sentinel.sim.fast.sentinel import SimSentinel
@@ -48,13 +46,7 @@ def after_a_partition() -> Cluster:
 
 
 def history(cluster: Cluster) -> str:
-    histories = []
-    for one in cluster.each_up():
-        entries, my_id = tuple(journal(cluster, one)), one.engine.state.my_id
-        losses = best_losses(filter(None, map(loss_in, entries)))
-        report = HistoryReport(failovers=failovers(entries, my_id), entries=entries, data_losses=losses)
-        histories.append(SentinelHistory(address=one.name, id=my_id, report=report))
-    return shown(history_page(merged(histories), 3, (), limit=20))
+    return shown(history_page(merged_history(cluster), 3, (), limit=20))
 
 
 def notices(cluster: Cluster) -> list[Notice]:
@@ -74,13 +66,13 @@ def notices(cluster: Cluster) -> list[Notice]:
 def test_history_shows_the_amount_and_the_times_once_with_the_failover() -> None:
     text = history(after_a_partition())
     assert text.count("data loss") == 1
-    assert f"data loss {WRITES * WRITE_BYTES // 1000}," in text
-    assert "bytes of replication stream lost written between 1970" in text
+    assert f"Writes lost: some, at most {WRITES * WRITE_BYTES // 1000}," in text
+    assert "bytes written between 1970" in text
 
 
 def test_history_says_unknown_while_the_old_master_is_dead() -> None:
     cluster = after_a_crash(simple_cluster(1, down_after_ms=2000))
-    assert "data loss unknown: the server has not come back" in history(cluster)
+    assert "Writes lost: unknown, because the server has not come back" in history(cluster)
     assert not notices(cluster)
 
 
@@ -134,3 +126,18 @@ def test_status_shows_a_loss_for_a_day_and_keeps_its_exit_status() -> None:
     assert "a:1 data loss 10 bytes lost salvaged /there" in shown(status_page(recent))
     assert "data loss" not in shown(status_page(old))
     assert worst(recent) == 0
+
+
+def test_a_proof_about_confirmed_writes_joins_the_best_amount_unless_a_file_may_be_cut() -> None:
+    exact = replace(LOSS, exact=True, amount="exactly 3 commands")
+    proven = replace(LOSS, verdict="unknown", confirmed="kept", amount="unknown")
+    (best,) = best_losses([exact, proven])
+    assert best.summary == "no confirmed write was lost. Unconfirmed writes lost: exactly 3 commands"
+    assert best_losses([proven, replace(proven, confirmed="at-risk")])[0].confirmed == "at-risk"
+
+
+def test_an_entry_of_an_earlier_release_keeps_its_text() -> None:
+    fields = {"host": "a", "port": 1, "verdict": "lost", "summary": "9 bytes", "replid": "A", "exact": True}
+    entry = JournalEntry(id=1, at=NOW, event="data-loss", master="m", fields={**fields, "pending": False})
+    (loss,) = best_losses(filter(None, [loss_in(entry)]))
+    assert (loss.summary, loss.confirmed) == ("9 bytes", "unknown")
