@@ -40,7 +40,7 @@ SECTIONS: Final = {
     """,
     "Status reports": """
         StatusReport OwnReport CertificateReport MasterReport FailoverReport ReplicaReport SentinelReport StrangerReport
-        Reason Difference
+        Diagnosis Reason Difference
     """,
     "History reports": "HistoryReport FailoverRecord PhaseTime DataLoss JournalEntry Origin",
     "Other arguments and results": "MasterChanges GlobalChanges SwitchoverReport OrderReport Hearer",
