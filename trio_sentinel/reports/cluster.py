@@ -187,7 +187,7 @@ def _differs(report: StatusReport, answer: Answer) -> Iterator[NamedMaster]:
 def _with_quorums(master: MasterReport, quorums: Mapping[str, Mapping[str, str]]) -> MasterReport:
     own = {address: named[master.name] for address, named in quorums.items() if named.get(master.name)}
     reason = quorum.differing(master.name, own)
-    return master if reason is None else replace(master, problems=(*master.problems, reason), degraded=True)
+    return master if reason is None else replace(master, problems=(reason, *master.problems), degraded=True)
 
 
 def _with_votes(master: MasterReport, unable: Collection[str | None]) -> MasterReport:

@@ -75,8 +75,10 @@ def _first_hand(report: MasterReport, best: MasterReport, alive: set[str]) -> It
     reach (`partitions.cuts`), what is wrong with itself, and what it waits for in an outage."""
     missed = {place for place, answers in viewpoint(report).reaches.items() if not answers}
     left_out = {reason for own in report.sentinels[:1] for reason in own.reasons}
-    if best.state != "ok" or missed & alive:
+    if best.state != "ok" or missed & alive or not report.reaches_majority:
         left_out |= {*report.failover.reasons, *(one for one in report.problems if one.code in OF_REACH)}
+    if best.reaches_majority and not report.reaches_majority:  # the fault is on its side
+        left_out |= {reason for one in report.sentinels for reason in one.reasons}
     for place, reason in _problems(report):
         if place not in missed and reason not in left_out and reason.code not in ON_PURPOSE:
             yield place, reason

@@ -166,5 +166,5 @@ TABLE = (
         faults.foreign_server,
         DEGRADED,
     ),
-    Situation("one sentinel has another shared secret", faults.wrong_secret, DEGRADED),
+    Situation("one sentinel has another shared secret", faults.wrong_secret, DEGRADED, ("has not authenticated",)),
 )

@@ -13,8 +13,10 @@ from trio_sentinel.cli.client.access import CRITICAL
 from trio_sentinel.cli.screens.explain import explain_page
 from trio_sentinel.cli.screens.page import text_of
 from trio_sentinel.cli.screens.status import status_page, worst
+from trio_sentinel.model import inputs as i
 from trio_sentinel.model.diagnosis.wording import Code, Step
 from trio_sentinel.model.settings import PeerRules
+from trio_sentinel.model.values import Channel, PeerLink
 from trio_sentinel.reports.cluster import compared
 from trio_sentinel.reports.status import OwnReport, StatusReport, status
 from trio_sentinel.sim.search.options import draw
@@ -143,3 +145,12 @@ def test_a_lost_host_is_one_cause() -> None:
     )
     assert found.step == Step.START_HOST.text.format(hosts="10.0.0.3")
     assert Code.REPLICA_DOWN.code not in [one.code for one in found.details]
+
+
+def test_a_sentinel_whose_connections_end_with_the_proof_is_not_called_down() -> None:
+    kit = given(peer_rules=PeerRules(proves=True, required=True))
+    test_outage.lose_peers(kit, P1)
+    kit.wait(7000)
+    kit.hear(i.LinkOpened(PeerLink(P1), Channel.COMMAND, "10.0.1.1"))
+    test_outage.lose_peers(kit, P1)
+    assert diagnosis(kit).cause.code == Code.SENTINEL_UNPROVEN.code

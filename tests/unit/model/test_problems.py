@@ -135,7 +135,7 @@ def test_a_password_that_was_changed_is_noticed_while_old_connections_live() -> 
     assert 1 <= tried.count(link) <= 2
     kit.hear(i.LoginTried(link, refused))
     assert told() == [
-        f"The master would refuse a new login from this sentinel, whose existing connection still works: {refused}"
+        f"The master would refuse a new login from this sentinel, whose existing connection still works: {refused[:-1]}"
     ]
     kit.wait(5000)
     assert told(), "the answers over the old connection say nothing of the next one"

@@ -40,6 +40,8 @@ Leaving = Mapping[Address | RunId, tuple[Address, Millis]]
 """See `departures.expected`."""
 RECENT_MS: Final = 30_000
 """How long it is reported that two sentinels were heard with one id."""
+RETRIED_MS: Final = 5000
+"""A connection is closed when the proof fails, and another one is opened within this time."""
 SAME_CAUSE: Final = (Code.CUT_OFF.value, Code.LINK_DOWN.value)
 """Where the first one is reported, the second one adds nothing."""
 UNANSWERED: Final = (Code.REPLICA_DOWN.value, Code.UNCONNECTED.value, Code.REPLICA_SILENT.value)
@@ -154,7 +156,8 @@ def _of_replication(s: Situation, master: Master, replica: Replica) -> Iterator[
 def is_unproven(s: Situation, peer: Peer) -> bool:
     """Whether something answers at a peer's address, and has not authenticated. One that is unreachable cannot."""
     observed = s.peer(peer.run_id)
-    is_there = observed.command.open or bool(observed.denied)
+    opened_at_ms = observed.command.opened_at_ms
+    is_there = observed.command.open or (opened_at_ms is not None and s.now_ms - opened_at_ms < RETRIED_MS)
     return is_there and not trust.may_answer(s.state, peer.run_id, peer.address, proven=observed.proven)
 
 

@@ -79,7 +79,7 @@ def refusals(observed: LinkObservation, master: Master | None, who: str = IT) ->
         return
     yield from refused_orders(observed.refused_orders, master, who)
     if observed.next_login and not observed.refuses_login:
-        yield noted(refused_login(observed.next_login, master), Note.NEXT_LOGIN, who=who)
+        yield noted(refused_login(observed.next_login.rstrip("."), master), Note.NEXT_LOGIN, who=who)
 
 
 RIGHTS: Final = ("multi", "exec", "slaveof", "config|rewrite", "client|kill")

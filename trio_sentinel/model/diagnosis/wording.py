@@ -153,7 +153,7 @@ class Code(enum.Enum):
         "It is down: no valid reply for {silent}", "Restart it, or repair the network to it")
     SENTINEL_UNPROVEN = ("sentinel-unproven",
         "It has not authenticated with the shared secret, so it is ignored",
-        "Set the shared secret under [peers] in its sentinel.toml. Start it if it is down")
+        "Set the shared secret under [peers] in its sentinel.toml")
     PROOF_REFUSED = ("sentinel-unproven/refused", "{who} failed peer authentication: {error}")
     COPIED_ID = ("copied-id",
         "The sentinels at {here} and {address} have the same id: together they have one vote",
