@@ -207,8 +207,8 @@ async def test_a_paused_write_is_refused_before_its_client_is_disconnected(
             with trio.fail_after(60):
                 while not operator.info("clients")["blocked_clients"]:
                     await trio.sleep(0.01)
-                operator.replicaof("127.0.0.1", "0")
-                links.do(fx.KillClients(link, refuses_first=True), *[fx.CloseLink(link, Channel.COMMAND, "")] * closes)
+                kill = fx.KillClients(link, successor=Address("127.0.0.1", 0))  # it has aborted, and is still a master
+                links.do(kill, *[fx.CloseLink(link, Channel.COMMAND, "")] * closes)
                 assert b"".join([data async for data in client]).startswith(b"-READONLY")
 
 

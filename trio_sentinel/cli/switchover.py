@@ -12,7 +12,7 @@ import trio
 from msgspec.structs import replace
 
 from trio_sentinel.adapters.system import NAME
-from trio_sentinel.cli.client.cluster import require_master
+from trio_sentinel.cli.client.cluster import ask_address, require_master
 from trio_sentinel.cli.client.names import other_names
 from trio_sentinel.cli.client.overrides import NO_MAJORITY, error_reply, who
 from trio_sentinel.cli.client.run import tell, under_way
@@ -26,7 +26,7 @@ from trio_sentinel.model.values import Address
 from trio_sentinel.reports.switchover import SwitchoverReport
 from trio_sentinel.terminal import print_error
 from trio_sentinel.wire import documents
-from trio_sentinel.wire.fields import instances_of, master_address
+from trio_sentinel.wire.fields import instances_of
 from trio_sentinel.wire.operator.value_types import address_of
 from trio_sentinel.wire.replies import ErrorText
 
@@ -111,7 +111,7 @@ async def _refuse_target_as_sentinel(given: argparse.Namespace, connection: Conn
     if (host := _bare_host(given)) is None:
         return
     hosts = {host, *(one.host for one in await other_names(Address(host, 0), connection.where))}
-    master = master_address(await connection.ask("SENTINEL", "GET-MASTER-ADDR-BY-NAME", given.name))
+    master = await ask_address(connection, given.name)
     replicas = instances_of(await connection.ask("SENTINEL", "REPLICAS", given.name))
     if master is not None and master.host not in hosts and any(one.get("ip") in hosts for one in replicas):
         reason = noted(because(Code.MAYBE_TARGET, master=given.name), Note.USE_TO, master=given.name, address=host)

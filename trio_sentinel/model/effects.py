@@ -279,8 +279,9 @@ class KillClients(Struct, frozen=True):
     """As in Promote: then only the new role is saved. Writers wait until clients hear of the promotion, and would wait
     for the disk of the server as well."""
     saves_role: bool = True
-    refuses_first: bool = False
-    """Durable mode: the old master first refuses the paused writes, so their clients know that none was applied."""
+    successor: Address | None = None
+    """Durable mode: as a replica of this server, the old master first refuses the paused writes, so their clients know
+    that none was applied."""
 
 
 # ---------------------------------------------------------------- audible: to clients, operators and the process

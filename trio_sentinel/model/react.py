@@ -88,7 +88,8 @@ def _promotion_published(s: Situation, event: e.PromotionPublished) -> Iterator[
     failover = master.failover
     assert failover is not None and failover.promoted is not None
     if failover.mode is FailoverMode.COORDINATED:
-        yield KillClients(master.link(), refuses_first=bool(s.confirmations(master)))
+        successor = Address(s.state.announced_host(failover.promoted.host), failover.promoted.port)
+        yield KillClients(master.link(), successor=successor if s.confirmations(master) else None)
         old = s.server(master).failover_state is None
         yield KillClients(master.link(failover.promoted), keeps_clients=old, saves_role=not s.confirmations(master))
         if not old:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
+from typing import Final
 
 import attrs
 from attrs import Factory, frozen
@@ -18,6 +19,8 @@ from trio_sentinel.reports.history import FailoverRecord
 from trio_sentinel.reports.losses import best_losses, located
 from trio_sentinel.reports.status import MasterReport, OwnReport, SentinelReport, StatusReport, diagnosed
 from trio_sentinel.reports.viewpoints import viewpoint, with_all_problems
+
+UNREACHABLE: Final = causes.codes(Code.TIMEOUT, Code.NETWORK, Code.NO_NAME)
 
 
 @frozen(kw_only=True)
@@ -91,8 +94,8 @@ def compared(report: StatusReport, answers: Sequence[Answer]) -> ClusterReport:
 
 
 def is_alone(asked: Sequence[AskedSentinel]) -> bool:
-    """Whether no other sentinel answers here. A machine that refuses a connection is reached."""
-    silent = [one for one in asked if not one.answers and (one.reason is None or one.reason.code != "refused")]
+    """Whether no other sentinel answers here. A host that refuses a connection or a password is reached."""
+    silent = [one for one in asked if not one.answers and (one.reason is None or one.reason.code in UNREACHABLE)]
     return len(silent) == len(asked) > 0
 
 

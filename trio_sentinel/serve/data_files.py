@@ -182,8 +182,10 @@ def _clean_file(conf: ServerConf) -> Path:
 
 
 def _fingerprint(conf: ServerConf) -> bytes:
-    """The names and sizes of the append-only files. Raises OSError."""
-    return repr(sorted((path.name, path.stat().st_size) for path in _aof_files(conf))).encode()[:HEAD_BYTES]
+    """Changes if an append-only file is written, or replaced by a copy. Raises OSError."""
+    files = {path.name: path.stat() for path in _aof_files(conf)}
+    described = sorted((name, one.st_size, one.st_ino, one.st_mtime_ns) for name, one in files.items())
+    return repr(described).encode()[:HEAD_BYTES]
 
 
 def was_stop_noted(conf: ServerConf) -> bool:

@@ -83,6 +83,14 @@ async def pause_if_master(sentinels: Sentinels, conf: ServerConf) -> None:
             await sentinels.tell(conf.here, "CLIENT", "PAUSE", str(int(SWITCH_S * 1000)), "WRITE")
 
 
+async def is_appending(sentinels: Sentinels, conf: ServerConf) -> bool:
+    """Whether the server writes its append-only file. It exits with 0 even if it does not."""
+    with trio.move_on_after(ANSWER_S):
+        info = await sentinels.info(conf.here) or {}
+        return (info.get("aof_enabled"), info.get("aof_last_write_status")) == ("1", "ok")
+    return False
+
+
 async def end_drain(sentinels: Sentinels, conf: ServerConf) -> None:
     """End the drain that `serve` has set for this server. The sentinels end it when they see a restart, but the server
     may be gone for good, or they may have been down too."""

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import signal
+import time
 from collections.abc import Sequence
 from typing import Final
 
@@ -36,7 +37,7 @@ from trio_sentinel.serve.salvage import keep_files
 from trio_sentinel.serve.sentinels import Sentinels, open_sentinels
 from trio_sentinel.serve.server_conf import ServerConf, with_master
 from trio_sentinel.serve.start import find_master, wait_standing
-from trio_sentinel.serve.stop import end_drain, pause_if_master, step_down
+from trio_sentinel.serve.stop import end_drain, is_appending, pause_if_master, step_down
 from trio_sentinel.wire.marker import start_note
 from trio_sentinel.wire.replies import ErrorText
 
@@ -103,7 +104,7 @@ class Supervisor:
                     saw_exit, was_clean = was_stop_noted(plan.conf), was_stop_clean(plan.conf)
                     master = await self._prepare(sentinels)
                     note = "" if master is None else await position_note(plan.conf, saw_exit=saw_exit)
-                    note = start_note(note, was_clean=was_clean)
+                    note = start_note(note, was_clean=was_clean, now_s=int(time.time()))
             except StartupError as error:
                 self._log(Level.WARNING, str(error))
                 return REFUSED
@@ -186,16 +187,18 @@ class Supervisor:
         """Stop the server without losing a write. Returns its exit code."""
         plan = self._plan
         async with open_sentinels(plan.settings, plan.sentinels, plan.servers) as sentinels:
+            is_saving = False
             async with move_on_when(wait_any, server.wait, self._hurry.wait):
                 with trio.move_on_after(plan.handover_timeout_s) as scope:
                     await step_down(sentinels, plan.conf, self._log)
                 if scope.cancelled_caught:
                     self._log(Level.WARNING, f"No switchover within {plan.handover_timeout_s:g} s. Stopping the server")
                 await pause_if_master(sentinels, plan.conf)
+                is_saving = await is_appending(sentinels, plan.conf)
             self._hurry.set()  # from now on the server gets every signal
             server.send_signal(self._stop_signal)
             code = await server.wait()
-            note_stop(plan.conf, is_clean=code == 0)
+            note_stop(plan.conf, is_clean=code == 0 and is_saving)
             await end_drain(sentinels, plan.conf)
         return code
 

@@ -43,7 +43,7 @@ return 1"""
 
 _VALUE: Final = re.compile(rb"([0-9]{1,19}) ([0-9]{1,19}) (?:([0-9]{1,19})/)?[!-~]*")
 _NOTE: Final = re.compile(rb"position=(?:([0-9]{1,19}):([0-9]{1,19})|base)\+([0-9]{1,19})(,whole)?")
-_ANY_NOTE: Final = re.compile(f" ?(?:{_NOTE.pattern.decode()}|{CLEAN_NOTE})")
+_ANY_NOTE: Final = re.compile(f" ?(?:{_NOTE.pattern.decode()}|{CLEAN_NOTE}[0-9]+)")
 
 
 def parse(value: bytes) -> Position | None:
@@ -58,10 +58,10 @@ def title_note(marker: Position | None, tail_bytes: int, *, is_whole: bool = Fal
     return f"position={start}+{tail_bytes}" + (",whole" if is_whole else "")
 
 
-def start_note(position: str, *, was_clean: bool) -> str:
+def start_note(position: str, *, was_clean: bool, now_s: int = 0) -> str:
     """All that ``serve`` notes. A file that was cut before the last clean shutdown is still cut."""
     is_clean = was_clean and (not position or position.endswith(",whole"))
-    return f"{position} {CLEAN_NOTE}".strip() if is_clean else position
+    return f"{position} {CLEAN_NOTE}{now_s}".strip() if is_clean else position
 
 
 def without_notes(title: str) -> str:

@@ -37,7 +37,7 @@ from trio_sentinel.model.effects import (
     UnpauseWriters,
     WriteMarker,
 )
-from trio_sentinel.model.values import Channel, Hello, RunId
+from trio_sentinel.model.values import Address, Channel, Hello, RunId
 from trio_sentinel.wire import marker, members, overrides, resp
 from trio_sentinel.wire.proofs import Call, Keys, Signer
 
@@ -290,13 +290,15 @@ def hand_over(effect: HandOver, renamed: Renamed | None) -> Order:
 
 
 def kill_clients(
-    renamed: Renamed | None, *, keeps_clients: bool = False, saves_role: bool = True, refuses_first: bool = False
+    renamed: Renamed | None, *, keeps_clients: bool = False, saves_role: bool = True, successor: Address | None = None
 ) -> Order:
     """After a handover: save the new role, close the connections of clients, and unpause the writers. A server answers
-    unpaused commands only at the end of its event loop's iteration, so `refuses_first` takes two round trips."""
-    if refuses_first:
+    unpaused commands only at the end of its event loop's iteration, so refusing them first takes two round trips. A
+    handover can fail on the old master after it has succeeded on its `successor`, and would then apply them."""
+    if successor is not None:
         kill = Sequel(commands(renamed, *_KILL_CLIENTS), len(_KILL_CLIENTS))
-        return Order(commands(renamed, *_saved(saves_role), ("CLIENT", "UNPAUSE")), (*_NOTHING * saves_role, kill))
+        first = (("SLAVEOF", successor.host, str(successor.port)), *_saved(saves_role))
+        return Order(commands(renamed, *first, ("CLIENT", "UNPAUSE")), (*_NOTHING * len(first), kill))
     if keeps_clients:
         return Order(commands(renamed, *_saved(saves_role)), _NOTHING * saves_role)
     lines = (("MULTI",), *_saved(saves_role), *_KILL_CLIENTS, ("CLIENT", "UNPAUSE"), ("EXEC",))
@@ -332,7 +334,7 @@ ORDERS: Final[dict[type, Callable[[Any, str, Renamed | None], Order]]] = {
     UnpauseWriters: lambda effect, local_host, renamed: unpause_writers(effect, renamed),
     HandOver: lambda effect, local_host, renamed: hand_over(effect, renamed),
     KillClients: lambda effect, local_host, renamed: kill_clients(
-        renamed, keeps_clients=effect.keeps_clients, saves_role=effect.saves_role, refuses_first=effect.refuses_first
+        renamed, keeps_clients=effect.keeps_clients, saves_role=effect.saves_role, successor=effect.successor
     ),
     ReadSettings: lambda effect, local_host, renamed: read_settings(effect, renamed),
     SetFence: lambda effect, local_host, renamed: set_fence(effect, renamed),

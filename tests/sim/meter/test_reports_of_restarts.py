@@ -6,16 +6,19 @@ import pytest
 from attrs import evolve
 
 from tests.unit.reports.test_failover_endings import after_a_cold_start
+from trio_sentinel.model import inputs as i
 from trio_sentinel.model.data import file_starts
-from trio_sentinel.model.data.loss import Loss
+from trio_sentinel.model.data.loss import FileStart, Loss
 from trio_sentinel.model.durable import confirmers
 from trio_sentinel.model.events import DataLossAssessed
 from trio_sentinel.model.values import Address
 from trio_sentinel.sim.fast.cluster import Cluster
 from trio_sentinel.sim.properties import loss_reports
 from trio_sentinel.sim.properties.broken import Broken
+from trio_sentinel.sim.search.faults.orders import OPERATOR
 from trio_sentinel.sim.search.options import draw
 from trio_sentinel.sim.search.runs import build
+from trio_sentinel.wire import marker
 
 each_start = pytest.mark.parametrize(("durable", "with_sentinels"), [(1, True), (1, False), (0, True), (0, False)])
 
@@ -117,3 +120,39 @@ def test_nor_if_a_tool_could_acknowledge_writes(monkeypatch: pytest.MonkeyPatch)
     cluster.world.run_for(2000)
     monkeypatch.setattr(confirmers, "note", note)
     assert after_a_crash(cluster) == {"unknown"}
+
+
+def test_a_sentinel_that_starts_after_a_rescue_does_not_take_the_new_master_for_the_old_one() -> None:
+    """The new master was stopped cleanly, long before the last writes."""
+    cluster = running()
+    master, stale, other = cluster.servers.values()
+    stale.shut_down()
+    cluster.world.run_for(20_000)
+    master.kill()
+    other.kill()
+    stale.restart(cluster.new_id())
+    cluster.world.run_for(20_000)
+    first, *_ = cluster.sentinels.values()
+    first.ask(lambda n: i.SwitchoverAsked(n, "mymaster", None, 10_000, OPERATOR, rescue=True))
+    cluster.world.run_for(30_000)
+    assert stale.master is None
+    first.crash()
+    first.start()
+    cluster.world.run_for(10_000)
+    assert {one.confirmed for one in reports(cluster)} == {"unknown"}
+
+
+@pytest.mark.parametrize(("started_at_s", "is_clean"), [(1001, True), (90_000, False)])
+def test_the_note_of_a_clean_stop_counts_for_one_start(started_at_s: int, is_clean: bool) -> None:
+    """CONFIG REWRITE saves it, and only ``serve`` removes it."""
+    cluster = running()
+    master = next(iter(cluster.sentinels.values())).master("mymaster")
+    start = FileStart(
+        seen_at_ms=0,
+        started_at_s=started_at_s,
+        entry=master.ledger.entries[-1],
+        writer=master.address,
+        has_only_file=True,
+        title=marker.start_note("", was_clean=True, now_s=1000),
+    )
+    assert file_starts.is_clean(start) is is_clean

@@ -6,7 +6,7 @@ import pytest
 
 from tests.sim.test_durable import cut, deployment, report, servers
 from tests.unit.model import test_outage
-from tests.unit.model.given import P1, R1, R2, given
+from tests.unit.model.given import MASTER, P1, R1, R2, given
 from tests.unit.model.test_reasons import SITUATIONS
 from tests.unit.model.test_standing_orders import pause
 from trio_sentinel.cli.client.access import CRITICAL
@@ -14,10 +14,11 @@ from trio_sentinel.cli.screens.explain import explain_page
 from trio_sentinel.cli.screens.page import text_of
 from trio_sentinel.cli.screens.status import status_page, worst
 from trio_sentinel.model import inputs as i
+from trio_sentinel.model.diagnosis.reasons import because
 from trio_sentinel.model.diagnosis.wording import Code, Step
 from trio_sentinel.model.settings import PeerRules
 from trio_sentinel.model.values import Channel, PeerLink
-from trio_sentinel.reports.cluster import compared
+from trio_sentinel.reports.cluster import Answer, AskedSentinel, compared
 from trio_sentinel.reports.status import OwnReport, StatusReport, status
 from trio_sentinel.sim.search.options import draw
 from trio_sentinel.sim.search.runs import build
@@ -154,3 +155,19 @@ def test_a_sentinel_whose_connections_end_with_the_proof_is_not_called_down() ->
     kit.hear(i.LinkOpened(PeerLink(P1), Channel.COMMAND, "10.0.1.1"))
     test_outage.lose_peers(kit, P1)
     assert diagnosis(kit).cause.code == Code.SENTINEL_UNPROVEN.code
+
+
+def test_in_the_default_mode_the_replicas_are_started_before_the_master() -> None:
+    """It may come back empty."""
+    found = diagnosis(test_outage.outage(test_outage.lose_replicas))
+    assert (str(R1) in found.step, str(MASTER) in found.step) == (True, False)
+    assert found.fallback == Step.ELSE_START_MASTER.text.format(address=MASTER)
+
+
+def test_sentinels_that_reject_the_password_of_the_command_are_not_partitioned() -> None:
+    kit = test_outage.outage(pause)
+    rejected = AskedSentinel(
+        address="10.0.1.2:26379", answers=False, reason=because(Code.CLIENT_WRONG_PASSWORD, variable="X")
+    )
+    (master,) = compared(test_outage.report(kit), [Answer(asked=rejected)]).masters
+    assert master.diagnosis.cause.code == Code.PAUSED.code

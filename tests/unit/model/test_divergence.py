@@ -51,8 +51,9 @@ def losses(kit: Given, server: Address = MASTER) -> list[Loss]:
 
 
 def after(kit: Given, *readings: InfoReading, server: Address = MASTER) -> Loss:
-    """The only report after a server has sent these INFOs, a second apart, and repeated the last one."""
-    for reading in (*readings, *[readings[-1]] * 4):
+    """The only report after a server has sent these INFOs, a second apart. With an append-only file it repeats the last
+    one, because the report waits for its title."""
+    for reading in (*readings, *[readings[-1]] * (4 if any(one.aof_bytes is not None for one in readings) else 0)):
         kit.wait(1000)
         kit.info(server, reading)
     (loss,) = losses(kit, server)

@@ -99,3 +99,9 @@ async def test_a_rollback_that_does_not_help_says_so(host: Host) -> None:
 async def test_a_first_installation_that_fails_shows_the_log(host: Host) -> None:
     with pytest.raises(Refused, match=r"its last words$"):
         await host.install("bad")
+
+
+async def test_files_that_never_worked_are_not_restored(host: Host) -> None:
+    for _ in range(2):
+        with pytest.raises(Refused, match=r"its last words$"):
+            await host.install("bad")

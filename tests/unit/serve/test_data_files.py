@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shutil
 import time
 from pathlib import Path
 
@@ -149,3 +150,7 @@ def test_a_stop_is_clean_until_the_next_start_and_while_the_files_are_unchanged(
     data_files.note_stop(conf, is_clean=True)
     Path(conf.aof_file).write_bytes(b"older")
     assert not data_files.was_stop_clean(conf)
+    data_files.note_stop(conf, is_clean=True)
+    shutil.copy2(conf.aof_file, tmp_path / "copy")
+    (tmp_path / "copy").replace(conf.aof_file)
+    assert not data_files.was_stop_clean(conf), "a backup was restored"

@@ -172,8 +172,8 @@ def test_an_endless_hello_is_cut_where_stock_cuts() -> None:
 
 
 def test_in_durable_mode_the_old_master_disconnects_its_clients_only_after_it_has_answered_them() -> None:
-    order = orders.kill_clients(None, refuses_first=True)
-    assert lines(order) == ["CONFIG REWRITE", "CLIENT UNPAUSE"]
+    order = orders.kill_clients(None, successor=Address("10.0.0.2", 6379))
+    assert lines(order) == ["SLAVEOF 10.0.0.2 6379", "CONFIG REWRITE", "CLIENT UNPAUSE"]
     assert lines(orders.Order(order.expected[-1].commands, ())) == [
         "CLIENT KILL TYPE normal",
         "CLIENT KILL TYPE pubsub",

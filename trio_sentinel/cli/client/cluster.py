@@ -21,6 +21,7 @@ from trio_sentinel.client.connection import (
 from trio_sentinel.model.diagnosis.problems import from_info
 from trio_sentinel.model.diagnosis.reasons import Code, Reason, because, listed, noted
 from trio_sentinel.model.diagnosis.wording import Note
+from trio_sentinel.model.values import Address
 from trio_sentinel.reports.certificates import CertificateReport
 from trio_sentinel.reports.cluster import Answer, AskedSentinel, ClusterReport, compared
 from trio_sentinel.reports.status import MasterReport, StatusReport
@@ -76,6 +77,12 @@ async def _ask_status(where: Where, access: Access, *, master: str | None = None
         if report is not None:
             return _located(report, where)
         return await _told_by_stock(connection, told)
+
+
+async def ask_address(connection: Connection, name: str) -> Address | None:
+    """Where a sentinel has this master, even if it withholds that from clients. Raises NoAnswer."""
+    questions = [("SENTINEL", word, name) for word in ("GET-MASTER-ADDR-BY-NAME", "MASTER")]
+    return master_address(*await connection.ask_all(questions))
 
 
 async def require_master(connection: Connection, name: str) -> None:

@@ -9,7 +9,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from trio_sentinel.adapters import system
-from trio_sentinel.cli.client.cluster import explained
+from trio_sentinel.cli.client.cluster import ask_address, explained
 from trio_sentinel.cli.doctor.trust import Trust
 from trio_sentinel.client.access import Access
 from trio_sentinel.client.connection import (
@@ -27,7 +27,7 @@ from trio_sentinel.model.values import Address, RunId
 from trio_sentinel.reports.status import MasterReport, StatusReport
 from trio_sentinel.reports.viewpoints import Identity, adds_to, identity
 from trio_sentinel.wire.conf import Directives
-from trio_sentinel.wire.fields import Fields, flags_of, instances_of, master_address
+from trio_sentinel.wire.fields import Fields, flags_of, instances_of
 from trio_sentinel.wire.replies import ErrorText
 
 SILENT: Final = Code.TIMEOUT.value
@@ -60,7 +60,7 @@ async def ask_own(
     one of ours."""
     try:
         async with open_connection(own_address(directives), access) as connection:
-            address = master_address(await connection.ask("SENTINEL", "GET-MASTER-ADDR-BY-NAME", master.name))
+            address = await ask_address(connection, master.name)
             report = await explained(connection, [master.name])
     except NoAnswer:
         return master, None

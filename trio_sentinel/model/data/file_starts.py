@@ -17,7 +17,12 @@ from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master
 from trio_sentinel.model.values import InfoReading
 
-CLEAN_NOTE: Final = "stopped=clean"
+CLEAN_NOTE: Final = "stopped=clean,started="
+"""The time of the start follows. CONFIG REWRITE saves the title, so a later start without ``serve`` has it too."""
+LAUNCH_S: Final = 30
+"""A server starts within this time of that note."""
+_CLEAN: Final = re.compile(CLEAN_NOTE + "([0-9]{1,19})")
+_CLOCK: Final = re.compile(rb"\nserver_time_usec:([0-9]{1,13})[0-9]{6}\r")
 _POSITION: Final = re.compile(r"position=[0-9]+:[0-9]+\+[0-9]+")
 _WHOLE: Final = re.compile(r"position=\S+,whole")
 """``serve`` has seen the server exit, so its host had power."""
@@ -29,7 +34,7 @@ RECENT_MS: Final = 3_600_000
 STOPPED_CLEANLY: Final = "it was stopped cleanly"
 MAY_BE_CUT: Final = "the master has only its append-only file, and no clean shutdown is known, as after a power failure"
 CRASHED: Final = "the master crashed. Its append-only file has all writes, unless a slow fsync had delayed some"
-OF_A_REPLICA: Final = "a replica was promoted with only its append-only file, and may have been lagging"
+OF_A_REPLICA: Final = "a replica was promoted with only its append-only file. If it was lagging, more is missing"
 UNCOMPARED: Final = "its append-only file cannot be compared with the master's"
 IN_FILES: Final = "nowhere, unless another server's file had them and was salvaged"
 
@@ -56,11 +61,14 @@ def _begin(
     has_replicated = not {reading.replid, reading.replid2}.isdisjoint(master.ledger.replids)
     is_recent = (reading.uptime_ms or 0) < RECENT_MS
     has_no_parent = reading.replid2 is None or reading.replid2_until <= 1  # promoted before it had a stream
-    has_only_file = not has_replicated and (not data.as_master or (is_recent and has_no_parent))
+    is_writer = master.config_epoch <= master.ledger.entries[-1].epoch  # else it may have been promoted since
+    has_only_file = not has_replicated and (not data.as_master or (is_recent and has_no_parent and is_writer))
     if not has_only_file and observed.earlier_data is None:
         return None
+    clock = _CLOCK.search(observed.info_text)
     return FileStart(
         seen_at_ms=s.now_ms,
+        started_at_s=None if clock is None else int(clock[1]) - (reading.uptime_ms or 0) // 1000,
         entry=master.ledger.entries[-1],
         writer=master.address,
         has_only_file=has_only_file,
@@ -70,7 +78,9 @@ def _begin(
 
 def is_clean(start: FileStart | None) -> bool:
     """Whether a server is known to have started with all the data that it had."""
-    return start is not None and CLEAN_NOTE in (start.title or "") and not start.was_cut
+    if start is None or start.was_cut or (noted := _CLEAN.search(start.title or "")) is None:
+        return False
+    return start.started_at_s is None or abs(start.started_at_s - int(noted[1])) <= LAUNCH_S
 
 
 def awaits_title(s: Situation, observed: ServerObservation) -> bool:

@@ -80,6 +80,8 @@ class FileStart(Struct, eq=False, kw_only=True):
     """A process that has started from an append-only file (``file_starts.py``)."""
 
     seen_at_ms: Millis
+    started_at_s: int | None = None
+    """By the server's own clock."""
     entry: Entry
     writer: Address
     """The ledger's newest entry then, and the master."""

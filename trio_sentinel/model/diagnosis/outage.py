@@ -158,6 +158,10 @@ def _without_replica(s: Situation, master: Master, cause: Reason) -> Diagnosis:
     can_rescue = rescue.is_needed(s, master)
     if (drain := _drain_in_the_way(s, master)) is not None:
         return diagnosis(cause, joined([step(Step.RETURN, machine=drain.machine), *resume]))
+    if not (s.confirmations(master) or can_rescue) and (replicas := [one for one in away if one != master.address]):
+        # Only durable mode keeps a master that restarts with less data from overwriting them.
+        restart = step(Step.ELSE_START_MASTER, address=shown(s.state, master.address))
+        return diagnosis(cause, bring_back(s, master, replicas), restart if master.address in away else None)
     if away and (s.confirmations(master) or not can_rescue):
         found, servers = bring_back(s, master, away), _listed(s, away)
         if cause.code == Code.MISSING_REPLICA.code:

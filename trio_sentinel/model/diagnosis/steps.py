@@ -58,7 +58,7 @@ def step_of(reason: Reason) -> NextStep:
 
 
 def bring_back(s: Situation, master: Master, servers: Iterable[Address]) -> NextStep:
-    """What makes these servers answer again. None of it loses data. Waiting is left out if there is work to do."""
+    """What makes these servers answer again. Waiting is left out if there is work to do."""
     alike: dict[tuple[Step, str], list[Address]] = {}
     for address in sorted(servers):
         alike.setdefault(_remedy(s, master, address), []).append(address)

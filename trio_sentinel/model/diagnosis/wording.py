@@ -885,6 +885,9 @@ class Step(enum.Enum):
     ELSE_RESCUE = (
         "If that is impossible, promote the best remaining data. This can lose writes, even confirmed ones",
         "trio-sentinel rescue {master}")
+    ELSE_START_MASTER = (
+        "If that is impossible, bring back the master {address}. This can lose writes: if it restarts empty or with "
+        "older data, returning replicas copy that",)
     RUN_UNCONFIRMED = ('If that is impossible, see "Running without enough replicas" in docs/durability.md',)
     DETACH = (
         "If {leader} is permanently lost, make its replica the master",

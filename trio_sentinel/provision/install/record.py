@@ -15,6 +15,8 @@ from trio_sentinel.provision.install import system
 from trio_sentinel.provision.manifest import Service
 
 RECORD: Final = Path(manifest.ETC, "installed.json")
+INTERRUPTED: Final = "interrupted"
+"""Stands for a service's files or settings while they are being applied, so that the next run applies them again."""
 LINKS: Final = (manifest.PROGRAM, manifest.SERVER_PROGRAM)
 
 
@@ -53,8 +55,9 @@ class Installed(Struct, kw_only=True):
         write_file(RECORD, msgspec.json.encode(self, order="deterministic"), mode=0o600)
 
     def keep_previous(self) -> None:
-        """Copy the installed files, unless an unfinished change has replaced them, or no service runs with them."""
-        if self.previous is None and self.services:
+        """Copy the installed files, unless an unfinished change has replaced them, or a service has not started."""
+        is_broken = any(INTERRUPTED in one.reads_at_start for one in self.services.values())
+        if self.previous is None and self.services and not is_broken:
             self.previous = Previous(
                 serial=self.serial,
                 files={path: _copy(Path(path)) for path in self.files if Path(path).exists()},

@@ -18,7 +18,7 @@ from trio_sentinel.provision import manifest, server_settings
 from trio_sentinel.provision.deployment import Refused
 from trio_sentinel.provision.install import servers, system
 from trio_sentinel.provision.install.live import Live, cause_of
-from trio_sentinel.provision.install.record import Installed
+from trio_sentinel.provision.install.record import INTERRUPTED, Installed
 from trio_sentinel.provision.manifest import ETC, Service
 
 PEERS_S: Final = 60.0
@@ -107,7 +107,7 @@ class Services:
 
     def _mark_unfinished(self, service: Service) -> None:
         """The next `apply` restarts it, whichever files are installed by then."""
-        self.record.services[service.unit] = replace(service, reads_at_start=frozenset({"interrupted"}))
+        self.record.services[service.unit] = replace(service, reads_at_start=frozenset({INTERRUPTED}))
         self.record.save()
 
     def _systemctl(self, verb: str, unit: str) -> None:
@@ -140,7 +140,7 @@ class Services:
         changes = wanted.differences(await self.live.config(server.ports[0]))
         if (applied := self.record.services.get(server.unit)) is not None:
             # If this run ends early, the next one compares the settings, even with the earlier inventory.
-            self.record.services[server.unit] = replace(applied, settings="interrupted")
+            self.record.services[server.unit] = replace(applied, settings=INTERRUPTED)
             self.record.save()
         done = await self.live.configure(
             server.ports[0], {name: changes[name] for name in changes.keys() - server_settings.READ_BY_SERVE}
