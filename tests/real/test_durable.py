@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import json
 import signal
 import subprocess
@@ -9,6 +10,8 @@ import sys
 
 import pytest
 import redis
+from redis.backoff import NoBackoff
+from redis.retry import Retry
 
 from tests.lab.harness.lab import Flavour, Kind, Lab, Monitor, Sentinel
 from tests.lab.harness.servers import DEFAULT, FLAVOURS, DataServer
@@ -196,11 +199,23 @@ def test_a_minority_sends_no_client_to_its_fenced_master(lab: Lab) -> None:
         one.stop()
     lab.wait_until(lambda: sum("s_down" in one["flags"] for one in peers()) == 2, "it is alone")
     assert ask() == address, "a master that accepts writes is still advertised"
+    writer = client.master_for("mymaster", retry=Retry(NoBackoff(), 0))
+    writer.ping()
     for one in replicas:
         one.send_signal(signal.SIGSTOP)
     assert lab.wait_until(error, "the address is withheld").startswith("IDONTKNOW")
     with pytest.raises(redis.sentinel.MasterNotFoundError):
         client.discover_master("mymaster")
+
+    def asks_again() -> bool:
+        with contextlib.suppress(redis.ResponseError, redis.ConnectionError):
+            try:
+                writer.set("key", "value")
+            except redis.sentinel.MasterNotFoundError:
+                return True
+        return False
+
+    lab.wait_until(asks_again, "a connected writer is sent back to the sentinels")
     for one in replicas:
         one.cont()
     lab.wait_until(lambda: not error(), "the master accepts writes again")

@@ -119,6 +119,13 @@ class DropReplicas(Struct, frozen=True):
     link: ServerLink
 
 
+class DropClients(Struct, frozen=True):
+    """Durable mode: CLIENT KILL TYPE normal, to a fenced master whose address is withheld."""
+
+    audible: ClassVar[bool] = False
+    link: ServerLink
+
+
 class KillScript(Struct, frozen=True):
     """SCRIPT KILL to a server that is down and replies BUSY."""
 
@@ -356,6 +363,7 @@ Effect: TypeAlias = (
     | ReadMarker
     | WriteMarker
     | DropReplicas
+    | DropClients
     | KillScript
     | ResolveName
     | SaveConfig

@@ -19,6 +19,7 @@ from typing import Any, Final, NamedTuple, TypeAlias
 from trio_sentinel.model.durable.fence import REQUIRED
 from trio_sentinel.model.effects import (
     AskPeer,
+    DropClients,
     DropReplicas,
     HandOver,
     KillClients,
@@ -340,6 +341,7 @@ ORDERS: Final[dict[type, Callable[[Any, str, Renamed | None], Order]]] = {
     SetFence: lambda effect, local_host, renamed: set_fence(effect, renamed),
     ReadMarker: lambda effect, local_host, renamed: read_marker(renamed),
     WriteMarker: lambda effect, local_host, renamed: write_marker(effect, renamed),
+    DropClients: lambda effect, local_host, renamed: Order(commands(renamed, _KILL_CLIENTS[0]), _NOTHING),
     DropReplicas: lambda effect, local_host, renamed: drop_replicas(renamed),
     KillScript: lambda effect, local_host, renamed: kill_script(renamed),
 }

@@ -88,7 +88,7 @@ TABLE = (
     Situation(
         "the master and two of three sentinels are killed",
         faults.master_and_two_sentinels_killed,
-        "DOWN from here",
+        "unknown: no majority",
         ("reaches only 1 of 3 sentinels",),
         apart={"a": NOT_HERE, "b": NOT_HERE},
     ),

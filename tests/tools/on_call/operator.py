@@ -117,6 +117,7 @@ class Operator:
             Code.SENTINEL_DOWN: self._start_host,
             Code.UNCONNECTED: self._start_host,
             Code.HOSTS_PARTITIONED: self._reconnect,
+            Code.HOST_PARTITIONED: self._reconnect,
             Code.CUT_LINK: self._reconnect,
             Code.DISK: self._free_disk,
         }

@@ -24,7 +24,6 @@ from trio_sentinel.reports.viewpoints import viewpoint
 
 A, B, C = (f"10.1.0.{n}:26379" for n in (1, 2, 3))
 MASTER = "10.0.0.1:6379"
-BOTH = "10.0.0.1 and 10.1.0.2 cannot reach each other", "10.1.0.1 and 10.1.0.2 cannot reach each other"
 REFUSED = Reason(code="refused", text="Connection refused")
 
 
@@ -43,7 +42,12 @@ def told_by(where: str, *, master: str = "ok", missing: tuple[str, ...] = (), ep
 def test_what_only_one_does_not_reach_is_a_cut_line() -> None:
     cut = told_by(B, master="sdown", missing=(A,))
     found = [one.text for one in cuts({A: told_by(A), B: cut, C: told_by(C)})]
-    assert found == [f"{line}. Other hosts reach both" for line in BOTH]
+    assert found == ["10.1.0.2 is partitioned from 10.0.0.1, 10.1.0.1"]
+
+
+def test_hosts_that_all_miss_each_other_are_not_said_to_be_reached() -> None:
+    (found,) = cuts({here: told_by(here, missing=tuple({A, B, C} - {here})) for here in (A, B, C)})
+    assert found.fields["pairs"] == "10.1.0.1 and 10.1.0.2; 10.1.0.1 and 10.1.0.3; 10.1.0.2 and 10.1.0.3"
 
 
 def test_a_cut_line_is_told_once_whoever_of_both_can_be_asked() -> None:
@@ -207,7 +211,7 @@ def test_a_machine_that_may_be_cut_off_is_not_told_to_start_the_others() -> None
     ("asked", "word", "told"),
     [
         (AskedSentinel(address=B, answers=True), "DOWN", ""),
-        (AskedSentinel(address=B, answers=False), "DOWN from here", "This host may be partitioned"),
+        (AskedSentinel(address=B, answers=False), "unknown: no majority", "This host may be partitioned"),
         (AskedSentinel(address=B, answers=False, reason=REFUSED), "DOWN", ""),
     ],
     ids=["nobody reaches it", "nobody answers", "their machines answer"],

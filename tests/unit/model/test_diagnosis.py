@@ -171,3 +171,15 @@ def test_sentinels_that_reject_the_password_of_the_command_are_not_partitioned()
     )
     (master,) = compared(test_outage.report(kit), [Answer(asked=rejected)]).masters
     assert master.diagnosis.cause.code == Code.PAUSED.code
+
+
+def test_a_host_that_has_stopped_refusing_connections_is_powered_on() -> None:
+    cluster = build(draw(1, "init"))
+    cluster.world.run_for(8000)
+    server, asked = [*cluster.servers.values()][2], cluster.sentinels["10.0.0.1"]
+    server.kill()
+    cluster.world.run_for(8000)
+    cluster.network.cut |= {(one, "10.0.0.3") for one in cluster.sentinels} | {("10.0.0.3", asked.name)}
+    cluster.world.run_for(8000)
+    (master,) = status(asked.engine.state, asked.engine.observations, asked.clock_ms()).masters
+    assert master.diagnosis.step == Step.START_HOST.text.format(hosts="10.0.0.3")

@@ -154,23 +154,25 @@ def heading(report: ClusterReport, master: MasterReport) -> Text:
     """Its name, where clients write, and its state, in the words of the dashboard."""
     word, style = STATES[master.state]
     if is_locked_out(master):
-        return Text.assemble(
-            (safe(master.name), "bold"), f"  {safe(master.address)}  ", ("unknown: authentication failed", BAD)
-        )
+        return _title(master, "unknown: authentication failed", BAD)
     if master.diagnosis is not None and master.diagnosis.minority:
-        word, style = "DOWN from here" if master.state != "ok" else "unknown: no majority", BAD
-    elif _refuses_writes(master):
+        return _title(master, "unknown: no majority", BAD)
+    if _refuses_writes(master):
         word, style = "LOADING" if _is_loading(master) else "REFUSES WRITES", BAD
     elif master.state == "ok" and not master.failover.possible:
         word, style = "no failover possible", POOR
     elif master.state == "ok" and _severity(report, master) != GOOD:
         word, style = "degraded", POOR
-    title = Text.assemble((safe(master.name), "bold"), "  ", safe(master.address), "  ", (word, style))
+    title = _title(master, word, style)
     if master.down_ms is not None:
         title.append(f" for {page.length(master.down_ms)}", style=style)
     if master.failover.phase is not None:
         title.append(f" ({safe(master.failover.phase)})", style=QUIET)
     return title
+
+
+def _title(master: MasterReport, word: str, style: str) -> Text:
+    return Text.assemble((safe(master.name), "bold"), "  ", safe(master.address), "  ", (word, style))
 
 
 def _master(report: ClusterReport, master: MasterReport) -> Iterator[RenderableType]:
@@ -314,6 +316,8 @@ def _sentinel(report: ClusterReport, master: MasterReport, one: SentinelReport) 
     found = dict.fromkeys((*one.reasons, *_own_problems(report, one)))
     in_tilt = any(reason.code == Code.TILT.value for reason in found)
     state = say(one.state if one.state != "ok" or can_vote(found) else "TILT" if in_tilt else "no votes")
+    if one.state != "ok" and asked is not None and asked.answers:  # it runs, and another sentinel does not reach it
+        state, found = say("not reached"), {why: None for why in found if why.code != Code.SENTINEL_DOWN.code}
     if state.plain != "ok":
         state.stylize(BAD)
     if asked is not None and asked.reason is not None:

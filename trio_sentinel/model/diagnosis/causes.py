@@ -109,9 +109,12 @@ def _lost_hosts(replicas: Sequence[Reason], sentinels: Sequence[Reason]) -> Iter
     """One reason for a server and a sentinel that are down on the same host, with the two that it stands for."""
     for server in (one for one in replicas if one.code == Code.REPLICA_DOWN.code and "step" in one.fields):
         for sentinel in (one for one in sentinels if one.code == Code.SENTINEL_DOWN.code):
-            here, there = server.fields["address"], sentinel.fields["address"]
+            here, there, silent = server.fields["address"], sentinel.fields["address"], server.fields["silent"]
             if here.rpartition(":")[0] == there.rpartition(":")[0]:
-                yield noted(server, Note.WITH_ITS_SENTINEL, sentinel=there), (server, sentinel)
+                yield (
+                    noted(server, Note.WITH_ITS_SENTINEL, address=here, sentinel=there, silent=silent),
+                    (server, sentinel),
+                )
 
 
 def from_hint(cause: Reason) -> Diagnosis:

@@ -59,11 +59,13 @@ def _of_fence(s: Situation, master: Master) -> Iterator[Reason]:
 
 
 def _is_silent(s: Situation, master: Master, run_id: RunId) -> bool:
-    """Whether a peer answers, and does not tell its members."""
-    peer = s.peer(run_id)
-    since_ms = max(peer.command.opened_at_ms or 0, s.opinion(master, run_id).members_at_ms)
-    since_ms = max(since_ms, s.observations.masters[master.name].since_ms)
-    return peer.command.open and peer.silent_since_ms is None and s.now_ms - since_ms > membership.ANNOUNCED_MS
+    """Whether a peer answers, and has not told its members since it was connected. If it stops later, it is still the
+    same process with the same settings, and only its connection to this sentinel has failed."""
+    peer, opinion = s.peer(run_id), s.opinion(master, run_id)
+    since_ms = max(peer.command.opened_at_ms or 0, s.observations.masters[master.name].since_ms)
+    has_told = opinion.members is not None and opinion.members_at_ms >= since_ms
+    answers = peer.command.open and peer.silent_since_ms is None
+    return answers and not has_told and s.now_ms - since_ms > membership.ANNOUNCED_MS
 
 
 def awaited(s: Situation, master: Master, frozen: tuple[Address, ...]) -> Reason:

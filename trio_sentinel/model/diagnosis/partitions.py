@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from typing import Final
 
 from msgspec import Struct
 from msgspec.structs import replace
 
 from trio_sentinel.model.diagnosis.reasons import LOGIN, Code, Reason, because, listed, lowered, noted
-from trio_sentinel.model.diagnosis.wording import Note
+from trio_sentinel.model.diagnosis.wording import Note, Phrase
 from trio_sentinel.model.observations import OF_TLS
 
 UNREACHED: Final = frozenset({Code.REPLICA_DOWN.value, Code.UNCONNECTED.value})
@@ -55,8 +55,17 @@ def cuts(views: Mapping[str, Viewpoint]) -> Iterator[Reason]:
         whole = {host for host in map(_host, missing) if host != here and not _reaches_any(view, host)}
         hosts |= {tuple(sorted((here, host))) for host in whole}
         yield from _hidden(sentinel, view, {place for place in missing if _host(place) not in whole})
-    for one, other in sorted(hosts):  # in one sentence, whichever of them could be asked
-        yield because(Code.HOSTS_PARTITIONED, one=one, other=other)
+    if hosts:  # in one sentence, whichever of them could be asked
+        yield _between(sorted(hosts))
+
+
+def _between(pairs: Sequence[tuple[str, ...]]) -> Reason:
+    """The hosts in each of `pairs` do not reach each other."""
+    if len(pairs) == 1:
+        return because(Code.HOSTS_PARTITIONED, one=pairs[0][0], other=pairs[0][1])
+    for host in set(pairs[0]).intersection(*pairs):
+        return because(Code.HOST_PARTITIONED, host=host, others=listed([a if b == host else b for a, b in pairs]))
+    return because(Code.MANY_PARTITIONED, pairs=listed([Phrase.PAIR(one=a, other=b) for a, b in pairs], "; "))
 
 
 def _hidden(sentinel: str, view: Viewpoint, places: set[str]) -> Iterator[Reason]:

@@ -18,6 +18,8 @@ from trio_sentinel.model.values import Address
 AND: Final = " && "
 """Joins the commands of a step that has several parts."""
 NEEDS_NOBODY: Final = frozenset({Step.WAIT, Step.WAIT_FOR_LOAD, Step.WAIT_FOR_SERVER, Step.WAIT_FOR_REPLICA})
+REFUSED_WITHIN_MS: Final = 500
+"""A host that is up refuses a connection sooner."""
 INSTALLED: Final = b"config_file:/var/lib/trio-sentinel-server/"
 """In the INFO of a server that ``init`` has installed."""
 
@@ -80,7 +82,8 @@ def _remedy(s: Situation, master: Master, address: Address) -> tuple[Step, str]:
     observed = s.observations.servers.get((master.name, address))
     if observed is None:  # only another sentinel knows it
         return Step.START_HOST, ""
-    if observed.durability.refuses_connections and not observed.command.open:
+    hangs = observed.command.opening and s.now_ms - (observed.command.wanted_at_ms or 0) > REFUSED_WITHIN_MS
+    if observed.durability.refuses_connections and not (observed.command.open or hangs):
         return Step.START_SERVER if _service(s, master) else Step.START_SOMEHOW, ""
     if observed.foreign:
         return Step.EVICT_STRANGER, ""

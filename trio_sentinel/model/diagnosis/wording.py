@@ -532,6 +532,9 @@ class Code(enum.Enum):
         "If this persists, check for a firewall between them")
     HOSTS_PARTITIONED = ("cut-link/hosts",
         "{one} and {other} cannot reach each other. Other hosts reach both", "Check the network between these hosts")
+    HOST_PARTITIONED = ("cut-link/host", "{host} is partitioned from {others}", "Check the network of {host}")
+    MANY_PARTITIONED = ("cut-link/many",
+        "These hosts cannot reach each other: {pairs}", "Check the network between these hosts")
     REACHES_NOBODY = ("reaches-nobody",
         "The sentinel {sentinel} is reachable, but cannot connect to any server or sentinel",
         "Check its log and its TLS and bind settings: run trio-sentinel doctor FILE on its host")
@@ -848,7 +851,9 @@ class Step(enum.Enum):
 
     # ---- Looking
     CHECK_ELSEWHERE = ("Change nothing here. Run trio-sentinel status on the host of another sentinel: {sentinels}",)
-    RESTORE_MAJORITY = ("If none has a majority, start the missing hosts and sentinels, or repair the network",)
+    RESTORE_MAJORITY = (
+        "If none has a majority, repair the network, or start the missing hosts and sentinels. Run there",
+        "systemctl start trio-sentinel")
     COMPARE_SENTINELS = (
         "The failover is overdue, and this sentinel does not block it. Compare the sentinels", "trio-sentinel status")
     CHECK_NETWORK = ("If this lasts, check the network between this host and {address}",)
@@ -857,7 +862,7 @@ class Step(enum.Enum):
     START_HOST = ("Power on {hosts}, or repair the network",)
     START_SERVER = ("Start {servers}, and check the log if that fails. Run there", "systemctl start {service}")
     START_SOMEHOW = ("Start {servers}, and check the log if that fails",)
-    WAKE_SERVER = ("Find out why {servers} hangs: its host is up, so check its log, load and firewall",)
+    WAKE_SERVER = ("Check the log, load and firewall of {servers}: the host is up, so the server may hang",)
     END_ERROR = ("Repair {servers}. {remedy}",)
     GRANT_ACCESS = ("Give the sentinels their credentials and permissions on {servers} (docs/security.md)",)
     EVICT_STRANGER = ("Find out which server took over {servers}, and start yours there",)
@@ -994,6 +999,7 @@ class Phrase(_Words):
     NO_OPINION = "{address} has not answered for {since}"
     REPLICA_ANNOUNCE_IP = "replica-announce-ip of that replica"
     SENTINEL_ANNOUNCE_IP = "sentinel announce-ip in its file"
+    PAIR = "{one} and {other}"
     QUORUM_OF = "{quorum} for {sentinels}"
     NO_REPLICAS = "no replicas"
 

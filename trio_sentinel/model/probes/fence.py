@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import re
 from typing import Final
 
 from trio_sentinel.model import inputs as i
+from trio_sentinel.model import views
 from trio_sentinel.model.durable import fence, originals
-from trio_sentinel.model.effects import DropReplicas, Effect, ReadSettings
+from trio_sentinel.model.effects import DropClients, DropReplicas, Effect, ReadSettings
 from trio_sentinel.model.identity import belonging
 from trio_sentinel.model.majority import support_of
 from trio_sentinel.model.observations import NEVER_MS, ServerObservation
@@ -15,6 +17,7 @@ from trio_sentinel.model.state import Master
 from trio_sentinel.model.values import Millis
 
 NAMES: Final = tuple(fence.settings(0))
+_REFUSED: Final = re.compile(rb"\nerrorstat_NOREPLICAS:count=([0-9]{1,19})")
 
 
 def ask(s: Situation, observed: ServerObservation, effects: list[Effect]) -> Millis:
@@ -54,6 +57,16 @@ def keep_closed(s: Situation, master: Master, observed: ServerObservation, effec
     has_voted = voted_at_ms is not None and s.now_ms - voted_at_ms <= settings.failover_timeout_ms
     if may_be_down or (not fence.is_writable(s, master, observed) and (has_voted or stall.is_in_backlog)):
         effects.append(DropReplicas(observed.link))
+
+
+def drop_writers(s: Situation, master: Master, observed: ServerObservation, effects: list[Effect]) -> None:
+    """Clients ask a sentinel only when they connect. So while the master's address is withheld, they are disconnected
+    whenever it has refused another write. Readers stay for as long as nobody writes."""
+    if observed.is_master and belonging.is_ours(observed) and views.is_withheld(s.state, s.observations, master):
+        count = int(found[1]) if (found := _REFUSED.search(observed.info_text)) else 0
+        if count and count != observed.durability.refused_writes:
+            effects.append(DropClients(observed.link))
+        observed.durability.refused_writes = count
 
 
 def answered(s: Situation, heard: i.SettingHeard) -> tuple[str, ...] | None:

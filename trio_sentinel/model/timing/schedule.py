@@ -179,6 +179,7 @@ def _run_server_timer(s: Situation, observed: ServerObservation, effects: list[E
         poll_ms = info.poll(s, master, observed, effects)
         if s.confirmations(master):
             fence.keep_closed(s, master, observed, effects)
+            fence.drop_writers(s, master, observed, effects)
             markers.read(s, master, observed, effects)
         if s.confirmations(master) or s.state.extras.lifts_fence(master.name):
             poll_ms = min(poll_ms, fence.ask(s, observed, effects))

@@ -183,6 +183,8 @@ class FakeServer(Node):
         elif kind is fx.DropReplicas:
             if self.obeys:
                 self.dismiss_replicas()
+        elif kind is fx.DropClients:
+            self.kill_clients(connection)
         elif kind is fx.KillScript:
             self.condition = Condition.WELL if self.condition is Condition.BUSY else self.condition
         elif self.condition in (Condition.WELL, Condition.STALE) and not self.refuses_orders:
