@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import Final
 
@@ -153,13 +154,17 @@ def best_informed(reports: Mapping[str, MasterReport]) -> MasterReport:
     """The report of the sentinel that knows the newest master and reaches the most. Of equal ones the lowest id
     decides, so that it is the same one on each host. Only a sentinel in durable mode knows what that mode requires."""
 
-    def knowledge(report: MasterReport) -> tuple[int, bool, bool, bool, bool, tuple[int, int], bool]:
+    missed = Counter(one.id for report in reports.values() for one in report.sentinels[1:] if one.state != "ok")
+
+    def knowledge(report: MasterReport) -> tuple[int, tuple[bool, bool], bool, bool, bool, tuple[int, int], bool]:
         own = report.sentinels[0].reasons if report.sentinels else ()
         stuck = any(one.code == Code.STUCK_LEADER.value for one in report.problems)  # that one says it is at work
         reaches = viewpoint(report).reaches
         reached = sum(reaches.values()), len(reaches)  # a new sentinel does not know the members that are down
         at_work = report.state in ("odown", "failover")
-        return report.config_epoch, report.reaches_majority, stuck, at_work, report.durable > 0, reached, not own
+        is_reached = all(missed[one.id] <= len(report.sentinels) // 2 for one in report.sentinels[:1])
+        in_majority = report.reaches_majority, is_reached
+        return report.config_epoch, in_majority, stuck, at_work, report.durable > 0, reached, not own
 
     by_id = sorted(reports.values(), key=lambda report: report.sentinels[0].id if report.sentinels else "")
     return max(by_id, key=knowledge)

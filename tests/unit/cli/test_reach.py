@@ -222,3 +222,9 @@ def test_a_machine_that_may_be_cut_off_says_so(asked: AskedSentinel, word: str, 
     assert told in text
     assert ("partitioned" in text) is ("partitioned" in told)
     assert found == 2
+
+
+def test_a_sentinel_that_no_other_reaches_does_not_speak_for_them() -> None:
+    """In a one-way partition it reaches everything, and would promise a failover that the others refuse."""
+    reports = {A: told_by(A), B: told_by(B, missing=(A,)), C: told_by(C, missing=(A,))}
+    assert best_informed(reports) is reports[B]
