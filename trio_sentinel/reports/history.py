@@ -114,7 +114,8 @@ class DataLoss(Struct, frozen=True, kw_only=True):
     amount: str = ""
     """How many writes were lost, as text."""
     replid: str
-    """The replication ID under which it was written. Servers that lost part of the same ID lost the same writes."""
+    """The replication ID under which it was written. Servers that lost part of the same ID lost the same writes.
+    Empty for a clean stop whose ID is not known."""
     epoch: int | None = None
     """The last configuration epoch in which the master wrote that ID."""
     bytes: int | None = None

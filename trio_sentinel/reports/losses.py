@@ -61,6 +61,9 @@ def best_losses(losses: Iterable[DataLoss]) -> tuple[DataLoss, ...]:
 
 
 def _best(reports: list[DataLoss]) -> DataLoss:
+    """A clean stop does not undo a power failure, so ``none`` never replaces ``at-risk``."""
+    if any(one.confirmed == "at-risk" for one in reports):
+        reports = [one for one in reports if one.verdict != "none"]
     best = max(reports, key=_knowledge)
     saved = next((one for one in (best, *reports) if one.salvaged), None)
     failed = next((one.not_salvaged for one in (best, *reports) if one.not_salvaged), None)

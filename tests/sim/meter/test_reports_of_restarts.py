@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import pytest
 from attrs import evolve
+from msgspec.structs import replace
 
+from tests.unit.reports.journals import merged_history
 from tests.unit.reports.test_failover_endings import after_a_cold_start
 from trio_sentinel.model import inputs as i
 from trio_sentinel.model.data import file_starts
@@ -156,3 +158,73 @@ def test_the_note_of_a_clean_stop_counts_for_one_start(started_at_s: int, is_cle
         title=marker.start_note("", was_clean=True, now_s=1000),
     )
     assert file_starts.is_clean(start) is is_clean
+
+
+def power_cut(cluster: Cluster, *, missing: int) -> None:
+    """All hosts lose power, and all but one come back."""
+    for sentinel in cluster.sentinels.values():
+        sentinel.crash()
+    for server in cluster.servers.values():
+        server.kill(with_host=True)
+    cluster.world.run_for(3000)
+    for number, (sentinel, server) in enumerate(zip(cluster.sentinels.values(), cluster.servers.values(), strict=True)):
+        if number != missing:
+            sentinel.start()
+            server.restart(cluster.new_id())
+    cluster.world.run_for(40_000)
+
+
+def after_a_missed_power_cut(seed: int, durable: int) -> Cluster:
+    """The third host misses the recovery from a power failure, and is back for a clean restart of the others."""
+    cluster = running(seed, durable=durable)
+    power_cut(cluster, missing=2)
+    for sentinel in cluster.each_up():
+        sentinel.crash()
+    for server in [*cluster.servers.values()][:2]:
+        server.pause(60_000)
+        cluster.world.after(100, server.shut_down)
+    cluster.world.run_for(3000)
+    for sentinel, server in zip(cluster.sentinels.values(), cluster.servers.values(), strict=True):
+        sentinel.start()
+        server.restart(cluster.new_id())
+    cluster.world.run_for(40_000)
+    return cluster
+
+
+@pytest.mark.parametrize("durable", [1, 0])
+@pytest.mark.parametrize("seed", range(3))
+def test_a_later_clean_stop_is_not_reported_for_the_id_that_a_power_failure_cut(seed: int, durable: int) -> None:
+    cluster = after_a_missed_power_cut(seed, durable)
+    cut, *later = reports(cluster)
+    assert cut.confirmed == "at-risk"
+    assert any(one.verdict == "none" for one in later)
+    assert [one for one in later if one.verdict == "none" and one.replid == cut.replid] == []
+    loss_reports.end(cluster)
+
+
+def test_the_property_finds_a_false_none_that_names_another_server() -> None:
+    cluster = after_a_cold_start(0, power_fails=True, with_sentinels=True, durable=0)
+    recorded = next(one for one in cluster.event_log if isinstance(one.event, DataLossAssessed))
+    loss = replace(recorded.event.loss, verdict="none", confirmed="kept", why=file_starts.STOPPED_CLEANLY)
+    subject = replace(recorded.event.subject, host=[*cluster.servers][-1].host)
+    event = replace(recorded.event, subject=subject, loss=loss)
+    cluster.event_log.append(type(recorded)(at_ms=cluster.world.now_ms, who=recorded.who, event=event))
+    with pytest.raises(Broken, match=loss_reports.PROPERTY):
+        loss_reports.end(cluster)
+
+
+@pytest.mark.parametrize("hears_hello_first", [False, True])
+def test_the_sentinel_of_a_missing_master_adds_no_second_report_of_a_power_failure(hears_hello_first: bool) -> None:
+    cluster = running()
+    power_cut(cluster, missing=0)
+    old, *others = cluster.servers.values()
+    (new,) = (one for one in others if one.master is None)
+    new.frozen = hears_hello_first
+    next(iter(cluster.sentinels.values())).start()
+    cluster.world.run_for(3000)
+    new.thaw()
+    old.restart(cluster.new_id())
+    cluster.world.run_for(30_000)
+    assert [(one.server, one.confirmed) for one in merged_history(cluster).data_losses] == [
+        (str(old.address), "at-risk")
+    ]

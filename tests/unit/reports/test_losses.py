@@ -141,3 +141,9 @@ def test_an_entry_of_an_earlier_release_keeps_its_text() -> None:
     entry = JournalEntry(id=1, at=NOW, event="data-loss", master="m", fields={**fields, "pending": False})
     (loss,) = best_losses(filter(None, [loss_in(entry)]))
     assert (loss.summary, loss.confirmed) == ("9 bytes", "unknown")
+
+
+def test_none_never_replaces_at_risk() -> None:
+    cut = replace(LOSS, verdict="unknown", confirmed="at-risk", bytes=None)
+    clean = replace(LOSS, verdict="none", confirmed="kept", bytes=None, exact=True)
+    assert best_losses([cut, clean]) == best_losses([clean, cut]) == (cut,)

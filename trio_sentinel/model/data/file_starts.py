@@ -10,7 +10,7 @@ from __future__ import annotations
 import re
 from typing import Final
 
-from trio_sentinel.model.data.ledger import MAX_ENTRIES, Entry
+from trio_sentinel.model.data.ledger import MAX_ENTRIES, NO_REPLID
 from trio_sentinel.model.data.loss import FileStart, Loss
 from trio_sentinel.model.observations import ServerObservation
 from trio_sentinel.model.situation import Situation
@@ -23,7 +23,7 @@ LAUNCH_S: Final = 30
 """A server starts within this time of that note."""
 _CLEAN: Final = re.compile(CLEAN_NOTE + "([0-9]{1,19})")
 _CLOCK: Final = re.compile(rb"\nserver_time_usec:([0-9]{1,13})[0-9]{6}\r")
-_POSITION: Final = re.compile(r"position=[0-9]+:[0-9]+\+[0-9]+")
+_POSITION: Final = re.compile(r"position=([0-9]{1,19}):([0-9]+\+[0-9]+)")
 _WHOLE: Final = re.compile(r"position=\S+,whole")
 """``serve`` has seen the server exit, so its host had power."""
 TITLE_MS: Final = 3000
@@ -99,7 +99,7 @@ def of_master(s: Situation, master: Master, observed: ServerObservation, start: 
     if len(from_files) > MAX_ENTRIES:
         del from_files[next(iter(from_files))]
     if is_complete:
-        return _nothing_lost(start.entry)
+        return _nothing_lost(start)
     start.awaits_writer = not own and is_clean(start)
     has_crashed = own and _WHOLE.search(start.title or "") is not None and not start.was_cut
     return Loss(
@@ -117,7 +117,7 @@ def of_late_writer(start: FileStart, returned: ServerObservation) -> Loss | None
     if not (start.awaits_writer and returned.address == start.writer and _is_same_file(start, returned.file_start)):
         return None
     start.awaits_writer = False
-    return _nothing_lost(start.entry)
+    return _nothing_lost(start)
 
 
 def of_salvage(s: Situation, master: Master, observed: ServerObservation) -> Loss | None:
@@ -136,7 +136,9 @@ def _is_same_file(start: FileStart, other: FileStart | None) -> bool:
     return bool(mine) and mine == its
 
 
-def _nothing_lost(entry: Entry) -> Loss:
-    return Loss(
-        verdict="none", confirmed="kept", replid=entry.replid, epoch=entry.epoch, exact=True, why=STOPPED_CLEANLY
-    )
+def _nothing_lost(start: FileStart) -> Loss:
+    """A clean stop vouches only for the last process. This sentinel may have missed a power failure and a whole process
+    since its newest entry, so the report names that entry only if the file ends in its epoch."""
+    entry, position = start.entry, _POSITION.search(start.title or "")
+    replid, epoch = (entry.replid, entry.epoch) if position and int(position[1]) == entry.epoch else (NO_REPLID, None)
+    return Loss(verdict="none", confirmed="kept", replid=replid, epoch=epoch, exact=True, why=STOPPED_CLEANLY)

@@ -142,7 +142,8 @@ class Loss(Struct, frozen=True, kw_only=True):
     verdict: Verdict
     confirmed: Confirmed = "unknown"
     replid: str
-    """The replication ID under which it was written. Reports with the same ID are about the same writes."""
+    """The replication ID under which it was written. Reports with the same ID are about the same writes. Empty for a
+    clean stop whose ID is not known."""
     epoch: Epoch | None = None
     """The last configuration epoch in which the master wrote that ID; None if it never did."""
     bytes: int | None = None

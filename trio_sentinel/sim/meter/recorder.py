@@ -142,13 +142,18 @@ class Meter:
         latest_first = self._in_office[name][::-1]
         return next((server for server in latest_first if server.master is None), latest_first[0])
 
-    def given_up(self, name: str, server: Address, replid: str, *, by_ms: int) -> list[Accepted]:
-        """The lost writes that `server` accepted under `replid`, and that had been given up by that time."""
+    def given_up(self, name: str, server: Address | None, replid: str, *, by_ms: int) -> list[Accepted]:
+        """The lost writes that `server`, or with None any server, accepted under `replid`, and that had been given up
+        by that time. Without a `replid`: those that the server's previous process accepted."""
         record, final = self._records[name], self.final_master(name)
         self._look(record)
-        its = (
-            one for one in lost_writes(record, final.address) if (one.tenure.address, one.replid) == (server, replid)
-        )
+        its = [one for one in lost_writes(record, final.address) if server in (None, one.tenure.address)]
+        if replid or server is None:
+            its = [one for one in its if one.replid == replid]
+        else:
+            states = (one.servers[server] for one in record.moments if one.at_ms <= by_ms)
+            previous = list(dict.fromkeys(one.life for one in states if one.up))[-2:-1]
+            its = [one for one in its if one.tenure.began.servers[server].life in previous]
         return [one for one in its if classify(record, one, self._tenures[final]).at_ms <= by_ms]
 
     def losses(self) -> list[Loss]:
