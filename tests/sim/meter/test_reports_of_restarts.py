@@ -228,3 +228,30 @@ def test_the_sentinel_of_a_missing_master_adds_no_second_report_of_a_power_failu
     assert [(one.server, one.confirmed) for one in merged_history(cluster).data_losses] == [
         (str(old.address), "at-risk")
     ]
+
+
+@pytest.mark.parametrize("leader_restarts", [False, True])
+def test_a_rescue_is_reported_before_a_replica_attaches(leader_restarts: bool) -> None:
+    cluster = running()
+    master, stale, other = cluster.servers.values()
+    stale.frozen = True
+    cluster.world.run_for(5000)
+    cluster.network.cut |= {(master.address.host, stale.address.host), (stale.address.host, master.address.host)}
+    cluster.world.run_for(100)
+    stale.thaw()
+    assert all(master.write() for _ in range(2000))
+    cluster.world.run_for(11_000)
+    master.kill()
+    other.kill()
+    cluster.network.heal()
+    *_, leader = cluster.sentinels.values()
+    if leader_restarts:
+        leader.crash()
+        leader.start()
+    cluster.world.run_for(20_000)
+    leader.ask(lambda n: i.SwitchoverAsked(n, "mymaster", None, 10_000, OPERATOR, rescue=True))
+    cluster.world.run_for(3000)
+    assert stale.master is None
+    (loss,) = merged_history(cluster).data_losses
+    assert (loss.server, loss.verdict) == (str(master.address), "unknown" if leader_restarts else "lost")
+    assert loss.summary.startswith("confirmed writes may be affected")

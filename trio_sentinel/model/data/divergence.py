@@ -14,7 +14,7 @@ from msgspec.structs import replace
 
 from trio_sentinel.model.data import file_starts, positions, writes
 from trio_sentinel.model.data.ledger import MAX_ENTRIES, NO_END, Point, ancestry
-from trio_sentinel.model.data.loss import Holding, Loss, Mark, SalvageResult, Verdict
+from trio_sentinel.model.data.loss import Holding, Loss, Mark, Rescue, SalvageResult, Verdict
 from trio_sentinel.model.events import DataLossAssessed, Event
 from trio_sentinel.model.observations import ServerObservation
 from trio_sentinel.model.situation import Situation
@@ -52,6 +52,7 @@ def note(s: Situation, master: Master, observed: ServerObservation, reading: Inf
     if data is None or reading.replid is None:
         return
     _note_failure(s, master, observed)
+    _note_rescue(s, master)
     held = holdings.get(reading.replid)
     if held is None or held.process != data.process or held.left_at_ms is not None:
         held = _begin(s, master, observed, reading.replid, reading)
@@ -94,6 +95,13 @@ def _note_failure(s: Situation, master: Master, observed: ServerObservation) -> 
     if has_failed or (observed.is_master and master.role is Role.MASTER):
         for held in at_master.holdings.values():
             held.failed = has_failed or (held.failed and held.left_at_ms is not None)
+
+
+def _note_rescue(s: Situation, master: Master) -> None:
+    running, lineage, entries = master.failover, s.lineage(master), master.ledger.entries
+    if running is not None and running.order is not None and running.order.rescue and s.confirmations(master):
+        if entries and (lineage.rescue is None or lineage.rescue.epoch != running.epoch):
+            lineage.rescue = Rescue(epoch=running.epoch, entry=entries[-1], writer=master.address)
 
 
 def _begin(s: Situation, master: Master, observed: ServerObservation, replid: str, reading: InfoReading) -> Holding:
@@ -143,7 +151,7 @@ def _mark(s: Situation, master: Master, replid: str, mark: Mark) -> None:
 def assess(s: Situation, master: Master, observed: ServerObservation, prove: Proof) -> Iterator[Event]:
     """The losses that are known after an INFO of this server, once the ledger is up to date. Reports that wait for a
     fact are tried again with each INFO of the master."""
-    newest, at_master = master.ledger.newest, s.server(master)
+    newest, at_master = _newest(s, master), s.server(master)
     if newest is None or observed.replid != newest or observed.loading or observed.foreign:
         return
     leads = observed.is_master and master.role is Role.MASTER
@@ -161,6 +169,35 @@ def assess(s: Situation, master: Master, observed: ServerObservation, prove: Pro
                 yield from _report(s, master, one, newest, prove, pending=False)
         elif newest not in one.holdings and _is_lost_master(s, master, one):
             yield from _report(s, master, one, newest, prove, pending=True)
+    if leads and (rescue := _completed_rescue(s, master)) is not None and not rescue.is_reported:
+        rescue.is_reported = True
+        yield from _report_unseen(s, master, rescue)
+
+
+def _completed_rescue(s: Situation, master: Master) -> Rescue | None:
+    """The rescue that has chosen the present master."""
+    rescue = s.lineage(master).rescue
+    return rescue if rescue is not None and rescue.epoch == master.config_epoch and master.failover is None else None
+
+
+def _newest(s: Situation, master: Master) -> str | None:
+    """The replication ID that the master writes. In durable mode the ledger has it only after W replicas have attached,
+    and after a rescue there may be none for a long time."""
+    ledger, observed = master.ledger, s.server(master)
+    if _completed_rescue(s, master) is None or (ledger.entries and ledger.entries[-1].epoch >= master.config_epoch):
+        return ledger.newest
+    is_promoted = observed.data is not None and observed.data.as_master and observed.restart is None
+    return observed.replid if is_promoted else ledger.newest
+
+
+def _report_unseen(s: Situation, master: Master, rescue: Rescue) -> Iterator[Event]:
+    """A rescue is reported even if its leader started after the old master failed, and has nothing to compare."""
+    entry, old = rescue.entry, s.observations.masters[master.name].servers.get(rescue.writer)
+    if old is None or old.is_master or entry.replid in old.holdings or entry.replid in s.lineage(master).from_files:
+        return
+    where = IN_ITS_FILES if old.command.open else ON_ITS_DISK
+    loss = Loss(verdict="unknown", replid=entry.replid, epoch=entry.epoch, why=UNSEEN, where=where)
+    yield _event(s, master, rescue.writer, loss)
 
 
 def _report(
@@ -270,7 +307,7 @@ def _loss(
     """What these holdings of a server have beyond the timeline."""
     size = diverged_bytes(s, master, kept, [Point(replid, one.offset) for replid, one in old.items()])
     restarted = any(one.restarted or one.process != observed.told_by for one in old.values())
-    if not (size or restarted) and _is_writer(observed, master.ledger.newest or ""):
+    if not (size or restarted) and _is_writer(observed, _newest(s, master) or ""):
         return None  # it has only changed its ID
     replid, first = next(iter(old.items()))
     placed = all(diverged_bytes(s, master, kept, [Point(one, 0)]) is not None for one in old)
