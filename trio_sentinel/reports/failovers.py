@@ -97,10 +97,16 @@ class FailoverReader(Struct):
             del self._by_master[entry.master]
         if record is None or (progress.is_late and record.result == "running"):
             return ()
-        if record.began_earlier and self._has_restarted() and record.started_at - self._offline[STARTED] <= STARTUP:
-            offline = self._offline[STARTED] - self._offline[STOPPED]
-            record = replace(record, offline_ms=round(offline.total_seconds() * 1000))
-        return (record,)
+        return (self.with_offline_time(record),)
+
+    def with_offline_time(self, record: FailoverRecord) -> FailoverRecord:
+        """The record, with the time for which the sentinel was stopped if the outage began before its last start."""
+        if not (record.began_earlier and self._has_restarted()):
+            return record
+        started, stopped = self._offline[STARTED], self._offline[STOPPED]
+        if not started <= record.started_at <= started + STARTUP:
+            return record
+        return replace(record, offline_ms=round((started - stopped).total_seconds() * 1000))
 
     def _has_restarted(self) -> bool:
         return len(self._offline) == 2 and self._offline[STOPPED] <= self._offline[STARTED]

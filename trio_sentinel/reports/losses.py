@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from datetime import datetime, timedelta
 from typing import Final
 
@@ -60,6 +60,14 @@ def best_losses(losses: Iterable[DataLoss]) -> tuple[DataLoss, ...]:
     return tuple(sorted(map(_best, groups.values()), key=lambda loss: loss.at))
 
 
+def last_losses(losses: Sequence[DataLoss], limit: int) -> tuple[DataLoss, ...]:
+    """The last `limit` reports of each kind, so that ``none`` never evicts a loss. It is kept because it may replace
+    another sentinel's ``unknown``."""
+    harmless = [one for one in losses if one.verdict == "none"][-limit:]
+    others = [one for one in losses if one.verdict != "none"][-limit:]
+    return tuple([one for one in losses if one in harmless or one in others])
+
+
 def _best(reports: list[DataLoss]) -> DataLoss:
     """A clean stop does not undo a power failure, so ``none`` never replaces ``at-risk``."""
     if any(one.confirmed == "at-risk" for one in reports):
@@ -89,8 +97,20 @@ def _knowledge(loss: DataLoss) -> tuple[int, ...]:
     return *kind, loss.bytes or 0, not loss.pending
 
 
-def loss_of(record: FailoverRecord, losses: Iterable[DataLoss]) -> DataLoss | None:
-    """The report on the master that a failover replaced."""
+def loss_of(
+    record: FailoverRecord, losses: Sequence[DataLoss], records: Iterable[FailoverRecord] = ()
+) -> DataLoss | None:
+    """The report on the master that a failover replaced. A report that fits several of `records` belongs to one: the
+    first if it is about a restart from a file, or else the first that moved the master."""
+    loss = _fitting(record, losses)
+    if loss is None:
+        return None
+    is_restart = loss.confirmed == "at-risk" or loss.verdict == "none"
+    rivals = (one for one in (record, *records) if _fitting(one, (loss,)) and _fitting(one, losses) == loss)
+    return loss if min(rivals, key=lambda one: (one.reinstated and not is_restart, one.epoch)) is record else None
+
+
+def _fitting(record: FailoverRecord, losses: Iterable[DataLoss]) -> DataLoss | None:
     found = [
         loss
         for loss in losses

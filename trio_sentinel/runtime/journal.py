@@ -28,7 +28,7 @@ from trio_sentinel.model.values import Address, Level
 from trio_sentinel.reports.failovers import STOPPED, FailoverReader, interrupted
 from trio_sentinel.reports.history import DataLoss, FailoverRecord, HistoryReport, JournalEntry
 from trio_sentinel.reports.journal import entry_of
-from trio_sentinel.reports.losses import best_losses, loss_in
+from trio_sentinel.reports.losses import best_losses, last_losses, loss_in
 from trio_sentinel.runtime.optional_services import OptionalServices
 from trio_sentinel.wire.notifications import Notifications
 
@@ -39,7 +39,7 @@ RECENT: Final = 8192
 MAX_LIMIT: Final = 1000
 """At most this many entries are in one answer."""
 LOSSES_IN_STATUS: Final = 5
-"""How many reports of data loss the status of one master has."""
+"""How many reports of data loss the status of one master has, and as many with the verdict ``none``."""
 JOIN_S: Final = 1.0
 """How long entries wait, so that one write serves many."""
 RETRY_S: Final = 10.0
@@ -152,7 +152,8 @@ class Journal:
 
     def _keep_loss(self, entry: JournalEntry) -> None:
         if (loss := loss_in(entry)) is not None:
-            self._losses[loss.master] = best_losses((*self._losses.pop(loss.master, ()), loss))[-LOSSES_IN_STATUS:]
+            known = best_losses((*self._losses.pop(loss.master, ()), loss))
+            self._losses[loss.master] = last_losses(known, LOSSES_IN_STATUS)
             if len(self._losses) > RECENT:
                 del self._losses[next(iter(self._losses))]
 
@@ -250,6 +251,7 @@ class Journal:
         for entry in await self._in_thread(partial(store.entries, None, None, 1)):
             if entry.event == STOPPED:
                 self._reader.read(entry, self._state.my_id)
+                self._keep([*map(self._reader.with_offline_time, self._records.values())])  # they may have ended by now
         for entry in await self._in_thread(partial(store.data_losses, None, MAX_LIMIT)):
             self._keep_loss(entry)
         records = await self._in_thread(partial(store.failovers, None, MAX_LIMIT))

@@ -155,6 +155,7 @@ def test_a_cold_start_is_one_finished_entry_with_its_downtime(seed: int, with_se
     text = shown(history_page(merged_history(cluster), 3, (), limit=20))
     assert "10.0.0.1:6379 reinstated" in text
     assert ("no master at least" in text, "no master" in text) == (with_sentinels, True)
+    assert ("not included any time during which no sentinel ran" in text) is with_sentinels
 
 
 @pytest.mark.slow

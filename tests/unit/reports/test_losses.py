@@ -18,8 +18,9 @@ from trio_sentinel.model.values import RunId
 from trio_sentinel.notify.messages import Notice
 from trio_sentinel.notify.notices import Notices
 from trio_sentinel.reports.cluster import ClusterReport
-from trio_sentinel.reports.history import DataLoss, JournalEntry
+from trio_sentinel.reports.history import DataLoss, FailoverRecord, JournalEntry
 from trio_sentinel.reports.losses import best_losses, loss_in
+from trio_sentinel.reports.merged import MergedHistory, SeenFailover
 from trio_sentinel.reports.status import MasterReport, report_of_master, status
 from trio_sentinel.sim.fast.cluster import Cluster, simple_cluster
 from trio_sentinel.sim.fast.sentinel import SimSentinel
@@ -147,3 +148,31 @@ def test_none_never_replaces_at_risk() -> None:
     cut = replace(LOSS, verdict="unknown", confirmed="at-risk", bytes=None)
     clean = replace(LOSS, verdict="none", confirmed="kept", bytes=None, exact=True)
     assert best_losses([cut, clean]) == best_losses([clean, cut]) == (cut,)
+
+
+def test_status_omits_reports_that_nothing_was_lost() -> None:
+    cluster = after_a_partition()
+    engine = cluster.each_up()[0].engine
+    loss = replace(LOSS, server=str(MASTER), at=datetime.now(UTC), verdict="none", summary="none")
+    told = status(engine.state, engine.observations, cluster.world.now_ms, data_losses=lambda name: (loss,))
+    assert "data loss" not in shown(status_page(ClusterReport(sentinel=told.sentinel, masters=told.masters)))
+
+
+def test_a_loss_that_fits_a_reinstatement_and_a_failover_is_shown_once() -> None:
+    moved = FailoverRecord(
+        id=2, master="m", started_at=NOW, epoch=4, result="switched", old_address="a:1", new_address="b:1"
+    )
+    kept = replace(moved, id=1, epoch=3, reinstated=True, new_address="a:1")
+    seen = tuple(SeenFailover(failover=one, sentinels=("s:1",), leader_address=None) for one in (kept, moved))
+    loss = replace(LOSS, epoch=1, summary="3 commands")
+    for one, is_with_failover in ((loss, True), (replace(loss, confirmed="at-risk"), False)):
+        text = shown(history_page(MergedHistory(failovers=seen, entries=(), data_losses=(one,)), 3, (), limit=20))
+        assert text.count("3 commands") == 1
+        assert (text.index("3 commands") > text.index("a:1 -> b:1")) is is_with_failover
+
+
+def test_a_leader_that_is_not_among_the_answers_is_not_called_removed() -> None:
+    record = FailoverRecord(id=1, master="m", started_at=NOW, epoch=4, result="switched", leader="b" * 40)
+    seen = SeenFailover(failover=record, sentinels=("s:1",), leader_address=None)
+    text = shown(history_page(MergedHistory(failovers=(seen,), entries=()), 3, (), limit=20))
+    assert "led by the sentinel with ID bbbbbbbb in epoch 4" in text

@@ -5,7 +5,7 @@ from __future__ import annotations
 import threading
 from collections.abc import AsyncIterator, Sequence
 from contextlib import asynccontextmanager
-from datetime import UTC, datetime
+from datetime import UTC, datetime, timedelta
 from typing import Any
 
 import pytest
@@ -14,14 +14,17 @@ from attrs import Factory, define, field
 from msgspec.structs import replace
 from trio.testing import MockClock, wait_all_tasks_blocked
 
+from tests.unit.reports.test_failover_endings import DOWN, REINSTATED, attempt
 from tests.unit.runtime.clients.port import Client, RecordingTransport, parsed
 from tests.unit.runtime.test_assembly import assembled
 from tests.unit.wire.test_log_fields import failover
 from tests.unit.wire.test_notifications import subject
 from trio_sentinel.interfaces import OpenedJournal
-from trio_sentinel.model.events import WentDown
+from trio_sentinel.model.data.loss import Loss
+from trio_sentinel.model.events import DataLossAssessed, WentDown
 from trio_sentinel.model.state import SentinelState
 from trio_sentinel.model.values import Address, RunId
+from trio_sentinel.reports.failovers import STARTED, STOPPED
 from trio_sentinel.reports.history import FailoverRecord, HistoryReport, JournalEntry
 from trio_sentinel.reports.status import StatusReport
 from trio_sentinel.runtime import journal as runtime_journal
@@ -297,3 +300,24 @@ async def test_a_failover_that_was_running_at_the_end_has_a_result_after_the_res
         await one.wait_kept(1)
         (record,) = (await one.journal.history()).failovers
         assert record.result == "unknown"
+
+
+async def test_reports_that_nothing_was_lost_do_not_evict_a_loss() -> None:
+    journal, about = Recorder().journal, subject()
+    for loss in (Loss(verdict="lost", replid="cut"), *(Loss(verdict="none", replid=str(n)) for n in range(9))):
+        event = DataLossAssessed(subject=about, loss=loss, at_ms=0)
+        journal.hear(event, notifications_of(event))
+    assert [one.replid for one in journal.data_losses(about.master)] == ["cut", *"45678"]
+
+
+async def test_a_failover_that_ends_before_the_file_is_open_gets_the_time_of_the_stop(quick: None) -> None:
+    one = Recorder()
+    stopped_at = datetime.fromtimestamp(TrioClock().wall_ms() / 1000, UTC) - timedelta(seconds=23)
+    one.store.kept[1] = JournalEntry(id=1, at=stopped_at, event=STOPPED)
+    one.journal._note(STARTED, "sentinel started")
+    for event in (DOWN, attempt(1), REINSTATED):
+        one.journal.hear(event, notifications_of(event))
+    async with running(one):
+        await one.wait_kept(2)
+    (record,) = one.store.records.values()
+    assert record.offline_ms == pytest.approx(23_000, abs=2000)

@@ -68,10 +68,11 @@ def _parts(history: MergedHistory, asked: int, silent: Sequence[NoHistory], limi
     failovers = history.failovers[-limit:]
     yield Text()
     yield Text("Failovers" if failovers else "No failover.", style="bold")
-    for seen in failovers:
+    records = [seen.failover for seen in history.failovers]
+    shown = [loss_of(seen.failover, history.data_losses, records) for seen in failovers]
+    for seen, its in zip(failovers, shown, strict=True):
         addresses = {seen.failover.leader or "": seen.leader_address or ""}
-        yield from failover_lines(seen.failover, addresses, seen.elections, history.data_losses)
-    shown = [loss_of(seen.failover, history.data_losses) for seen in failovers]
+        yield from failover_lines(seen.failover, addresses, seen.elections, () if its is None else (its,))
     if losses := [one for one in history.data_losses if one not in shown and one.verdict != "none"][-limit:]:
         yield Text()
         yield Text("Other data loss" if any(shown) else "Data loss", style="bold")
@@ -156,7 +157,7 @@ def _facts(
     yield "aborted", record.given_up_because or ""
     leader = addresses.get(record.leader or "") or "an unknown sentinel"
     if leader == "an unknown sentinel" and record.leader:
-        leader = f"a sentinel that was removed or not queried (id {safe(record.leader)[:8]})"
+        leader = f"the sentinel with ID {safe(record.leader)[:8]}"
     mode = "" if record.mode in ("automatic", "unknown") else f" ({record.mode})"
     yield "led by", f"{leader} in epoch {record.epoch}{mode}"
     if elections:
@@ -184,6 +185,8 @@ def _times(record: FailoverRecord) -> Iterator[tuple[str, str]]:
         yield name, f"{whole}: {', '.join(f'{part.name} {page.length(part.ms)}' for part in parts)}"
         if record.offline_ms is not None:
             yield "before that", f"the sentinel itself was stopped for {page.length(record.offline_ms)}"
+        elif record.began_earlier:
+            yield "not included", "any time during which no sentinel ran"
     for phase in record.phases:
         if phase.name == "reconfiguration":
             yield "then", f"{page.length(phase.ms)} until the other replicas followed"

@@ -192,8 +192,7 @@ def _master(report: ClusterReport, master: MasterReport) -> Iterator[RenderableT
     yield page.table(
         ("SENTINEL", "ID", "STATE", "REPORTED MASTER"), [_sentinel(report, master, one) for one in master.sentinels]
     )
-    members = {master.address, *(one.address for one in master.replicas)}
-    yield from _losses([one for one in master.data_losses if one.verdict != "none" or one.server in members])
+    yield from _losses([one for one in master.data_losses if one.verdict != "none"])
 
 
 def comparison(master: MasterReport, *, hints: bool = False) -> Iterator[RenderableType]:

@@ -50,6 +50,7 @@ function Failover({ it, longest, led, leader }) {
     it.attempts > 1 && `${it.truncated ? "at least " : ""}${it.attempts} attempts`,
     it.cause,
     it.offline_ms && `before that, this sentinel was stopped for ${duration(it.offline_ms)}`,
+    it.began_earlier && !it.offline_ms && "any time during which no sentinel ran is not included",
     it.given_up_because,
   ];
   return html`<li>

@@ -7,8 +7,8 @@ import { clock } from "./words.js";
 const SHOWN = 5;
 
 export function Losses({ losses }) {
-  if (!losses?.length) return null;
-  const items = losses.slice(-SHOWN).reverse();
+  const items = (losses ?? []).filter((it) => it.verdict !== "none").slice(-SHOWN).reverse();
+  if (!items.length) return null;
   return html`<h3>Data loss</h3>
     <ol class="losses">
       ${items.map((it) => html`<${Loss} key=${`${it.server} ${it.replid}`} it=${it} />`)}
@@ -23,7 +23,7 @@ function period({ since, until }) {
 
 function Loss({ it }) {
   const facts = [
-    it.verdict !== "none" && period(it),
+    period(it),
     it.salvaged && `salvaged to ${it.salvaged}`,
     it.not_salvaged && `not salvaged: ${it.not_salvaged}`,
     it.where && `where: ${it.where}`,
