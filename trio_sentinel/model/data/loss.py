@@ -96,6 +96,16 @@ class FileStart(Struct, eq=False, kw_only=True):
     """Whether it was promoted after a clean stop, and the writer's file has not been compared with its own."""
 
 
+class Rescue(Struct, eq=False, kw_only=True):
+    """The last rescue that this sentinel has led in durable mode."""
+
+    epoch: Epoch
+    entry: Entry
+    writer: Address
+    """The ledger's newest entry before it, and the master."""
+    is_reported: bool = False
+
+
 class Mark(NamedTuple):
     """Where a master with a replica was at one moment, and how many keys it had expired or evicted."""
 
@@ -142,7 +152,8 @@ class Loss(Struct, frozen=True, kw_only=True):
     verdict: Verdict
     confirmed: Confirmed = "unknown"
     replid: str
-    """The replication ID under which it was written. Reports with the same ID are about the same writes."""
+    """The replication ID under which it was written. Reports with the same ID are about the same writes. Empty for a
+    clean stop whose ID is not known."""
     epoch: Epoch | None = None
     """The last configuration epoch in which the master wrote that ID; None if it never did."""
     bytes: int | None = None
