@@ -222,8 +222,11 @@ def test_the_host_of_a_replica_is_not_taken_for_a_sentinel() -> None:
     async def ask(*words: str) -> Any:
         return [["ip", "10.0.0.3"]] if "REPLICAS" in words else ["10.0.0.1", "6379"]
 
+    async def ask_all(questions: Any) -> list[Any]:
+        return [await ask(*words) for words in questions]
+
     def check(*words: str) -> None:
-        connection = SimpleNamespace(ask=ask, where=Address("10.0.0.3", 26379))
+        connection = SimpleNamespace(ask=ask, ask_all=ask_all, where=Address("10.0.0.3", 26379))
         given = operator_commands.read("switchover", ["mymaster", *words])
         trio.run(switchover._refuse_target_as_sentinel, given, connection)  # type: ignore[arg-type]
 

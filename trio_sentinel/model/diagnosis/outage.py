@@ -127,7 +127,8 @@ def _while_down(s: Situation, master: Master, blockers: Reasons, problems: Reaso
         yield diagnosis(cause, _at_sentinel(Step.SET_PASSWORD, s, master))
     if observed.loading and observed.command.open and Code.PAUSED.code in lasting:
         yield diagnosis(why_down, step(Step.WAIT_FOR_LOAD))  # it may be a restore, which a failover would undo
-    yield from _without_election(s, master, lasting)
+    if master.peers or master.replicas:  # else the master is the only way to discover them
+        yield from _without_election(s, master, lasting)
     if cause := _first(lasting, NO_REPLICA):
         yield _without_replica(s, master, cause)
     if cause := lasting.get(Code.PAUSED.code):
@@ -166,6 +167,8 @@ def _without_replica(s: Situation, master: Master, cause: Reason) -> Diagnosis:
         found, servers = bring_back(s, master, away), _listed(s, away)
         if cause.code == Code.MISSING_REPLICA.code:
             cause = because(Code.HOLDERS_AWAY, servers=servers)
+        if not master.replicas:
+            return diagnosis(cause, found, steps.step_of(cause))
         if not (can_rescue and found.needs_operator):
             return diagnosis(cause, found)
         return diagnosis(cause, found, joined([step(Step.ELSE_RESCUE, servers=servers, master=master.name), *resume]))
