@@ -152,7 +152,7 @@ def _reset(progress: _Progress, entry: JournalEntry, my_id: RunId) -> FailoverRe
 
 
 def _agreed_down(progress: _Progress, entry: JournalEntry, my_id: RunId) -> None:
-    progress.agreed = entry
+    progress.agreed, progress.released = entry, None
 
 
 def _no_longer_agreed(progress: _Progress, entry: JournalEntry, my_id: RunId) -> None:

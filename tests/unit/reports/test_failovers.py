@@ -67,6 +67,19 @@ def test_the_time_of_a_pause_is_not_that_of_the_election() -> None:
     assert times["election"] < 2000
 
 
+def test_a_pause_does_not_lengthen_the_next_outage() -> None:
+    """Its end is also in the journals of those that did not lead the failover after it."""
+    cluster = simple_cluster(1, down_after_ms=2000)
+    cluster.world.run_for(10_000)
+    order(cluster.each_up()[0], Pause(), 20_000)
+    (first,) = {found[0].leader for found in records(after_a_crash(cluster)).values()}
+    next(one for one in cluster.each_up() if one.engine.state.my_id == first).crash()
+    next(one for one in cluster.servers.values() if one.up and one.master is None).kill()
+    cluster.world.run_for(20_000)
+    led = [found[-1] for my_id, found in records(cluster).items() if my_id != first and found[-1].leader == my_id]
+    assert [sum(part.ms for part in one.gap()) < 5000 for one in led] == [True]
+
+
 def test_the_time_without_a_master_begins_with_its_silence_and_ends_with_the_new_address() -> None:
     """Also where another sentinel led: then the parts are fewer, and still add up."""
     told = records(after_a_crash(simple_cluster(1, down_after_ms=2000)))
