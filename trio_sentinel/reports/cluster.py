@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Collection, Iterator, Mapping, Sequence
+from itertools import chain
 from typing import Final
 
 import attrs
@@ -109,6 +110,10 @@ def _rediagnosed(master: MasterReport, first: OwnReport, asked: Sequence[AskedSe
         found = diagnosed(master, None).diagnosis
         step = NextStep(master.next_step, master.next_command)
         found = found and replace(causes.diagnosis(found.cause, step), outage=True)
+    if found is not None and found.cause.code == Code.OVERDUE.code:  # its step is this very comparison
+        unable = (why for why in of_sentinels if not can_vote([why]))
+        cause = next(chain(unable, (why for why in master.problems if why.code in causes.ROOTS)), None)
+        found = found if cause is None else replace(causes.from_hint(cause), outage=True)
     if is_alone(asked) and not (found is not None and found.minority):
         is_down = master.state in ("sdown", "odown") or (found is not None and found.outage)
         found = outage.from_minority(because(Code.NOBODY_ELSE), [one.address for one in asked], outage=is_down)

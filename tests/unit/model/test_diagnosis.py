@@ -107,6 +107,9 @@ def test_a_failover_that_is_overdue_sends_the_operator_to_the_other_sentinels() 
     assert not diagnosis(kit).needs_operator
     kit.wait(31_000)
     assert diagnosis(kit).command == "trio-sentinel status"
+    full = AskedSentinel(address="10.0.1.2:26379", answers=True, problems=(because(Code.DISK, cause="full"),))
+    (master,) = compared(test_outage.report(kit), [Answer(asked=full)]).masters
+    assert master.next_step == Code.DISK.hint, "status does not refer to itself"
 
 
 def test_an_unreachable_sentinel_is_not_called_unauthenticated() -> None:

@@ -185,8 +185,8 @@ def _waiting(s: Situation, master: Master, blockers: Reasons, why_down: Reason) 
         return diagnosis(cause, bring_back(s, master, [better[0]]))
     if cause := blockers.get(Code.COPYING.code):
         return diagnosis(cause, step(Step.WAIT))
-    if s.now_ms - (master.s_down_since_ms or s.now_ms) > OVERDUE_MS:
-        return diagnosis(why_down, step(Step.COMPARE_SENTINELS))
+    if (down_ms := s.now_ms - (master.s_down_since_ms or s.now_ms)) > OVERDUE_MS:
+        return diagnosis(because(Code.OVERDUE, since=length(down_ms)), step(Step.COMPARE_SENTINELS))
     return diagnosis(why_down, step(Step.WAIT))
 
 

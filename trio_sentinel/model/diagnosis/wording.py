@@ -489,6 +489,7 @@ class Code(enum.Enum):
         "{votes} of {needed} votes received in {since}, for epoch {epoch}",
         "If this persists, check that the other sentinels are up and can save their state")
     AWAITS_SAVE = ("awaits-votes/save", "This sentinel must save its own vote before it requests the others")
+    OVERDUE = ("awaits-votes/overdue", "The failover is overdue: the master was marked as down {since} ago")
     AWAITS_INFO = ("awaits-info",
         "Waiting for a fresh INFO reply from {replicas}", "No action is needed: this takes at most 300 ms")
     AWAITS_PROMOTION = ("awaits-promotion",
@@ -855,7 +856,7 @@ class Step(enum.Enum):
         "If none has a majority, repair the network, or start the missing hosts and sentinels. Run there",
         "systemctl start trio-sentinel")
     COMPARE_SENTINELS = (
-        "The failover is overdue, and this sentinel does not block it. Compare the sentinels", "trio-sentinel status")
+        "Find out which sentinel cannot vote or be reached", "trio-sentinel status")
     CHECK_NETWORK = ("If this lasts, check the network between this host and {address}",)
 
     # ---- Bringing back servers and sentinels
