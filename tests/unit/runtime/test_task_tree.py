@@ -46,7 +46,7 @@ async def test_the_documented_task_tree_is_the_real_one(tmp_path: Path, mock_clo
             bridge = sentinel._running.bridge
             master = bridge.state.masters["orders"]
             voting = WaitingForVotes(vote_saved=True)
-            master.failover = Failover(epoch=1, mode=FailoverMode.AUTOMATIC, phase=voting, phase_since_ms=0)
+            master.failover = Failover(epoch=1, mode=FailoverMode.AUTOMATIC, phase=voting, phase_since_ms=bridge.now_ms())
             bridge.converse(fx.TryOrders(master.link()))
             bridge.converse(fx.ReadUsers(master.link()))
             bridge.converse(fx.Introduce(peer, address, replace(HELLO, master="orders")))
