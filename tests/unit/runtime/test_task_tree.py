@@ -45,8 +45,8 @@ async def test_the_documented_task_tree_is_the_real_one(tmp_path: Path, mock_clo
         async with open_sentinel(config(tmp_path, masters=masters, peers=proofs)) as sentinel:
             bridge = sentinel._running.bridge
             master = bridge.state.masters["orders"]
-            voting = WaitingForVotes(vote_saved=True)
-            master.failover = Failover(epoch=1, mode=FailoverMode.AUTOMATIC, phase=voting, phase_since_ms=bridge.now_ms())
+            voting = WaitingForVotes(vote_saved=False)  # else any input would have the votes counted, and end it
+            master.failover = Failover(epoch=1, mode=FailoverMode.AUTOMATIC, phase=voting, phase_since_ms=0)
             bridge.converse(fx.TryOrders(master.link()))
             bridge.converse(fx.ReadUsers(master.link()))
             bridge.converse(fx.Introduce(peer, address, replace(HELLO, master="orders")))
