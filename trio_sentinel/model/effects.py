@@ -78,7 +78,7 @@ class ReadUsers(Struct, frozen=True):
     link: ServerLink
 
 
-class TryOrders(Struct, frozen=True):
+class CheckPermissions(Struct, frozen=True):
     """Check on a separate connection whether the server would accept a promotion; answered by OrdersTried."""
 
     audible: ClassVar[bool] = False
@@ -194,7 +194,7 @@ class AskPeer(Struct, frozen=True):
     candidate: RunId | None
 
 
-class TellOrders(Struct, frozen=True):
+class SendOverrides(Struct, frozen=True):
     """Send all overrides to another sentinel. Stock sentinels accept the message and ignore it."""
 
     audible: ClassVar[bool] = True
@@ -205,7 +205,7 @@ class TellOrders(Struct, frozen=True):
     """How long each of them still holds."""
 
 
-class TellMembers(Struct, frozen=True):
+class SendMembers(Struct, frozen=True):
     """Send a master's server list to another sentinel, in durable mode. Stock sentinels accept the message and ignore
     it."""
 
@@ -356,7 +356,7 @@ Effect: TypeAlias = (
     | SendPing
     | PollInfo
     | TryLogin
-    | TryOrders
+    | CheckPermissions
     | ReadUsers
     | ReadSettings
     | SetFence
@@ -370,8 +370,8 @@ Effect: TypeAlias = (
     | SayHello
     | Introduce
     | AskPeer
-    | TellOrders
-    | TellMembers
+    | SendOverrides
+    | SendMembers
     | Promote
     | Repoint
     | PauseWriters

@@ -30,7 +30,7 @@ from trio_sentinel.model.effects import (
     Repoint,
     SaveConfig,
     SayHello,
-    TellOrders,
+    SendOverrides,
     UnpauseWriters,
     WriteMarker,
 )
@@ -257,7 +257,7 @@ def _take_back(s: Situation, effect: Effect) -> Effect | None:
             told = s.observations.told(effect.link, effect.hello.master)
             _not_sent(s, effect.link, told, None if told is None else told.greeting)
             return None
-        case TellOrders():  # told again if it still holds
+        case SendOverrides():  # told again if it still holds
             return None
         case _:
             return effect

@@ -31,10 +31,10 @@ from trio_sentinel.model.effects import (
     ReadSettings,
     Repoint,
     SayHello,
+    SendMembers,
+    SendOverrides,
     SendPing,
     SetFence,
-    TellMembers,
-    TellOrders,
     UnpauseWriters,
     WriteMarker,
 )
@@ -71,9 +71,9 @@ class Sequel(NamedTuple):
     replies: int
 
 
-Expected: TypeAlias = Awaited | Sequel | SayHello | AskPeer | TellOrders | TellMembers
+Expected: TypeAlias = Awaited | Sequel | SayHello | AskPeer | SendOverrides | SendMembers
 """The reply to a hello or a question is expected as that effect, because the model needs its values."""
-PROVEN: Final = (SayHello, AskPeer, TellOrders, TellMembers)
+PROVEN: Final = (SayHello, AskPeer, SendOverrides, SendMembers)
 """What has a proof, and gets one with the reply, where sentinels prove themselves."""
 
 
@@ -185,12 +185,12 @@ def ask(effect: AskPeer) -> Order:
     return Order(command("SENTINEL", "is-master-down-by-addr", *words), (effect,))
 
 
-def tell_orders(effect: TellOrders) -> Order:
+def tell_orders(effect: SendOverrides) -> Order:
     """PUBLISH our standing orders to another sentinel, where hellos go."""
     return Order(_publish(overrides.message(effect.sender, effect.orders, effect.left_ms)), (effect,))
 
 
-def tell_members(effect: TellMembers) -> Order:
+def tell_members(effect: SendMembers) -> Order:
     """PUBLISH the servers that we know to another sentinel, where hellos go."""
     return Order(_publish(members.message(effect.members)), (effect,))
 
@@ -325,8 +325,8 @@ ORDERS: Final[dict[type, Callable[[Any, str, Renamed | None], Order]]] = {
     PollInfo: lambda effect, local_host, renamed: info(renamed),
     SayHello: say_hello,
     AskPeer: lambda effect, local_host, renamed: ask(effect),
-    TellOrders: lambda effect, local_host, renamed: tell_orders(effect),
-    TellMembers: lambda effect, local_host, renamed: tell_members(effect),
+    SendOverrides: lambda effect, local_host, renamed: tell_orders(effect),
+    SendMembers: lambda effect, local_host, renamed: tell_members(effect),
     Promote: lambda effect, local_host, renamed: promote(
         renamed, keeps_clients=effect.keeps_clients, saves_role=effect.saves_role
     ),

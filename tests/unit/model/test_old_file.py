@@ -193,7 +193,7 @@ def test_a_master_that_waits_for_its_link_is_left_when_it_has_one() -> None:
 
 
 OLD_SERVICE = R3
-COMMANDS = (fx.Repoint, fx.Promote, fx.SayHello, fx.TryOrders)
+COMMANDS = (fx.Repoint, fx.Promote, fx.SayHello, fx.CheckPermissions)
 
 
 @pytest.mark.parametrize(

@@ -26,7 +26,7 @@ def tries(kit: Given, length_ms: int, address: Address) -> int:
     count, refused = 0, kit.engine.observations.servers[NAME, address].refused_orders
     for _ in range(length_ms // 1000):
         for effect in kit.wait(1000).effects:
-            if isinstance(effect, fx.TryOrders) and effect.link.address == address:
+            if isinstance(effect, fx.CheckPermissions) and effect.link.address == address:
                 kit.hear(i.OrdersTried(effect.link, refused))
                 count += 1
     return count
@@ -108,7 +108,7 @@ def test_a_server_of_others_is_not_asked() -> None:
     kit = given()
     kit.engine.observations.servers[NAME, R1].foreign = "it belongs to others"
     kit.servers[R1].info = None
-    asked = [one.link.address for one in kit.wait(30_000).all(fx.TryOrders)]
+    asked = [one.link.address for one in kit.wait(30_000).all(fx.CheckPermissions)]
     assert R2 in asked
     assert R1 not in asked
 

@@ -77,11 +77,11 @@ def test_an_order_is_answered_when_it_is_on_the_disk_and_then_told_to_the_others
     kit = given()
     kit.saving = None
     heard = pause(kit)
-    assert not heard.has(fx.Answer) and not heard.has(fx.TellOrders)
+    assert not heard.has(fx.Answer) and not heard.has(fx.SendOverrides)
     heard = kit.save_answered()
     assert heard.one(fx.Answer).error is None
-    assert {one.link.run_id for one in heard.all(fx.TellOrders)} == {P1, P2}
-    assert kit.disk.orders == heard.all(fx.TellOrders)[0].orders
+    assert {one.link.run_id for one in heard.all(fx.SendOverrides)} == {P1, P2}
+    assert kit.disk.orders == heard.all(fx.SendOverrides)[0].orders
 
 
 def test_an_order_that_could_not_be_saved_does_not_hold_later() -> None:
@@ -91,16 +91,16 @@ def test_an_order_that_could_not_be_saved_does_not_hold_later() -> None:
     pause(kit)
     heard = kit.save_answered(ok=False)
     assert heard.one(fx.Answer).error == Refusal.NOT_SAVED.value
-    assert not (holds(kit) or heard.has(fx.TellOrders))
+    assert not (holds(kit) or heard.has(fx.SendOverrides))
     assert pause(kit).one(fx.Answer).error == Refusal.NOT_SAVED.value
     kit.saving = True
-    assert not kit.wait(5000).has(fx.TellOrders)
+    assert not kit.wait(5000).has(fx.SendOverrides)
     assert not holds(kit)
 
 
 def test_nobody_is_told_anything_without_an_order() -> None:
     kit = given()
-    assert not kit.wait(5 * MINUTE_MS).has(fx.TellOrders)
+    assert not kit.wait(5 * MINUTE_MS).has(fx.SendOverrides)
 
 
 def test_an_order_holds_until_its_end() -> None:
@@ -169,7 +169,7 @@ def test_an_order_holds_everywhere_though_the_clock_of_its_sentinel_is_an_hour_b
     kit, late = given(), given()
     late.wall_offset_ms = -60 * MINUTE_MS
     pause(late, 10 * MINUTE_MS)
-    tells = late.wait(MINUTE_MS).all(fx.TellOrders)[-1]
+    tells = late.wait(MINUTE_MS).all(fx.SendOverrides)[-1]
     kit.hear(i.StandingOrdersHeard(P1, tells.orders, tells.left_ms, kit.wall_ms))
     kit.wait(8 * MINUTE_MS)
     assert holds(kit)
@@ -219,16 +219,16 @@ def test_a_sentinel_is_told_until_it_knows_the_same_and_again_after_a_new_connec
     kit = given()
     given_order = pause(kit).one(e.StandingOrderTaken).known.order
     told(kit, given_order, by=P1)
-    assert {one.link.run_id for one in kit.wait(MINUTE_MS).all(fx.TellOrders)} == {P2}
+    assert {one.link.run_id for one in kit.wait(MINUTE_MS).all(fx.SendOverrides)} == {P2}
     link = kit.engine.observations.peers[P1].link
-    assert kit.hear(i.LinkLost(link, i.Channel.COMMAND, "reset")).one(fx.TellOrders).link == link
+    assert kit.hear(i.LinkLost(link, i.Channel.COMMAND, "reset")).one(fx.SendOverrides).link == link
 
 
 def test_a_sentinel_that_did_not_know_the_sender_yet_is_soon_told_again() -> None:
     kit = given()
     pause(kit)
-    assert {one.link.run_id for one in kit.wait(600).all(fx.TellOrders)} == {P1, P2}
-    assert len(kit.wait(MINUTE_MS).all(fx.TellOrders)) < 2 * 12, "a stock one is not told all the time"
+    assert {one.link.run_id for one in kit.wait(600).all(fx.SendOverrides)} == {P1, P2}
+    assert len(kit.wait(MINUTE_MS).all(fx.SendOverrides)) < 2 * 12, "a stock one is not told all the time"
 
 
 # ---------------------------------------------------------------- pause
@@ -598,16 +598,16 @@ def test_who_is_moving_a_master_to_a_machine_does_not_say_yet_that_it_knows_the_
     kit.elected()
     drained, paused = order(kit, what=Drain(host=R1.host)), order(kit)
     told(kit, drained, paused)
-    assert {one.orders for one in kit.wait(1000).all(fx.TellOrders)} == {(paused,)}
+    assert {one.orders for one in kit.wait(1000).all(fx.SendOverrides)} == {(paused,)}
     kit.servers[R1].info, kit.servers[R2].info = master_info(), replica_info(R1)
     kit.muted.add(fx.SayHello)
     heard = kit.wait(2000)
     assert heard.has(e.MasterSwitched)
-    assert {one.orders for one in heard.all(fx.TellOrders)} <= {(paused,)}, "nobody knows yet where the master is"
+    assert {one.orders for one in heard.all(fx.SendOverrides)} <= {(paused,)}, "nobody knows yet where the master is"
     kit.muted.clear()
     for run_id in kit.peers:
         kit.hear(i.HelloAccepted(kit.engine.observations.peers[run_id].link, NAME, True))
-    assert kit.wait(15_000).all(fx.TellOrders)[-1].orders == (drained, paused)
+    assert kit.wait(15_000).all(fx.SendOverrides)[-1].orders == (drained, paused)
 
 
 def test_nobody_is_promoted_on_a_machine_that_is_about_to_stop() -> None:

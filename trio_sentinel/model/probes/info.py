@@ -13,9 +13,9 @@ from trio_sentinel.model.decide import (
 )
 from trio_sentinel.model.durable import fence, membership
 from trio_sentinel.model.effects import (
+    CheckPermissions,
     Effect,
     TryLogin,
-    TryOrders,
 )
 from trio_sentinel.model.identity import belonging, names
 from trio_sentinel.model.observations import (
@@ -81,7 +81,7 @@ def poll(s: Situation, master: Master, observed: ServerObservation, effects: lis
         observed.login_tried_at_ms = s.now_ms
         effects.append(TryLogin(observed.link))
     if _may_have_other_rights(s, observed):
-        effects.append(TryOrders(observed.link))
+        effects.append(CheckPermissions(observed.link))
     return NEVER_MS
 
 

@@ -7,7 +7,7 @@ from typing import Final
 
 from trio_sentinel.model import inputs as i
 from trio_sentinel.model.durable import membership
-from trio_sentinel.model.effects import Effect, TellMembers
+from trio_sentinel.model.effects import Effect, SendMembers
 from trio_sentinel.model.identity import trust
 from trio_sentinel.model.observations import Opinion, PeerObservation
 from trio_sentinel.model.situation import Situation
@@ -30,7 +30,7 @@ def tell(s: Situation, master: Master, peer: PeerObservation, opinion: Opinion, 
     if members == opinion.told_members and opened_at_ms <= told_at_ms and s.now_ms < told_at_ms + gap_ms:
         return told_at_ms + gap_ms
     opinion.told_members, opinion.told_members_at_ms = members, s.now_ms
-    effects.append(TellMembers(peer.link, members))
+    effects.append(SendMembers(peer.link, members))
     return s.now_ms + gap_ms
 
 

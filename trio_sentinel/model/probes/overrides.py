@@ -10,7 +10,7 @@ from trio_sentinel.model import inputs as i
 from trio_sentinel.model.decide import overrides
 from trio_sentinel.model.effects import (
     Effect,
-    TellOrders,
+    SendOverrides,
 )
 from trio_sentinel.model.identity import trust
 from trio_sentinel.model.observations import (
@@ -48,7 +48,7 @@ def tell(s: Situation, observed: PeerObservation, effects: list[Effect]) -> Mill
         observed.told_orders, observed.told_orders_since_ms = orders, s.now_ms
     observed.told_orders_at_ms = s.now_ms
     left_ms = tuple([known.ends_at_ms - s.now_ms for known in told])
-    effects.append(TellOrders(observed.link, s.state.my_id, orders, left_ms))
+    effects.append(SendOverrides(observed.link, s.state.my_id, orders, left_ms))
     return _repeat_at_ms(observed)
 
 

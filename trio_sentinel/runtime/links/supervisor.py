@@ -19,7 +19,7 @@ import trio
 from attrs import Factory, define, field
 
 from trio_sentinel.interfaces import Log, Model
-from trio_sentinel.model.effects import Introduce, PauseWriters, PollInfo, ReadUsers, Repoint, TryOrders
+from trio_sentinel.model.effects import CheckPermissions, Introduce, PauseWriters, PollInfo, ReadUsers, Repoint
 from trio_sentinel.model.events import Event, MasterRemoved
 from trio_sentinel.model.state import PHASE_WORDS, Failover
 from trio_sentinel.model.values import Epoch, Level, Millis
@@ -37,7 +37,7 @@ MAX_INTRODUCTIONS: Final = 64
 """At most this many introductions are in flight, for all masters together. The model repeats those that are dropped."""
 SALVAGE_THREADS: Final = 4
 
-ConversationEffect: TypeAlias = TryOrders | ReadUsers | Introduce | PauseWriters | Repoint
+ConversationEffect: TypeAlias = CheckPermissions | ReadUsers | Introduce | PauseWriters | Repoint
 
 
 @define(eq=False, repr=False)
@@ -119,7 +119,7 @@ class Supervisors:
         if (supervisor := self._by_name.get(name)) is None:
             return
         match effect:
-            case TryOrders(link):
+            case CheckPermissions(link):
                 task = f"permission check of {link.address}"
                 if not supervisor.probing.is_running(task):
                     supervisor.probing.start(task, check_permissions, self._model, link, self._links.connect(link))

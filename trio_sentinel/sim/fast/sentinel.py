@@ -423,11 +423,11 @@ class SimSentinel:
             slot.append(i.HelloAccepted(item.link, item.hello.master, True))
         elif kind is fx.AskPeer:
             self._take_question(connection, slot, item)
-        elif kind is fx.TellOrders:
+        elif kind is fx.SendOverrides:
             connection.slots.pop()  # nobody needs the reply
             if isinstance(self.engine, Engine):  # stock ignores it
                 self.feed(i.StandingOrdersHeard(item.sender, item.orders, item.left_ms, self.wall_ms(), proof))
-        elif kind is fx.TellMembers:
+        elif kind is fx.SendMembers:
             connection.slots.pop()
             if isinstance(self.engine, Engine):
                 self.feed(i.MembersHeard(item.members, proof))
@@ -546,7 +546,7 @@ class SimSentinel:
     def _send(self, effect: Any) -> None:
         self._send_item(effect.link, effect)
 
-    def _try_orders(self, effect: fx.TryOrders) -> None:
+    def _try_orders(self, effect: fx.CheckPermissions) -> None:
         """Most servers refuse nothing, so that nothing is learnt."""
         server, observed = self.network.processes.get(effect.link.address), self.engine.observations.of(effect.link)
         if getattr(server, "refuses_orders", False) or getattr(observed, "refused_orders", ()):
@@ -692,7 +692,7 @@ EFFECT_HANDLERS: dict[type[fx.Effect], Callable[[SimSentinel, Any], None]] = {  
     fx.PollInfo: SimSentinel._send,
     fx.TryLogin: SimSentinel._ignore,
     fx.ReadUsers: SimSentinel._ignore,
-    fx.TryOrders: SimSentinel._try_orders,
+    fx.CheckPermissions: SimSentinel._try_orders,
     fx.ReadSettings: SimSentinel._send,
     fx.SetFence: SimSentinel._send,
     fx.ReadMarker: SimSentinel._send,
@@ -705,8 +705,8 @@ EFFECT_HANDLERS: dict[type[fx.Effect], Callable[[SimSentinel, Any], None]] = {  
     fx.SayHello: SimSentinel._hello,
     fx.Introduce: SimSentinel._introduce,
     fx.AskPeer: SimSentinel._ask_peer,
-    fx.TellMembers: SimSentinel._send,
-    fx.TellOrders: SimSentinel._send,
+    fx.SendMembers: SimSentinel._send,
+    fx.SendOverrides: SimSentinel._send,
     fx.Promote: SimSentinel._send_and_poll,
     fx.Repoint: SimSentinel._send_and_poll,
     fx.PauseWriters: SimSentinel._send_and_poll,

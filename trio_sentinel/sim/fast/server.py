@@ -167,7 +167,7 @@ class FakeServer(Node):
             if obeys:
                 self.pause(item.pause_ms)
             self.network.send(connection, i.PauseAnswered(link, obeys), back=True)
-        elif kind is fx.TryOrders:
+        elif kind is fx.CheckPermissions:
             assert isinstance(link, ServerLink)
             refused = ("NOPERM No permissions to run the 'slaveof' command",) if self.refuses_orders else ()
             self.network.send(connection, i.OrdersTried(link, refused), back=True)

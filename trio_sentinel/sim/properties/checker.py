@@ -140,7 +140,7 @@ class Checker:
 
     def effect(self, sentinel: SimSentinel, effect: fx.Effect) -> None:
         """Check one effect before it is carried out."""
-        if isinstance(effect, fx.TellOrders):
+        if isinstance(effect, fx.SendOverrides):
             self.orders.told.setdefault(effect.sender, set()).update(effect.orders)
         if (rule := RULES.get(type(effect))) is not None:
             try:

@@ -780,7 +780,7 @@ async def test_closing_the_link_manager_closes_all_links() -> None:
 
 def test_every_effect_about_a_link_opens_closes_or_sends_something() -> None:
     about_links = {effect for effect in fx.Effect.__args__ if {*effect.__struct_fields__} & {"link", "peer"}}
-    assert {fx.OpenLink, fx.CloseLink, fx.TryLogin, fx.TryOrders, fx.ReadUsers, *orders.ORDERS} == about_links
+    assert {fx.OpenLink, fx.CloseLink, fx.TryLogin, fx.CheckPermissions, fx.ReadUsers, *orders.ORDERS} == about_links
 
 
 def test_who_sends_too_many_hellos_at_once_waits_and_loses_none() -> None:

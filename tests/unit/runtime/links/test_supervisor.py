@@ -62,8 +62,8 @@ class Supervised:
 
     def start(self, kind: str) -> None:
         link = self.setup.link()
-        effects: dict[str, fx.TryOrders | fx.Introduce | fx.PauseWriters] = {
-            "permission check": fx.TryOrders(link),
+        effects: dict[str, fx.CheckPermissions | fx.Introduce | fx.PauseWriters] = {
+            "permission check": fx.CheckPermissions(link),
             "introduction": fx.Introduce(OTHER, link.address, HELLO),
             "legacy handover": fx.PauseWriters(link, 10, everybody=True),
         }
