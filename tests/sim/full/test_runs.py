@@ -11,6 +11,7 @@ import pytest
 
 from tests.sim.full.defects import RUNTIME_DEFECTS, small
 from trio_sentinel.sim.cli.timelines import timeline
+from trio_sentinel.sim.full.network import Endpoint
 from trio_sentinel.sim.search.full_runs import run_full, run_full_options
 from trio_sentinel.sim.search.report import Report
 
@@ -51,6 +52,14 @@ def test_the_same_seed_gives_the_same_events_in_another_process(seed: int) -> No
 
 def test_different_seeds_are_different_runs() -> None:
     assert run_full(1).event_hash != run_full(9).event_hash
+
+
+def test_the_hash_covers_bytes_that_change_no_event(monkeypatch: pytest.MonkeyPatch) -> None:
+    before, send = run_full(1), Endpoint.send
+    monkeypatch.setattr(Endpoint, "send", lambda self, data: send(self, bytes(data).replace(b"\nPING\r", b"\nping\r")))
+    after = run_full(1)
+    assert after.event_log == before.event_log
+    assert after.event_hash != before.event_hash
 
 
 @pytest.mark.parametrize("name", RUNTIME_DEFECTS)

@@ -68,6 +68,7 @@ class DaemonCluster(Cluster):
         self.nursery = nursery
         self.extra = ExtraOptions() if extra is None else extra
         self.streams.fragmented = self.extra.fragmented
+        self.streams.hash = self.checker.hash
         self.error: BaseException | None = None
         self.asked_as: dict[tuple[RunId | None, Address, Epoch], str] = {}
         """The candidate's name for the master at an address, because a question contains only the address."""

@@ -11,6 +11,7 @@ from __future__ import annotations
 
 import enum
 import errno
+import hashlib
 from collections import deque
 from typing import Any, Final, Protocol, TypeAlias
 
@@ -117,6 +118,7 @@ class Endpoint:
             taken = 1 + self.network.world.random.randrange(taken)
         if taken:
             self.flow.underway += taken
+            self.network.hash.update(data[:taken])
             self.network.transmit(self, data[:taken])
         return taken
 
@@ -161,6 +163,8 @@ class StreamNetwork(Network):
     def __init__(self, world: World, latency_ms: tuple[int, int] = (0, 2)) -> None:
         super().__init__(world, latency_ms)
         self.fragmented = False
+        self.hash = hashlib.blake2b()
+        """Receives every byte that is sent."""
         self.listeners: dict[Address, Listener] = {}
         self.ends: dict[Address, dict[int, Endpoint]] = {}
         """The ends that each process holds, by its address."""

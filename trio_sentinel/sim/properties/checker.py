@@ -48,6 +48,7 @@ class Checker:
         self.cluster = cluster
         self.history = History(cluster)
         self.hash = hashlib.blake2b(digest_size=16)
+        """Of all events, the kinds of all effects and, in the full simulation, all bytes on the network."""
         self.replays: dict[SimSentinel, ReplayedSentinel] = {}
         self.deadlines = Deadlines(cluster)
         self.availability = Availability(cluster)
@@ -79,6 +80,9 @@ class Checker:
 
     def add_to_hash(self, sentinel: SimSentinel, event: e.Event) -> None:
         self.hash.update(f"{self.cluster.world.now_ms} {sentinel.name} {event}\n".encode())
+
+    def add_effect_to_hash(self, sentinel: SimSentinel, effect: fx.Effect) -> None:
+        self.hash.update(f"{self.cluster.world.now_ms} {sentinel.name} {type(effect).__name__}\n".encode())
 
     def events(self, sentinel: SimSentinel, events: tuple[e.Event, ...]) -> None:
         """Check the events of one turn."""
@@ -140,6 +144,7 @@ class Checker:
 
     def effect(self, sentinel: SimSentinel, effect: fx.Effect) -> None:
         """Check one effect before it is carried out."""
+        self.add_effect_to_hash(sentinel, effect)
         if isinstance(effect, fx.SendOverrides):
             self.orders.told.setdefault(effect.sender, set()).update(effect.orders)
         if (rule := RULES.get(type(effect))) is not None:
