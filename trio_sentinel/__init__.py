@@ -36,9 +36,9 @@ if TYPE_CHECKING:
     from trio_sentinel.library.sentinel import MasterChanges as MasterChanges
     from trio_sentinel.library.sentinel import Sentinel as Sentinel
     from trio_sentinel.model import events as events
-    from trio_sentinel.model.comparison.rules import Difference as Difference
     from trio_sentinel.model.diagnosis.causes import Diagnosis as Diagnosis
-    from trio_sentinel.model.diagnosis.reasons import Reason as Reason
+    from trio_sentinel.model.reasons.reason import Reason as Reason
+    from trio_sentinel.model.servers.comparison.rules import Difference as Difference
     from trio_sentinel.model.settings import Detect as Detect
     from trio_sentinel.model.settings import Expected as Expected
     from trio_sentinel.model.settings import Salvage as Salvage
@@ -89,9 +89,9 @@ if not TYPE_CHECKING:  # a type checker must not take a misspelt name for one th
         "trio_sentinel.model.settings": "Detect Expected Salvage Zones",
         "trio_sentinel.model.values": "Address Origin",
         "trio_sentinel.model.views": "MasterView PeerView QuorumView ReplicaView",
-        "trio_sentinel.model.comparison.rules": "Difference",
+        "trio_sentinel.model.servers.comparison.rules": "Difference",
         "trio_sentinel.model.diagnosis.causes": "Diagnosis",
-        "trio_sentinel.model.diagnosis.reasons": "Reason",
+        "trio_sentinel.model.reasons.reason": "Reason",
         "trio_sentinel.reports.certificates": "CertificateReport",
         "trio_sentinel.reports.history": "DataLoss FailoverRecord HistoryReport JournalEntry PhaseTime",
         "trio_sentinel.reports.standing": "Hearer OrderReport",

@@ -23,9 +23,9 @@ from trio_sentinel.adapters.salvage_dir import SalvageDirectory
 from trio_sentinel.adapters.system import VERSION, client_limit, growing_client_limit
 from trio_sentinel.adapters.users import ThreadedUserFile
 from trio_sentinel.interfaces import Log
+from trio_sentinel.model.observe.pace import PINGS_A_SECOND
 from trio_sentinel.model.settings import Salvage
 from trio_sentinel.model.snapshot import Snapshot
-from trio_sentinel.model.timing.pace import PINGS_A_SECOND
 from trio_sentinel.model.values import HostProblemKind, Level, Millis, is_ip
 from trio_sentinel.runtime.assembly import Host
 from trio_sentinel.runtime.clients.accounts import AclUsers

@@ -23,11 +23,11 @@ from trio_sentinel.host import host, name_service, resolve_names
 from trio_sentinel.interfaces import Log
 from trio_sentinel.model import views
 from trio_sentinel.model.diagnosis.explain import situation_at
-from trio_sentinel.model.diagnosis.problems import problems_of
+from trio_sentinel.model.diagnosis.location import Location, Outage, locate, outage_of
 from trio_sentinel.model.effects import Answer, AnswerOpinion
 from trio_sentinel.model.inputs import CatchUpAsked, Request
-from trio_sentinel.model.location import Location, Outage, locate, outage_of
-from trio_sentinel.model.majority import Support, support_of
+from trio_sentinel.model.observe.majority import Support, support_of
+from trio_sentinel.model.servers.problems import problems_of
 from trio_sentinel.model.values import Address, Level, RunId
 from trio_sentinel.model.views import MasterView
 from trio_sentinel.reports.figures import MasterFigures, ProcessFigures, figures_of_master

@@ -86,6 +86,6 @@ def test_each_decision_has_a_number_of_its_own() -> None:
 
 
 def test_a_wrong_name_is_found() -> None:
-    assert missing_code("`model/data/ranking.py: disqualified` and `model/data/ranking.py`") == []
-    assert missing_code("`model/data/ranking.py: nobody`") == ["model/data/ranking.py: nobody"]
+    assert missing_code("`model/servers/data/ranking.py: disqualified` and `model/servers/data/ranking.py`") == []
+    assert missing_code("`model/servers/data/ranking.py: nobody`") == ["model/servers/data/ranking.py: nobody"]
     assert missing_code("`model/rankings.py`") == ["model/rankings.py"]

@@ -10,7 +10,7 @@ from trio_sentinel.model import effects, events, inputs, state
 from trio_sentinel.model.decide.failover import PHASE_RULES
 from trio_sentinel.model.engine import _HANDLERS
 from trio_sentinel.model.evolve import ALLOWED_TRANSITIONS, EVOLVE
-from trio_sentinel.model.heard import PERCEIVE
+from trio_sentinel.model.observe.on_input import PERCEIVE
 from trio_sentinel.model.react import REACT
 from trio_sentinel.runtime.bridge import Bridge
 from trio_sentinel.wire.notifications import TABLE as NOTIFICATIONS

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from trio_sentinel.model.diagnosis import wording
+from trio_sentinel.model.reasons import wording
 
 SOURCE = Path(__file__).resolve().parents[2] / "trio_sentinel"
 PARSERS = {"startswith", "endswith", "removeprefix", "removesuffix", "partition", "rpartition", "split", "replace"}
@@ -55,7 +55,7 @@ def test_no_reason_is_worded_outside_the_table(modules: dict[str, ast.Module]) -
         if isinstance(node, ast.Call) and ast.unparse(node.func) == "Reason"
         if any(one.arg == "text" and isinstance(one.value, ast.Constant | ast.JoinedStr) for one in node.keywords)
     ]
-    assert not found, "add a row to model/diagnosis/wording.py"
+    assert not found, "add a row to model/reasons/wording.py"
 
 
 def rows(node: ast.expr, before: dict[str, ast.expr]) -> Iterator[object]:

@@ -6,8 +6,8 @@ import random
 
 import pytest
 
-from trio_sentinel.model import crash
 from trio_sentinel.model.events import FailoverStarted, WentDown
+from trio_sentinel.model.servers import crash
 from trio_sentinel.model.settings import Detect, ExtraSettings, MasterSettings
 from trio_sentinel.sim.fast.cluster import Cluster
 from trio_sentinel.sim.fast.server import FakeServer

@@ -11,8 +11,8 @@ from trio_sentinel.model import effects as fx
 from trio_sentinel.model import events as e
 from trio_sentinel.model import inputs as i
 from trio_sentinel.model.diagnosis.explain import situation_at
-from trio_sentinel.model.durable import fence, marks, membership, originals
-from trio_sentinel.model.operator.override_kinds import Forget, Pause
+from trio_sentinel.model.records.override_kinds import Forget, Pause
+from trio_sentinel.model.servers.durable import detach_address, fence, membership, originals
 from trio_sentinel.model.settings import ExtraSettings
 from trio_sentinel.model.values import Address, Origin, Position, ServerLink
 from trio_sentinel.reports.cluster import best_informed
@@ -708,7 +708,7 @@ def test_a_master_that_has_started_before_the_sentinels_is_recognised_without_de
     made = with_files()
     first = master(made)
     lose_power(made, first)
-    first.configured_master = marks.UNASSIGNED
+    first.configured_master = detach_address.UNASSIGNED
     start(made, *servers(made))
     assert made.advance_until(lambda: first.accepts_writes) < 4
 
@@ -977,7 +977,7 @@ def test_restarted_sentinels_know_that_a_detached_master_is_intact() -> None:
     first, second, _ = servers(made)
     for place in (*made.sentinels, second.address):
         made.kill(place)
-    first.follow(marks.mark(0))
+    first.follow(detach_address.mark(0))
     start(made)
     assert_recovers(made)
 
@@ -1021,7 +1021,7 @@ def until_detached(made: Deployment) -> str:
     for sentinel in made.cluster.sentinels:
         cut(made, sentinel, servers(made)[0].address.host)
     made.advance_until(lambda: happened(made, e.PositionsFrozen))
-    assert all(marks.is_mark(one.master) for one in servers(made)[1:])
+    assert all(detach_address.is_mark(one.master) for one in servers(made)[1:])
     return next(one.sentinel for one in made.events if isinstance(one.event, e.PositionsFrozen))
 
 
@@ -1084,10 +1084,10 @@ def test_a_sentinel_that_has_missed_a_failover_attaches_no_unassigned_server() -
         made.kill(place)
     made.heal()
     for one in others:
-        one.configured_master = marks.UNASSIGNED
+        one.configured_master = detach_address.UNASSIGNED
         made.restart(one.address)
     made.advance(20)
-    assert [one.master for one in others] == [marks.UNASSIGNED] * 2
+    assert [one.master for one in others] == [detach_address.UNASSIGNED] * 2
     made.restart("s2")
     made.restart("s3")
     assert_recovers(made)
@@ -1096,7 +1096,7 @@ def test_a_sentinel_that_has_missed_a_failover_attaches_no_unassigned_server() -
 def test_sentinels_that_have_lost_their_epochs_continue_above_those_of_the_servers() -> None:
     made = deployment()
     for server in servers(made):
-        server.follow(marks.mark(700))
+        server.follow(detach_address.mark(700))
     assert_recovers(made)
     assert made._sentinel("s1").master(made.name).config_epoch > 700
 
@@ -1144,5 +1144,5 @@ def test_a_replica_is_not_forgotten_while_no_other_has_its_writes(how: str) -> N
 def test_an_epoch_is_read_back_from_its_address(epoch: int) -> None:
     made = Deployment(durable=1)
     observed = made._sentinel("s1").engine.observations.servers[made.name, made.servers[1]]
-    observed.master_host, observed.master_port = marks.mark(epoch)
-    assert [marks.detached_in(observed, max(0, epoch + off)) for off in (-3, 0, 3)] == [epoch] * 3
+    observed.master_host, observed.master_port = detach_address.mark(epoch)
+    assert [detach_address.detached_in(observed, max(0, epoch + off)) for off in (-3, 0, 3)] == [epoch] * 3

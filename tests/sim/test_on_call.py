@@ -10,7 +10,7 @@ from tests.tools.on_call.shift import options_of, work
 from trio_sentinel.model.diagnosis import advice, outage
 from trio_sentinel.model.diagnosis.causes import diagnosis
 from trio_sentinel.model.diagnosis.steps import NextStep
-from trio_sentinel.model.diagnosis.wording import Code, Step
+from trio_sentinel.model.reasons.wording import Code, Step
 
 
 def partitions(seed: int):

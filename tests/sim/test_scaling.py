@@ -7,8 +7,8 @@ from msgspec.structs import replace
 
 from tests.sim.test_durable import assert_recovers, deployment, happened, master, override, servers
 from trio_sentinel.model import events as e
-from trio_sentinel.model.durable import fence
-from trio_sentinel.model.operator.override_kinds import Pause
+from trio_sentinel.model.records.override_kinds import Pause
+from trio_sentinel.model.servers.durable import fence
 from trio_sentinel.model.settings import Expected
 from trio_sentinel.sim import Deployment
 

@@ -227,7 +227,7 @@ def _problems(configuration: Configuration) -> Iterator[str]:
     from trio_sentinel.adapters import disk
     from trio_sentinel.adapters.tls import FAILED, make_contexts
     from trio_sentinel.adapters.users import load_users
-    from trio_sentinel.model.diagnosis.problems import cause_of
+    from trio_sentinel.model.servers.problems import cause_of
 
     assert configuration.path is not None
     directives = configuration.directives

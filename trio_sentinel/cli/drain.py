@@ -12,8 +12,8 @@ from trio_sentinel.cli.client.cluster import look
 from trio_sentinel.cli.client.run import LOST, under_way
 from trio_sentinel.client.access import Access, Where
 from trio_sentinel.client.connection import Connection, NoAnswer, open_connection
-from trio_sentinel.model.diagnosis.reasons import Reason
-from trio_sentinel.model.diagnosis.refusals import Refusal
+from trio_sentinel.model.reasons.reason import Reason
+from trio_sentinel.model.reasons.refusals import Refusal
 from trio_sentinel.reports.standing import DrainPlan, OrderReport
 from trio_sentinel.wire import documents
 from trio_sentinel.wire.operator.value_types import drain_of

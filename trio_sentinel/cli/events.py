@@ -99,7 +99,7 @@ async def _follow(where: Where, login: Access, output: _Output) -> None:
     import trio
 
     from trio_sentinel.client.connection import NoAnswer, denial, open_connection
-    from trio_sentinel.model.diagnosis.reasons import Code, because
+    from trio_sentinel.model.reasons.reason import Code, because
     from trio_sentinel.wire.replies import ErrorText
 
     lost = False

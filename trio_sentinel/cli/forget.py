@@ -8,7 +8,7 @@ from collections.abc import Sequence
 from trio_sentinel.cli.client import names, overrides
 from trio_sentinel.client.access import Access, Where
 from trio_sentinel.client.connection import NoAnswer, open_connection
-from trio_sentinel.model.diagnosis.reasons import Code, because
+from trio_sentinel.model.reasons.reason import Code, because
 from trio_sentinel.reports.standing import OrderReport
 from trio_sentinel.reports.status import StatusReport
 

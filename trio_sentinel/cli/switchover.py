@@ -20,8 +20,8 @@ from trio_sentinel.cli.screens.page import safe
 from trio_sentinel.cli.screens.switchover import rescue_page, switchover_page
 from trio_sentinel.client.access import Access, Where
 from trio_sentinel.client.connection import SERVER, Connection, NoAnswer, denial, open_connection
-from trio_sentinel.model.diagnosis.reasons import Code, because, noted
-from trio_sentinel.model.diagnosis.wording import Note
+from trio_sentinel.model.reasons.reason import Code, because, noted
+from trio_sentinel.model.reasons.wording import Note
 from trio_sentinel.model.values import Address
 from trio_sentinel.reports.switchover import SwitchoverReport
 from trio_sentinel.terminal import print_error

@@ -17,8 +17,8 @@ from msgspec.structs import replace
 from trio_sentinel.adapters.tls import OUT_OF_DATE
 from trio_sentinel.client.access import PASSWORD_VARIABLES, Access, Where
 from trio_sentinel.errors import ProtocolError, SentinelError
-from trio_sentinel.model.diagnosis.reasons import Code, Reason, because, hint_about
 from trio_sentinel.model.observations import is_turned_away
+from trio_sentinel.model.reasons.reason import Code, Reason, because, hint_about
 from trio_sentinel.model.values import Address
 from trio_sentinel.wire import resp
 from trio_sentinel.wire.login import Handshake

@@ -22,7 +22,7 @@ from trio_sentinel.demo.options import Options
 from trio_sentinel.demo.processes import LOOPBACK, Child, Processes
 from trio_sentinel.demo.screen import EventLine, Screen, Status
 from trio_sentinel.demo.writer import Writer
-from trio_sentinel.model.diagnosis.reasons import Code, because
+from trio_sentinel.model.reasons.reason import Code, because
 from trio_sentinel.model.values import Address
 from trio_sentinel.wire.fields import info_fields
 from trio_sentinel.wire.replies import ErrorText

@@ -16,7 +16,7 @@ from attrs import define
 from trio_sentinel.adapters.kubernetes_api import ApiError
 from trio_sentinel.interfaces import Log
 from trio_sentinel.kubernetes.requests import CLOSED, Outvoted, challenge, publish, withdraw
-from trio_sentinel.model.location import Location, Outage
+from trio_sentinel.model.diagnosis.location import Location, Outage
 from trio_sentinel.model.values import Address, HostProblemKind, Level
 from trio_sentinel.running import Running
 from trio_sentinel.wire.conf.extras import Kubernetes

@@ -16,7 +16,7 @@ from trio_sentinel.adapters.lookup import ask_system_for_all
 from trio_sentinel.adapters.pods import Pod, find_pod, pod_named
 from trio_sentinel.kubernetes import slices
 from trio_sentinel.kubernetes.slices import Document, Verdict, family_of, judge, second_name, slice_of
-from trio_sentinel.model.location import Location, Outage
+from trio_sentinel.model.diagnosis.location import Location, Outage
 from trio_sentinel.model.values import Address
 from trio_sentinel.wire.conf.extras import Kubernetes
 

@@ -18,7 +18,7 @@ from ipaddress import ip_address
 from typing import Any, Final
 
 from trio_sentinel.adapters.pods import Pod
-from trio_sentinel.model.location import Location, Outage
+from trio_sentinel.model.diagnosis.location import Location, Outage
 from trio_sentinel.model.values import Address
 
 EPOCH: Final = "trio-sentinel/config-epoch"

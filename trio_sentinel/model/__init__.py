@@ -1,1 +1,4 @@
-"""The model: a sentinel's state and decisions. It is pure: no I/O, clock, logging or random source of its own."""
+"""The model: a sentinel's state and decisions, in the layers that docs/architecture.md shows.
+
+It is pure, and imports no I/O, clock, logging or random source.
+"""

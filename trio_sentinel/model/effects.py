@@ -11,11 +11,11 @@ from typing import ClassVar, TypeAlias
 
 from msgspec import Struct
 
-from trio_sentinel.model.data.loss import SalvagePlan
-from trio_sentinel.model.diagnosis.reasons import Reason
-from trio_sentinel.model.diagnosis.refusals import Refusal as Refusal
 from trio_sentinel.model.events import Event
-from trio_sentinel.model.operator.override_kinds import StandingOrder
+from trio_sentinel.model.reasons.reason import Reason
+from trio_sentinel.model.reasons.refusals import Refusal as Refusal
+from trio_sentinel.model.records.loss import SalvagePlan
+from trio_sentinel.model.records.override_kinds import StandingOrder
 from trio_sentinel.model.values import (
     Address,
     Channel,

@@ -11,9 +11,9 @@ from typing import ClassVar, Final, TypeAlias
 
 from msgspec import Struct
 
-from trio_sentinel.model.data.ledger import Ledger, Point, Process
-from trio_sentinel.model.data.loss import Loss
-from trio_sentinel.model.operator.override_kinds import Known, StandingOrder
+from trio_sentinel.model.records.ledger import Ledger, Point, Process
+from trio_sentinel.model.records.loss import Loss
+from trio_sentinel.model.records.override_kinds import Known, StandingOrder
 from trio_sentinel.model.settings import ExtraSettings, GlobalSettings, MasterSettings, PeerRules, Timing
 from trio_sentinel.model.snapshot import MasterSnapshot
 from trio_sentinel.model.state import FailoverMode, Switchover

@@ -11,7 +11,7 @@ from typing import Any
 from msgspec.structs import replace
 
 from trio_sentinel.model import events as e
-from trio_sentinel.model.data.ledger import Entry, Ledger
+from trio_sentinel.model.records.ledger import Entry, Ledger
 from trio_sentinel.model.state import (
     Failover,
     FailoverMode,

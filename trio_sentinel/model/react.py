@@ -10,8 +10,6 @@ from collections.abc import Callable, Iterator
 from typing import Any
 
 from trio_sentinel.model import events as e
-from trio_sentinel.model.data import salvage
-from trio_sentinel.model.durable import fence, markers, marks
 from trio_sentinel.model.effects import (
     Announce,
     Crash,
@@ -26,7 +24,9 @@ from trio_sentinel.model.effects import (
     SetFence,
     UnpauseWriters,
 )
-from trio_sentinel.model.identity import belonging
+from trio_sentinel.model.servers import identity
+from trio_sentinel.model.servers.data import salvage
+from trio_sentinel.model.servers.durable import detach_address, fence, markers
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import FailoverMode, Master
 from trio_sentinel.model.values import Address, Epoch
@@ -94,7 +94,7 @@ def _promotion_published(s: Situation, event: e.PromotionPublished) -> Iterator[
         yield KillClients(master.link(failover.promoted), keeps_clients=old, saves_role=not s.confirmations(master))
         if not old:
             yield from _marker(s, master, failover.promoted, failover.epoch)
-    elif belonging.is_ours(s.server(master)) and _may_demote(s, master, failover.promoted):
+    elif identity.is_ours(s.server(master)) and _may_demote(s, master, failover.promoted):
         # Nothing can stop the switch now, so the old master must not accept another write if it still runs: stock
         # lets it go on for eight seconds and more, and all these writes are lost. The order also closes the connections
         # of its clients, so that they ask for the master again.
@@ -106,11 +106,11 @@ def _may_demote(s: Situation, master: Master, promoted: Address) -> bool:
     """In durable mode an old master that answers has been attached with the other servers."""
     if not s.confirmations(master):
         return True
-    return s.server(master).durability.as_master and belonging.may_follow(s, master, master.address, promoted)
+    return s.server(master).durability.as_master and identity.may_follow(s, master, master.address, promoted)
 
 
 def _server_detached(s: Situation, event: e.ServerDetached) -> Iterator[Effect]:
-    yield _repoint(s, _master(s, event), event.address, marks.mark(event.epoch))
+    yield _repoint(s, _master(s, event), event.address, detach_address.mark(event.epoch))
 
 
 def _server_attached(s: Situation, event: e.ServerAttached) -> Iterator[Effect]:
@@ -138,7 +138,7 @@ def _marker(s: Situation, master: Master, promoted: Address, epoch: Epoch) -> It
 def _fence_set(s: Situation, event: e.FenceSet) -> Iterator[Effect]:
     master = _master(s, event)
     known = s.server(master, event.address).durability
-    restarts_from = marks.mark(master.config_epoch) if event.restarts_detached else None
+    restarts_from = detach_address.mark(master.config_epoch) if event.restarts_detached else None
     saves = known.has_config_file and not (known.as_master and event.replicas)
     yield SetFence(master.link(event.address), event.settings, saves, restarts_from)
     yield ReadSettings(master.link(event.address), tuple(fence.settings(event.replicas)))

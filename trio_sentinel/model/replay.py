@@ -6,7 +6,7 @@ from collections.abc import Iterable, Iterator, Mapping
 
 from msgspec.structs import replace
 
-from trio_sentinel.model.decide.administration import subject_of_new
+from trio_sentinel.model.decide.admin_commands import subject_of_new
 from trio_sentinel.model.events import Event, MasterMonitored, SentinelRestored
 from trio_sentinel.model.evolve import evolve
 from trio_sentinel.model.settings import ExtraSettings, PeerRules, Timing

@@ -17,7 +17,6 @@ from typing import Final
 from msgspec import Struct
 
 from trio_sentinel.model import events as e
-from trio_sentinel.model.diagnosis.refusals import Refusal
 from trio_sentinel.model.effects import (
     Announce,
     Answer,
@@ -35,7 +34,8 @@ from trio_sentinel.model.effects import (
     WriteMarker,
 )
 from trio_sentinel.model.observations import Probe, Timer
-from trio_sentinel.model.operator.override_kinds import StandingOrder
+from trio_sentinel.model.reasons.refusals import Refusal
+from trio_sentinel.model.records.override_kinds import StandingOrder
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Failover, ReconfiguringReplicas, WaitingForVotes
 from trio_sentinel.model.values import Epoch, LinkId, Millis, ServerLink
@@ -137,7 +137,7 @@ class Saves:
 
     def drop_commands(self, link: ServerLink) -> None:
         """A server has a new connection. In durable mode the commands that were decided over the last one must not be
-        sent: another sentinel may have closed it to change the server (``durable/marks.py``)."""
+        sent: another sentinel may have closed it to change the server (``servers/durable/detach_address.py``)."""
         for _, effects in self.held:
             effects[:] = [
                 x for x in effects if not (isinstance(x, Promote | WriteMarker | Repoint | HandOver) and x.link == link)

@@ -8,7 +8,7 @@ from typing import Final
 from msgspec import Struct
 from msgspec.structs import force_setattr
 
-from trio_sentinel.model.diagnosis.hosts import usable_host
+from trio_sentinel.model.reasons.hosts import usable_host
 from trio_sentinel.model.structs import StrPath, hiding, paths_as_text
 from trio_sentinel.model.values import Address, Millis, RunId, canonical_ip
 

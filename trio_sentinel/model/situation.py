@@ -7,6 +7,7 @@ from typing import Final, Protocol
 
 from msgspec import Struct, field
 
+from trio_sentinel.model.connect_queue import ConnectQueue
 from trio_sentinel.model.events import Unpause
 from trio_sentinel.model.observations import (
     NEVER_MS,
@@ -19,7 +20,6 @@ from trio_sentinel.model.observations import (
 )
 from trio_sentinel.model.state import Master, Replica, SendingPromotion, SentinelState, WaitingForPromotion
 from trio_sentinel.model.structs import often_set
-from trio_sentinel.model.timing.connect_queue import ConnectQueue
 from trio_sentinel.model.values import Address, Hello, Millis, Role, RunId, ServerLink
 
 STILL_REPLICA_MS = 2000

@@ -7,8 +7,8 @@ from __future__ import annotations
 
 from msgspec import Struct
 
-from trio_sentinel.model.data.ledger import Ledger
-from trio_sentinel.model.operator.override_kinds import StandingOrder
+from trio_sentinel.model.records.ledger import Ledger
+from trio_sentinel.model.records.override_kinds import StandingOrder
 from trio_sentinel.model.settings import GlobalSettings, MasterSettings
 from trio_sentinel.model.values import Address, Epoch, RunId
 

@@ -12,8 +12,8 @@ from typing import TypeAlias
 
 from msgspec import Struct, field
 
-from trio_sentinel.model.data.ledger import Ledger
-from trio_sentinel.model.operator.override_kinds import Known, What
+from trio_sentinel.model.records.ledger import Ledger
+from trio_sentinel.model.records.override_kinds import Known, What
 from trio_sentinel.model.settings import ExtraSettings, GlobalSettings, MasterSettings, PeerRules, Timing
 from trio_sentinel.model.values import (
     Address,

@@ -11,10 +11,10 @@ from typing import Literal
 
 from msgspec import Struct
 
-from trio_sentinel.model.diagnosis.problems import problems_of
-from trio_sentinel.model.diagnosis.reasons import Reason, can_vote
-from trio_sentinel.model.durable import fence
 from trio_sentinel.model.observations import LinkObservation, Observations, Opinion, ServerObservation
+from trio_sentinel.model.reasons.reason import Reason, can_vote
+from trio_sentinel.model.servers.durable import fence
+from trio_sentinel.model.servers.problems import problems_of
 from trio_sentinel.model.state import PHASE_WORDS, FailoverMode, Master, Peer, Reconf, Replica, SentinelState
 from trio_sentinel.model.values import Address, Epoch, Millis
 

@@ -8,8 +8,8 @@ from typing import Final, Literal, TypeAlias
 
 from attrs import asdict, evolve, frozen
 
-from trio_sentinel.model.data.loss import written
-from trio_sentinel.model.diagnosis.reasons import Code, length
+from trio_sentinel.model.reasons.reason import Code, length
+from trio_sentinel.model.records.loss import written
 from trio_sentinel.reports.history import DataLoss, FailoverRecord, JournalEntry
 from trio_sentinel.reports.status import MasterReport
 from trio_sentinel.terminal import printable

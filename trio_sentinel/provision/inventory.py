@@ -11,7 +11,7 @@ from typing import Annotated, Final
 from msgspec import Meta, Struct
 
 from trio_sentinel.haproxy import CHECK_PORT, HTTP_PORT
-from trio_sentinel.model.diagnosis.hosts import fault_of
+from trio_sentinel.model.reasons.hosts import fault_of
 from trio_sentinel.model.values import Address, canonical_ip, is_loopback
 from trio_sentinel.provision import permissions
 from trio_sentinel.provision.deployment import Deployment, Group, Master, Refused

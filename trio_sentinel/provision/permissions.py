@@ -10,7 +10,7 @@ from typing import Final
 from trio_sentinel import haproxy
 from trio_sentinel.wire import marker
 from trio_sentinel.wire.operator.commands import OPERATOR_COMMANDS, WITH_ACTION
-from trio_sentinel.wire.orders import HELLO_CHANNEL
+from trio_sentinel.wire.server_commands import HELLO_CHANNEL
 
 APP, REPLICATION, SENTINEL, OPERATOR, MONITORING = "app", "replication", "sentinel", "operator", "monitoring"
 HAPROXY: Final = "haproxy"

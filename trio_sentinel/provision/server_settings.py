@@ -15,7 +15,7 @@ import msgspec
 from msgspec import Struct
 
 from trio_sentinel.files import read_small
-from trio_sentinel.model.comparison.profile import Version
+from trio_sentinel.model.records.profile import Version
 from trio_sentinel.provision import manifest
 from trio_sentinel.provision.inventory import MANAGED, NAME
 from trio_sentinel.wire.lexer import split_line

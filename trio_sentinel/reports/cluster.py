@@ -13,9 +13,9 @@ from msgspec import field
 from msgspec.structs import replace
 
 from trio_sentinel.model.diagnosis import causes, outage, partitions, quorum
-from trio_sentinel.model.diagnosis.reasons import Code, Reason, because, can_vote, noted
 from trio_sentinel.model.diagnosis.steps import NextStep
-from trio_sentinel.model.diagnosis.wording import Note
+from trio_sentinel.model.reasons.reason import Code, Reason, because, can_vote, noted
+from trio_sentinel.model.reasons.wording import Note
 from trio_sentinel.reports.certificates import CertificateReport
 from trio_sentinel.reports.history import FailoverRecord
 from trio_sentinel.reports.losses import best_losses, located

@@ -10,7 +10,7 @@ from typing import Annotated, Any, Literal, TypeAlias
 
 from msgspec import Meta, Struct, field
 
-from trio_sentinel.model.data.loss import Confirmed, Verdict
+from trio_sentinel.model.records.loss import Confirmed, Verdict
 from trio_sentinel.model.values import Origin
 
 Moment: TypeAlias = Annotated[datetime, Meta(tz=True)]

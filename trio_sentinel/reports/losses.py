@@ -8,7 +8,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from trio_sentinel.model.data.loss import Confirmed, summary_of
+from trio_sentinel.model.records.loss import Confirmed, summary_of
 from trio_sentinel.model.values import Address
 from trio_sentinel.reports.history import DataLoss, FailoverRecord, JournalEntry
 

@@ -1,6 +1,6 @@
 """The fields of reasons from older sentinels, which send only the sentences.
 
-The pattern has the words of those releases. It stays as it is when ``model/diagnosis/wording.py`` changes.
+The pattern has the words of those releases. It stays as it is when ``model/reasons/wording.py`` changes.
 """
 
 from __future__ import annotations
@@ -10,7 +10,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from trio_sentinel.model.diagnosis.reasons import Reason
+from trio_sentinel.model.reasons.reason import Reason
 
 _ERROR: Final = re.compile(r"(?:It answers with an error|It turns this Sentinel away): (?P<error>.*)")
 

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from trio_sentinel.model.data.ranking import rank
 from trio_sentinel.model.decide import rescue
 from trio_sentinel.model.diagnosis.explain import situation_at
 from trio_sentinel.model.diagnosis.steps import shown
-from trio_sentinel.model.durable import choice
 from trio_sentinel.model.observations import Observations, lag_bytes
+from trio_sentinel.model.servers.data.ranking import rank
+from trio_sentinel.model.servers.durable import choice
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master, SentinelState
 from trio_sentinel.model.values import Address, Millis

@@ -8,19 +8,19 @@ from datetime import UTC, datetime
 from msgspec import Struct
 from msgspec.structs import replace
 
-from trio_sentinel.model.data.ranking import is_ready_soon, rank
 from trio_sentinel.model.decide.overrides import give
 from trio_sentinel.model.decide.switchover import in_the_way
 from trio_sentinel.model.diagnosis.explain import situation_at
-from trio_sentinel.model.diagnosis.reasons import Code, Reason, because, listed
-from trio_sentinel.model.diagnosis.refusals import Refusal, Refused
 from trio_sentinel.model.diagnosis.steps import shown
 from trio_sentinel.model.events import StandingOrderTaken
 from trio_sentinel.model.inputs import StandingOrderAsked
 from trio_sentinel.model.observations import Observations
-from trio_sentinel.model.operator import reach
-from trio_sentinel.model.operator.override_kinds import MAX_LENGTH_MS, Drain, Known, Pause
-from trio_sentinel.model.operator.overrides import drain_of, is_on
+from trio_sentinel.model.peers import reach
+from trio_sentinel.model.reasons.reason import Code, Reason, because, listed
+from trio_sentinel.model.reasons.refusals import Refusal, Refused
+from trio_sentinel.model.records.override_kinds import MAX_LENGTH_MS, Drain, Known, Pause
+from trio_sentinel.model.servers.data.ranking import is_ready_soon, rank
+from trio_sentinel.model.servers.overrides import drain_of, is_on
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master, Peer, SentinelState
 from trio_sentinel.model.values import Millis, Origin

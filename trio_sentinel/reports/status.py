@@ -14,15 +14,15 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from trio_sentinel.model import views
-from trio_sentinel.model.comparison import replicas as comparison
-from trio_sentinel.model.comparison.rules import Difference
 from trio_sentinel.model.diagnosis import causes, explain, zone_loss
 from trio_sentinel.model.diagnosis.causes import ON_PURPOSE, Diagnosis
 from trio_sentinel.model.diagnosis.members import ReplicaOutlook, master_named_by
-from trio_sentinel.model.diagnosis.problems import problems_of
-from trio_sentinel.model.diagnosis.reasons import Code, Reason
 from trio_sentinel.model.diagnosis.steps import shown
 from trio_sentinel.model.observations import Observations, ServerObservation, lag_bytes
+from trio_sentinel.model.reasons.reason import Code, Reason
+from trio_sentinel.model.servers.comparison import replicas as comparison
+from trio_sentinel.model.servers.comparison.rules import Difference
+from trio_sentinel.model.servers.problems import problems_of
 from trio_sentinel.model.state import PHASE_WORDS, Master, Peer, Replica, SentinelState
 from trio_sentinel.model.values import Address, Millis, Role
 from trio_sentinel.reports.certificates import CertificateReport

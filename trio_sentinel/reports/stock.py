@@ -11,7 +11,6 @@ from typing import Final
 from attrs import frozen
 from msgspec.structs import replace
 
-from trio_sentinel.model.data.ledger import NO_REPLID, Point
 from trio_sentinel.model.observations import (
     ChannelObservation,
     Dataset,
@@ -21,6 +20,7 @@ from trio_sentinel.model.observations import (
     PeerObservation,
 )
 from trio_sentinel.model.observations import ServerObservation as Observed
+from trio_sentinel.model.records.ledger import NO_REPLID, Point
 from trio_sentinel.model.settings import MasterSettings
 from trio_sentinel.model.state import (
     PHASE_WORDS,

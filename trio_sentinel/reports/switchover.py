@@ -7,17 +7,17 @@ from typing import Literal, TypeAlias
 
 from msgspec import Struct
 
-from trio_sentinel.model.comparison import replicas as comparison
-from trio_sentinel.model.data.ranking import rank
 from trio_sentinel.model.decide import switchover
 from trio_sentinel.model.decide.failover import SETTLING_MS, not_ready_yet
 from trio_sentinel.model.diagnosis import explain
-from trio_sentinel.model.diagnosis.reasons import Code, Reason, because, length, listed, noted
 from trio_sentinel.model.diagnosis.steps import shown
-from trio_sentinel.model.diagnosis.wording import Note
 from trio_sentinel.model.effects import Moved
 from trio_sentinel.model.observations import Observations
-from trio_sentinel.model.operator import reach
+from trio_sentinel.model.peers import reach
+from trio_sentinel.model.reasons.reason import Code, Reason, because, length, listed, noted
+from trio_sentinel.model.reasons.wording import Note
+from trio_sentinel.model.servers.comparison import replicas as comparison
+from trio_sentinel.model.servers.data.ranking import rank
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master, SentinelState
 from trio_sentinel.model.values import Address, Millis

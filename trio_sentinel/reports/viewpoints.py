@@ -9,8 +9,8 @@ from msgspec.structs import replace
 
 from trio_sentinel.model.diagnosis import partitions
 from trio_sentinel.model.diagnosis.causes import ON_PURPOSE
-from trio_sentinel.model.diagnosis.reasons import Code, Reason, noted
-from trio_sentinel.model.diagnosis.wording import Note
+from trio_sentinel.model.reasons.reason import Code, Reason, noted
+from trio_sentinel.model.reasons.wording import Note
 from trio_sentinel.reports.old_reasons import with_fields
 from trio_sentinel.reports.status import MasterReport
 

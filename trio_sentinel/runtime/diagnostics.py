@@ -13,12 +13,7 @@ from typing import Any, Final
 from trio_sentinel.interfaces import Clock, Log
 from trio_sentinel.model.decide.topology import MAX_REPLICAS
 from trio_sentinel.model.diagnosis.explain import next_attempt_at_ms
-from trio_sentinel.model.diagnosis.hosts import fault_of
-from trio_sentinel.model.diagnosis.problems import refusal, refused_orders
-from trio_sentinel.model.diagnosis.reasons import hint_about
 from trio_sentinel.model.events import AgreedDown, Event, FailoverAborted, MasterRemoved, VoteCast, WentDown
-from trio_sentinel.model.heard import MAX_STRANGERS
-from trio_sentinel.model.identity import trust
 from trio_sentinel.model.inputs import (
     AccessDenied,
     BadHelloHeard,
@@ -31,6 +26,11 @@ from trio_sentinel.model.inputs import (
     OrdersTried,
 )
 from trio_sentinel.model.observations import OF_TLS, Observations, is_login_error
+from trio_sentinel.model.observe.on_input import MAX_STRANGERS
+from trio_sentinel.model.peers import trust
+from trio_sentinel.model.reasons.hosts import fault_of
+from trio_sentinel.model.reasons.reason import hint_about
+from trio_sentinel.model.servers.problems import refusal, refused_orders
 from trio_sentinel.model.state import SentinelState
 from trio_sentinel.model.values import Address, Channel, InfoReading, Level, LinkId, Millis, PeerLink, Subject, is_ip
 from trio_sentinel.runtime.sockets.dialing import CANNOT_BIND

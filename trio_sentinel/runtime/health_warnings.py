@@ -12,8 +12,8 @@ import trio
 
 from trio_sentinel.interfaces import Log, Model
 from trio_sentinel.model.diagnosis.explain import outlook
-from trio_sentinel.model.diagnosis.reasons import Code, Reason, told_of
 from trio_sentinel.model.diagnosis.steps import shown
+from trio_sentinel.model.reasons.reason import Code, Reason, told_of
 from trio_sentinel.model.state import Master
 from trio_sentinel.model.values import Level
 

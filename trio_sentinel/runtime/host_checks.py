@@ -12,8 +12,8 @@ import trio
 from attrs import Factory, define
 
 from trio_sentinel.interfaces import Model, Sockets
-from trio_sentinel.model.diagnosis.problems import scripts_of
 from trio_sentinel.model.inputs import HostChecked
+from trio_sentinel.model.servers.problems import scripts_of
 from trio_sentinel.model.values import HostProblem, HostProblemKind
 from trio_sentinel.runtime.config_writer import ConfigWriter
 

@@ -3,8 +3,8 @@
 1. The sentinels decide which server is the master. Every other one starts as its replica, whatever its files say.
    In durable mode that takes a majority of them, because one alone may have missed a failover.
 2. The master may have less data on its disk than a replica has, and would overwrite that replica. So it compares
-   positions as the sentinels do (``model/data/ledger.py``), and waits until a better replica has taken over. In durable
-   mode it starts detached instead, and an election compares it with the others.
+   positions as the sentinels do (``model/records/ledger.py``), and waits until a better replica has taken over. In
+   durable mode it starts detached instead, and an election compares it with the others.
 """
 
 from __future__ import annotations
@@ -15,8 +15,8 @@ from typing import Final
 
 from attrs import evolve, frozen
 
-from trio_sentinel.model.data.ledger import Fork, Point, Timeline, note_fork
-from trio_sentinel.model.durable import marks
+from trio_sentinel.model.records.ledger import Fork, Point, Timeline, note_fork
+from trio_sentinel.model.servers.durable import detach_address
 from trio_sentinel.model.values import Address
 from trio_sentinel.serve.saved import Saved
 from trio_sentinel.wire.fields import Fields, address_of, flags_of, number
@@ -293,11 +293,15 @@ def next_step(
         if not (is_known and any(one.durable for one in votes)):
             return missing
         since_s = now_s if since_s is None else since_s
-        return Start(master=marks.UNASSIGNED) if now_s - since_s >= MAJORITY_S else evolve(missing, since_s=since_s)
+        return (
+            Start(master=detach_address.UNASSIGNED)
+            if now_s - since_s >= MAJORITY_S
+            else evolve(missing, since_s=since_s)
+        )
     if not isinstance(standing, Standing):
         return Start(master=named)
     if votes is not None and standing.durable and standing.replicas:
-        return Start(master=marks.mark(standing.config_epoch), blocked_by_pause=standing.paused)
+        return Start(master=detach_address.mark(standing.config_epoch), blocked_by_pause=standing.paused)
     leads = {one: lead for one in standing.replicas if (lead := lead_of(standing, one, saved))}
     if not leads:
         is_alone = votes is not None and not standing.replicas

@@ -9,7 +9,7 @@ import trio
 
 from trio_sentinel.adapters.salvage_dir import Draft, SalvageDirectory
 from trio_sentinel.interfaces import Log
-from trio_sentinel.model.durable import marks
+from trio_sentinel.model.servers.durable import detach_address
 from trio_sentinel.model.settings import Salvage
 from trio_sentinel.model.values import Address, Level
 from trio_sentinel.reports.salvage import SalvageRecord
@@ -22,7 +22,7 @@ from trio_sentinel.serve.server_conf import ServerConf
 async def keep_files(sentinels: Sentinels, master: Address, conf: ServerConf, settings: Salvage, log: Log) -> None:
     """Keep them, unless the master is known to have all their data. A failure is logged, and the server starts."""
     saved = saved_data(conf)
-    if not saved.any or (not marks.is_mark(master) and master_has(await sentinels.info(master) or {}, saved)):
+    if not saved.any or (not detach_address.is_mark(master) and master_has(await sentinels.info(master) or {}, saved)):
         return
     record = SalvageRecord(
         master=sentinels.name,

@@ -17,8 +17,8 @@ from trio_sentinel.follow import hub
 from trio_sentinel.follow.known import Known, Told
 from trio_sentinel.follow.rules import MAX_SENTINELS
 from trio_sentinel.follow.settings import Settings
-from trio_sentinel.model.diagnosis.reasons import Code, Reason
 from trio_sentinel.model.observations import is_login_error
+from trio_sentinel.model.reasons.reason import Code, Reason
 from trio_sentinel.model.values import Address
 from trio_sentinel.reports.standing import OrderReport, OrdersReport
 from trio_sentinel.reports.status import StatusReport

@@ -9,7 +9,7 @@ from typing import Final, NamedTuple
 
 from attrs import field, frozen
 
-from trio_sentinel.model.durable import marks
+from trio_sentinel.model.servers.durable import detach_address
 from trio_sentinel.model.values import Address
 from trio_sentinel.wire.conf.directives import Directives
 from trio_sentinel.wire.lexer import Unbalanced, split_line
@@ -18,7 +18,7 @@ from trio_sentinel.wire.resp import decode, encode
 
 PORT: Final = 6379
 EVERYWHERE: Final = ("", "*", "::*", "0.0.0.0", "::")
-DETACHED: Final = marks.mark(0)
+DETACHED: Final = detach_address.mark(0)
 """What a master with a ``replicaof`` line replicates from until it is promoted. No election has this epoch."""
 TITLE: Final = "{title} {listen-addr} {server-mode}"
 

@@ -17,7 +17,7 @@ from trio_sentinel.client.connection import NoAnswer
 from trio_sentinel.errors import StartupError
 from trio_sentinel.follow.settings import Settings
 from trio_sentinel.interfaces import Log
-from trio_sentinel.model.durable import marks
+from trio_sentinel.model.servers.durable import detach_address
 from trio_sentinel.model.settings import Salvage
 from trio_sentinel.model.values import Address, Level
 from trio_sentinel.serve.aof_tail import position_note
@@ -147,7 +147,7 @@ class Supervisor:
             if master is None:
                 await become_master(sentinels, self._plan.conf, self._log)
                 await self._correct(sentinels)
-            elif not marks.is_mark(master) and await sentinels.rejects_login(master):
+            elif not detach_address.is_mark(master) and await sentinels.rejects_login(master):
                 text = f"The master {master} rejects this server's masterauth (WRONGPASS), so it cannot replicate"
                 self._log(Level.WARNING, f"{text}. Restore the old password, or add the new one to the master")
 
@@ -211,6 +211,6 @@ class Supervisor:
 
 
 def _role(master: Address | None) -> str:
-    if master is not None and marks.is_mark(master):
+    if master is not None and detach_address.is_mark(master):
         return "a detached replica: in durable mode the sentinels choose the master"
     return "master" if master is None else f"replica of {master}"

@@ -21,8 +21,8 @@ from trio_sentinel.errors import CommandRefused, SentinelError
 from trio_sentinel.model import effects as fx
 from trio_sentinel.model import inputs as i
 from trio_sentinel.model.events import Event
+from trio_sentinel.model.observe.pace import PINGS_A_SECOND
 from trio_sentinel.model.settings import Detect, ExtraSettings, MasterSettings
-from trio_sentinel.model.timing.pace import PINGS_A_SECOND
 from trio_sentinel.model.values import Address
 from trio_sentinel.sim.fast.cluster import Cluster, FakeServer, SimSentinel, Writer
 from trio_sentinel.sim.fast.server import Condition, Write

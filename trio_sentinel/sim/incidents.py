@@ -12,7 +12,7 @@ from attrs import Factory, define, frozen
 
 from trio_sentinel.deprecated import OldFields
 from trio_sentinel.model import inputs as i
-from trio_sentinel.model.timing.pace import PINGS_A_SECOND
+from trio_sentinel.model.observe.pace import PINGS_A_SECOND
 from trio_sentinel.model.values import Address
 from trio_sentinel.sim.fast.cluster import Cluster, FakeServer, SimSentinel, Writer
 from trio_sentinel.sim.fast.world import World

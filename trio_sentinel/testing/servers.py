@@ -20,7 +20,7 @@ from attrs import define
 from trio_sentinel.errors import StartupError
 from trio_sentinel.model.values import Address
 from trio_sentinel.testing.network import LOOPBACK, Entrance
-from trio_sentinel.wire.orders import command
+from trio_sentinel.wire.server_commands import command
 
 MEMORY: Final = Path("/dev/shm")
 POLL_S: Final = 0.005

@@ -8,8 +8,8 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from typing import Final
 
-from trio_sentinel.model.diagnosis.problems import problems_of
 from trio_sentinel.model.observations import Observations
+from trio_sentinel.model.servers.problems import problems_of
 from trio_sentinel.model.state import SentinelState
 from trio_sentinel.model.values import Millis
 from trio_sentinel.model.views import status_of

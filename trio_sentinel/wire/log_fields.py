@@ -11,7 +11,7 @@ from collections.abc import Callable
 from typing import Any, Final, TypeAlias
 
 from trio_sentinel.model import events as e
-from trio_sentinel.model.operator.override_kinds import StandingOrder
+from trio_sentinel.model.records.override_kinds import StandingOrder
 from trio_sentinel.model.values import Kind, Origin, Role, Subject
 from trio_sentinel.wire.notifications import Notification
 

@@ -11,8 +11,8 @@ from __future__ import annotations
 import re
 from typing import Final
 
-from trio_sentinel.model.data.file_starts import CLEAN_NOTE
-from trio_sentinel.model.durable import originals
+from trio_sentinel.model.servers.data.file_starts import CLEAN_NOTE
+from trio_sentinel.model.servers.durable import originals
 from trio_sentinel.model.values import Marker, Position
 
 KEY: Final = "__trio_sentinel__:position"

@@ -16,10 +16,10 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from trio_sentinel.model import events as e
-from trio_sentinel.model.data.loss import written
-from trio_sentinel.model.diagnosis.problems import disk_problem, host_problem
-from trio_sentinel.model.diagnosis.reasons import length
-from trio_sentinel.model.durable import originals
+from trio_sentinel.model.reasons.reason import length
+from trio_sentinel.model.records.loss import written
+from trio_sentinel.model.servers.durable import originals
+from trio_sentinel.model.servers.problems import disk_problem, host_problem
 from trio_sentinel.model.state import FailoverMode
 from trio_sentinel.model.values import Address, HostProblemKind, Kind, Level, Subject
 

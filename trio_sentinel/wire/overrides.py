@@ -16,7 +16,7 @@ from typing import Any, Final, NamedTuple
 
 import msgspec
 
-from trio_sentinel.model.operator.override_kinds import MAX_LENGTH_MS, MAX_ORDERS, StandingOrder
+from trio_sentinel.model.records.override_kinds import MAX_LENGTH_MS, MAX_ORDERS, StandingOrder
 from trio_sentinel.model.values import Millis, RunId
 from trio_sentinel.wire.readings import run_id
 from trio_sentinel.wire.resp import decode, encode

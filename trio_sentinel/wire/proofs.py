@@ -6,7 +6,7 @@
 3. The side that connects says where it wants to be connected, and the other side answers only if it is there. So nobody
    in between can pass the answers of a real sentinel off as its own.
 4. A signed hello may be repeated by anybody, and be old. What may follow from it is the model's matter
-   (``model/identity/trust.py``).
+   (``model/peers/trust.py``).
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ from typing import Final
 from msgspec import Struct
 
 from trio_sentinel.errors import ConfigError
-from trio_sentinel.model.diagnosis.problems import NO_PROOF
+from trio_sentinel.model.servers.problems import NO_PROOF
 from trio_sentinel.model.structs import hiding
 from trio_sentinel.model.values import RunId
 from trio_sentinel.wire.signs import is_utf_16, odd_sign, without_mark

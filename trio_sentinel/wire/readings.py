@@ -13,7 +13,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from trio_sentinel.model.diagnosis.hosts import shown
+from trio_sentinel.model.reasons.hosts import shown
 from trio_sentinel.model.values import MAX_EPOCH, Address, Epoch, Hello, InfoReading, Marker, Role, RunId
 from trio_sentinel.wire import marker
 from trio_sentinel.wire.replies import ErrorReply, Reply

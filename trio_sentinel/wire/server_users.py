@@ -6,7 +6,7 @@ from collections.abc import Iterable
 from hashlib import blake2b
 from typing import Final
 
-from trio_sentinel.model.comparison.profile import Account, Users
+from trio_sentinel.model.records.profile import Account, Users
 
 MAX_USERS: Final = 4096
 MAX_NAME: Final = 64

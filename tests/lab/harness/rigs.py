@@ -28,8 +28,8 @@ from trio_sentinel.sim.full.clients import ClientProcess, RespClient, make_reade
 from trio_sentinel.sim.full.network import StreamNetwork
 from trio_sentinel.sim.full.server import RespServer
 from trio_sentinel.wire import readings
-from trio_sentinel.wire.orders import command
 from trio_sentinel.wire.replies import ErrorReply, Reply
+from trio_sentinel.wire.server_commands import command
 
 LIMIT_S = 60.0
 SILENCE_S = 0.15

@@ -17,7 +17,7 @@ import redis
 
 from tests.lab.harness.processes import ANSWER_SECONDS, LOOPBACK, NO_ANSWER, Command, Node
 from tests.lab.harness.servers import redis7_binary, valkey_binary
-from trio_sentinel.wire.orders import command
+from trio_sentinel.wire.server_commands import command
 
 STAND_IN_VARIABLE = "TRIO_SENTINEL_STAND_IN"
 MASTER = "mymaster"

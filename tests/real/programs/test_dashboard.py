@@ -18,7 +18,7 @@ from tests.lab.harness.lab import LIMIT_SECONDS, LOOPBACK, DataServer, Kind, Lab
 from tests.unit.model.test_minority_advice import partitioned
 from tests.unit.model.test_outage import drain_both, outage, report
 from trio_sentinel.model.diagnosis.causes import Diagnosis
-from trio_sentinel.model.diagnosis.reasons import Code, because
+from trio_sentinel.model.reasons.reason import Code, because
 from trio_sentinel.model.values import Origin
 from trio_sentinel.reports.history import FailoverRecord, FailoverResult, HistoryReport, PhaseTime
 from trio_sentinel.reports.standing import OrderReport

@@ -8,10 +8,10 @@ from typing import Any
 import pytest
 
 from trio_sentinel.model import events as e
-from trio_sentinel.model.decide import agreement
+from trio_sentinel.model.decide import election
+from trio_sentinel.model.peers import candidacy
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master
-from trio_sentinel.model.timing import candidacy
 from trio_sentinel.model.values import Address, RunId
 from trio_sentinel.sim.fast.cluster import Cluster
 from trio_sentinel.sim.search.options import Options
@@ -115,7 +115,7 @@ def test_busy_sentinels_need_hardly_more_elections_than_masters_that_die(sentine
 def test_with_the_rules_of_stock_the_elections_delay_each_other(monkeypatch: pytest.MonkeyPatch) -> None:
     """Shows that the tests above can fail: each master has an epoch of its own, and none below the current one gets a
     vote."""
-    vote = agreement.vote
+    vote = election.vote
 
     def above_the_current_epoch(s: Situation, master: Master, epoch: int, candidate: RunId) -> Iterator[e.Event]:
         first, s.state.first_epoch = s.state.first_epoch, s.state.current_epoch
@@ -123,11 +123,11 @@ def test_with_the_rules_of_stock_the_elections_delay_each_other(monkeypatch: pyt
         s.state.first_epoch = first
         return iter(votes)
 
-    monkeypatch.setattr(agreement, "vote", above_the_current_epoch)
-    monkeypatch.setattr(agreement, "MOST_PATIENCE_MS", 0)
-    monkeypatch.setattr(agreement, "_may_share_epoch", lambda s, master: False)
-    monkeypatch.setattr(agreement, "_batch_until_ms", lambda s: 0)
-    monkeypatch.setattr(agreement, "_is_batch_complete", lambda s: False)
+    monkeypatch.setattr(election, "vote", above_the_current_epoch)
+    monkeypatch.setattr(election, "MOST_PATIENCE_MS", 0)
+    monkeypatch.setattr(election, "_may_share_epoch", lambda s, master: False)
+    monkeypatch.setattr(election, "_batch_until_ms", lambda s: 0)
+    monkeypatch.setattr(election, "_is_batch_complete", lambda s: False)
     monkeypatch.setattr(candidacy, "BATCH_WAIT_MS", 0)
     cluster = crowd(2, 40, **SLOW)
     busy(cluster)

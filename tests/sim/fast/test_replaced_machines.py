@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from trio_sentinel.model import inputs as i
-from trio_sentinel.model.decide import departures
+from trio_sentinel.model.decide import member_expiry
 from trio_sentinel.sim.fast.cluster import Cluster, simple_cluster
 
 HOUR_MS = 3_600_000
@@ -15,7 +15,7 @@ HOUR_MS = 3_600_000
 def test_nothing_is_left_of_the_old_machines(before: bool, monkeypatch: pytest.MonkeyPatch) -> None:
     """A new sentinel that finds old and new servers at once cannot tell them apart, and keeps the old ones for longer;
     a week would take too long here."""
-    monkeypatch.setattr(departures, "LOST_MS", HOUR_MS + (600_000 if before else 100 * HOUR_MS))
+    monkeypatch.setattr(member_expiry, "LOST_MS", HOUR_MS + (600_000 if before else 100 * HOUR_MS))
     cluster = simple_cluster(7, down_after_ms=1000, failover_timeout_ms=10_000)
     cluster.add_writer("mymaster", 500, "10.0.9.1")
     cluster.world.run_for(90_000)

@@ -26,7 +26,7 @@ from trio_sentinel.sim.full.cluster import ExtraOptions
 from trio_sentinel.sim.full.disk import VirtualDisk
 from trio_sentinel.sim.full.sentinel import DaemonSentinel
 from trio_sentinel.sim.search.options import Options
-from trio_sentinel.wire import conf, orders
+from trio_sentinel.wire import conf, server_commands
 from trio_sentinel.wire.conf.in_place import Step, Truncate, Write
 from trio_sentinel.wire.replies import Reply, ReplyReader
 
@@ -186,13 +186,13 @@ def half_a_reply_is_thrown_away(patch: Patch) -> None:
 
 def one_reply_too_few_expected(patch: Patch) -> None:
     """One reply too few is expected for the transaction of a promotion."""
-    promote = orders.promote
+    promote = server_commands.promote
 
-    def short(renamed: Any, **options: bool) -> orders.Order:
+    def short(renamed: Any, **options: bool) -> server_commands.Order:
         order = promote(renamed, **options)
-        return orders.Order(order.data, order.expected[1:])
+        return server_commands.Order(order.data, order.expected[1:])
 
-    patch.setattr(orders, "promote", short)
+    patch.setattr(server_commands, "promote", short)
 
 
 def every_answer_is_a_vote(patch: Patch) -> None:

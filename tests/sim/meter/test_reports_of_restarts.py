@@ -9,10 +9,10 @@ from msgspec.structs import replace
 from tests.unit.reports.journals import merged_history
 from tests.unit.reports.test_failover_endings import after_a_cold_start
 from trio_sentinel.model import inputs as i
-from trio_sentinel.model.data import file_starts
-from trio_sentinel.model.data.loss import FileStart, Loss
-from trio_sentinel.model.durable import confirmers
 from trio_sentinel.model.events import DataLossAssessed
+from trio_sentinel.model.records.loss import FileStart, Loss
+from trio_sentinel.model.servers.data import file_starts
+from trio_sentinel.model.servers.durable import confirmers
 from trio_sentinel.model.values import Address
 from trio_sentinel.sim.fast.cluster import Cluster
 from trio_sentinel.sim.properties import loss_reports

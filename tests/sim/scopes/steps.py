@@ -12,7 +12,7 @@ from typing import Any, Final
 
 from trio_sentinel.model import effects as fx
 from trio_sentinel.model import inputs as i
-from trio_sentinel.model.durable import marks
+from trio_sentinel.model.servers.durable import detach_address
 from trio_sentinel.model.values import Address, Role
 from trio_sentinel.sim.fast.cluster import Cluster, FakeServer, SimSentinel
 from trio_sentinel.sim.fast.crash_points import SAVE_BEGINS
@@ -83,7 +83,7 @@ class SteppedNetwork(Network):
     def _hand_over(self, connection: Connection, line: Direction, item: Any) -> Delivery:
         held = connection.far.master if isinstance(item, fx.Promote | fx.Repoint) else None
         delivery = super()._hand_over(connection, line, item)
-        if held is not None and marks.is_mark(held) and connection.far.master != held and connection.owner.up:
+        if held is not None and detach_address.is_mark(held) and connection.far.master != held and connection.owner.up:
             late = f"{_name(connection.owner)} moved {_name(connection.far)}, which a newer leader had detached"
             require(_may_move(connection.owner, item.link.master, held), 46, late)
         return delivery

@@ -9,8 +9,8 @@ from tests.sim.scopes.__main__ import text
 from tests.sim.scopes.search import SITUATIONS, search
 from tests.sim.scopes.steps import Fate
 from trio_sentinel.model import events as e
-from trio_sentinel.model.durable import choice, membership
 from trio_sentinel.model.observations import NEVER_MS
+from trio_sentinel.model.servers.durable import choice, membership
 
 
 @pytest.mark.parametrize("fate", Fate)

@@ -9,7 +9,7 @@ from unittest.mock import Mock
 import pytest
 from attrs import evolve
 
-from trio_sentinel.model.durable import marks
+from trio_sentinel.model.servers.durable import detach_address
 from trio_sentinel.provision import config_files
 from trio_sentinel.provision.inventory import read_inventory, simple_inventory
 from trio_sentinel.provision.vault import Vault
@@ -102,7 +102,7 @@ def test_a_master_starts_detached(cluster: Cluster) -> None:
         server.kill(with_host=True)
     master.restart(cluster.new_id())
     cluster.world.run_for(serve.LAUNCH_MS + 1)
-    assert (master.up, master.master) == (True, marks.mark(0))
+    assert (master.up, master.master) == (True, detach_address.mark(0))
 
 
 def strike(cluster: Cluster, fault: str, count: int, monkeypatch: pytest.MonkeyPatch) -> None:

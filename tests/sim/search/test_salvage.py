@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 from attrs import evolve
 
-from trio_sentinel.model.data import salvage as rules
+from trio_sentinel.model.servers.data import salvage as rules
 from trio_sentinel.sim.cli.losses import show_losses
 from trio_sentinel.sim.cli.screen import open_screen
 from trio_sentinel.sim.fast import salvage, serve

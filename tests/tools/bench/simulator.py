@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import time
 
-from trio_sentinel.model.timing.pace import PINGS_A_SECOND
+from trio_sentinel.model.observe.pace import PINGS_A_SECOND
 from trio_sentinel.sim.search.options import Options
 from trio_sentinel.sim.search.runs import build
 from trio_sentinel.sim.search.soaks import without_collector

@@ -20,7 +20,7 @@ from trio_sentinel.errors import ConfigError, ProtocolError, StartupError
 from trio_sentinel.model.effects import SayHello
 from trio_sentinel.model.values import MAX_EPOCH, Address, Hello, RunId, ServerLink
 from trio_sentinel.runtime.clients.session import PAUSE_READING_ABOVE, SHARE_S, Session
-from trio_sentinel.wire import glob, orders, readings, replies, resp
+from trio_sentinel.wire import glob, readings, replies, resp, server_commands
 from trio_sentinel.wire import lexer as conf_lexer
 from trio_sentinel.wire.acl import file as acl_file
 from trio_sentinel.wire.acl.selector import Selector
@@ -174,7 +174,7 @@ def hellos(data: bytes) -> None:
 
 def _said(hello: Hello) -> bytes:
     """The payload that we publish for `hello`."""
-    order = orders.say_hello(SayHello(ServerLink("m", Address("h", 1)), hello), "0.0.0.0")
+    order = server_commands.say_hello(SayHello(ServerLink("m", Address("h", 1)), hello), "0.0.0.0")
     (argv,), trouble = _read(iter((order.data,)), unauthenticated=False)
     assert trouble is None
     assert argv[:2] == (b"PUBLISH", b"__sentinel__:hello")

@@ -18,8 +18,8 @@ from attrs import Factory, define
 from trio_sentinel.model import inputs as i
 from trio_sentinel.model.diagnosis.causes import Diagnosis
 from trio_sentinel.model.diagnosis.steps import AND
-from trio_sentinel.model.diagnosis.wording import Code, Step
-from trio_sentinel.model.operator.override_kinds import Drain, Pause
+from trio_sentinel.model.reasons.wording import Code, Step
+from trio_sentinel.model.records.override_kinds import Drain, Pause
 from trio_sentinel.model.values import Address
 from trio_sentinel.reports.cluster import Answer, AskedSentinel, compared
 from trio_sentinel.reports.status import StatusReport, report_on

@@ -16,7 +16,7 @@ from msgspec.structs import replace
 from trio_sentinel.cli import main, switchover
 from trio_sentinel.client.access import PASSWORD_VARIABLES, Unusable, parse_where
 from trio_sentinel.client.connection import Connection
-from trio_sentinel.model.diagnosis.reasons import Reason
+from trio_sentinel.model.reasons.reason import Reason
 from trio_sentinel.model.values import Address
 from trio_sentinel.reports.history import DataLoss, HistoryReport, JournalEntry
 from trio_sentinel.reports.status import FailoverReport, MasterReport, OwnReport, SentinelReport, StatusReport

@@ -17,16 +17,16 @@ from trio_sentinel.cli import main
 from trio_sentinel.cli.doctor.sentinels import about_itself, is_running
 from trio_sentinel.cli.doctor.servers import ORDERS
 from trio_sentinel.client.access import Access
-from trio_sentinel.model.comparison.profile import Profile, Version
 from trio_sentinel.model.diagnosis import preflight
 from trio_sentinel.model.diagnosis.preflight import Finding, Server
-from trio_sentinel.model.diagnosis.reasons import Reason
+from trio_sentinel.model.reasons.reason import Reason
+from trio_sentinel.model.records.profile import Profile, Version
 from trio_sentinel.model.settings import MasterSettings
 from trio_sentinel.model.snapshot import MasterSnapshot
 from trio_sentinel.model.values import Address, Hello, InfoReading, Role, RunId
 from trio_sentinel.wire.conf import Directives
-from trio_sentinel.wire.orders import promote
 from trio_sentinel.wire.resp import RequestReader
+from trio_sentinel.wire.server_commands import promote
 
 A, B, C = (Address(f"10.0.0.{number}", 6379) for number in (1, 2, 3))
 MM = MasterSnapshot(name="mm", address=A, settings=MasterSettings(quorum=2))

@@ -15,7 +15,7 @@ from trio_sentinel.adapters import lookup
 from trio_sentinel.cli import main, operator_commands, switchover
 from trio_sentinel.cli.client import names, overrides
 from trio_sentinel.client.connection import Connection, NoAnswer
-from trio_sentinel.model.diagnosis.reasons import Code, because
+from trio_sentinel.model.reasons.reason import Code, because
 from trio_sentinel.model.values import Address
 from trio_sentinel.testing import LocalDeployment
 from trio_sentinel.wire.operator.value_types import MAX_REASON

@@ -13,8 +13,8 @@ from tests.unit.cli.test_status import WELL
 from trio_sentinel.cli.screens.explain import explain_page
 from trio_sentinel.cli.screens.status import status_page, worst
 from trio_sentinel.model.diagnosis import partitions
-from trio_sentinel.model.diagnosis.problems import refusal as refused
-from trio_sentinel.model.diagnosis.reasons import Code, Reason, because, hint_about, with_error
+from trio_sentinel.model.reasons.reason import Code, Reason, because, hint_about, with_error
+from trio_sentinel.model.servers.problems import refusal as refused
 from trio_sentinel.model.settings import MasterSettings
 from trio_sentinel.model.state import Master
 from trio_sentinel.model.values import Address

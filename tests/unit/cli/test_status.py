@@ -10,7 +10,7 @@ from rich.console import Console
 
 from trio_sentinel.cli.client.access import CRITICAL
 from trio_sentinel.cli.screens.status import SHOWN_WHOLE, status_page, worst
-from trio_sentinel.model.diagnosis.reasons import Code, Reason
+from trio_sentinel.model.reasons.reason import Code, Reason
 from trio_sentinel.reports.cluster import ClusterReport, compared
 from trio_sentinel.reports.status import (
     FailoverReport,

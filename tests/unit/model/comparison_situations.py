@@ -6,7 +6,7 @@ from collections.abc import Callable
 
 from tests.unit.model.given import MASTER, NAME, R1, R2, Given, given, master_info, replica_info
 from trio_sentinel.model import inputs as i
-from trio_sentinel.model.diagnosis.reasons import Code
+from trio_sentinel.model.reasons.reason import Code
 from trio_sentinel.model.values import Address, ServerLink
 from trio_sentinel.wire.server_users import read_users
 

@@ -8,8 +8,8 @@ import pytest
 
 from tests.sim.test_durable import cut, deployment, servers, until_detached, with_a_lagging_replica, with_a_tool
 from trio_sentinel.model import inputs as i
-from trio_sentinel.model.diagnosis.reasons import Code
-from trio_sentinel.model.durable import marks
+from trio_sentinel.model.reasons.reason import Code
+from trio_sentinel.model.servers.durable import detach_address
 from trio_sentinel.model.state import SelectingReplica
 from trio_sentinel.model.values import ServerLink
 
@@ -179,12 +179,14 @@ def one_sentinel_is_stock():
 @situation(Code.DETACHED, "192.0.2.2:6379: It was detached for a failover, and replicates nothing")
 def a_replica_is_detached():
     made = deployment()
-    servers(made)[1].follow(marks.mark(5))
+    servers(made)[1].follow(detach_address.mark(5))
     made.kill(made.servers[2])
     made.kill("s2")
     made.kill("s3")
     sentinel = made._sentinel("s1")
-    made.advance_until(lambda: marks.is_detached(sentinel.engine.observations.servers[made.name, made.servers[1]]))
+    made.advance_until(
+        lambda: detach_address.is_detached(sentinel.engine.observations.servers[made.name, made.servers[1]])
+    )
     return made
 
 

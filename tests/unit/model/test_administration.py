@@ -22,7 +22,7 @@ from tests.unit.model.given import (
 from trio_sentinel.model import effects as fx
 from trio_sentinel.model import events as e
 from trio_sentinel.model import inputs as i
-from trio_sentinel.model.diagnosis.refusals import Refusal
+from trio_sentinel.model.reasons.refusals import Refusal
 from trio_sentinel.model.settings import GlobalSettings
 from trio_sentinel.model.values import Address, Origin, PeerLink, ServerLink
 from trio_sentinel.wire.requests import setting_of

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from tests.unit.model.given import MASTER, NAME, P1, R1, Given, given, master_info, peer_address, replica_info
 from trio_sentinel.model import inputs as i
-from trio_sentinel.model.diagnosis.reasons import Reason
 from trio_sentinel.model.observations import Stranger
+from trio_sentinel.model.reasons.reason import Reason
 from trio_sentinel.model.values import Address, RunId
 from trio_sentinel.reports.status import status
 

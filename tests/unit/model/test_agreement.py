@@ -29,10 +29,10 @@ from tests.unit.model.given import (
 from trio_sentinel.model import effects as fx
 from trio_sentinel.model import events as e
 from trio_sentinel.model import inputs as i
-from trio_sentinel.model.decide.agreement import REFUSAL_MS
+from trio_sentinel.model.decide.election import REFUSAL_MS
+from trio_sentinel.model.peers.candidacy import MOST_TELLING_MS, TELLING_MS
 from trio_sentinel.model.settings import GlobalSettings
 from trio_sentinel.model.state import FailoverMode, WaitingForVotes
-from trio_sentinel.model.timing.candidacy import MOST_TELLING_MS, TELLING_MS
 from trio_sentinel.model.values import MAX_EPOCH, Address, PeerLink, RunId
 
 PEERS = (P1, P2, P3, P4)

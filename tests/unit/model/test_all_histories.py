@@ -1,4 +1,4 @@
-"""The order of `model/data/ledger.py` in every state that three servers can reach with two writes and three faults.
+"""The order of `model/records/ledger.py` in every state that three servers can reach with two writes and three faults.
 
 A fault is a restart (from the newest dump, an older one, an append-only file or nothing), a promotion by hand, or an
 election. Between faults, any master may write and any replica may copy any server. The sentinel hears every INFO. The
@@ -15,7 +15,7 @@ from typing import NamedTuple
 
 import pytest
 
-from trio_sentinel.model.data.ledger import Fork, Ledger, Point, Timeline
+from trio_sentinel.model.records.ledger import Fork, Ledger, Point, Timeline
 
 WRITES = 2
 

@@ -24,8 +24,7 @@ from tests.unit.model.given import (
 from trio_sentinel.model import effects as fx
 from trio_sentinel.model import events as e
 from trio_sentinel.model.diagnosis.explain import outlook
-from trio_sentinel.model.situation import LEAST_ELECTION_MS
-from trio_sentinel.model.timing.candidacy import (
+from trio_sentinel.model.peers.candidacy import (
     GONE_MS,
     MOST_RETRY_STEP_MS,
     RETRY_MS,
@@ -33,6 +32,7 @@ from trio_sentinel.model.timing.candidacy import (
     STAND_JITTER_MS,
     STAND_STEP_MS,
 )
+from trio_sentinel.model.situation import LEAST_ELECTION_MS
 from trio_sentinel.model.values import RunId
 
 ELECTION_MS = 10_000

@@ -13,9 +13,9 @@ from trio_sentinel.cli.screens.switchover import switchover_page
 from trio_sentinel.model import effects as fx
 from trio_sentinel.model import events as e
 from trio_sentinel.model import inputs as i
-from trio_sentinel.model.comparison.profile import read_profile
-from trio_sentinel.model.comparison.rules import compare
-from trio_sentinel.model.operator.override_kinds import Drain
+from trio_sentinel.model.records.override_kinds import Drain
+from trio_sentinel.model.records.profile import read_profile
+from trio_sentinel.model.servers.comparison.rules import compare
 from trio_sentinel.model.values import Address
 from trio_sentinel.reports.cluster import compared
 from trio_sentinel.reports.status import MasterReport, status

@@ -1,5 +1,5 @@
 """A start with many masters: who is connected to first, and from when on silence counts
-(model/timing/connect_queue.py)."""
+(model/connect_queue.py)."""
 
 from __future__ import annotations
 
@@ -7,8 +7,8 @@ from tests.unit.model.given import DOWN_AFTER_MS, MASTER, NAME, R1, Given, besid
 from trio_sentinel.model import effects as fx
 from trio_sentinel.model import events as e
 from trio_sentinel.model import inputs as i
+from trio_sentinel.model.connect_queue import AT_ONCE, HANGS_MS
 from trio_sentinel.model.decide.liveness import ANSWER_MS
-from trio_sentinel.model.timing.connect_queue import AT_ONCE, HANGS_MS
 from trio_sentinel.model.values import Address, Channel, PeerLink, ServerLink
 
 MANY = tuple(f"m{number:03}" for number in range(AT_ONCE + 36))

@@ -22,7 +22,7 @@ from tests.unit.model.given import (
 )
 from trio_sentinel.model import events as e
 from trio_sentinel.model import inputs as i
-from trio_sentinel.model.decide import departures
+from trio_sentinel.model.decide import member_expiry
 from trio_sentinel.model.diagnosis.explain import outlook
 from trio_sentinel.model.settings import Timing
 from trio_sentinel.model.values import Address, Channel, PeerLink, RunId
@@ -133,7 +133,7 @@ def test_a_replica_that_only_this_sentinel_cannot_reach_stays() -> None:
 
 def test_who_is_lost_for_a_week_is_forgotten_without_a_successor(monkeypatch: pytest.MonkeyPatch) -> None:
     """Otherwise a sentinel that was restarted after the replacement would keep the old ones for ever."""
-    monkeypatch.setattr(departures, "LOST_MS", 2 * HOUR_MS)  # a week takes half a minute
+    monkeypatch.setattr(member_expiry, "LOST_MS", 2 * HOUR_MS)  # a week takes half a minute
     kit = given(peers=2, replicas=2)
     replica_goes(kit, R2)
     sentinel_goes(kit, P1)
@@ -265,4 +265,4 @@ def test_a_replica_that_was_there_from_the_start_does_not_replace_the_first_mast
     kit.hello(P1, epoch=1, config_epoch=1, master=R1)
     keep_talking(kit, 5 * MINUTE_MS, P1, P2)
     assert kit.master.replicas[MASTER].s_down
-    assert departures.replicas(kit.engine._s, kit.master)[0].successor is None
+    assert member_expiry.replicas(kit.engine._s, kit.master)[0].successor is None

@@ -14,8 +14,8 @@ from trio_sentinel.cli.screens.explain import explain_page
 from trio_sentinel.cli.screens.page import text_of
 from trio_sentinel.cli.screens.status import status_page, worst
 from trio_sentinel.model import inputs as i
-from trio_sentinel.model.diagnosis.reasons import because
-from trio_sentinel.model.diagnosis.wording import Code, Step
+from trio_sentinel.model.reasons.reason import because
+from trio_sentinel.model.reasons.wording import Code, Step
 from trio_sentinel.model.settings import PeerRules
 from trio_sentinel.model.values import Channel, PeerLink
 from trio_sentinel.reports.cluster import Answer, AskedSentinel, compared

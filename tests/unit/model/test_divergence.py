@@ -6,9 +6,9 @@ import pytest
 
 from tests.unit.model.given import MASTER, NAME, P1, P2, R1, R2, Given, given, master_info, replica_info
 from trio_sentinel.model import events as e
-from trio_sentinel.model.data import divergence, file_starts
-from trio_sentinel.model.data.loss import Loss, SalvageResult
 from trio_sentinel.model.inputs import SalvageEnded
+from trio_sentinel.model.records.loss import Loss, SalvageResult
+from trio_sentinel.model.servers.data import divergence, file_starts
 from trio_sentinel.model.settings import ExtraSettings
 from trio_sentinel.model.values import Address, InfoReading, ServerLink
 

@@ -1,4 +1,4 @@
-"""The rule of durable mode (`model/durable/rule.py`), over every history of a few steps before an election.
+"""The rule of durable mode (`model/servers/durable/rule.py`), over every history of a few steps before an election.
 
 A server's data is a number of writes of one master, so the highest position has the most. The rule sees only what a
 sentinel sees. The verdicts use only what the servers really have.
@@ -13,8 +13,8 @@ from typing import NamedTuple
 
 import pytest
 
-from trio_sentinel.model.durable import rule
-from trio_sentinel.model.durable.rule import Holder
+from trio_sentinel.model.servers.durable import rule
+from trio_sentinel.model.servers.durable.rule import Holder
 
 INTACT, FROM_FILE, DAMAGED, MISSING = Holder
 THREE, FIVE = (3, 1, 7), (5, 2, 5)

@@ -23,8 +23,8 @@ from trio_sentinel.errors import InvariantViolation
 from trio_sentinel.model import effects as fx
 from trio_sentinel.model import events as e
 from trio_sentinel.model import inputs as i
-from trio_sentinel.model.diagnosis.refusals import Refusal
 from trio_sentinel.model.engine import NOTHING, Engine
+from trio_sentinel.model.reasons.refusals import Refusal
 from trio_sentinel.model.saves import MAX_HELD
 from trio_sentinel.model.settings import GlobalSettings, MasterSettings
 from trio_sentinel.model.snapshot import MasterSnapshot, Snapshot

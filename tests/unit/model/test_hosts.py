@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from trio_sentinel.model.diagnosis.hosts import fault_of, shown
+from trio_sentinel.model.reasons.hosts import fault_of, shown
 
 
 @pytest.mark.parametrize(

@@ -7,7 +7,7 @@ import pytest
 from tests.unit.model.given import MASTER, ME, NAME, P1, P2, R1, R2, Given, given, master_info, replica_info
 from trio_sentinel.model import inputs as i
 from trio_sentinel.model.diagnosis.explain import situation_at
-from trio_sentinel.model.location import Location, locate, outage_of
+from trio_sentinel.model.diagnosis.location import Location, locate, outage_of
 from trio_sentinel.model.values import Address, Channel, ServerLink
 
 FIRST, SECOND, THIRD = "1" * 40, "2" * 40, "3" * 40

@@ -8,9 +8,9 @@ import pytest
 
 from tests.unit.model.given import DOWN_AFTER_MS, MASTER, NAME, P1, P2, R1, Given, PeerScript, given, master_info
 from trio_sentinel.model import inputs as i
-from trio_sentinel.model import majority
 from trio_sentinel.model.diagnosis.explain import situation_at
-from trio_sentinel.model.majority import Support, support_of
+from trio_sentinel.model.observe import majority
+from trio_sentinel.model.observe.majority import Support, support_of
 from trio_sentinel.model.values import Address, Channel, PeerLink
 
 

@@ -7,8 +7,8 @@ import pytest
 from tests.unit.model.given import DOWN_AFTER_MS, MASTER, ME, NAME, P1, P2, R1, Given, Heard, given, master_info
 from trio_sentinel.model import events as e
 from trio_sentinel.model import inputs as i
-from trio_sentinel.model.decide.agreement import BATCH_MS, CANDIDATE_PAUSE_MS, MOST_PATIENCE_MS
-from trio_sentinel.model.timing.candidacy import BATCH_WAIT_MS, STAND_JITTER_MS, STAND_STEP_MS
+from trio_sentinel.model.decide.election import BATCH_MS, CANDIDATE_PAUSE_MS, MOST_PATIENCE_MS
+from trio_sentinel.model.peers.candidacy import BATCH_WAIT_MS, STAND_JITTER_MS, STAND_STEP_MS
 from trio_sentinel.model.values import Address, Channel, PeerLink, ServerLink
 
 SHORTLY_MS = 2 * BATCH_WAIT_MS + STAND_JITTER_MS

@@ -12,8 +12,8 @@ from tests.unit.model.test_standing_orders import OPS, drain, holds, pause, resu
 from tests.unit.model.test_switchover import order
 from trio_sentinel.model import effects as fx
 from trio_sentinel.model import inputs as i
-from trio_sentinel.model.operator.override_kinds import Drain, Forget
-from trio_sentinel.model.operator.reach import SILENT_MS
+from trio_sentinel.model.peers.reach import SILENT_MS
+from trio_sentinel.model.records.override_kinds import Drain, Forget
 from trio_sentinel.model.values import PeerLink
 from trio_sentinel.reports.rescue import plan_of_rescue
 from trio_sentinel.reports.switchover import plan_of

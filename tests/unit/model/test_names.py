@@ -6,7 +6,7 @@ from tests.unit.model.given import MASTER, NAME, Given, Server, given, master_in
 from trio_sentinel.model import effects as fx
 from trio_sentinel.model import events as e
 from trio_sentinel.model import inputs as i
-from trio_sentinel.model.durable import marks
+from trio_sentinel.model.servers.durable import detach_address
 from trio_sentinel.model.settings import GlobalSettings
 from trio_sentinel.model.values import Address, Channel, InfoReading, ServerLink
 
@@ -118,7 +118,7 @@ def test_a_master_that_restarts_detached_at_another_address_is_found_under_its_n
     live(kit, a=MASTER_INFO)
     lose(kit)
     answer(kit, B)
-    live(kit, b=replica_info(marks.mark(0), run_id="c" * 40, master_link_up=False, keys=0, uptime_ms=1000))
+    live(kit, b=replica_info(detach_address.mark(0), run_id="c" * 40, master_link_up=False, keys=0, uptime_ms=1000))
     assert kit.master.run_id == "c" * 40
     assert kit.engine.observations.servers[NAME, NAMED].trial_since_ms is None
 

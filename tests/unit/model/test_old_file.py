@@ -9,8 +9,8 @@ from tests.unit.model.given import MASTER, NAME, P1, P2, R1, R2, R3, Given, Serv
 from trio_sentinel.model import effects as fx
 from trio_sentinel.model import events as e
 from trio_sentinel.model import inputs as i
-from trio_sentinel.model.identity.belonging import CLAIM_MS
 from trio_sentinel.model.observations import Claim
+from trio_sentinel.model.servers.identity import CLAIM_MS
 from trio_sentinel.model.values import Hello, ServerLink
 
 PROMOTED = {"run_id": "1" * 40, "replid": "1" * 40, "replid2": "2" * 40, "replid2_until": 500}

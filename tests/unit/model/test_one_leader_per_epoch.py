@@ -13,11 +13,11 @@ import pytest
 from tests.unit.model.given import DOWN_AFTER_MS, ME, P1, P2, P3, P4, Given, given
 from trio_sentinel.model import effects as fx
 from trio_sentinel.model import events as e
-from trio_sentinel.model.decide import agreement
+from trio_sentinel.model.decide import election
 from trio_sentinel.model.observations import Opinion
+from trio_sentinel.model.peers.candidacy import STAND_STEP_MS
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Failover, Master, WaitingForVotes
-from trio_sentinel.model.timing.candidacy import STAND_STEP_MS
 
 
 def candidate_for_epoch_one() -> Given:
@@ -83,7 +83,7 @@ def _stock_rule(s: Situation, master: Master, failover: Failover) -> int:
 
 def test_without_the_fix_the_test_above_fails(monkeypatch: pytest.MonkeyPatch) -> None:
     """With stock's rule in its place the same story elects a second leader of epoch 1: the check can fail."""
-    monkeypatch.setattr(agreement, "votes_for_me", _stock_rule)
+    monkeypatch.setattr(election, "votes_for_me", _stock_rule)
     kit = candidate_for_epoch_one()
     overtaken_by_epoch_two(kit)
     for run_id in (P1, P2):

@@ -15,8 +15,8 @@ from trio_sentinel.cli.screens.status import status_page
 from trio_sentinel.model import events as e
 from trio_sentinel.model import inputs as i
 from trio_sentinel.model.diagnosis.outage import step
-from trio_sentinel.model.diagnosis.wording import Step
-from trio_sentinel.model.operator.override_kinds import Drain, Pause
+from trio_sentinel.model.reasons.wording import Step
+from trio_sentinel.model.records.override_kinds import Drain, Pause
 from trio_sentinel.model.values import Address, Channel, PeerLink, ServerLink
 from trio_sentinel.provision.manifest import working_conf
 from trio_sentinel.provision.units import server_unit

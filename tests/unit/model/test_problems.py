@@ -10,8 +10,8 @@ from trio_sentinel.model import events as e
 from trio_sentinel.model import inputs as i
 from trio_sentinel.model import views
 from trio_sentinel.model.diagnosis.explain import outlook
-from trio_sentinel.model.diagnosis.problems import problems_of
-from trio_sentinel.model.diagnosis.reasons import Code, can_vote
+from trio_sentinel.model.reasons.reason import Code, can_vote
+from trio_sentinel.model.servers.problems import problems_of
 from trio_sentinel.model.settings import GlobalSettings
 from trio_sentinel.model.values import Address, Channel, HostProblem, HostProblemKind, ServerLink
 from trio_sentinel.wire.requests import setting_of

@@ -10,9 +10,9 @@ from tests.unit.model.given import DOWN_AFTER_MS, MASTER, NAME, R1, R2, R3, Give
 from trio_sentinel.model import effects as fx
 from trio_sentinel.model import events as e
 from trio_sentinel.model import inputs as i
-from trio_sentinel.model.data.ranking import LONG_CUT_OFF_MS, WAIT_MS, rank
-from trio_sentinel.model.diagnosis.reasons import Code
 from trio_sentinel.model.observations import ServerObservation
+from trio_sentinel.model.reasons.reason import Code
+from trio_sentinel.model.servers.data.ranking import LONG_CUT_OFF_MS, WAIT_MS, rank
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.values import Address, Channel, ServerLink
 

@@ -29,10 +29,10 @@ from tests.unit.model.test_conflicts import goes_on, promoted_and_dead
 from trio_sentinel.model import effects as fx
 from trio_sentinel.model import events as e
 from trio_sentinel.model import inputs as i
-from trio_sentinel.model.diagnosis.reasons import Code, Reason
 from trio_sentinel.model.diagnosis.votes import UNCONNECTED_MS
 from trio_sentinel.model.observations import Stranger
-from trio_sentinel.model.operator.override_kinds import Drain, Pause
+from trio_sentinel.model.reasons.reason import Code, Reason
+from trio_sentinel.model.records.override_kinds import Drain, Pause
 from trio_sentinel.model.settings import Detect, ExtraSettings, GlobalSettings, PeerRules
 from trio_sentinel.model.values import (
     MAX_EPOCH,

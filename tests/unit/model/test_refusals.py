@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from trio_sentinel.model.diagnosis.problems import refusals
 from trio_sentinel.model.observations import ServerObservation
+from trio_sentinel.model.servers.problems import refusals
 from trio_sentinel.model.settings import MasterSettings
 from trio_sentinel.model.state import Master
 from trio_sentinel.model.values import Address, ServerLink

@@ -22,7 +22,7 @@ from tests.unit.model.given import (
 from trio_sentinel.model import events as e
 from trio_sentinel.model import inputs as i
 from trio_sentinel.model.engine import Engine
-from trio_sentinel.model.identity.trust import EPOCH_STEP, HIGH_EPOCH
+from trio_sentinel.model.peers.trust import EPOCH_STEP, HIGH_EPOCH
 from trio_sentinel.model.replay import NOT_YET, replay
 from trio_sentinel.model.state import SentinelState
 

@@ -8,7 +8,7 @@ from tests.unit.model.given import MASTER, NAME, P1, P2, R1, R2, Given, given, m
 from trio_sentinel.model import effects as fx
 from trio_sentinel.model import events as e
 from trio_sentinel.model import inputs as i
-from trio_sentinel.model.data.ranking import WAIT_MS
+from trio_sentinel.model.servers.data.ranking import WAIT_MS
 from trio_sentinel.model.settings import GlobalSettings
 from trio_sentinel.model.values import Address
 

@@ -8,7 +8,7 @@ from tests.unit.model.given import NAME, R1, R2, Given, given
 from trio_sentinel.model import effects as fx
 from trio_sentinel.model import inputs as i
 from trio_sentinel.model.diagnosis.explain import Outlook, outlook
-from trio_sentinel.model.diagnosis.reasons import Code
+from trio_sentinel.model.reasons.reason import Code
 from trio_sentinel.model.values import Address, ServerLink
 from trio_sentinel.reports.status import status
 

@@ -21,10 +21,10 @@ from tests.unit.model.test_divergence import (
 )
 from trio_sentinel.model import effects as fx
 from trio_sentinel.model import inputs as i
-from trio_sentinel.model.data import salvage
-from trio_sentinel.model.data.ledger import NO_END, Point
-from trio_sentinel.model.data.loss import SalvagePlan, SalvageResult
 from trio_sentinel.model.events import PromotionSent
+from trio_sentinel.model.records.ledger import NO_END, Point
+from trio_sentinel.model.records.loss import SalvagePlan, SalvageResult
+from trio_sentinel.model.servers.data import salvage
 from trio_sentinel.model.settings import ExtraSettings, Salvage
 from trio_sentinel.model.values import Address, InfoReading, ServerLink
 

@@ -28,10 +28,10 @@ from tests.unit.model.given import (
 from trio_sentinel.model import effects as fx
 from trio_sentinel.model import events as e
 from trio_sentinel.model import inputs as i
-from trio_sentinel.model.probes import hellos
+from trio_sentinel.model.observe import pace
+from trio_sentinel.model.observe.pace import CROWD
+from trio_sentinel.model.observe.probes import hellos
 from trio_sentinel.model.settings import GlobalSettings
-from trio_sentinel.model.timing import pace
-from trio_sentinel.model.timing.pace import CROWD
 from trio_sentinel.model.values import Address, Channel, Hello, LinkId, PeerLink, ServerLink
 
 TO_MASTER = ServerLink(NAME, MASTER)

@@ -25,9 +25,8 @@ from tests.unit.model.given import (
 from trio_sentinel.model import effects as fx
 from trio_sentinel.model import events as e
 from trio_sentinel.model import inputs as i
-from trio_sentinel.model.data.ranking import disqualified
-from trio_sentinel.model.diagnosis.refusals import Refusal
-from trio_sentinel.model.operator.override_kinds import (
+from trio_sentinel.model.reasons.refusals import Refusal
+from trio_sentinel.model.records.override_kinds import (
     MAX_LENGTH_MS,
     MAX_ORDERS,
     MOST_AHEAD_MS,
@@ -36,7 +35,8 @@ from trio_sentinel.model.operator.override_kinds import (
     Pause,
     StandingOrder,
 )
-from trio_sentinel.model.operator.overrides import in_force
+from trio_sentinel.model.servers.data.ranking import disqualified
+from trio_sentinel.model.servers.overrides import in_force
 from trio_sentinel.model.settings import GlobalSettings, PeerRules
 from trio_sentinel.model.state import FailoverMode
 from trio_sentinel.model.values import Address, Origin, Proof, RunId

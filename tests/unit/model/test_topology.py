@@ -658,7 +658,7 @@ def test_replica_of_a_name_that_is_gone_is_repointed() -> None:
 
 
 def test_names_without_an_address_are_remembered_up_to_a_limit(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("trio_sentinel.model.heard.MAX_UNRESOLVABLE", 3)
+    monkeypatch.setattr("trio_sentinel.model.observe.on_input.MAX_UNRESOLVABLE", 3)
     kit = given(globals_=NAMES)
     for n in range(9):
         kit.hear(i.NameResolved(f"ghost-{n}", None))

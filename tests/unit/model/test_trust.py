@@ -8,7 +8,7 @@ from tests.unit.model.given import MASTER, ME, NAME, P1, P2, P3, R1, R2, given, 
 from trio_sentinel.model import effects as fx
 from trio_sentinel.model import events as e
 from trio_sentinel.model import inputs as i
-from trio_sentinel.model.identity.trust import EPOCH_STEP, HIGH_EPOCH
+from trio_sentinel.model.peers.trust import EPOCH_STEP, HIGH_EPOCH
 from trio_sentinel.model.settings import PeerRules
 from trio_sentinel.model.values import MAX_EPOCH, Address, PeerLink, Proof, RunId
 

@@ -11,11 +11,11 @@ from trio_sentinel.errors import ConfigError
 from trio_sentinel.model import effects as fx
 from trio_sentinel.model import events as e
 from trio_sentinel.model import inputs as i
-from trio_sentinel.model import zones
 from trio_sentinel.model.diagnosis import preflight, zone_loss
-from trio_sentinel.model.diagnosis.reasons import Code
 from trio_sentinel.model.events import PromotionSent
-from trio_sentinel.model.operator.override_kinds import Drain
+from trio_sentinel.model.reasons.reason import Code
+from trio_sentinel.model.records.override_kinds import Drain
+from trio_sentinel.model.servers import zones
 from trio_sentinel.model.settings import ExtraSettings, MasterSettings, Zones
 from trio_sentinel.model.snapshot import MasterSnapshot
 from trio_sentinel.model.values import Address, InfoReading, Origin, Role

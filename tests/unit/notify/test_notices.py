@@ -10,7 +10,7 @@ from tests.unit.cli.test_status import WELL
 from tests.unit.reports.journals import journal
 from tests.unit.reports.test_failovers import MASTER, after_a_crash
 from trio_sentinel.model.inputs import StandingOrderAsked
-from trio_sentinel.model.operator.override_kinds import Drain, Pause
+from trio_sentinel.model.records.override_kinds import Drain, Pause
 from trio_sentinel.model.values import Origin, RunId
 from trio_sentinel.notify.messages import Notice, message_of, told_failover, told_loss
 from trio_sentinel.notify.notices import DOWN_S, LEADER_S, Notices

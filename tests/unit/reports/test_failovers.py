@@ -7,7 +7,7 @@ from datetime import UTC, datetime
 import pytest
 
 from tests.unit.reports.journals import journal, records
-from trio_sentinel.model.operator.override_kinds import Pause
+from trio_sentinel.model.records.override_kinds import Pause
 from trio_sentinel.model.values import Address, RunId
 from trio_sentinel.reports.failovers import failovers
 from trio_sentinel.reports.history import JournalEntry

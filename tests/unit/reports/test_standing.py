@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from tests.unit.model.given import MASTER, NAME, P1, P2, R1, R2, Given, given, peer_address
 from tests.unit.model.test_standing_orders import drain
-from trio_sentinel.model.diagnosis.refusals import Refusal, Refused
-from trio_sentinel.model.operator.override_kinds import Drain
+from trio_sentinel.model.reasons.refusals import Refusal, Refused
+from trio_sentinel.model.records.override_kinds import Drain
 from trio_sentinel.reports.standing import DrainPlan, orders_of, plan_of_drain
 
 

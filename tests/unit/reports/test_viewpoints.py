@@ -7,7 +7,7 @@ from msgspec.structs import replace
 
 from tests.unit.cli.test_reach import MASTER, A, B, C, told_by
 from trio_sentinel.cli.screens.status import worst
-from trio_sentinel.model.diagnosis.reasons import Code, Reason, because
+from trio_sentinel.model.reasons.reason import Code, Reason, because
 from trio_sentinel.reports.cluster import Answer, AskedSentinel, ClusterReport, compared
 from trio_sentinel.reports.status import FailoverReport, MasterReport, OwnReport, StatusReport
 

@@ -8,8 +8,8 @@ import trio.testing
 
 from trio_sentinel.model.engine import Engine
 from trio_sentinel.model.inputs import ConfigSaved, ConfigSaveFailed, Input
+from trio_sentinel.model.observe import pace
 from trio_sentinel.model.snapshot import Snapshot
-from trio_sentinel.model.timing import pace
 from trio_sentinel.model.values import HostProblemKind
 from trio_sentinel.runtime.config_writer import BUSY_FACTOR, FIRST_SAVE_S, HANGS_S, ConfigWriter
 

@@ -20,8 +20,8 @@ from tests.unit.runtime.test_assembly import assembled
 from tests.unit.wire.test_log_fields import failover
 from tests.unit.wire.test_notifications import subject
 from trio_sentinel.interfaces import OpenedJournal
-from trio_sentinel.model.data.loss import Loss
 from trio_sentinel.model.events import DataLossAssessed, WentDown
+from trio_sentinel.model.records.loss import Loss
 from trio_sentinel.model.state import SentinelState
 from trio_sentinel.model.values import Address, RunId
 from trio_sentinel.reports.failovers import STARTED, STOPPED

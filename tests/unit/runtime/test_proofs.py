@@ -17,7 +17,7 @@ from trio_sentinel.model.values import Address, PeerLink, Proof, RunId
 from trio_sentinel.runtime.links.link import Connection
 from trio_sentinel.runtime.links.link_throttle import LinkThrottle
 from trio_sentinel.runtime.links.peers import FORGED, PeerConnection, Prover
-from trio_sentinel.wire import orders
+from trio_sentinel.wire import server_commands
 from trio_sentinel.wire.conf.peers import peer_proofs
 from trio_sentinel.wire.proofs import Keys, read_keys, without_proofs
 
@@ -71,20 +71,20 @@ class Pair:
         self.transport.writes.clear()
         self.connection.received(self.client.say(self.relay(data)))
 
-    def send(self, *orders_: orders.Order) -> None:
+    def send(self, *orders_: server_commands.Order) -> None:
         for order in orders_:
             self.connection.queue(order)
         self.carry()
 
 
-HELLO_ORDER = orders.say_hello(fx.SayHello(PeerLink(MY_ID), HELLO), "127.0.0.1")
+HELLO_ORDER = server_commands.say_hello(fx.SayHello(PeerLink(MY_ID), HELLO), "127.0.0.1")
 
 
 @pytest.mark.parametrize("password", [None, b"geheim"])
 def test_two_sentinels_prove_themselves_to_each_other(password: bytes | None) -> None:
     pair = Pair(password=password)
     assert pair.connection.signer is not None
-    pair.send(orders.ping(), HELLO_ORDER, orders.ask(QUESTION), HELLO_ORDER, orders.ping())
+    pair.send(server_commands.ping(), HELLO_ORDER, server_commands.ask(QUESTION), HELLO_ORDER, server_commands.ping())
     (first, _) = (heard for heard in pair.port.model.heard if isinstance(heard, HelloHeard))
     assert (first.hello.run_id, first.proof) == (HELLO.run_id, Proof.LIVE)
     assert [(one.candidate, one.sender) for one in pair.port.model.asked if isinstance(one, OpinionAsked)] == [
@@ -133,7 +133,7 @@ def test_what_is_changed_or_repeated_on_the_way_closes_the_connection() -> None:
 
 def test_a_changed_reply_closes_the_connection() -> None:
     pair = Pair()
-    pair.connection.queue(orders.ask(QUESTION))
+    pair.connection.queue(server_commands.ask(QUESTION))
     pair.connection.flush()
     reply = pair.client.say(b"".join(pair.transport.writes))
     pair.connection.received(reply.replace(b"\r\n:1\r\n", b"\r\n:0\r\n").replace(b"\r\n:4\r\n", b"\r\n:5\r\n"))

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 from attrs import evolve
 
-from trio_sentinel.model.data.ledger import Point
+from trio_sentinel.model.records.ledger import Point
 from trio_sentinel.model.values import Address
 from trio_sentinel.serve.rules import (
     Lead,

@@ -8,7 +8,7 @@ from attrs import evolve
 from trio.testing import MockClock
 
 from tests.unit.serve.fakes import CONF, FOLLOWER, ME, OTHER, THIRD, FakeSentinels
-from trio_sentinel.model.durable import marks
+from trio_sentinel.model.servers.durable import detach_address
 from trio_sentinel.model.values import Address
 from trio_sentinel.serve.rules import AwaitMajority, Standing, Start, Vote, missing_majority, next_step
 from trio_sentinel.serve.saved import Saved
@@ -130,7 +130,7 @@ def test_durable_mode_needs_a_majority(votes: list[Vote], accepted: bool) -> Non
 async def test_without_a_majority_a_server_starts_detached_so_that_the_sentinels_can_meet(autojump_clock) -> None:
     sentinels = FakeSentinels(now=Standing(address=ME, durable=True, replicas=(FOLLOWER,)), polled=[vote(ME)])
     sentinels.name_master(ME)
-    assert await find_master(sentinels, CONF, 60, sentinels.write, starting=True) == marks.UNASSIGNED
+    assert await find_master(sentinels, CONF, 60, sentinels.write, starting=True) == detach_address.UNASSIGNED
 
 
 @pytest.mark.parametrize(("has_data", "kind"), [(True, Start), (False, AwaitMajority)])

@@ -15,8 +15,8 @@ import pytest
 from tests.unit.wire.test_notifications import CASES, ID, MASTER, ONE, PEER, REPLICA, TWO, switched
 from trio_sentinel.adapters.logs import Log, LogOptions
 from trio_sentinel.model import events as e
-from trio_sentinel.model.data.loss import Loss
 from trio_sentinel.model.effects import Announce
+from trio_sentinel.model.records.loss import Loss
 from trio_sentinel.model.settings import GlobalSettings, MasterSettings, Timing
 from trio_sentinel.model.snapshot import MasterSnapshot
 from trio_sentinel.model.state import FailoverMode, Switchover

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
-from trio_sentinel.model.data.ledger import Entry, Ledger, Process
+from trio_sentinel.model.records.ledger import Entry, Ledger, Process
 from trio_sentinel.model.settings import MasterSettings
 from trio_sentinel.model.snapshot import MasterSnapshot
 from trio_sentinel.model.values import Address, Marker, Position

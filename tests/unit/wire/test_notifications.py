@@ -8,8 +8,8 @@ import pytest
 from msgspec.structs import replace
 
 from trio_sentinel.model import events as e
-from trio_sentinel.model.diagnosis.problems import disk_problem, host_problem
-from trio_sentinel.model.operator.override_kinds import Known, Pause, StandingOrder
+from trio_sentinel.model.records.override_kinds import Known, Pause, StandingOrder
+from trio_sentinel.model.servers.problems import disk_problem, host_problem
 from trio_sentinel.model.settings import MasterSettings
 from trio_sentinel.model.snapshot import MasterSnapshot
 from trio_sentinel.model.state import FailoverMode

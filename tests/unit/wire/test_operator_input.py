@@ -7,7 +7,7 @@ import pytest
 from tests.unit.model.given import MASTER, NAME, P1, R1, R2, given, peer_address
 from trio_sentinel.cli.first_words import hint_for
 from trio_sentinel.errors import CommandRefused
-from trio_sentinel.model.operator.override_kinds import Forget
+from trio_sentinel.model.records.override_kinds import Forget
 from trio_sentinel.model.state import Replica
 from trio_sentinel.model.values import Address
 from trio_sentinel.wire.operator.commands import LENGTH, TIMEOUT, TO

@@ -12,7 +12,7 @@ from msgspec.structs import replace
 from tests.unit.wire.conf.test_rewrite import ID, first_start, load, with_id
 from tests.unit.wire.test_notifications import ORDER
 from trio_sentinel.errors import CommandRefused
-from trio_sentinel.model.operator.override_kinds import MAX_ORDERS, Pause
+from trio_sentinel.model.records.override_kinds import MAX_ORDERS, Pause
 from trio_sentinel.model.state import SentinelState
 from trio_sentinel.model.values import Origin
 from trio_sentinel.wire import overrides, readings

@@ -18,9 +18,9 @@ from trio_sentinel.client.connection import (
     denial,
     open_connection,
 )
-from trio_sentinel.model.diagnosis.problems import from_info
-from trio_sentinel.model.diagnosis.reasons import Code, Reason, because, listed, noted
-from trio_sentinel.model.diagnosis.wording import Note
+from trio_sentinel.model.reasons.reason import Code, Reason, because, listed, noted
+from trio_sentinel.model.reasons.wording import Note
+from trio_sentinel.model.servers.problems import from_info
 from trio_sentinel.model.values import Address
 from trio_sentinel.reports.certificates import CertificateReport
 from trio_sentinel.reports.cluster import Answer, AskedSentinel, ClusterReport, compared

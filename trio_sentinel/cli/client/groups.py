@@ -15,7 +15,7 @@ from trio_sentinel.cli.client import run
 from trio_sentinel.cli.screens import page
 from trio_sentinel.client.access import Access, Unusable, Where
 from trio_sentinel.client.connection import SERVER, NoAnswer, at_once, denial, open_connection
-from trio_sentinel.model.diagnosis.reasons import Code, Reason, listed
+from trio_sentinel.model.reasons.reason import Code, Reason, listed
 from trio_sentinel.wire.fields import instances_of
 from trio_sentinel.wire.replies import ErrorText
 

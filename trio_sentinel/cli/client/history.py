@@ -19,7 +19,7 @@ from trio_sentinel.cli.client.cluster import (
 )
 from trio_sentinel.client.access import Access, Where, parse_where
 from trio_sentinel.client.connection import FOUND_SENTINEL, Connection, NoAnswer, denial, open_connection
-from trio_sentinel.model.diagnosis.reasons import Code, Reason, because
+from trio_sentinel.model.reasons.reason import Code, Reason, because
 from trio_sentinel.reports.history import HistoryReport
 from trio_sentinel.reports.merged import SentinelHistory
 from trio_sentinel.wire import documents

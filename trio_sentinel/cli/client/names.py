@@ -11,8 +11,8 @@ from trio_sentinel.adapters.lookup import ask_system_for_all
 from trio_sentinel.cli.client import overrides
 from trio_sentinel.client.access import Where
 from trio_sentinel.client.connection import Connection, NoAnswer
-from trio_sentinel.model.diagnosis.reasons import Code
-from trio_sentinel.model.diagnosis.refusals import Refusal
+from trio_sentinel.model.reasons.reason import Code
+from trio_sentinel.model.reasons.refusals import Refusal
 from trio_sentinel.model.values import Address, is_ip, is_loopback
 from trio_sentinel.wire.operator.commands import DRAIN, FORGET
 from trio_sentinel.wire.operator.value_types import address_of

@@ -22,9 +22,9 @@ from trio_sentinel.cli.client.run import tell, under_way
 from trio_sentinel.cli.screens import page
 from trio_sentinel.client.access import Access, Unusable, Where, parse_where
 from trio_sentinel.client.connection import Connection, NoAnswer, at_once, denial, open_connection
-from trio_sentinel.model.diagnosis.reasons import Code, Reason, because, noted
-from trio_sentinel.model.diagnosis.wording import Note
-from trio_sentinel.model.operator import roll_calls
+from trio_sentinel.model.reasons.reason import Code, Reason, because, noted
+from trio_sentinel.model.reasons.wording import Note
+from trio_sentinel.model.requests import majority_checks
 from trio_sentinel.model.state import votes_needed
 from trio_sentinel.reports.standing import OrderReport, OrdersReport
 from trio_sentinel.reports.status import StatusReport
@@ -183,7 +183,7 @@ def who() -> str:
 
 async def ask(connection: Connection, *words: str, wait_s: float = 0) -> Any:
     """What a sentinel answers. Raises NoAnswer with its error."""
-    roll_call_s = roll_calls.LONGEST_MS / 1000 if words[0].lower() in WITH_ACTION else 0
+    roll_call_s = majority_checks.LONGEST_MS / 1000 if words[0].lower() in WITH_ACTION else 0
     connection.wait_longer()
     reply = await connection.ask_and_wait(("SENTINEL", *words), wait_s + connection.timeout_s + roll_call_s)
     if isinstance(reply, ErrorText):

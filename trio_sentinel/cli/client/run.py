@@ -16,7 +16,7 @@ from msgspec.structs import replace
 from trio_sentinel.cli.screens.page import open_console, safe, show
 from trio_sentinel.client.access import Unusable, Where
 from trio_sentinel.client.connection import NoAnswer
-from trio_sentinel.model.diagnosis.reasons import Code, because
+from trio_sentinel.model.reasons.reason import Code, because
 from trio_sentinel.terminal import plain_json, print_error
 from trio_sentinel.wire.documents import as_json
 

@@ -15,7 +15,7 @@ from trio_sentinel.cli.client import access
 from trio_sentinel.cli.client.access import CRITICAL, GOOD, UNKNOWN, WARNING
 from trio_sentinel.client.access import TIMEOUT_S, Unusable
 from trio_sentinel.model.diagnosis.preflight import Finding, finding
-from trio_sentinel.model.diagnosis.reasons import Code, because
+from trio_sentinel.model.reasons.reason import Code, because
 
 if TYPE_CHECKING:
     from rich.console import RenderableType

@@ -33,7 +33,7 @@ from trio_sentinel.client.connection import at_once
 from trio_sentinel.errors import StartupError
 from trio_sentinel.model.diagnosis import preflight
 from trio_sentinel.model.diagnosis.preflight import Finding, Login, Server, finding
-from trio_sentinel.model.diagnosis.reasons import Code, Reason, because
+from trio_sentinel.model.reasons.reason import Code, Reason, because
 from trio_sentinel.model.settings import MasterSettings, Zones
 from trio_sentinel.model.snapshot import MasterSnapshot
 from trio_sentinel.model.values import Address, Hello, Role, RunId, canonical_ip

@@ -10,8 +10,8 @@ import trio
 
 from trio_sentinel.adapters.processes import deleted_program
 from trio_sentinel.model.diagnosis.preflight import Finding, Server, finding
-from trio_sentinel.model.diagnosis.reasons import Code, Reason, because, listed
-from trio_sentinel.model.durable.fence import REQUIRED
+from trio_sentinel.model.reasons.reason import Code, Reason, because, listed
+from trio_sentinel.model.servers.durable.fence import REQUIRED
 from trio_sentinel.serve import server_conf
 from trio_sentinel.serve.duplicates import at_risk
 from trio_sentinel.serve.machine import is_local, read_files

@@ -11,8 +11,8 @@ import msgspec
 from trio_sentinel.client.access import Access
 from trio_sentinel.client.connection import FOUND_SERVER, NoAnswer, at_once, open_connection
 from trio_sentinel.model.diagnosis.preflight import Finding, Server, finding
-from trio_sentinel.model.diagnosis.reasons import Code, because, listed
-from trio_sentinel.model.diagnosis.wording import Phrase
+from trio_sentinel.model.reasons.reason import Code, because, listed
+from trio_sentinel.model.reasons.wording import Phrase
 from trio_sentinel.provision import server_settings
 from trio_sentinel.wire.fields import fields_of
 

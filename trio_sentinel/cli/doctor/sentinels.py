@@ -20,8 +20,8 @@ from trio_sentinel.client.connection import (
     open_connection,
 )
 from trio_sentinel.model.diagnosis.preflight import Finding, finding
-from trio_sentinel.model.diagnosis.reasons import Code, Reason, because, can_vote, noted
-from trio_sentinel.model.diagnosis.wording import Note
+from trio_sentinel.model.reasons.reason import Code, Reason, because, can_vote, noted
+from trio_sentinel.model.reasons.wording import Note
 from trio_sentinel.model.snapshot import MasterSnapshot
 from trio_sentinel.model.values import Address, RunId
 from trio_sentinel.reports.status import MasterReport, StatusReport

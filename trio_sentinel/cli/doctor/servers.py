@@ -24,15 +24,15 @@ from trio_sentinel.client.connection import (
     denial,
     open_connection,
 )
-from trio_sentinel.model.comparison.profile import Profile, read_profile
 from trio_sentinel.model.diagnosis.preflight import NO_INFO, Login, Server
-from trio_sentinel.model.diagnosis.reasons import Code
+from trio_sentinel.model.reasons.reason import Code
+from trio_sentinel.model.records.profile import Profile, read_profile
 from trio_sentinel.model.settings import MasterSettings
 from trio_sentinel.model.values import Address, Hello, InfoReading
 from trio_sentinel.wire import marker, readings, resp
 from trio_sentinel.wire.fields import fields_of, info_fields, number
-from trio_sentinel.wire.orders import HELLO_CHANNEL, TRIED
 from trio_sentinel.wire.replies import ErrorText
+from trio_sentinel.wire.server_commands import HELLO_CHANNEL, TRIED
 from trio_sentinel.wire.server_users import read_users
 
 ORDERS: Final = (*TRIED, ("PUBLISH", HELLO_CHANNEL, ""), ("SCRIPT", "KILL"))

@@ -1,4 +1,4 @@
-"""Which sentinels `doctor` believes: the same sentinels as the sentinel of the file (``model/identity/trust.py``)."""
+"""Which sentinels `doctor` believes: the same sentinels as the sentinel of the file (``model/peers/trust.py``)."""
 
 from __future__ import annotations
 
@@ -7,8 +7,8 @@ import secrets
 from attrs import define, field
 
 from trio_sentinel.client.connection import Connection, NoAnswer
-from trio_sentinel.model.diagnosis.reasons import Code, because
-from trio_sentinel.model.identity import trust
+from trio_sentinel.model.peers import trust
+from trio_sentinel.model.reasons.reason import Code, because
 from trio_sentinel.model.settings import PeerRules
 from trio_sentinel.model.state import SentinelState
 from trio_sentinel.model.values import Address, Hello, Proof, RunId

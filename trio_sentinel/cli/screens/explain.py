@@ -15,8 +15,8 @@ from trio_sentinel.cli.screens.history import failover_lines
 from trio_sentinel.cli.screens.operations import overrides
 from trio_sentinel.cli.screens.page import BAD, POOR, safe
 from trio_sentinel.cli.screens.status import comparison, heading, is_incident, outlook, unproven
-from trio_sentinel.model.diagnosis.reasons import Code, Reason, because, noted
-from trio_sentinel.model.diagnosis.wording import Note
+from trio_sentinel.model.reasons.reason import Code, Reason, because, noted
+from trio_sentinel.model.reasons.wording import Note
 from trio_sentinel.reports.cluster import ClusterReport, is_alone
 from trio_sentinel.reports.status import MasterReport
 

@@ -11,7 +11,7 @@ from rich.text import Text
 
 from trio_sentinel.cli.screens import page
 from trio_sentinel.cli.screens.page import BAD, POOR, QUIET, moment, safe, say
-from trio_sentinel.model.data.loss import written
+from trio_sentinel.model.records.loss import written
 from trio_sentinel.reports.history import DataLoss
 
 STYLES: Final = {"lost": BAD, "possible": POOR, "unknown": POOR, "none": page.GOOD}

@@ -12,8 +12,8 @@ from rich.text import Text
 from trio_sentinel.adapters.system import NAME
 from trio_sentinel.cli.client import access
 from trio_sentinel.cli.screens import page
-from trio_sentinel.model.diagnosis.reasons import Code, Reason, because
 from trio_sentinel.model.diagnosis.steps import AND
+from trio_sentinel.model.reasons.reason import Code, Reason, because
 from trio_sentinel.reports.cluster import ClusterReport
 from trio_sentinel.reports.standing import OrderReport
 from trio_sentinel.reports.status import MasterReport

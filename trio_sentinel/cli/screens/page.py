@@ -13,8 +13,8 @@ from rich.padding import Padding
 from rich.table import Table
 from rich.text import Text
 
-from trio_sentinel.model.diagnosis.reasons import Reason
-from trio_sentinel.model.diagnosis.reasons import size as size_in_words
+from trio_sentinel.model.reasons.reason import Reason
+from trio_sentinel.model.reasons.reason import size as size_in_words
 from trio_sentinel.terminal import printable
 
 PIPE_WIDTH: Final = 160

@@ -19,10 +19,10 @@ from trio_sentinel.cli.screens.certificates import expiry_lines
 from trio_sentinel.cli.screens.losses import loss_lines
 from trio_sentinel.cli.screens.operations import diagnosis, overrides, sentinel_for
 from trio_sentinel.cli.screens.page import BAD, POOR, QUIET, safe, say
-from trio_sentinel.model.comparison.rules import Severity
 from trio_sentinel.model.diagnosis.causes import TEMPORARY
-from trio_sentinel.model.diagnosis.reasons import LOGIN, Code, Reason, can_vote, listed, lowered, noted
-from trio_sentinel.model.diagnosis.wording import Note
+from trio_sentinel.model.reasons.reason import LOGIN, Code, Reason, can_vote, listed, lowered, noted
+from trio_sentinel.model.reasons.wording import Note
+from trio_sentinel.model.servers.comparison.rules import Severity
 from trio_sentinel.reports.cluster import AskedSentinel, ClusterReport, is_alone
 from trio_sentinel.reports.history import DataLoss
 from trio_sentinel.reports.status import MasterReport, ReplicaReport, SentinelReport

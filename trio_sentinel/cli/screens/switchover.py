@@ -8,7 +8,7 @@ from rich.console import RenderableType
 
 from trio_sentinel.cli.screens import page
 from trio_sentinel.cli.screens.page import BAD, GOOD, POOR, say
-from trio_sentinel.model.diagnosis.reasons import Code
+from trio_sentinel.model.reasons.reason import Code
 from trio_sentinel.reports.switchover import SwitchoverReport
 
 

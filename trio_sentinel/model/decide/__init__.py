@@ -1,5 +1,4 @@
-"""The rules: read-only functions from a situation to the events that follow from it.
+"""The rules: read-only functions from a situation to events. ``due`` says when time alone changes a result.
 
-A rule sees the work of the others only in the state: none imports another, none imports effects. Where time alone can
-change the result of a rule, its module has a ``due`` function that names the moments.
+May import ``peers`` and the layers below it, but neither ``effects`` nor another rule.
 """

@@ -19,8 +19,8 @@ from collections.abc import Callable, Iterator
 from typing import Final
 
 from trio_sentinel.model.events import ConfigEpochAdopted, EpochRaised, Event, MasterSwitched
-from trio_sentinel.model.identity.trust import HIGH_EPOCH
 from trio_sentinel.model.inputs import CatchUpAsked
+from trio_sentinel.model.peers.trust import HIGH_EPOCH
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master, Replica
 from trio_sentinel.model.values import MAX_EPOCH, Address, Hello, Millis, Role, RunId, Subject

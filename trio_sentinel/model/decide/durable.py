@@ -1,4 +1,4 @@
-"""A failover in durable mode, and the upkeep between failovers (``model/durable/``, decisions/0021).
+"""A failover in durable mode, and the upkeep between failovers (``servers/durable/``, decisions/0021).
 
 The leader replaces the usual choice of a replica by these steps:
 
@@ -14,9 +14,6 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Final
 
-from trio_sentinel.model.data import restarts
-from trio_sentinel.model.data.ranking import rank
-from trio_sentinel.model.durable import choice, fence, marks, membership, originals
 from trio_sentinel.model.events import (
     MASTER_IS_BACK,
     Abort,
@@ -31,12 +28,15 @@ from trio_sentinel.model.events import (
     ServerAttached,
     ServerDetached,
 )
-from trio_sentinel.model.identity import belonging, trust
 from trio_sentinel.model.observations import ServerObservation, lag_bytes
-from trio_sentinel.model.operator.overrides import pause_of
+from trio_sentinel.model.peers import candidacy, trust
+from trio_sentinel.model.servers import identity
+from trio_sentinel.model.servers.data import restarts
+from trio_sentinel.model.servers.data.ranking import rank
+from trio_sentinel.model.servers.durable import choice, detach_address, fence, membership, originals
+from trio_sentinel.model.servers.overrides import pause_of
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Failover, FailoverMode, Master, SelectingReplica, WaitingForPromotion
-from trio_sentinel.model.timing import candidacy
 from trio_sentinel.model.values import Address, Millis
 
 STRAGGLER_MS: Final = 300
@@ -78,8 +78,8 @@ def due(s: Situation, master: Master) -> Iterator[Millis]:
 
 
 def _select(s: Situation, master: Master, running: Failover, phase: SelectingReplica) -> Iterator[Event]:
-    ours = (observed for one in membership.members(master) if belonging.is_ours(observed := s.server(master, one)))
-    newer = any((marks.detached_in(observed, running.epoch) or 0) > running.epoch for observed in ours)
+    ours = (observed for one in membership.members(master) if identity.is_ours(observed := s.server(master, one)))
+    newer = any((detach_address.detached_in(observed, running.epoch) or 0) > running.epoch for observed in ours)
     if newer or master.leader_epoch > running.epoch:
         yield _abort(s, master, running, Abort.NOT_ELECTED, "a newer leader has been elected")
     elif not phase.frozen:
@@ -96,7 +96,7 @@ def _detach(s: Situation, master: Master, running: Failover) -> Iterator[Event]:
     if not begun and not master.s_down and running.mode is FailoverMode.AUTOMATIC:
         yield _abort(s, master, running, Abort.NO_GOOD_REPLICA, MASTER_IS_BACK)
         return
-    waiting = [one for one in servers if marks.detached_in(one, running.epoch) != running.epoch]
+    waiting = [one for one in servers if detach_address.detached_in(one, running.epoch) != running.epoch]
     unsent = [one for one in waiting if one.durability.commanded_in != running.epoch]
     for observed in unsent:
         subject = s.state.subject_of_server(master, observed.address)
@@ -113,8 +113,8 @@ def _detach(s: Situation, master: Master, running: Failover) -> Iterator[Event]:
 
 def _still_detached(s: Situation, master: Master, running: Failover, frozen: tuple[Address, ...]) -> list[Address]:
     servers = (s.server(master, one) for one in membership.members(master) if one in frozen)
-    ours = (one for one in servers if belonging.is_ours(one) and not one.loading)
-    return [one.address for one in ours if marks.detached_in(one, running.epoch) == running.epoch]
+    ours = (one for one in servers if identity.is_ours(one) and not one.loading)
+    return [one.address for one in ours if detach_address.detached_in(one, running.epoch) == running.epoch]
 
 
 def _has_been_confirmed(s: Situation, master: Master, running: Failover) -> bool:
@@ -176,13 +176,13 @@ def _abort(s: Situation, master: Master, running: Failover, reason: Abort, why: 
 def _attach_to_promoted(s: Situation, master: Master, running: Failover, promoted: Address) -> Iterator[Event]:
     """All at once, whatever ``parallel-syncs`` says: the master accepts no writes without them."""
     target = s.server(master, promoted)
-    if not target.durability.as_master or belonging.was_exchanged(s, master, promoted, running.phase_since_ms):
+    if not target.durability.as_master or identity.was_exchanged(s, master, promoted, running.phase_since_ms):
         return
     for address in membership.members(master):
         observed = s.server(master, address)
         handing_over = running.is_switchover and address == master.address
         if observed.durability.attached_in != running.epoch and observed.process != target.process and not handing_over:
-            if not observed.durability.as_master and belonging.may_follow(s, master, address, promoted):
+            if not observed.durability.as_master and identity.may_follow(s, master, address, promoted):
                 yield _attach(s, master, observed, promoted, running.epoch)
 
 
@@ -196,8 +196,8 @@ def _attach(s: Situation, master: Master, observed: ServerObservation, to: Addre
 
 def _learn_epochs(s: Situation, master: Master) -> Iterator[Event]:
     """The next leader needs a higher epoch than any detached server has, even if the sentinels lost their files."""
-    ours = (observed for one in membership.members(master) if belonging.is_ours(observed := s.server(master, one)))
-    newest = max((marks.detached_in(observed, s.state.current_epoch) or 0 for observed in ours), default=0)
+    ours = (observed for one in membership.members(master) if identity.is_ours(observed := s.server(master, one)))
+    newest = max((detach_address.detached_in(observed, s.state.current_epoch) or 0 for observed in ours), default=0)
     yield from trust.raised(s.state, newest, s.state.subject_of_master(master), s.now_ms)
 
 
@@ -208,8 +208,8 @@ def _attach_strays(s: Situation, master: Master) -> Iterator[Event]:
         ignores = observed.conf_changed_at_ms <= told_at_ms > s.now_ms - observed.correction_gap_ms
         if ignores or observed.durability.as_master or observed.handing_over:
             continue
-        sure = marks.is_detached(observed) or membership.is_confirmed_by_peers(s, master)
-        if sure and belonging.may_follow(s, master, observed.address, master.address):
+        sure = detach_address.is_detached(observed) or membership.is_confirmed_by_peers(s, master)
+        if sure and identity.may_follow(s, master, observed.address, master.address):
             yield _attach(s, master, observed, master.address, master.config_epoch)
 
 
@@ -220,7 +220,7 @@ def _keep_fence(s: Situation, master: Master) -> Iterator[Event]:
         observed = s.server(master, address)
         known = observed.durability
         yield from _report_error(s, master, observed)
-        if not (known.settings_are_current and belonging.is_ours(observed) and _needs_fence(s, master, observed)):
+        if not (known.settings_are_current and identity.is_ours(observed) and _needs_fence(s, master, observed)):
             continue
         if known.as_master and not (observed.is_master and _is_settled(s, master)):
             continue
@@ -247,7 +247,7 @@ def _lift_fence(s: Situation, master: Master) -> Iterator[Event]:
         repeated = bool(known.settings_error)
         is_due = not (repeated and _was_set_within(s, observed, REFUSED_MS))
         own = originals.restoring(known.settings)
-        if own and is_due and known.settings_are_current and belonging.is_ours(observed):
+        if own and is_due and known.settings_are_current and identity.is_ours(observed):
             yield FenceSet(
                 subject=s.state.subject_of_server(master, address),
                 address=address,

@@ -10,18 +10,6 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from trio_sentinel.model.comparison import replicas as comparison
-from trio_sentinel.model.data import evidence, restarts
-from trio_sentinel.model.data.ranking import (
-    Ranking,
-    awaited,
-    has_the_only_data,
-    is_ready_soon,
-    rank,
-    replicates_elsewhere,
-)
-from trio_sentinel.model.diagnosis.reasons import Reason, size, told_of
-from trio_sentinel.model.durable import fence, membership
 from trio_sentinel.model.events import (
     Abort,
     ConfigEpochAdopted,
@@ -40,8 +28,21 @@ from trio_sentinel.model.events import (
     Unpause,
     WritersPaused,
 )
-from trio_sentinel.model.identity import belonging
 from trio_sentinel.model.observations import lag_bytes
+from trio_sentinel.model.peers import candidacy
+from trio_sentinel.model.reasons.reason import Reason, size, told_of
+from trio_sentinel.model.servers import identity
+from trio_sentinel.model.servers.comparison import replicas as comparison
+from trio_sentinel.model.servers.data import evidence, restarts
+from trio_sentinel.model.servers.data.ranking import (
+    Ranking,
+    awaited,
+    has_the_only_data,
+    is_ready_soon,
+    rank,
+    replicates_elsewhere,
+)
+from trio_sentinel.model.servers.durable import fence, membership
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import (
     Failover,
@@ -57,7 +58,6 @@ from trio_sentinel.model.state import (
     WaitingForPromotion,
     WaitingForVotes,
 )
-from trio_sentinel.model.timing import candidacy
 from trio_sentinel.model.values import Address, InfoReading, Millis, Role, Subject
 
 FRESH_INFO_WAIT_MS = 300
@@ -225,7 +225,7 @@ def _without_replica(s: Situation, master: Master, failover: Failover, ranking: 
     again, and under a new epoch: no older configuration that is still unknown here may replace it."""
     aborted = _abort(s, master, Abort.NO_GOOD_REPLICA, "" if failover.order is None else ranking.told)
     automatic = failover.mode is FailoverMode.AUTOMATIC
-    restores = automatic and has_the_only_data(s, master) and belonging.is_ours(s.server(master))
+    restores = automatic and has_the_only_data(s, master) and identity.is_ours(s.server(master))
     if restores:
         why = f"no replica has data, so {master.address} is restored as the master"
         aborted = replace(aborted, unpause=Unpause.RESTORE, why=why)
@@ -319,13 +319,13 @@ def _is_down_for_others(s: Situation, master: Master) -> bool:
 
 def _send_promotion(s: Situation, master: Master, failover: Failover, phase: SendingPromotion) -> Iterator[Event]:
     subject = s.state.subject_of_replica(master, phase.candidate)
-    if belonging.was_exchanged(s, master, phase.candidate, failover.phase_since_ms):
+    if identity.was_exchanged(s, master, phase.candidate, failover.phase_since_ms):
         yield _abort(s, master, Abort.REPLICA_TIMEOUT, f"{phase.candidate} {EXCHANGED}")
     elif failover.order is not None and (reason := _not_a_direct_replica(s, master, failover, phase)) is not None:
         yield _abort(s, master, Abort.NO_GOOD_REPLICA, f"{phase.candidate}: {reason.text}")
     elif failover.mode is FailoverMode.COORDINATED:
         yield from _hand_over(s, master, failover, phase)
-    elif belonging.is_ours(s.server(master, phase.candidate)):
+    elif identity.is_ours(s.server(master, phase.candidate)):
         yield PromotionSent(subject=subject, address=phase.candidate, handover_ms=None, at_ms=s.now_ms)
     elif _out_of_time(s, master, failover):
         yield _abort(s, master, Abort.REPLICA_TIMEOUT)
@@ -458,7 +458,7 @@ def _has_caught_up(s: Situation, master: Master, phase: SendingPromotion) -> boo
 
 
 def _await_promotion(s: Situation, master: Master, failover: Failover, phase: WaitingForPromotion) -> Iterator[Event]:
-    if belonging.was_exchanged(s, master, phase.candidate, failover.phase_since_ms):
+    if identity.was_exchanged(s, master, phase.candidate, failover.phase_since_ms):
         yield _abort(s, master, Abort.REPLICA_TIMEOUT, f"{phase.candidate} {EXCHANGED}")
     elif _out_of_time(s, master, failover) or _is_lost(s, master, failover, phase):
         yield _abort(s, master, Abort.REPLICA_TIMEOUT)
@@ -495,7 +495,7 @@ def _reconfigure(s: Situation, master: Master, failover: Failover, phase: Reconf
         yield ReconfTimedOut(
             subject=s.state.subject_of_replica(master, replica.address),
             address=replica.address,
-            repeated=belonging.may_follow(s, master, replica.address, phase.promoted),
+            repeated=identity.may_follow(s, master, replica.address, phase.promoted),
         )
     if late:
         return
@@ -507,7 +507,7 @@ def _reconfigure(s: Situation, master: Master, failover: Failover, phase: Reconf
     for replica in others:
         if defers or busy >= master.settings.parallel_syncs:
             break
-        if replica.reconf is Reconf.NONE and belonging.may_follow(s, master, replica.address, phase.promoted):
+        if replica.reconf is Reconf.NONE and identity.may_follow(s, master, replica.address, phase.promoted):
             busy += 1
             yield _reconf_sent(s, master, replica, best_effort=False)
     if master.replicas[phase.promoted].s_down or master.replicas[phase.promoted].role is Role.REPLICA:
@@ -569,7 +569,7 @@ def _end(s: Situation, master: Master, promoted: Address, others: list[Replica],
     if timed_out:
         for replica in others:
             left = replica.reconf in (Reconf.NONE, Reconf.IN_PROGRESS)
-            if left and belonging.may_follow(s, master, replica.address, promoted):
+            if left and identity.may_follow(s, master, replica.address, promoted):
                 yield _reconf_sent(s, master, replica, best_effort=True)
 
 
@@ -650,7 +650,7 @@ def hear_info(s: Situation, master: Master, replica: Replica, reading: InfoReadi
     if isinstance(phase, WaitingForPromotion):
         promoted = phase.candidate == replica.address and reading.role is Role.MASTER
         promoted = promoted and not _awaits_replicas(s, master, replica)
-        if promoted and not belonging.was_exchanged(s, master, replica.address, failover.phase_since_ms):
+        if promoted and not identity.was_exchanged(s, master, replica.address, failover.phase_since_ms):
             yield PromotionSeen(
                 subject=s.state.subject_of_replica(master, replica.address),
                 address=replica.address,
@@ -669,7 +669,7 @@ def _awaits_replicas(s: Situation, master: Master, promoted: Replica) -> bool:
         return False
     others = (one for one in membership.members(master) if one != promoted.address)
     wait_ms = min(ATTACH_MS, master.settings.failover_timeout_ms // 2)
-    coming = sum(belonging.is_ours(s.server(master, one)) for one in others)
+    coming = sum(identity.is_ours(s.server(master, one)) for one in others)
     return coming >= replicas and s.now_ms - promoted.role_since_ms < wait_ms
 
 

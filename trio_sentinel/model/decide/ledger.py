@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from trio_sentinel.model.data import evidence, positions, restarts
-from trio_sentinel.model.data.ledger import Point, ancestry
-from trio_sentinel.model.durable import fence, membership
 from trio_sentinel.model.events import Event, HistoryFound, HoldersChanged, InSyncChanged, ProcessesChanged
-from trio_sentinel.model.identity import belonging
 from trio_sentinel.model.observations import NEVER_SYNCED_MS, ServerObservation
-from trio_sentinel.model.operator.overrides import pause_of
+from trio_sentinel.model.records.ledger import Point, ancestry
+from trio_sentinel.model.servers import identity
+from trio_sentinel.model.servers.data import evidence, positions, restarts
+from trio_sentinel.model.servers.durable import fence, membership
+from trio_sentinel.model.servers.overrides import pause_of
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master, ReconfiguringReplicas
 from trio_sentinel.model.values import Address, Epoch, InfoReading, Role
@@ -22,17 +22,17 @@ MAX_READERS = 32
 def hear_info(s: Situation, master: Master, observed: ServerObservation, reading: InfoReading) -> Iterator[Event]:
     """What the INFO of one server means for the ledger. The observations are up to date already."""
     running, at_master = master.failover, s.server(master)
-    if observed.data is None or observed.replid is None or observed.loading or not belonging.is_ours(observed):
+    if observed.data is None or observed.replid is None or observed.loading or not identity.is_ours(observed):
         return
     if s.confirmations(master) and (processes := membership.processes(master, observed)) != master.ledger.processes:
         yield ProcessesChanged(subject=s.state.subject_of_master(master), processes=processes)
     if observed.is_master and observed.data.as_master:
         yield from _record_holders(s, master, observed, reading)
     if s.confirmations(master) and master.ledger.entries and not fence.is_writable(s, master, observed):
-        return  # in durable mode an entry shows that a master has had W replicas (``durable/streams.py``)
+        return  # in durable mode an entry shows that a master has had W replicas (``servers/durable/streams.py``)
     if running is not None and running.promoted is not None:
         if isinstance(running.phase, ReconfiguringReplicas) and running.promoted == observed.address:
-            if observed.data.as_master and not belonging.was_exchanged(
+            if observed.data.as_master and not identity.was_exchanged(
                 s, master, observed.address, running.phase_since_ms
             ):
                 yield from _enter(s, master, observed.data.point, running.epoch)

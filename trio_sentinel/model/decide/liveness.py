@@ -6,12 +6,12 @@ from collections.abc import Iterator
 
 from msgspec.structs import replace
 
-from trio_sentinel.model import crash
-from trio_sentinel.model.data import positions, restarts
-from trio_sentinel.model.diagnosis.reasons import Code, because, length
-from trio_sentinel.model.durable import choice
 from trio_sentinel.model.events import CameBack, Event, WentDown
 from trio_sentinel.model.observations import NEVER_MS, LinkObservation, ServerObservation, is_login_error
+from trio_sentinel.model.reasons.reason import Code, because, length
+from trio_sentinel.model.servers import crash
+from trio_sentinel.model.servers.data import positions, restarts
+from trio_sentinel.model.servers.durable import choice
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master, Peer, Replica
 from trio_sentinel.model.values import Address, Millis, Role, RunId, Subject

@@ -1,16 +1,16 @@
-"""Overrides (``model/operator/``) that are set, withdrawn, heard from other sentinels, or expired."""
+"""Overrides (``servers/overrides.py``) that are set, withdrawn, heard from other sentinels, or expired."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator
 
-from trio_sentinel.model.diagnosis.reasons import Code, because, listed, noted
-from trio_sentinel.model.diagnosis.refusals import Refusal, Refused
-from trio_sentinel.model.diagnosis.wording import Note
 from trio_sentinel.model.events import Event, StandingOrderEnded, StandingOrderExpired, StandingOrderTaken
 from trio_sentinel.model.inputs import StandingOrderAsked, StandingOrderEndAsked, StandingOrdersHeard
-from trio_sentinel.model.operator import reach
-from trio_sentinel.model.operator.override_kinds import (
+from trio_sentinel.model.peers import reach
+from trio_sentinel.model.reasons.reason import Code, because, listed, noted
+from trio_sentinel.model.reasons.refusals import Refusal, Refused
+from trio_sentinel.model.reasons.wording import Note
+from trio_sentinel.model.records.override_kinds import (
     MAX_LENGTH_MS,
     MAX_ORDERS,
     MIN_LENGTH_MS,
@@ -23,7 +23,7 @@ from trio_sentinel.model.operator.override_kinds import (
     StandingOrder,
     What,
 )
-from trio_sentinel.model.operator.overrides import active_as, in_force
+from trio_sentinel.model.servers.overrides import active_as, in_force
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master, Peer, Replica
 from trio_sentinel.model.values import Millis, Origin

@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from trio_sentinel.model.events import Event, PeerFound, ReplicaFound
-from trio_sentinel.model.operator.overrides import forgets_replica, forgets_sentinel
+from trio_sentinel.model.servers.overrides import forgets_replica, forgets_sentinel
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master
 from trio_sentinel.model.values import Role

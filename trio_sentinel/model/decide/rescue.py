@@ -9,14 +9,14 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from typing import Final
 
-from trio_sentinel.model.data.ranking import has_the_only_data, rank
-from trio_sentinel.model.diagnosis.reasons import Code, Reason, because, noted, with_drain
-from trio_sentinel.model.diagnosis.refusals import Refusal, Refused
-from trio_sentinel.model.diagnosis.wording import Note
-from trio_sentinel.model.durable import choice
 from trio_sentinel.model.events import Event
 from trio_sentinel.model.inputs import SwitchoverAsked
-from trio_sentinel.model.operator import reach
+from trio_sentinel.model.peers import reach
+from trio_sentinel.model.reasons.reason import Code, Reason, because, noted, with_drain
+from trio_sentinel.model.reasons.refusals import Refusal, Refused
+from trio_sentinel.model.reasons.wording import Note
+from trio_sentinel.model.servers.data.ranking import has_the_only_data, rank
+from trio_sentinel.model.servers.durable import choice
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import FailoverMode, Master, Switchover
 from trio_sentinel.model.values import MAX_EPOCH, Address, Role

@@ -8,18 +8,24 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 
-from trio_sentinel.model import zones
-from trio_sentinel.model.comparison import replicas as comparison
-from trio_sentinel.model.data.ranking import Ranking, is_connected_soon, is_ready_soon, rank, replicates_elsewhere
-from trio_sentinel.model.diagnosis.reasons import Code, Reason, because, length, noted, with_drain
-from trio_sentinel.model.diagnosis.refusals import Refusal, Refused
-from trio_sentinel.model.diagnosis.wording import Note, Phrase
 from trio_sentinel.model.events import Event
 from trio_sentinel.model.inputs import SwitchoverAsked
 from trio_sentinel.model.observations import ServerObservation
-from trio_sentinel.model.operator import reach
-from trio_sentinel.model.operator.override_kinds import Drain, Known, StandingOrder
-from trio_sentinel.model.operator.overrides import drain_of, over, pause_of
+from trio_sentinel.model.peers import reach
+from trio_sentinel.model.reasons.reason import Code, Reason, because, length, noted, with_drain
+from trio_sentinel.model.reasons.refusals import Refusal, Refused
+from trio_sentinel.model.reasons.wording import Note, Phrase
+from trio_sentinel.model.records.override_kinds import Drain, Known, StandingOrder
+from trio_sentinel.model.servers import zones
+from trio_sentinel.model.servers.comparison import replicas as comparison
+from trio_sentinel.model.servers.data.ranking import (
+    Ranking,
+    is_connected_soon,
+    is_ready_soon,
+    rank,
+    replicates_elsewhere,
+)
+from trio_sentinel.model.servers.overrides import drain_of, over, pause_of
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import FailoverMode, Master, Switchover
 from trio_sentinel.model.values import MAX_EPOCH, Address, Millis, Origin

@@ -9,9 +9,6 @@ from collections.abc import Callable, Iterator
 
 from msgspec.structs import replace
 
-from trio_sentinel.model.data import evidence, positions, restarts
-from trio_sentinel.model.data.ledger import ancestry
-from trio_sentinel.model.diagnosis.hosts import fault_of
 from trio_sentinel.model.events import (
     Abort,
     ConfigEpochAdopted,
@@ -31,9 +28,14 @@ from trio_sentinel.model.events import (
     ServerIdentified,
     ServerRebooted,
 )
-from trio_sentinel.model.identity import belonging, trust
 from trio_sentinel.model.observations import ServerObservation
-from trio_sentinel.model.operator.overrides import forgets_replica, forgets_sentinel, over
+from trio_sentinel.model.peers import trust
+from trio_sentinel.model.peers.candidacy import stands
+from trio_sentinel.model.reasons.hosts import fault_of
+from trio_sentinel.model.records.ledger import ancestry
+from trio_sentinel.model.servers import identity
+from trio_sentinel.model.servers.data import evidence, positions, restarts
+from trio_sentinel.model.servers.overrides import forgets_replica, forgets_sentinel, over
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import (
     Failover,
@@ -43,7 +45,6 @@ from trio_sentinel.model.state import (
     UpdatingConfig,
     WaitingForVotes,
 )
-from trio_sentinel.model.timing.candidacy import stands
 from trio_sentinel.model.values import Address, Hello, InfoReading, Millis, Proof, Role, RunId, Subject, is_ip
 
 MAX_REPLICAS = 1024
@@ -83,7 +84,7 @@ def hear_info(s: Situation, master: Master, replica: Replica | None, reading: In
     server = master if replica is None else replica
     if reading.run_id is not None and reading.run_id != server.run_id:
         yield _identity(s, master, replica, reading.run_id)
-    if replica is None and belonging.is_ours(s.server(master)):
+    if replica is None and identity.is_ours(s.server(master)):
         yield from _new_replicas(s, master, reading)
     if reading.role is not None and reading.role is not server.role:
         yield RoleReported(
@@ -137,7 +138,7 @@ def follow_replica(s: Situation, master: Master, reading: InfoReading, switch: S
     if reading.role is not Role.REPLICA or at_work or not observed.identified:
         return
     listened_ms = s.now_ms - (observed.pubsub.opened_at_ms or s.now_ms)
-    if listened_ms < 2 * s.state.timing.publish_period_ms or belonging.claim_on(s, observed) is not None:
+    if listened_ms < 2 * s.state.timing.publish_period_ms or identity.claim_on(s, observed) is not None:
         return  # the sentinels of others would have said by now that the server belongs to them
     timer = s.observations.masters[master.name]
     if timer.followed >= MAX_STEPS or (timer.followed and s.now_ms - timer.followed_at_ms < FOLLOW_GAP_MS):
@@ -202,7 +203,7 @@ def correct(s: Situation, master: Master, replica: Replica, reading: InfoReading
         return  # nearly always
     if (failover is not None and failover.promoted == replica.address) or not s.sane(master):
         return
-    if not belonging.may_follow(s, master, replica.address, master.address):
+    if not identity.may_follow(s, master, replica.address, master.address):
         return
     if restarts.is_on_trial(s, master) and evidence.is_ahead(s, master, replica):
         return  # it may have the only copy of what the master has lost

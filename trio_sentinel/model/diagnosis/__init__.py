@@ -1,1 +1,4 @@
-"""Diagnosis: why a failover fails or would fail, why a command is refused, and what to do next."""
+"""Read-only explanations: why a failover fails or would fail, and what to do next.
+
+May import ``decide`` and the layers below it. Nothing else in the model imports it.
+"""

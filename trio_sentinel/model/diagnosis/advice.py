@@ -9,13 +9,13 @@ from __future__ import annotations
 
 from typing import Final
 
-from trio_sentinel.model.data.ranking import has_the_only_data
-from trio_sentinel.model.diagnosis.hosts import NAMES_OFF
 from trio_sentinel.model.diagnosis.quorum import majority
-from trio_sentinel.model.diagnosis.reasons import Code, Reason, noted
-from trio_sentinel.model.diagnosis.wording import Note, Phrase
 from trio_sentinel.model.observations import Unusable
-from trio_sentinel.model.operator import reach
+from trio_sentinel.model.peers import reach
+from trio_sentinel.model.reasons.hosts import NAMES_OFF
+from trio_sentinel.model.reasons.reason import Code, Reason, noted
+from trio_sentinel.model.reasons.wording import Note, Phrase
+from trio_sentinel.model.servers.data.ranking import has_the_only_data
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master
 from trio_sentinel.model.values import RunId

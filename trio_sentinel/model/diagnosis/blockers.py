@@ -6,11 +6,10 @@ from collections.abc import Iterator
 
 from msgspec.structs import replace
 
-from trio_sentinel.model.data.ranking import Ranking, awaited, has_the_only_data
-from trio_sentinel.model.decide import agreement, rescue
+from trio_sentinel.model.decide import election, rescue
 from trio_sentinel.model.diagnosis import advice, durability, votes
-from trio_sentinel.model.diagnosis.problems import locked_out
-from trio_sentinel.model.diagnosis.reasons import (
+from trio_sentinel.model.diagnosis.steps import shown
+from trio_sentinel.model.reasons.reason import (
     Code,
     Reason,
     because,
@@ -20,9 +19,10 @@ from trio_sentinel.model.diagnosis.reasons import (
     told_of,
     with_drain,
 )
-from trio_sentinel.model.diagnosis.steps import shown
-from trio_sentinel.model.diagnosis.wording import Note
-from trio_sentinel.model.operator.overrides import pause_of
+from trio_sentinel.model.reasons.wording import Note
+from trio_sentinel.model.servers.data.ranking import Ranking, awaited, has_the_only_data
+from trio_sentinel.model.servers.overrides import pause_of
+from trio_sentinel.model.servers.problems import locked_out
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import (
     Master,
@@ -77,7 +77,7 @@ def _too_early(s: Situation, master: Master, *, may_begin: bool) -> Iterator[Rea
     down_after_ms = master.settings.down_after_ms
     down_after_ms = min(down_after_ms, s.state.extras.detect.crash_after_ms or down_after_ms)
     begins_ms = s.now_ms if master.s_down else s.now_ms + down_after_ms
-    for code, until_ms in agreement.blockers(s, master):
+    for code, until_ms in election.blockers(s, master):
         if code in (Code.DISK, Code.MISSING_REPLICA) or until_ms <= begins_ms:  # these two are reported above
             continue
         left = length(until_ms - s.now_ms)

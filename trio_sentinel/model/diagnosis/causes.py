@@ -13,9 +13,9 @@ from typing import Final
 from msgspec import Struct
 from msgspec.structs import replace
 
-from trio_sentinel.model.diagnosis.reasons import LOGIN, Code, Reason, lowered, noted
 from trio_sentinel.model.diagnosis.steps import NextStep, step_of
-from trio_sentinel.model.diagnosis.wording import Note
+from trio_sentinel.model.reasons.reason import LOGIN, Code, Reason, lowered, noted
+from trio_sentinel.model.reasons.wording import Note
 
 
 def codes(*rows: Code) -> frozenset[str]:

@@ -7,9 +7,9 @@ from collections.abc import Callable, Iterator
 from typing import Final
 
 from trio_sentinel.model.decide.topology import MAX_PEERS
-from trio_sentinel.model.diagnosis.hosts import fault_of
 from trio_sentinel.model.diagnosis.quorum import Fit, fit, majority
-from trio_sentinel.model.diagnosis.wording import Caution
+from trio_sentinel.model.reasons.hosts import fault_of
+from trio_sentinel.model.reasons.wording import Caution
 from trio_sentinel.model.settings import ExtraSettings, GlobalSettings
 from trio_sentinel.model.snapshot import MasterSnapshot, Snapshot
 from trio_sentinel.model.values import is_ip

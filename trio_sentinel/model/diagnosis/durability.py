@@ -1,13 +1,13 @@
-"""Where durable mode prevents a failover, and where its promise does not hold (``model/durable/``)."""
+"""Where durable mode prevents a failover, and where its promise does not hold (``servers/durable/``)."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator
 
-from trio_sentinel.model.diagnosis.reasons import Code, Reason, because, length, listed
 from trio_sentinel.model.diagnosis.steps import shown
-from trio_sentinel.model.durable import choice, fence, membership
-from trio_sentinel.model.identity import belonging
+from trio_sentinel.model.reasons.reason import Code, Reason, because, length, listed
+from trio_sentinel.model.servers import identity
+from trio_sentinel.model.servers.durable import choice, fence, membership
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master
 from trio_sentinel.model.values import Address, RunId
@@ -43,7 +43,7 @@ def problems(s: Situation, master: Master) -> Iterator[Reason]:
 
 
 def _of_fence(s: Situation, master: Master) -> Iterator[Reason]:
-    servers = [observed for one in membership.members(master) if belonging.is_ours(observed := s.server(master, one))]
+    servers = [observed for one in membership.members(master) if identity.is_ours(observed := s.server(master, one))]
     for observed in servers:
         known, address = observed.durability, shown(s.state, observed.address)
         if known.settings_error:

@@ -8,18 +8,18 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from trio_sentinel.model import views
-from trio_sentinel.model.comparison import replicas as comparison
-from trio_sentinel.model.data.ranking import rank
-from trio_sentinel.model.decide import departures, liveness
+from trio_sentinel.model.decide import liveness, member_expiry
 from trio_sentinel.model.diagnosis import advice, blockers, durability, master_health, outage, progress, votes
 from trio_sentinel.model.diagnosis.causes import Diagnosis
 from trio_sentinel.model.diagnosis.members import ReplicaOutlook, of_peer, of_replica
-from trio_sentinel.model.diagnosis.reasons import NO_VOTES, Code, Reason, can_vote
-from trio_sentinel.model.durable import choice
 from trio_sentinel.model.observations import Observations
+from trio_sentinel.model.peers import candidacy
+from trio_sentinel.model.reasons.reason import NO_VOTES, Code, Reason, can_vote
+from trio_sentinel.model.servers.comparison import replicas as comparison
+from trio_sentinel.model.servers.data.ranking import rank
+from trio_sentinel.model.servers.durable import choice
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import FailoverMode, Master, SentinelState
-from trio_sentinel.model.timing import candidacy
 from trio_sentinel.model.values import Address, Millis, RunId
 
 IN_PASSING = frozenset(
@@ -76,7 +76,7 @@ def outlook(state: SentinelState, observations: Observations, master: Master, no
     ranking = rank(s, master, moved=moved)
     missing = sum(votes.is_missing(s, peer) and not peer.s_down for peer in master.peers.values())
     quorum = views.ckquorum(state, master, observations, missing=missing)
-    own, leaving = quorum.problems, departures.expected(s, master)
+    own, leaving = quorum.problems, member_expiry.expected(s, master)
     led_elsewhere = not can_vote(own) and quorum.quorum_reached and quorum.majority_reached
     harmless = IN_PASSING | NO_VOTES if led_elsewhere else IN_PASSING
     in_the_way = [problem for problem in own if problem.code not in harmless]

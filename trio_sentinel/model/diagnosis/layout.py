@@ -8,7 +8,7 @@ from collections.abc import Iterator
 from attrs import frozen
 
 from trio_sentinel.model.diagnosis.quorum import Fit, fit, majority
-from trio_sentinel.model.diagnosis.wording import Caution, Phrase
+from trio_sentinel.model.reasons.wording import Caution, Phrase
 from trio_sentinel.model.settings import MasterSettings
 from trio_sentinel.model.state import votes_needed
 from trio_sentinel.terminal import counted

@@ -6,13 +6,11 @@ from collections.abc import Iterator
 
 from msgspec.structs import replace
 
-from trio_sentinel.model.comparison import replicas as comparison
-from trio_sentinel.model.data import positions
 from trio_sentinel.model.decide import conflicts, liveness
 from trio_sentinel.model.diagnosis import advice, durability, votes
 from trio_sentinel.model.diagnosis.members import RECENT_MS, is_elsewhere, unresolved
-from trio_sentinel.model.diagnosis.problems import refusals
-from trio_sentinel.model.diagnosis.reasons import (
+from trio_sentinel.model.diagnosis.steps import shown
+from trio_sentinel.model.reasons.reason import (
     Code,
     Reason,
     because,
@@ -20,9 +18,11 @@ from trio_sentinel.model.diagnosis.reasons import (
     length,
     noted,
 )
-from trio_sentinel.model.diagnosis.steps import shown
-from trio_sentinel.model.diagnosis.wording import Note, Phrase
-from trio_sentinel.model.identity import belonging
+from trio_sentinel.model.reasons.wording import Note, Phrase
+from trio_sentinel.model.servers import identity
+from trio_sentinel.model.servers.comparison import replicas as comparison
+from trio_sentinel.model.servers.data import positions
+from trio_sentinel.model.servers.problems import refusals
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import (
     Master,
@@ -86,7 +86,7 @@ def _takes_writes(s: Situation, master: Master, replica: Replica) -> Iterator[Re
     credentials since the last failover may be the old master, which could not be demoted."""
     observed, address = s.server(master, replica.address), shown(s.state, replica.address)
     if observed.foreign and observed.command.open:
-        yield belonging.foreign_server(s, master, replica.address, Phrase.THE_SERVER(address=address))
+        yield identity.foreign_server(s, master, replica.address, Phrase.THE_SERVER(address=address))
         return
     if replica.role is Role.MASTER and not (replica.s_down or observed.loading or s.same_server(replica, master)):
         yield because(Code.SECOND_MASTER, address=address)

@@ -8,13 +8,11 @@ from typing import Final
 from msgspec import Struct
 from msgspec.structs import replace
 
-from trio_sentinel.model.comparison import replicas as comparison
-from trio_sentinel.model.comparison.rules import Difference
-from trio_sentinel.model.data import positions
-from trio_sentinel.model.data.ranking import UNPLACED, Ranking
 from trio_sentinel.model.diagnosis import advice
-from trio_sentinel.model.diagnosis.problems import refusals
-from trio_sentinel.model.diagnosis.reasons import (
+from trio_sentinel.model.diagnosis.steps import bring_back, shown, with_step
+from trio_sentinel.model.observations import MOVES_KEPT, NEVER_SYNCED_MS, Opinion
+from trio_sentinel.model.peers import trust
+from trio_sentinel.model.reasons.reason import (
     Code,
     Reason,
     because,
@@ -22,11 +20,13 @@ from trio_sentinel.model.diagnosis.reasons import (
     noted,
     with_error,
 )
-from trio_sentinel.model.diagnosis.steps import bring_back, shown, with_step
-from trio_sentinel.model.diagnosis.wording import Note
-from trio_sentinel.model.durable import marks
-from trio_sentinel.model.identity import trust
-from trio_sentinel.model.observations import MOVES_KEPT, NEVER_SYNCED_MS, Opinion
+from trio_sentinel.model.reasons.wording import Note
+from trio_sentinel.model.servers.comparison import replicas as comparison
+from trio_sentinel.model.servers.comparison.rules import Difference
+from trio_sentinel.model.servers.data import positions
+from trio_sentinel.model.servers.data.ranking import UNPLACED, Ranking
+from trio_sentinel.model.servers.durable import detach_address
+from trio_sentinel.model.servers.problems import refusals
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import (
     Master,
@@ -142,7 +142,7 @@ def _of_replication(s: Situation, master: Master, replica: Replica) -> Iterator[
         return
     if observed.loading or s.server(master).loading:
         return  # before that is done there is no link
-    if marks.is_detached(observed):
+    if detach_address.is_detached(observed):
         yield because(Code.DETACHED)
     elif positions.follows_another(s, master, observed):
         yield because(Code.FOLLOWS_ANOTHER, leader=observed.leader)

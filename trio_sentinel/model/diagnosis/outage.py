@@ -12,17 +12,17 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from trio_sentinel.model.data.ranking import awaited, rank
 from trio_sentinel.model.decide import liveness, rescue
 from trio_sentinel.model.diagnosis import steps, votes
 from trio_sentinel.model.diagnosis.causes import TEMPORARY, Diagnosis, codes, diagnosis, from_hint
-from trio_sentinel.model.diagnosis.reasons import LOGIN, Code, Reason, because, length, listed
 from trio_sentinel.model.diagnosis.steps import NextStep, bring_back, joined, shown, step
-from trio_sentinel.model.diagnosis.wording import Step
-from trio_sentinel.model.durable import choice, marks, membership
-from trio_sentinel.model.operator import reach
-from trio_sentinel.model.operator.override_kinds import Drain, Pause
-from trio_sentinel.model.operator.overrides import drain_of, in_force
+from trio_sentinel.model.peers import reach
+from trio_sentinel.model.reasons.reason import LOGIN, Code, Reason, because, length, listed
+from trio_sentinel.model.reasons.wording import Step
+from trio_sentinel.model.records.override_kinds import Drain, Pause
+from trio_sentinel.model.servers.data.ranking import awaited, rank
+from trio_sentinel.model.servers.durable import choice, detach_address, membership
+from trio_sentinel.model.servers.overrides import drain_of, in_force
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master
 from trio_sentinel.model.values import Address, Role
@@ -112,7 +112,7 @@ def _is_connecting(s: Situation, master: Master, replica: Address) -> bool:
     """Whether a replica is on its way to the master. The sentinels redirect one that follows anything else."""
     observed = s.server(master, replica)
     since_ms = max(observed.conf_changed_at_ms, observed.durability.seen_at_ms, master.changing_since_ms or 0)
-    is_redirected = marks.is_detached(observed) or not s.follows(observed, master.address)
+    is_redirected = detach_address.is_detached(observed) or not s.follows(observed, master.address)
     return observed.syncing or is_redirected or s.now_ms - since_ms < CONNECTING_MS
 
 

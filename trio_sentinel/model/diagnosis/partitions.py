@@ -8,9 +8,9 @@ from typing import Final
 from msgspec import Struct
 from msgspec.structs import replace
 
-from trio_sentinel.model.diagnosis.reasons import LOGIN, Code, Reason, because, listed, lowered, noted
-from trio_sentinel.model.diagnosis.wording import Note, Phrase
 from trio_sentinel.model.observations import OF_TLS
+from trio_sentinel.model.reasons.reason import LOGIN, Code, Reason, because, listed, lowered, noted
+from trio_sentinel.model.reasons.wording import Note, Phrase
 
 UNREACHED: Final = frozenset({Code.REPLICA_DOWN.value, Code.UNCONNECTED.value})
 """With these codes, the field ``error`` is what a replica answers instead of PONG."""

@@ -9,13 +9,13 @@ from typing import Final, Literal, TypeAlias
 from attrs import frozen
 from msgspec.structs import replace
 
-from trio_sentinel.model import zones
-from trio_sentinel.model.comparison import rules
-from trio_sentinel.model.comparison.profile import UNKNOWN, Profile, Users, Version
 from trio_sentinel.model.diagnosis import zone_loss
-from trio_sentinel.model.diagnosis.reasons import LOGIN, Code, Reason, because, hint_about, noted, size
-from trio_sentinel.model.diagnosis.wording import Note
-from trio_sentinel.model.durable import marks
+from trio_sentinel.model.reasons.reason import LOGIN, Code, Reason, because, hint_about, noted, size
+from trio_sentinel.model.reasons.wording import Note
+from trio_sentinel.model.records.profile import UNKNOWN, Profile, Users, Version
+from trio_sentinel.model.servers import zones
+from trio_sentinel.model.servers.comparison import rules
+from trio_sentinel.model.servers.durable import detach_address
 from trio_sentinel.model.settings import ExtraSettings
 from trio_sentinel.model.snapshot import MasterSnapshot
 from trio_sentinel.model.values import Address, Hello, InfoReading, Role, RunId
@@ -106,7 +106,7 @@ def about_server(
         yield finding("warning", about, noted(server.reader_refused, Note.SECOND_LOGIN))
     if server.config is None and "CONFIG REWRITE" not in server.refused:
         yield finding("ok", about, because(Code.NO_CONFIG_GET, user=master.settings.auth_user or "default"))
-    if marks.is_mark(server.source):
+    if detach_address.is_mark(server.source):
         yield finding("warning" if is_spare else "problem", about, because(Code.DETACHED))
     elif server.reading.role is Role.REPLICA and server.reading.master_link_up is False and is_master_ready:
         yield _unlinked(server, master_version, has_login)
@@ -196,7 +196,7 @@ def about_data(master: MasterSnapshot, servers: Sequence[Server], *, durable: bo
     reached = [server for server in servers if server.unreachable is None]
     masters = [server for server in reached if server.is_master]
     if not masters and len(reached) == len(servers):
-        row = Code.NO_MASTER_CHOSEN if any(marks.is_mark(one.source) for one in reached) else Code.NO_MASTER
+        row = Code.NO_MASTER_CHOSEN if any(detach_address.is_mark(one.source) for one in reached) else Code.NO_MASTER
         yield finding("problem", master.name, because(row, master=master.name))
     if masters and any(one.address == master.address and one.reading.role is Role.REPLICA for one in reached):
         host, port = masters[0].address

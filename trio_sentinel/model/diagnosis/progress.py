@@ -2,16 +2,16 @@
 
 from __future__ import annotations
 
-from trio_sentinel.model.decide import agreement, failover
+from trio_sentinel.model.decide import election, failover
 from trio_sentinel.model.diagnosis import durability
-from trio_sentinel.model.diagnosis.reasons import (
+from trio_sentinel.model.diagnosis.steps import shown
+from trio_sentinel.model.reasons.reason import (
     Code,
     Reason,
     because,
     length,
     listed,
 )
-from trio_sentinel.model.diagnosis.steps import shown
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import (
     Failover,
@@ -29,7 +29,7 @@ def awaited(s: Situation, master: Master, running: Failover) -> Reason | None:
     since = length(s.now_ms - running.phase_since_ms)
     match running.phase:
         case WaitingForVotes(vote_saved):
-            votes = agreement.votes_for_me(s, master, running)
+            votes = election.votes_for_me(s, master, running)
             row = Code.AWAITS_VOTES if vote_saved else Code.AWAITS_SAVE
             return because(row, votes=votes, needed=master.votes_needed, since=since, epoch=running.epoch)
         case SelectingReplica(frozen) if s.confirmations(master) and not running.is_switchover:

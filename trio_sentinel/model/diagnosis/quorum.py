@@ -5,8 +5,8 @@ from __future__ import annotations
 import enum
 from collections.abc import Mapping, Sequence
 
-from trio_sentinel.model.diagnosis.reasons import MAX_NAMED, Code, Reason, because
-from trio_sentinel.model.diagnosis.wording import Phrase
+from trio_sentinel.model.reasons.reason import MAX_NAMED, Code, Reason, because
+from trio_sentinel.model.reasons.wording import Phrase
 from trio_sentinel.model.state import votes_needed
 
 

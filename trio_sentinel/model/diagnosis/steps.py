@@ -8,9 +8,9 @@ from typing import Final
 
 from msgspec import Struct
 
-from trio_sentinel.model.diagnosis.reasons import Reason, hint_about, listed, noted
-from trio_sentinel.model.diagnosis.wording import Note, Step
-from trio_sentinel.model.operator import reach
+from trio_sentinel.model.peers import reach
+from trio_sentinel.model.reasons.reason import Reason, hint_about, listed, noted
+from trio_sentinel.model.reasons.wording import Note, Step
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master, SentinelState
 from trio_sentinel.model.values import Address

@@ -5,11 +5,12 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Final
 
-from trio_sentinel.model.decide import agreement
+from trio_sentinel.model.decide import election
 from trio_sentinel.model.diagnosis import advice
 from trio_sentinel.model.diagnosis.members import is_unproven
 from trio_sentinel.model.diagnosis.quorum import Fit, fit, majority
-from trio_sentinel.model.diagnosis.reasons import (
+from trio_sentinel.model.diagnosis.steps import shown
+from trio_sentinel.model.reasons.reason import (
     Code,
     Reason,
     because,
@@ -17,8 +18,7 @@ from trio_sentinel.model.diagnosis.reasons import (
     listed,
     noted,
 )
-from trio_sentinel.model.diagnosis.steps import shown
-from trio_sentinel.model.diagnosis.wording import Note, Phrase
+from trio_sentinel.model.reasons.wording import Note, Phrase
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import (
     Master,
@@ -41,13 +41,13 @@ def not_agreed(s: Situation, master: Master) -> Reason:
     """Too few sentinels find the master down, and what the others report."""
     opinions = []
     for run_id, peer in master.peers.items():
-        if not (down := agreement.finds_down(s, master, run_id)):
+        if not (down := election.finds_down(s, master, run_id)):
             since = length(s.now_ms - s.opinion(master, run_id).answered_at_ms)
             phrase = Phrase.NO_OPINION if down is None else Phrase.SAYS_UP
             opinions.append(phrase(address=shown(s.state, peer.address), since=since))
     reason = because(
         Code.NEVER_REACHED if master.o_down else Code.NOT_AGREED,
-        agreed=agreement.agreed(s, master),
+        agreed=election.agreed(s, master),
         voters=master.voters,
         needed=master.votes_needed,
         quorum=master.settings.quorum,

@@ -6,8 +6,8 @@ from collections.abc import Iterator, Mapping, Sequence
 
 from msgspec import Struct
 
-from trio_sentinel.model import zones
-from trio_sentinel.model.diagnosis.reasons import Code, Reason, because, listed
+from trio_sentinel.model.reasons.reason import Code, Reason, because, listed
+from trio_sentinel.model.servers import zones
 from trio_sentinel.model.settings import Zones
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master, votes_needed

@@ -20,7 +20,7 @@ from msgspec.structs import replace
 
 from trio_sentinel.adapters.state_dir import OPERATOR, STATE
 from trio_sentinel.client.connection import NoAnswer
-from trio_sentinel.model.diagnosis.reasons import size
+from trio_sentinel.model.reasons.reason import size
 from trio_sentinel.model.values import Address
 from trio_sentinel.provision import manifest
 from trio_sentinel.provision.deployment import Refused

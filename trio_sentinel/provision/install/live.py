@@ -19,10 +19,10 @@ from attrs import frozen
 from trio_sentinel.client.access import TIMEOUT_S, Access, Where
 from trio_sentinel.client.connection import NoAnswer, at_once, denial, open_connection, reason_of
 from trio_sentinel.client.profile import parse_profile
-from trio_sentinel.model.comparison.profile import read_profile
-from trio_sentinel.model.diagnosis.reasons import Code, because
-from trio_sentinel.model.durable import marks
-from trio_sentinel.model.durable.fence import REQUIRED
+from trio_sentinel.model.reasons.reason import Code, because
+from trio_sentinel.model.records.profile import read_profile
+from trio_sentinel.model.servers.durable import detach_address
+from trio_sentinel.model.servers.durable.fence import REQUIRED
 from trio_sentinel.model.values import Address
 from trio_sentinel.provision import manifest
 from trio_sentinel.provision.manifest import Service
@@ -229,7 +229,7 @@ def _checked(where: Where, reply: Any) -> Any:
 
 def _why_unlinked(replica: Address, info: Mapping[str, str]) -> str:
     master = Address(info.get("master_host", ""), number(info, "master_port"))
-    if marks.is_mark(master):
+    if detach_address.is_mark(master):
         return f"{replica} is detached until the sentinels have chosen a master"
     if "1" in (info.get("loading"), info.get("master_sync_in_progress")):
         return f"{replica} is still loading data"

@@ -11,7 +11,7 @@ from typing import Final
 
 from trio_sentinel.client.access import Access
 from trio_sentinel.client.connection import NoAnswer, open_connection
-from trio_sentinel.model.durable import fence, originals
+from trio_sentinel.model.servers.durable import fence, originals
 from trio_sentinel.model.values import Address
 from trio_sentinel.provision import manifest
 from trio_sentinel.provision.atomic import write_file

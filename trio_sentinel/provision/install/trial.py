@@ -18,7 +18,7 @@ from typing import Final
 import trio
 
 from trio_sentinel.client.connection import NoAnswer
-from trio_sentinel.model.durable import marks
+from trio_sentinel.model.servers.durable import detach_address
 from trio_sentinel.model.values import Address
 from trio_sentinel.provision import manifest, units
 from trio_sentinel.provision.atomic import write_file
@@ -83,7 +83,7 @@ def trial_conf(conf: bytes, plan: Manifest, port: int) -> bytes:
         f"dir {SCRATCH}/data",
         f"unixsocket {json.dumps(socket and f'{socket}.trial', ensure_ascii=False)}",
         'pidfile ""',
-        f"replicaof {marks.UNASSIGNED.host} {marks.UNASSIGNED.port}",
+        f"replicaof {detach_address.UNASSIGNED.host} {detach_address.UNASSIGNED.port}",
     ]
     return conf + "".join(f"{line}\n" for line in lines).encode()
 

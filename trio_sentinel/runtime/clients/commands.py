@@ -23,9 +23,9 @@ from trio_sentinel.runtime.clients.session import Session
 from trio_sentinel.wire import info, members, overrides, readings, resp
 from trio_sentinel.wire.command_docs import help_lines
 from trio_sentinel.wire.command_replies import reply_to_command
-from trio_sentinel.wire.orders import HELLO_CHANNEL
 from trio_sentinel.wire.requests import refuse
 from trio_sentinel.wire.resp import Argv
+from trio_sentinel.wire.server_commands import HELLO_CHANNEL
 
 MAX_PATTERNS: Final = 16384  # different patterns of all clients together
 

@@ -9,11 +9,11 @@ from msgspec.structs import replace
 
 from trio_sentinel.model.decide.overrides import give, take_back
 from trio_sentinel.model.diagnosis.explain import situation_at
-from trio_sentinel.model.diagnosis.refusals import Refusal, Refused
 from trio_sentinel.model.effects import Answer, AnswerOpinion
 from trio_sentinel.model.inputs import RollCallAsked, StandingOrderAsked, StandingOrderEndAsked, SwitchoverAsked
-from trio_sentinel.model.operator import reach
-from trio_sentinel.model.operator.override_kinds import Drain
+from trio_sentinel.model.peers import reach
+from trio_sentinel.model.reasons.refusals import Refusal, Refused
+from trio_sentinel.model.records.override_kinds import Drain
 from trio_sentinel.reports.history import HistoryReport
 from trio_sentinel.reports.rescue import plan_of_rescue
 from trio_sentinel.reports.standing import OrdersReport, drain_warnings, orders_of, plan_of_drain

@@ -22,8 +22,8 @@ from trio_sentinel.errors import ProtocolError
 from trio_sentinel.interfaces import Handler, Transport
 from trio_sentinel.runtime.sockets.dialing import Dialing, MakeHandler
 from trio_sentinel.runtime.sockets.transport import CHUNK, CLOSED_BY_PEER
-from trio_sentinel.wire.orders import Order, Renamed, commands
 from trio_sentinel.wire.replies import Limits, Reply, ReplyReader
+from trio_sentinel.wire.server_commands import Order, Renamed, commands
 
 MAX_UNREAD: Final = CHUNK
 """The socket is not read while this many bytes wait for the task."""

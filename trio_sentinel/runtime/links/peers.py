@@ -20,11 +20,11 @@ from trio_sentinel.model.values import Address, PeerLink, RunId
 from trio_sentinel.runtime.links.conversation import Conversation, ConversationError
 from trio_sentinel.runtime.links.link import CommandConnection, Lost
 from trio_sentinel.runtime.links.link_throttle import LinkThrottle
-from trio_sentinel.wire import orders
-from trio_sentinel.wire.orders import Awaited, Expected, Order
+from trio_sentinel.wire import server_commands
 from trio_sentinel.wire.proofs import NONCE, REFUSED, Call, Keys, Signer
 from trio_sentinel.wire.readings import MAX_DENIAL
 from trio_sentinel.wire.replies import ErrorReply, Reply, ReplyReader
+from trio_sentinel.wire.server_commands import Awaited, Expected, Order
 
 FORGED: Final = "invalid signature on a reply"
 INTRODUCTION_S: Final = 5.0
@@ -52,7 +52,7 @@ async def authenticate(
     """Begin a conversation with the sentinel `run_id`: both sides prove that they have the shared secret. Returns what
     signs the next commands; None if it gave no valid proof."""
     call = prover.call(model.state.my_id, at, model.state.ip(at.host))
-    await sentinel.send_bytes(orders.prove(call).data)
+    await sentinel.send_bytes(server_commands.prove(call).data)
     proof = await sentinel.reply()
     return call.accept(proof, run_id) if isinstance(proof, list) else None
 
@@ -64,8 +64,8 @@ async def introduce(model: Model, prover: Prover, effect: Introduce, sentinel: C
         async with sentinel:
             if (signer := await authenticate(model, prover, sentinel, effect.run_id, effect.address)) is not None:
                 hello = SayHello(PeerLink(effect.run_id), effect.hello)
-                order = orders.say_hello(hello, model.state.own_host(sentinel.local_host))
-                await sentinel.send_bytes(orders.signed(order, signer).data)
+                order = server_commands.say_hello(hello, model.state.own_host(sentinel.local_host))
+                await sentinel.send_bytes(server_commands.signed(order, signer).data)
 
 
 class PeerConnection(CommandConnection):
@@ -91,13 +91,13 @@ class PeerConnection(CommandConnection):
         """None until the other side has proven itself."""
         self.refusal = ""
         """Why it did not, if it knows what was asked."""
-        self.queue(orders.prove(call))
+        self.queue(server_commands.prove(call))
         self.flush()
 
     def queue(self, order: Order) -> bool:
         """Send `order` with the next `flush`, with a proof if it needs one."""
-        if self.signer is not None and isinstance(order.expected[0], orders.PROVEN):
-            order = orders.signed(order, self.signer)
+        if self.signer is not None and isinstance(order.expected[0], server_commands.PROVEN):
+            order = server_commands.signed(order, self.signer)
         return super().queue(order)
 
     def _answer(self, expected: Expected, reply: Reply) -> None:
@@ -108,7 +108,7 @@ class PeerConnection(CommandConnection):
                 self.refusal = reply.text[:MAX_DENIAL].decode("ascii", "replace")
             self._on_answer(self)
             return
-        if self.signer is not None and isinstance(expected, orders.PROVEN):
+        if self.signer is not None and isinstance(expected, server_commands.PROVEN):
             checked = _checked(self.signer, reply)
             if checked is None:
                 self.fail(FORGED)

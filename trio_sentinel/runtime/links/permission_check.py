@@ -17,8 +17,8 @@ from trio_sentinel.model.observations import is_about, is_login_error
 from trio_sentinel.model.values import ServerLink
 from trio_sentinel.runtime.links.conversation import Conversation, ConversationError
 from trio_sentinel.wire import readings
-from trio_sentinel.wire.orders import TRIED
 from trio_sentinel.wire.replies import ErrorReply
+from trio_sentinel.wire.server_commands import TRIED
 
 CHECK_S: Final = 2.0
 """The deadline of a check, and the shortest time between two checks of a server that has not passed."""

@@ -24,16 +24,16 @@ from attrs import Factory, define, field
 from msgspec.structs import replace
 
 from trio_sentinel.interfaces import Log, Model
-from trio_sentinel.model.data import salvage
-from trio_sentinel.model.data.ledger import Point
-from trio_sentinel.model.data.loss import SalvagePlan, SalvageResult
 from trio_sentinel.model.effects import Repoint
 from trio_sentinel.model.inputs import SalvageEnded
+from trio_sentinel.model.records.ledger import Point
+from trio_sentinel.model.records.loss import SalvagePlan, SalvageResult
+from trio_sentinel.model.servers.data import salvage
 from trio_sentinel.model.settings import MasterSettings
 from trio_sentinel.model.values import Address, InfoReading, Level, Role
 from trio_sentinel.reports.salvage import FILE_NAMES, SalvageRecord
 from trio_sentinel.runtime.links.conversation import Conversation, ConversationError
-from trio_sentinel.wire import marker, orders, readings
+from trio_sentinel.wire import marker, readings, server_commands
 from trio_sentinel.wire.replication_stream import Count
 from trio_sentinel.wire.replies import ErrorReply
 
@@ -260,7 +260,7 @@ class Salvaging:
             if not self._is_current():
                 return False
             if not self._is_demoted(reading):
-                order = orders.repoint(self.effect, self._settings.renamed)
+                order = server_commands.repoint(self.effect, self._settings.renamed)
                 await server.send_bytes(order.data)
                 await server.replies(len(order.expected))
             if self._result.fenced:

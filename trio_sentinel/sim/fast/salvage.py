@@ -7,12 +7,12 @@ from typing import TYPE_CHECKING, Final
 
 from msgspec.structs import replace
 
-from trio_sentinel.model.data import salvage
-from trio_sentinel.model.data.ledger import Point
-from trio_sentinel.model.data.loss import SalvagePlan, SalvageResult
 from trio_sentinel.model.effects import Repoint
 from trio_sentinel.model.engine import Engine
 from trio_sentinel.model.inputs import SalvageEnded
+from trio_sentinel.model.records.ledger import Point
+from trio_sentinel.model.records.loss import SalvagePlan, SalvageResult
+from trio_sentinel.model.servers.data import salvage
 from trio_sentinel.model.values import Address, Channel
 from trio_sentinel.sim.fast.server import FakeServer
 

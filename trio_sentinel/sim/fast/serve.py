@@ -8,8 +8,8 @@ from typing import Final
 from attrs import define
 
 from trio_sentinel.model import inputs as i
-from trio_sentinel.model.data.ledger import Point
-from trio_sentinel.model.operator.override_kinds import Drain
+from trio_sentinel.model.records.ledger import Point
+from trio_sentinel.model.records.override_kinds import Drain
 from trio_sentinel.model.state import Master
 from trio_sentinel.model.values import Address
 from trio_sentinel.serve.rules import (

@@ -19,7 +19,7 @@ from trio_sentinel.sim.fast.reading import Shown, look, reading
 from trio_sentinel.sim.fast.stream import HELLO_BYTES
 from trio_sentinel.sim.meter.truth import Change, metered
 from trio_sentinel.wire import marker
-from trio_sentinel.wire.orders import FORCED_AFTER_MS
+from trio_sentinel.wire.server_commands import FORCED_AFTER_MS
 
 __all__ = ["Condition", "Copy", "FakeServer", "Left", "Write"]
 

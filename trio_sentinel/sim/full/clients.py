@@ -14,13 +14,13 @@ import hiredis
 from attrs import Factory, define
 
 from trio_sentinel.model import inputs as i
-from trio_sentinel.model.operator.override_kinds import Drain, Forget, Pause
+from trio_sentinel.model.records.override_kinds import Drain, Forget, Pause
 from trio_sentinel.model.values import Address
 from trio_sentinel.sim.fast.cluster import Writer
 from trio_sentinel.sim.full.network import Endpoint, StreamNetwork
 from trio_sentinel.sim.properties.broken import require
-from trio_sentinel.wire.orders import command
 from trio_sentinel.wire.replies import ErrorReply, Reply
+from trio_sentinel.wire.server_commands import command
 
 if TYPE_CHECKING:
     from trio_sentinel.sim.full.cluster import DaemonCluster

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Final
 from trio_sentinel.model.values import Address
 from trio_sentinel.sim.full.clients import ClientProcess
 from trio_sentinel.sim.full.network import Endpoint
-from trio_sentinel.wire.orders import command
+from trio_sentinel.wire.server_commands import command
 
 if TYPE_CHECKING:
     from trio_sentinel.sim.full.cluster import DaemonCluster

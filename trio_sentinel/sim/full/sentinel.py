@@ -21,7 +21,7 @@ from trio_sentinel.model import effects as fx
 from trio_sentinel.model import inputs as i
 from trio_sentinel.model.engine import Engine, Outcome
 from trio_sentinel.model.events import Event, MasterSwitched
-from trio_sentinel.model.links import PUBSUB_SILENT
+from trio_sentinel.model.observe.links import PUBSUB_SILENT
 from trio_sentinel.model.snapshot import Snapshot
 from trio_sentinel.model.values import Address, Channel, Epoch, LinkId, PeerLink, RunId, ServerLink
 from trio_sentinel.runtime.assembly import Assembly, Host, assemble
@@ -42,7 +42,7 @@ from trio_sentinel.wire.acl.selector import Selector
 from trio_sentinel.wire.conf import Configuration, load_configuration, rewrite_configuration
 from trio_sentinel.wire.conf.peers import peer_proofs
 from trio_sentinel.wire.notifications import notifications_of
-from trio_sentinel.wire.orders import command
+from trio_sentinel.wire.server_commands import command
 
 if TYPE_CHECKING:
     from trio_sentinel.sim.full.cluster import DaemonCluster

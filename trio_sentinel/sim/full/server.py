@@ -19,8 +19,8 @@ from trio_sentinel.sim.full.info import info_text
 from trio_sentinel.sim.full.network import Endpoint, StreamNetwork
 from trio_sentinel.sim.properties.broken import require
 from trio_sentinel.wire import marker
-from trio_sentinel.wire.orders import HELLO_CHANNEL
 from trio_sentinel.wire.resp import OK, PONG, Argv, array, bulk, decode, error, integer, simple
+from trio_sentinel.wire.server_commands import HELLO_CHANNEL
 
 Reply: TypeAlias = bytes
 

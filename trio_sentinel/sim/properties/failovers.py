@@ -7,8 +7,8 @@ from typing import TYPE_CHECKING, Any, Final
 
 from trio_sentinel.model import effects as fx
 from trio_sentinel.model import events as e
-from trio_sentinel.model.durable.marks import is_mark
 from trio_sentinel.model.inputs import HelloHeard, InfoHeard, OpinionHeard
+from trio_sentinel.model.servers.durable.detach_address import is_mark
 from trio_sentinel.model.state import (
     FailoverMode,
     Master,

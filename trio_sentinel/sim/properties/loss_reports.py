@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
-from trio_sentinel.model.data.file_starts import STOPPED_CLEANLY
 from trio_sentinel.model.events import DataLossAssessed
+from trio_sentinel.model.servers.data.file_starts import STOPPED_CLEANLY
 from trio_sentinel.model.values import Address
 from trio_sentinel.sim.properties.broken import require
 

@@ -11,7 +11,7 @@ from attrs import Factory, define, frozen
 
 from trio_sentinel.model import effects as fx
 from trio_sentinel.model import events as e
-from trio_sentinel.model.durable.marks import mark
+from trio_sentinel.model.servers.durable.detach_address import mark
 from trio_sentinel.model.state import FailoverMode, SentinelState
 from trio_sentinel.model.values import Address, InfoReading, LinkId, Millis, Role, ServerLink
 from trio_sentinel.sim.properties.broken import require

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any
 
 from trio_sentinel.model import events as e
 from trio_sentinel.model import inputs as i
-from trio_sentinel.model.operator.override_kinds import Drain, Forget, Pause, StandingOrder, What
+from trio_sentinel.model.records.override_kinds import Drain, Forget, Pause, StandingOrder, What
 from trio_sentinel.model.state import FailoverMode, SentinelState
 from trio_sentinel.model.values import Address, RunId
 from trio_sentinel.sim.properties.broken import require

@@ -15,7 +15,7 @@ import attrs
 import trio
 import trio.testing
 
-from trio_sentinel.model.timing.pace import PINGS_A_SECOND
+from trio_sentinel.model.observe.pace import PINGS_A_SECOND
 from trio_sentinel.sim.full.cluster import DaemonCluster, ExtraOptions
 from trio_sentinel.sim.full.hostile_clients import ATTACKS, Attacker
 from trio_sentinel.sim.full.world import EPOCH_MS, TrioWorld, repeatable

@@ -12,8 +12,8 @@ from typing import Any, Literal, TypeAlias, get_args
 
 from attrs import evolve, field, fields, frozen, validators
 
+from trio_sentinel.model.observe.pace import PINGS_A_SECOND
 from trio_sentinel.model.situation import MANY_MASTERS
-from trio_sentinel.model.timing.pace import PINGS_A_SECOND
 from trio_sentinel.sim.search.faults.injector import FAULT_ACTIONS
 
 Profile: TypeAlias = Literal["mixed", "servers", "serve", "durable", "init"]

@@ -20,9 +20,9 @@ from msgspec.structs import replace
 from trio_sentinel.model import effects as fx
 from trio_sentinel.model import events as e
 from trio_sentinel.model import inputs as i
-from trio_sentinel.model.diagnosis.refusals import Refusal
 from trio_sentinel.model.engine import Outcome
 from trio_sentinel.model.observations import Observations
+from trio_sentinel.model.reasons.refusals import Refusal
 from trio_sentinel.model.replay import NOT_YET, restored, snapshot_of
 from trio_sentinel.model.settings import ExtraSettings, MasterSettings, PeerRules, Timing
 from trio_sentinel.model.situation import RandomSource

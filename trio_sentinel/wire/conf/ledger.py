@@ -22,7 +22,7 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
-from trio_sentinel.model.data.ledger import Entry, Fork, Ledger, Point, Process
+from trio_sentinel.model.records.ledger import Entry, Fork, Ledger, Point, Process
 from trio_sentinel.model.snapshot import MasterSnapshot
 from trio_sentinel.model.values import Address
 from trio_sentinel.wire import lexer

@@ -17,7 +17,7 @@ from typing import TypeVar
 
 from msgspec.structs import replace
 
-from trio_sentinel.model.data.ledger import Ledger
+from trio_sentinel.model.records.ledger import Ledger
 from trio_sentinel.model.settings import GlobalSettings, MasterSettings
 from trio_sentinel.model.snapshot import MasterSnapshot, Snapshot
 from trio_sentinel.wire.conf.directives import Directives

@@ -19,7 +19,7 @@ from msgspec import Struct, field
 from msgspec.structs import replace
 
 from trio_sentinel.errors import ConfigError
-from trio_sentinel.model.diagnosis.hosts import fault_of, shown
+from trio_sentinel.model.reasons.hosts import fault_of, shown
 from trio_sentinel.model.settings import GlobalSettings, MasterSettings
 from trio_sentinel.model.snapshot import MasterSnapshot, Snapshot
 from trio_sentinel.model.values import MAX_EPOCH, Address, Epoch, RunId, is_ip

@@ -10,7 +10,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from trio_sentinel.model.operator.override_kinds import Pause
+from trio_sentinel.model.records.override_kinds import Pause
 from trio_sentinel.wire.operator import value_types as types
 from trio_sentinel.wire.operator.declaration import (
     SWITCHOVER_MS,

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any, Final, TypeAlias
 from msgspec import Struct
 
 from trio_sentinel.model.inputs import StandingOrderAsked, StandingOrderEndAsked, SwitchoverAsked
-from trio_sentinel.model.operator.override_kinds import MAX_LENGTH_MS, StandingOrder, What
+from trio_sentinel.model.records.override_kinds import MAX_LENGTH_MS, StandingOrder, What
 from trio_sentinel.model.values import Millis, Origin, RunId
 from trio_sentinel.wire import overrides
 from trio_sentinel.wire.operator.members import server_of

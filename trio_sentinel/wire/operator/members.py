@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from typing import TYPE_CHECKING, Final
 
-from trio_sentinel.model.diagnosis.reasons import listed
-from trio_sentinel.model.diagnosis.refusals import Refusal
-from trio_sentinel.model.operator.override_kinds import Forget
+from trio_sentinel.model.reasons.reason import listed
+from trio_sentinel.model.reasons.refusals import Refusal
+from trio_sentinel.model.records.override_kinds import Forget
 from trio_sentinel.model.values import Address, is_ip
 from trio_sentinel.wire.operator.value_types import address_of
 from trio_sentinel.wire.requests import refuse

@@ -9,9 +9,9 @@ from __future__ import annotations
 import re
 from typing import Any, Final
 
-from trio_sentinel.model.diagnosis.hosts import fault_of
-from trio_sentinel.model.diagnosis.reasons import length
-from trio_sentinel.model.operator.override_kinds import Drain
+from trio_sentinel.model.reasons.hosts import fault_of
+from trio_sentinel.model.reasons.reason import length
+from trio_sentinel.model.records.override_kinds import Drain
 from trio_sentinel.model.values import Address, Millis, canonical_ip, is_ip
 from trio_sentinel.wire.requests import CONTROL, NOT_INTEGER, check_number, check_text, checked_port, refuse
 from trio_sentinel.wire.resp import encode, strict_int

@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from tests.sim.properties.defects.planting import Defect, Patch
-from trio_sentinel.model import watched
 from trio_sentinel.model.decide import topology
-from trio_sentinel.model.identity import belonging, names
 from trio_sentinel.model.observations import Lineage
+from trio_sentinel.model.observe import names, on_event
+from trio_sentinel.model.servers import identity
 
 GIVEN_AWAY = (("address of others", 10), ("kill server", 1))
 UNSEEN = (("address of others, unseen", 10),)
@@ -18,17 +18,17 @@ SLOWLY = (("named", True), ("pause_ms", 40_000), ("faults_ms", 120_000), ("lasti
 
 def _whoever_is_there_is_ours(patch: Patch) -> None:
     """As in stock: who answers at the address of a replica is ordered to follow the master."""
-    patch.setattr(belonging, "judge", lambda s, master, observed, reading: "")
+    patch.setattr(identity, "judge", lambda s, master, observed, reading: "")
 
 
 def _any_master_there_is_the_promoted_one(patch: Patch) -> None:
     """As in stock: who says at the address of the chosen replica that it is a master, is the new master."""
-    patch.setattr(belonging, "was_exchanged", lambda s, master, address, since_ms: False)
+    patch.setattr(identity, "was_exchanged", lambda s, master, address, since_ms: False)
 
 
 def _the_file_has_no_histories(patch: Patch) -> None:
     """As in stock: after a restart, who answers at the address of the master is the master."""
-    patch.setattr(watched, "Lineage", lambda **known: Lineage())
+    patch.setattr(on_event, "Lineage", lambda **known: Lineage())
 
 
 def _a_name_is_an_identity(patch: Patch) -> None:

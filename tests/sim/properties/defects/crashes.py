@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from tests.sim.properties.defects.planting import Defect, Patch
-from trio_sentinel.model import crash
+from trio_sentinel.model.servers import crash
 
 RESTARTS = (("quick restart", 8), ("refused connections", 8), ("full listen queue", 3))
 ON = (("crash_after_ms", 250), ("down_after_ms", 5000))

@@ -6,15 +6,16 @@ from collections.abc import Iterator
 from typing import Any
 
 from tests.sim.properties.defects.planting import CUTS, Defect, Patch
-from trio_sentinel.model import engine, watched
+from trio_sentinel.model import engine
 from trio_sentinel.model import inputs as i
-from trio_sentinel.model.decide import agreement, liveness
-from trio_sentinel.model.diagnosis.reasons import Code
+from trio_sentinel.model.decide import election, liveness
 from trio_sentinel.model.engine import Engine
-from trio_sentinel.model.heard import PERCEIVE
+from trio_sentinel.model.observe import on_event
+from trio_sentinel.model.observe.on_input import PERCEIVE
+from trio_sentinel.model.peers import candidacy
+from trio_sentinel.model.reasons.reason import Code
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master
-from trio_sentinel.model.timing import candidacy
 from trio_sentinel.model.values import Address
 
 
@@ -24,7 +25,7 @@ def _attempt_without_agreement(patch: Patch) -> None:
     def at_once(s: Situation, master: Master) -> int | None:
         return s.now_ms if master.s_down and master.failover is None and master.attempt_at_ms is None else None
 
-    patch.setattr(agreement, "may_stand_at_ms", at_once)
+    patch.setattr(election, "may_stand_at_ms", at_once)
 
 
 def _attempt_again_at_once(patch: Patch) -> None:
@@ -34,13 +35,13 @@ def _attempt_again_at_once(patch: Patch) -> None:
         free = master.o_down and master.failover is None and not s.state.disk_failing
         return master.stand_at_ms if free else None
 
-    patch.setattr(agreement, "may_stand_at_ms", at_once)
+    patch.setattr(election, "may_stand_at_ms", at_once)
 
 
 def _agreed_alone(patch: Patch) -> None:
     """A master is objectively down without reports of peers."""
-    agreed = agreement.agreed
-    patch.setattr(agreement, "agreed", lambda s, master: max(agreed(s, master), master.settings.quorum))
+    agreed = election.agreed
+    patch.setattr(election, "agreed", lambda s, master: max(agreed(s, master), master.settings.quorum))
 
 
 def _old_opinions_count(patch: Patch) -> None:
@@ -50,7 +51,7 @@ def _old_opinions_count(patch: Patch) -> None:
 
 def _opinions_kept_after_a_switch(patch: Patch) -> None:
     """Reports about the old master count for the new one (defect Q15)."""
-    restart = watched.restart_clocks
+    restart = on_event.restart_clocks
 
     def stale(s: Situation, name: str, but: Address | None) -> None:
         said = {key: opinion.master_down for key, opinion in s.observations.opinions.items()}
@@ -58,7 +59,7 @@ def _opinions_kept_after_a_switch(patch: Patch) -> None:
         for key, opinion in s.observations.opinions.items():
             opinion.master_down = said[key]
 
-    patch.setattr(watched, "restart_clocks", stale)
+    patch.setattr(on_event, "restart_clocks", stale)
 
 
 def _down_too_early(patch: Patch) -> None:

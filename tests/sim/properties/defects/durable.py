@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from tests.sim.properties.defects.planting import Defect, Patch
-from trio_sentinel.model.decide import administration, departures, durable
-from trio_sentinel.model.durable import choice, fence, membership
+from trio_sentinel.model.decide import admin_commands, durable, member_expiry
 from trio_sentinel.model.events import PositionsFrozen
+from trio_sentinel.model.servers.durable import choice, fence, membership
 
 DURABLE = (("durable", 1), ("stable_ms", 2000), ("faults_ms", 15_000))
 LAGS = (("preferred replica lags", 4), ("kill server", 3), ("cut", 4), ("freeze server", 2))
@@ -82,7 +82,7 @@ def _anybody_attaches(patch: Patch) -> None:
 
 def _forgotten_at_once(patch: Patch) -> None:
     """A replica is forgotten although no other one has its writes."""
-    for module in (departures, administration):
+    for module in (member_expiry, admin_commands):
         patch.setattr(module, "may_leave", lambda s, master, address: True)
 
 

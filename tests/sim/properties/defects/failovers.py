@@ -9,13 +9,15 @@ from msgspec.structs import replace
 
 from tests.sim.properties.defects.planting import AVOIDABLE_LOSS, FAILOVERS, Defect, Patch, without_assertions
 from trio_sentinel.model import effects as fx
-from trio_sentinel.model import engine, evolve, links, react, replay
+from trio_sentinel.model import engine, evolve, react, replay
 from trio_sentinel.model import events as e
-from trio_sentinel.model.data import ranking
-from trio_sentinel.model.decide import agreement, failover
-from trio_sentinel.model.diagnosis.reasons import Code, Reason
-from trio_sentinel.model.identity import belonging
+from trio_sentinel.model.decide import election, failover
 from trio_sentinel.model.observations import NEVER_MS
+from trio_sentinel.model.observe import links
+from trio_sentinel.model.peers import candidacy
+from trio_sentinel.model.reasons.reason import Code, Reason
+from trio_sentinel.model.servers import identity
+from trio_sentinel.model.servers.data import ranking
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import (
     Master,
@@ -25,7 +27,6 @@ from trio_sentinel.model.state import (
     WaitingForPromotion,
     WaitingForVotes,
 )
-from trio_sentinel.model.timing import candidacy
 from trio_sentinel.model.values import Address, Role
 
 LONG_CUTS = (
@@ -257,7 +258,7 @@ def _select_unelected(patch: Patch) -> None:
             yield e.LeaderElected(subject=subject, votes=master.votes_needed, voters=master.voters, at_ms=s.now_ms)
             yield e.SelectionBegun(subject=subject)
 
-    rules = tuple(elected if rule is agreement.check_election else rule for rule in engine.RULES)
+    rules = tuple(elected if rule is election.check_election else rule for rule in engine.RULES)
     patch.setattr(engine, "RULES", rules)
 
 
@@ -265,7 +266,7 @@ def _no_time_limit(patch: Patch) -> None:
     """No phase before the promotion has a time limit, and a silent replica is waited for (defect Q14)."""
     patch.setattr(failover, "_timeout_ms", lambda master, running: NEVER_MS)
     patch.setattr(failover, "_is_lost", lambda s, master, running, phase: False)
-    patch.setattr(belonging, "was_exchanged", lambda s, master, address, since_ms: False)
+    patch.setattr(identity, "was_exchanged", lambda s, master, address, since_ms: False)
 
 
 def _questions_stay_open(patch: Patch) -> None:

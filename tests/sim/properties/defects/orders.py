@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from tests.sim.properties.defects.planting import FAILOVERS, Defect, Patch
 from trio_sentinel.model import engine
-from trio_sentinel.model.decide import agreement, departures, topology
-from trio_sentinel.model.operator import overrides
+from trio_sentinel.model.decide import election, member_expiry, topology
+from trio_sentinel.model.servers import overrides
 
 PAUSES = (*FAILOVERS, ("operator pause", 8), ("crash sentinel", 2))
 FORGETTING = (("kill server", 6), ("crash sentinel", 6), ("operator forget", 12))
@@ -15,7 +15,7 @@ AT_ODDS = (*FORGETTING, ("one-way cut", 6))
 
 def _ignored_pause(patch: Patch) -> None:
     """A paused master is replaced as usual."""
-    patch.setattr(agreement, "pause_of", lambda s, master: None)
+    patch.setattr(election, "pause_of", lambda s, master: None)
 
 
 def _votes_for_everybody(patch: Patch) -> None:
@@ -30,7 +30,7 @@ def _listed_is_alive(patch: Patch) -> None:
 
 def _silence_is_an_answer(patch: Patch) -> None:
     """Somebody who does not count as down yet is taken for alive, and the order to forget it ends."""
-    patch.setattr(departures, "_answers_since", lambda observed, since_ms: True)
+    patch.setattr(member_expiry, "_answers_since", lambda observed, since_ms: True)
 
 
 def _promoted_before_the_end(patch: Patch) -> None:

@@ -5,10 +5,9 @@ from __future__ import annotations
 from typing import Any
 
 from tests.sim.properties.defects.planting import Defect, Patch
-from trio_sentinel.model.identity import trust
+from trio_sentinel.model.peers import candidacy, trust
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master
-from trio_sentinel.model.timing import candidacy
 from trio_sentinel.model.values import Proof
 
 STRANGERS = (("stranger", 10), ("kill server", 5), ("new identity", 2))

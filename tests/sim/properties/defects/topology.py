@@ -8,11 +8,11 @@ from typing import Any
 from tests.sim.properties.defects.planting import CUTS, FAILOVERS, TOPOLOGY, Defect, Patch
 from trio_sentinel.model import events as e
 from trio_sentinel.model import inputs as i
-from trio_sentinel.model import links
-from trio_sentinel.model.data import positions
 from trio_sentinel.model.decide import topology
-from trio_sentinel.model.heard import PERCEIVE
 from trio_sentinel.model.observations import NEVER_MS
+from trio_sentinel.model.observe import links
+from trio_sentinel.model.observe.on_input import PERCEIVE
+from trio_sentinel.model.servers.data import positions
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master, SentinelState
 from trio_sentinel.model.values import Address, Role

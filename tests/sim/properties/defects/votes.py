@@ -11,8 +11,8 @@ from tests.sim.properties.defects.planting import CRASHES, CUTS, FAILOVERS, Defe
 from trio_sentinel.model import effects as fx
 from trio_sentinel.model import engine, replay
 from trio_sentinel.model import events as e
-from trio_sentinel.model.decide import agreement, topology
-from trio_sentinel.model.probes import questions
+from trio_sentinel.model.decide import election, topology
+from trio_sentinel.model.observe.probes import questions
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import FailoverMode, Master, WaitingForVotes
 
@@ -43,7 +43,7 @@ def _any_epoch_counts(patch: Patch) -> None:
         own = int(master.voted_for == s.state.my_id)
         return own + sum(1 for run_id in master.peers if s.opinion(master, run_id).voted_for == s.state.my_id)
 
-    patch.setattr(agreement, "votes_for_me", votes)
+    patch.setattr(election, "votes_for_me", votes)
 
 
 def _a_down_report_is_a_vote(patch: Patch) -> None:
@@ -52,7 +52,7 @@ def _a_down_report_is_a_vote(patch: Patch) -> None:
     def votes(s: Situation, master: Master, running: Any) -> int:
         return 1 + sum(1 for run_id in master.peers if s.opinion(master, run_id).master_down)
 
-    patch.setattr(agreement, "votes_for_me", votes)
+    patch.setattr(election, "votes_for_me", votes)
 
 
 def _no_majority(patch: Patch) -> None:
@@ -75,7 +75,7 @@ def _vote_again(patch: Patch) -> None:
         if s.state.current_epoch <= epoch:
             yield e.VoteCast(subject=subject, candidate=candidate, epoch=epoch, attempt_at_ms=s.now_ms)
 
-    patch.setattr(agreement, "vote", vote)
+    patch.setattr(election, "vote", vote)
 
 
 def _vote_forgotten_at_restart(patch: Patch) -> None:
@@ -115,7 +115,7 @@ def _epoch_forgotten_at_restart(patch: Patch) -> None:
 
 def _epoch_used_again(patch: Patch) -> None:
     """An attempt runs under the current epoch instead of a new one."""
-    start = agreement.start_attempt
+    start = election.start_attempt
 
     def again(s: Situation, master: Master, mode: FailoverMode) -> Iterator[e.Event]:
         for event in start(s, master, mode):
@@ -124,12 +124,12 @@ def _epoch_used_again(patch: Patch) -> None:
             elif s.state.current_epoch == 0:
                 yield event
 
-    patch.setattr(agreement, "start_attempt", again)
+    patch.setattr(election, "start_attempt", again)
 
 
 def _epoch_shared_with_later_ones(patch: Patch) -> None:
     """An attempt uses the current epoch, as is allowed only when it was raised for another master in the same turn."""
-    patch.setattr(agreement, "_may_share_epoch", lambda s, master: s.state.current_epoch > 0)
+    patch.setattr(election, "_may_share_epoch", lambda s, master: s.state.current_epoch > 0)
 
 
 def _epochs_in_hellos_not_counted(patch: Patch) -> None:
@@ -146,14 +146,14 @@ def _epochs_in_hellos_not_counted(patch: Patch) -> None:
 def _epoch_out_of_range(patch: Patch) -> None:
     """The epoch of an attempt has its sign bit set (defect Q6)."""
     without_assertions(patch)
-    start = agreement.start_attempt
+    start = election.start_attempt
 
     def planted(s: Situation, master: Master, mode: FailoverMode) -> Iterator[e.Event]:
         for event in start(s, master, mode):
             assert isinstance(event, e.EpochRaised | e.FailoverStarted | e.VoteCast)
             yield replace(event, epoch=event.epoch | 2**63)
 
-    patch.setattr(agreement, "start_attempt", planted)
+    patch.setattr(election, "start_attempt", planted)
 
 
 DEFECTS: dict[str, Defect] = {

@@ -7,12 +7,12 @@ from typing import Any
 
 from tests.sim.properties.defects.planting import AVOIDABLE_LOSS, LOST_WRITES, SPLIT_BRAIN, Defect, Patch
 from trio_sentinel.model import events as e
-from trio_sentinel.model.data import positions, ranking, restarts
 from trio_sentinel.model.decide import conflicts, failover, topology
-from trio_sentinel.model.diagnosis.reasons import Code, Reason, because
+from trio_sentinel.model.peers import candidacy
+from trio_sentinel.model.reasons.reason import Code, Reason, because
+from trio_sentinel.model.servers.data import positions, ranking, restarts
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master, ReconfiguringReplicas, Replica
-from trio_sentinel.model.timing import candidacy
 
 DEATHS = (("kill server", 5), ("power off server", 5), ("crash sentinel", 3), ("crash sentinel at a point", 5))
 ZONES = (("zone cut off", 5), ("kill server", 1))

@@ -11,7 +11,7 @@ import pytest
 from tests.unit.runtime.clients.port import Client, ClientPort, request
 from trio_sentinel.runtime.clients.session import NEVER_PAUSED
 from trio_sentinel.runtime.clients.tracking import MAX_PREFIXES
-from trio_sentinel.wire.orders import HELLO_CHANNEL
+from trio_sentinel.wire.server_commands import HELLO_CHANNEL
 
 OK = b"+OK\r\n"
 PONG = b"+PONG\r\n"

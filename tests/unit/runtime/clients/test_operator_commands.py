@@ -7,7 +7,7 @@ from tests.unit.model.test_standing_orders import drain
 from tests.unit.runtime.clients.port import MY_ID, ClientPort
 from tests.unit.wire.test_notifications import ORDER
 from trio_sentinel.model.inputs import RollCallAsked, StandingOrderAsked, StandingOrderEndAsked, StandingOrdersHeard
-from trio_sentinel.model.operator.override_kinds import Drain, Known, Pause
+from trio_sentinel.model.records.override_kinds import Drain, Known, Pause
 from trio_sentinel.reports.standing import OrdersReport
 from trio_sentinel.wire import documents, overrides
 

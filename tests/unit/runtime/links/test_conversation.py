@@ -10,7 +10,7 @@ from tests.unit.runtime.links.test_link import LinkSetup, with_links
 from trio_sentinel.model.settings import MasterSettings
 from trio_sentinel.model.values import Address, ServerLink
 from trio_sentinel.runtime.links.conversation import MAX_UNREAD, Conversation, ConversationError
-from trio_sentinel.wire.orders import commands
+from trio_sentinel.wire.server_commands import commands
 
 
 async def test_it_authenticates_renames_commands_and_skips_the_replies_to_the_login() -> None:

@@ -23,7 +23,7 @@ from trio_sentinel.runtime.links.link import CommandConnection, PubSubConnection
 from trio_sentinel.runtime.links.link_throttle import SLICE_S, LinkThrottle
 from trio_sentinel.runtime.links.manager import LinkManager
 from trio_sentinel.runtime.sockets.transport import CHUNK
-from trio_sentinel.wire import orders
+from trio_sentinel.wire import server_commands
 from trio_sentinel.wire.replies import KEPT
 
 MY_ID = RunId("0123456789abcdef0123456789abcdef01234567")
@@ -146,7 +146,13 @@ def local_link(link: LinkId = LINK) -> LocalLink:
 def test_replies_are_matched_in_order() -> None:
     it = local_link()
     hello = fx.SayHello(LINK, HELLO)
-    for order in (orders.ping(), orders.info(), orders.say_hello(hello, "x"), orders.promote(None), orders.ping()):
+    for order in (
+        server_commands.ping(),
+        server_commands.info(),
+        server_commands.say_hello(hello, "x"),
+        server_commands.promote(None),
+        server_commands.ping(),
+    ):
         it.connection.queue(order)
     stream = b"+PONG\r\n$%d\r\n%b\r\n:1\r\n" % (len(INFO), INFO)
     stream += b"+OK\r\n" + b"+QUEUED\r\n" * 4 + b"*4\r\n+OK\r\n-ERR no file\r\n:0\r\n:0\r\n"
@@ -184,7 +190,7 @@ def test_replies_are_matched_in_order() -> None:
 )
 def test_a_login_that_is_only_tried_refuses_nothing(reply: bytes, error: str) -> None:
     it = local_link()
-    it.connection.queue(orders.try_login(None, "secret", None))
+    it.connection.queue(server_commands.try_login(None, "secret", None))
     (heard,) = it.heard(reply)
     assert isinstance(heard, inputs.LoginTried)
     assert heard.error.startswith(error)
@@ -193,12 +199,12 @@ def test_a_login_that_is_only_tried_refuses_nothing(reply: bytes, error: str) ->
 
 def test_a_single_pong_counts_only_as_the_reply_to_a_ping() -> None:
     it = local_link()
-    it.connection.queue(orders.handshake(MY_ID, Channel.COMMAND, None, None, None))
-    it.connection.queue(orders.ping())
+    it.connection.queue(server_commands.handshake(MY_ID, Channel.COMMAND, None, None, None))
+    it.connection.queue(server_commands.ping())
     assert it.heard(b"+PONG\r\n") == []  # the reply to SETNAME, although a strange one
     assert it.heard(b"+PONG\r\n") == [inputs.PingAnswered(LINK, "PONG")]
-    it.connection.queue(orders.info())
-    it.connection.queue(orders.ping())
+    it.connection.queue(server_commands.info())
+    it.connection.queue(server_commands.ping())
     assert it.heard(b"$7\r\n") == []
     assert it.heard(b"+PONG\r\n") == []  # this is the content of the bulk string
     assert len(it.heard(b"\r\n+PONG\r\n")) == 2
@@ -215,13 +221,13 @@ def test_a_single_pong_counts_only_as_the_reply_to_a_ping() -> None:
 )
 def test_opinions_carry_their_question(reply: bytes, expected: tuple[bool | None, RunId | None, int]) -> None:
     it = local_link(PEER)
-    it.connection.queue(orders.ask(QUESTION))
+    it.connection.queue(server_commands.ask(QUESTION))
     assert it.heard(reply) == [inputs.OpinionHeard(PEER, "mymaster", Address("127.0.0.1", 6379), *expected)]
 
 
 def test_of_a_long_info_the_model_gets_the_beginning_and_the_size() -> None:
     it = local_link()
-    it.connection.queue(orders.info())
+    it.connection.queue(server_commands.info())
     heard = it.heard(b"$100000\r\n" + b"# Replication\r\nrole:slave\r\n".ljust(100_000, b"x") + b"\r\n")
     (info,) = heard
     assert isinstance(info, inputs.InfoHeard)
@@ -232,10 +238,10 @@ def test_of_a_long_info_the_model_gets_the_beginning_and_the_size() -> None:
 
 def test_a_refused_hello_is_fed_to_the_model() -> None:
     it = local_link()
-    it.connection.queue(orders.say_hello(fx.SayHello(LINK, HELLO), ""))
+    it.connection.queue(server_commands.say_hello(fx.SayHello(LINK, HELLO), ""))
     refused = inputs.HelloAccepted(LINK, "mymaster", False)
     assert it.heard(b"-NOPERM no\r\n") == [inputs.AccessDenied(LINK, "NOPERM no"), refused]
-    it.connection.queue(orders.say_hello(fx.SayHello(LINK, HELLO), ""))
+    it.connection.queue(server_commands.say_hello(fx.SayHello(LINK, HELLO), ""))
     assert it.heard(b"-NOPERM no\r\n") == [refused], "the reason is told once for each connection"
 
 
@@ -245,7 +251,7 @@ def test_the_new_name_of_a_command_stays_secret_when_a_server_does_not_know_it(m
     it = local_link()
     settings = MasterSettings(quorum=1, renamed_commands=(("CONFIG", "s3cret"), ("DEBUG", "")))
     it.model.state.masters[LINK.master] = Master(name=LINK.master, address=LINK.address, settings=settings)
-    it.connection.queue(orders.kill_script(None))
+    it.connection.queue(server_commands.kill_script(None))
     (denied,) = it.heard(f"-ERR unknown command {mark % 's3cret'}, with args\r\n".encode())
     assert denied == inputs.AccessDenied(LINK, f"ERR unknown command {mark % 'CONFIG'}, with args")
 
@@ -253,7 +259,7 @@ def test_the_new_name_of_a_command_stays_secret_when_a_server_does_not_know_it(m
 @pytest.mark.parametrize("data", [b"HTTP/1.1\r\n", b"*99999999\r\n", b"+OK\r\n+too many\r\n"])
 def test_a_protocol_error_closes_the_link(data: bytes) -> None:
     it = local_link()
-    it.connection.queue(orders.kill_script(None))
+    it.connection.queue(server_commands.kill_script(None))
     it.heard(data)
     assert len(it.lost) == 1
     assert it.lost[0].startswith("Protocol error")
@@ -275,7 +281,7 @@ def test_a_connection_that_the_other_side_ends_is_lost(kind: type[CommandConnect
 def test_queued_orders_are_sent_before_a_link_is_closed() -> None:
     """The last order to a removed master ends the pause of its writers."""
     it = local_link()
-    release = orders.unpause_writers(fx.UnpauseWriters(LINK, abort_handover=False), None)
+    release = server_commands.unpause_writers(fx.UnpauseWriters(LINK, abort_handover=False), None)
     it.connection.queue(release)
     it.connection.close()
     assert it.transport.writes == [release.data]
@@ -285,7 +291,7 @@ def test_queued_orders_are_sent_before_a_link_is_closed() -> None:
 def test_no_input_follows_after_the_model_closed_the_link() -> None:
     it = local_link()
     for _ in range(3):
-        it.connection.queue(orders.ping())
+        it.connection.queue(server_commands.ping())
 
     def close(perceived: inputs.Input) -> Iterable[fx.Effect]:
         it.connection.close()
@@ -298,10 +304,10 @@ def test_no_input_follows_after_the_model_closed_the_link() -> None:
 
 def test_queued_orders_are_sent_in_one_write() -> None:
     it = local_link()
-    assert it.connection.queue(orders.ping())
-    assert not it.connection.queue(orders.info())
+    assert it.connection.queue(server_commands.ping())
+    assert not it.connection.queue(server_commands.info())
     it.connection.flush()
-    assert it.transport.writes == [orders.ping().data + orders.info().data]
+    assert it.transport.writes == [server_commands.ping().data + server_commands.info().data]
 
 
 def published(payload: str, channel: str = "__sentinel__:hello") -> bytes:
@@ -442,7 +448,7 @@ async def test_a_hello_is_sent_again_as_it_was_until_the_model_has_another_one()
             old, new = (fx.SayHello(setup.link(), replace(HELLO, config_epoch=epoch)) for epoch in (8, 9))
             for hello in (old, old, new):
                 setup.model.do(hello)
-                assert await stream.receive_some(65536) == orders.say_hello(hello, "127.0.0.1").data
+                assert await stream.receive_some(65536) == server_commands.say_hello(hello, "127.0.0.1").data
 
     await with_links(test)
 
@@ -462,10 +468,10 @@ async def test_the_first_orders_are_sent_together_with_the_handshake() -> None:
             stream = await setup.server.accept()
             assert await setup.wait_heard(1) == inputs.LinkOpened(setup.link(), Channel.COMMAND, "127.0.0.1")
             expected = (
-                orders.handshake(MY_ID, Channel.COMMAND, "u", "p", None).data
-                + orders.ping().data
-                + orders.info().data
-                + orders.say_hello(fx.SayHello(setup.link(), HELLO), "127.0.0.1").data
+                server_commands.handshake(MY_ID, Channel.COMMAND, "u", "p", None).data
+                + server_commands.ping().data
+                + server_commands.info().data
+                + server_commands.say_hello(fx.SayHello(setup.link(), HELLO), "127.0.0.1").data
             )
             assert await stream.receive_some(65536) == expected
             await stream.send_all(b"+OK\r\n+OK\r\n+PONG\r\n-ERR\r\n:1\r\n")
@@ -474,7 +480,7 @@ async def test_the_first_orders_are_sent_together_with_the_handshake() -> None:
             second = await setup.server.accept()
             assert await setup.wait_heard(5) == inputs.LinkOpened(setup.link(), Channel.PUBSUB, "127.0.0.1")
             sent = await second.receive_some(65536)
-            assert sent == orders.handshake(MY_ID, Channel.PUBSUB, "u", "p", None).data
+            assert sent == server_commands.handshake(MY_ID, Channel.PUBSUB, "u", "p", None).data
         assert await stream.receive_some(1) == b""
         assert await second.receive_some(1) == b""
         assert len(setup.links._commands) == 0
@@ -499,7 +505,11 @@ async def test_no_login_is_tried_where_a_certificate_may_be_the_login(
             setup.links._tls = object() if tls else None
             setup.model.do(fx.TryLogin(setup.link()), fx.SendPing(setup.link()))
             sent = await stream.receive_some(65536)
-            assert sent == (orders.try_login(None, password, None).data if tried else b"") + orders.ping().data
+            assert (
+                sent
+                == (server_commands.try_login(None, password, None).data if tried else b"")
+                + server_commands.ping().data
+            )
 
     await with_links(test)
 
@@ -509,8 +519,8 @@ def test_a_closed_connection_waits_for_the_reply_to_its_last_order() -> None:
     later, transport = list[Callable[[], None]](), RecordingTransport()
     line = LinkThrottle(call_later=lambda callback, delay_s: later.append(callback))
     connection = CommandConnection(LINK, ScriptedModel(), transport, print, line)
-    connection.queue(orders.ping())
-    connection.queue(orders.unpause_writers(fx.UnpauseWriters(LINK, abort_handover=False), None))
+    connection.queue(server_commands.ping())
+    connection.queue(server_commands.unpause_writers(fx.UnpauseWriters(LINK, abort_handover=False), None))
     connection.close()
     assert transport.writes[-1].endswith(b"UNPAUSE\r\n")
     for reply, closed in ((b"+PONG\r\n+O", False), (b"K\r\n", True)):
@@ -697,8 +707,8 @@ async def test_the_password_sent_to_peers(settings: GlobalSettings, own: str | N
             await setup.wait_heard(1)
             setup.model.do(QUESTION)
             sent = await stream.receive_some(65536)
-            auth = orders.command(*words) if words else b""
-            assert sent.startswith(auth + orders.handshake(MY_ID, Channel.COMMAND, None, None, None).data)
+            auth = server_commands.command(*words) if words else b""
+            assert sent.startswith(auth + server_commands.handshake(MY_ID, Channel.COMMAND, None, None, None).data)
 
     await with_links(test, **({"own_password": own} if own else {}))
 
@@ -714,8 +724,8 @@ async def test_commands_are_renamed_for_servers_but_not_for_peers() -> None:
             await setup.wait_heard(2)
             setup.model.do(fx.SendPing(setup.link()), fx.SendPing(PEER))
             await trio.sleep(0.01)
-            assert (await server.receive_some(65536)).endswith(orders.command("P1"))
-            assert (await peer.receive_some(65536)).endswith(orders.command("PING"))
+            assert (await server.receive_some(65536)).endswith(server_commands.command("P1"))
+            assert (await peer.receive_some(65536)).endswith(server_commands.command("PING"))
 
     await with_links(test)
 
@@ -733,7 +743,7 @@ async def test_a_peer_link_stays_open_while_a_leased_master_has_that_peer() -> N
                     await setup.wait_heard(1)
                     await stream.receive_some(65536)
                 setup.model.do(fx.SendPing(PEER))
-                assert await stream.receive_some(65536) == orders.ping().data
+                assert await stream.receive_some(65536) == server_commands.ping().data
             assert len(setup.links._commands) == 0
             assert await stream.receive_some(65536) == b""
         assert len(setup.model.heard) == 1
@@ -759,7 +769,7 @@ async def test_a_new_lease_closes_the_connections_of_the_old_one() -> None:
             await second.receive_some(65536)
             old.__exit__(None, None, None)
             setup.model.do(fx.SendPing(setup.link()))
-            assert await second.receive_some(65536) == orders.ping().data
+            assert await second.receive_some(65536) == server_commands.ping().data
 
     await with_links(test)
 
@@ -780,7 +790,14 @@ async def test_closing_the_link_manager_closes_all_links() -> None:
 
 def test_every_effect_about_a_link_opens_closes_or_sends_something() -> None:
     about_links = {effect for effect in fx.Effect.__args__ if {*effect.__struct_fields__} & {"link", "peer"}}
-    assert {fx.OpenLink, fx.CloseLink, fx.TryLogin, fx.CheckPermissions, fx.ReadUsers, *orders.ORDERS} == about_links
+    assert {
+        fx.OpenLink,
+        fx.CloseLink,
+        fx.TryLogin,
+        fx.CheckPermissions,
+        fx.ReadUsers,
+        *server_commands.ORDERS,
+    } == about_links
 
 
 def test_who_sends_too_many_hellos_at_once_waits_and_loses_none() -> None:
@@ -819,7 +836,7 @@ def test_connections_that_take_more_than_their_share_wait_for_each_other() -> No
 
 def test_the_rest_of_a_long_info_is_read_slowly() -> None:
     it = local_link()
-    it.connection.queue(orders.info())
+    it.connection.queue(server_commands.info())
     waiting = list[Callable[[], None]]()
     it.connection._line.call_later = lambda go_on, delay_s: waiting.append(go_on)
     paused = []

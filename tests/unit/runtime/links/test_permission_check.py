@@ -14,7 +14,7 @@ from trio_sentinel.model.state import Master
 from trio_sentinel.model.values import Address, Channel, RunId, ServerLink
 from trio_sentinel.runtime.links.conversation import Conversation
 from trio_sentinel.runtime.links.permission_check import CHECK_S, check_permissions
-from trio_sentinel.wire import orders
+from trio_sentinel.wire import server_commands
 
 LINK = ServerLink("m", Address("10.0.0.1", 6379))
 BEGUN = "+OK\r\n+QUEUED\r\n*1\r\n+PONG\r\n+OK\r\n+QUEUED\r\n"
@@ -36,7 +36,7 @@ class World(FarEnd):
 @pytest.fixture
 async def it(nursery: trio.Nursery, mock_clock: MockClock) -> World:
     it = World()
-    login = orders.handshake(RunId("a" * 40), Channel.COMMAND, "s", "secret", None)
+    login = server_commands.handshake(RunId("a" * 40), Channel.COMMAND, "s", "secret", None)
     nursery.start_soon(check_permissions, it.model, LINK, Conversation(it.dial, login))
     begin = "MULTI PING EXEC MULTI PING".split()
     assert await it.commands() == ["AUTH s secret", "CLIENT SETNAME sentinel-aaaaaaaa-cmd", *begin]

@@ -8,7 +8,7 @@ from hypothesis import strategies as st
 from msgspec.structs import replace
 
 from tests.unit.wire.conf.test_rewrite import first_start, load
-from trio_sentinel.model.data.ledger import Entry, Fork, Ledger, Point
+from trio_sentinel.model.records.ledger import Entry, Fork, Ledger, Point
 from trio_sentinel.model.settings import MasterSettings
 from trio_sentinel.model.snapshot import MasterSnapshot
 from trio_sentinel.model.values import Address

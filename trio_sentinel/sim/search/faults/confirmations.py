@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from trio_sentinel.model import inputs as i
-from trio_sentinel.model.operator.override_kinds import Forget
+from trio_sentinel.model.records.override_kinds import Forget
 from trio_sentinel.sim.fast.cluster import FakeServer
 from trio_sentinel.sim.search.faults.context import Faults
 from trio_sentinel.sim.search.faults.network import cut_pairs

@@ -5,7 +5,7 @@ from __future__ import annotations
 from msgspec.structs import replace
 
 from trio_sentinel.model import inputs as i
-from trio_sentinel.model.decide.administration import CHANGE_MS
+from trio_sentinel.model.decide.admin_commands import CHANGE_MS
 from trio_sentinel.model.values import Address
 from trio_sentinel.sim.fast.cluster import SimSentinel
 from trio_sentinel.sim.fast.stock_sentinel import StockSentinel

@@ -1,4 +1,4 @@
-"""Standing orders that operators give at a bad moment (``model/operator/override_kinds.py``)."""
+"""Standing orders that operators give at a bad moment (``model/records/override_kinds.py``)."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from functools import partial
 
 from trio_sentinel.model import effects as fx
 from trio_sentinel.model import inputs as i
-from trio_sentinel.model.operator.override_kinds import Drain, Forget, Pause, What
+from trio_sentinel.model.records.override_kinds import Drain, Forget, Pause, What
 from trio_sentinel.model.state import Master
 from trio_sentinel.model.values import Millis, Origin
 from trio_sentinel.sim.fast.cluster import Cluster, FakeServer, SimSentinel

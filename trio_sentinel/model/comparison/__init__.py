@@ -1,1 +1,0 @@
-"""Compares a replica with its master, to find out whether it could take over (docs/preflight.md)."""

@@ -1,1 +1,0 @@
-"""Identity: which servers belong to a master, host name resolution, and which sentinels are authenticated."""

@@ -1,0 +1,89 @@
+"""Upkeep of the fence (``servers/durable/fence.py``): reading its settings, and keeping a closed fence closed."""
+
+from __future__ import annotations
+
+import re
+from typing import Final
+
+from trio_sentinel.model import inputs as i
+from trio_sentinel.model import views
+from trio_sentinel.model.effects import DropClients, DropReplicas, Effect, ReadSettings
+from trio_sentinel.model.observations import NEVER_MS, ServerObservation
+from trio_sentinel.model.observe.majority import support_of
+from trio_sentinel.model.servers import identity
+from trio_sentinel.model.servers.durable import fence, originals
+from trio_sentinel.model.situation import Situation
+from trio_sentinel.model.state import Master
+from trio_sentinel.model.values import Millis
+
+NAMES: Final = tuple(fence.settings(0))
+_REFUSED: Final = re.compile(rb"\nerrorstat_NOREPLICAS:count=([0-9]{1,19})")
+
+
+def ask(s: Situation, observed: ServerObservation, effects: list[Effect]) -> Millis:
+    """Ask over each new connection, and then once in an INFO period; returns when to look again."""
+    known = observed.durability
+    if not identity.is_ours(observed) or observed.loading:
+        return NEVER_MS
+    asked_at_ms = known.settings_asked_at_ms
+    if asked_at_ms is None or s.now_ms >= asked_at_ms + s.state.timing.info_period_ms:
+        known.settings_asked_at_ms = asked_at_ms = s.now_ms
+        effects.append(ReadSettings(observed.link, NAMES))
+    return asked_at_ms + s.state.timing.info_period_ms
+
+
+def ask_title(observed: ServerObservation, effects: list[Effect]) -> None:
+    """Ask for the title of a restarted server (``servers/data/file_starts.py``), unless `ask` has."""
+    start = observed.file_start
+    if start is None or start.title is not None or start.is_asked or observed.foreign:
+        return
+    if observed.durability.settings_asked_at_ms is None:
+        start.is_asked = True
+        effects.append(ReadSettings(observed.link, ()))
+
+
+def keep_closed(s: Situation, master: Master, observed: ServerObservation, effects: list[Effect]) -> None:
+    """When a partition heals, TCP delivers the acknowledgements that replicas sent before they were detached. A master
+    would count them and accept writes again, so it is made to close those connections.
+
+    That discards their output buffers. If the backlog cannot replace those, it waits until an election is likely: this
+    sentinel has voted, or the other side of a partition can have marked the master as down."""
+    stall, observed.durability.stall = observed.durability.stall, None
+    if stall is None or not (observed.is_master and identity.is_ours(observed)):
+        return
+    settings = master.settings
+    may_be_down = stall.length_ms >= settings.down_after_ms - fence.ROUNDING_MS and support_of(s, master).in_minority
+    voted_at_ms = master.attempt_at_ms if master.leader_epoch > master.config_epoch else None
+    has_voted = voted_at_ms is not None and s.now_ms - voted_at_ms <= settings.failover_timeout_ms
+    if may_be_down or (not fence.is_writable(s, master, observed) and (has_voted or stall.is_in_backlog)):
+        effects.append(DropReplicas(observed.link))
+
+
+def drop_writers(s: Situation, master: Master, observed: ServerObservation, effects: list[Effect]) -> None:
+    """Clients ask a sentinel only when they connect. So while the master's address is withheld, they are disconnected
+    whenever it has refused another write. Readers stay for as long as nobody writes."""
+    if observed.is_master and identity.is_ours(observed) and views.is_withheld(s.state, s.observations, master):
+        count = int(found[1]) if (found := _REFUSED.search(observed.info_text)) else 0
+        if count and count != observed.durability.refused_writes:
+            effects.append(DropClients(observed.link))
+        observed.durability.refused_writes = count
+
+
+def answered(s: Situation, heard: i.SettingHeard) -> tuple[str, ...] | None:
+    """One setting, or an error. The rules run after the last one."""
+    observed = s.observations.servers.get(heard.link)
+    if observed is None:
+        return None
+    known, start = observed.durability, observed.file_start
+    if start is not None and start.title is None and (heard.error or heard.name == originals.TITLE):
+        start.title = heard.value
+    if heard.error:
+        known.settings_error = heard.error
+        return None
+    known.settings[heard.name] = heard.value
+    if heard.name != NAMES[-1]:
+        return None
+    known.settings_are_current = True
+    if known.settings_set_at_ms is None:
+        known.settings_error = ""  # it was about CONFIG GET
+    return observed.masters

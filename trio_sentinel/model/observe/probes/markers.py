@@ -1,0 +1,55 @@
+"""Writes the position marker on the master, and reads it when servers must be compared (``durable/markers.py``)."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from trio_sentinel.model import inputs as i
+from trio_sentinel.model.effects import Effect, ReadMarker, WriteMarker
+from trio_sentinel.model.observations import ServerObservation
+from trio_sentinel.model.servers import identity
+from trio_sentinel.model.servers.durable import detach_address, fence, markers
+from trio_sentinel.model.situation import Situation
+from trio_sentinel.model.state import Master
+
+REFUSED_MS: Final = 30_000
+"""A master that has refused the marker gets the next one after this time."""
+
+
+def write(s: Situation, master: Master, observed: ServerObservation, effects: list[Effect]) -> None:
+    """Call it just after a hello. A pause of writes delays both, and ``links.close_blocked_command`` sees to that."""
+    known = observed.durability
+    serves = observed.is_master and identity.is_ours(observed) and fence.is_writable(s, master, observed)
+    if not serves or observed.replid != master.ledger.newest or not markers.are_needed(s, master):
+        return
+    if not known.marker_error or s.now_ms - known.marker_written_at_ms >= REFUSED_MS:
+        known.marker_written_at_ms = s.now_ms
+        effects.append(WriteMarker(observed.link, master.config_epoch))
+
+
+def written(s: Situation, heard: i.MarkerWritten) -> None:
+    """The master has accepted a marker, or does not permit it."""
+    if (observed := s.observations.servers.get(heard.link)) is not None:
+        observed.durability.marker_error = heard.error
+
+
+def read(s: Situation, master: Master, observed: ServerObservation, effects: list[Effect]) -> None:
+    """Ask for the marker of each dataset that a server reports while an election may compare it."""
+    known = observed.durability
+    if not (master.s_down or detach_address.is_detached(observed)) or known.marker_asked_at is not None:
+        return
+    ready = identity.is_ours(observed) and not observed.loading
+    if ready and known.marker_read_at != observed.point and markers.are_needed(s, master):
+        known.marker_asked_at = observed.point
+        effects.append(ReadMarker(observed.link))
+
+
+def heard(s: Situation, told: i.MarkerHeard) -> tuple[str, ...] | None:
+    """A server has reported its marker."""
+    observed = s.observations.servers.get(told.link)
+    if observed is None:
+        return None
+    known = observed.durability
+    known.marker, known.marker_read_at, known.marker_asked_at = told.marker, known.marker_asked_at, None
+    s.due_sooner.append(observed)  # its data may have changed meanwhile
+    return observed.masters

@@ -1,0 +1,44 @@
+"""In durable mode sentinels tell each other their W and the servers that they know. A sentinel that was away when a
+replica was added must not fail over without it, and while the settings differ, the lowest W counts."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from trio_sentinel.model import inputs as i
+from trio_sentinel.model.effects import Effect, SendMembers
+from trio_sentinel.model.observations import Opinion, PeerObservation
+from trio_sentinel.model.peers import trust
+from trio_sentinel.model.servers.durable import membership
+from trio_sentinel.model.situation import Situation
+from trio_sentinel.model.state import Master
+from trio_sentinel.model.values import Members, Millis
+
+FIRST_REPEAT_MS: Final = 250
+"""A peer may not know the sender yet, so on a new connection the message is repeated at growing intervals."""
+
+
+def tell(s: Situation, master: Master, peer: PeerObservation, opinion: Opinion, effects: list[Effect]) -> Millis:
+    """Tell a peer when something has changed, and repeat it; returns when to look again."""
+    own = s.state.extras.confirmations(master.name)
+    superseded = tuple(one for one in master.ledger.superseded if one != master.address)
+    members = Members(
+        s.state.my_id, master.name, own, (*membership.members(master), *master.ledger.readers), superseded
+    )
+    opened_at_ms, told_at_ms = peer.command.opened_at_ms or 0, opinion.told_members_at_ms
+    gap_ms = min(max(FIRST_REPEAT_MS, told_at_ms - opened_at_ms), membership.ANNOUNCE_MS)
+    if members == opinion.told_members and opened_at_ms <= told_at_ms and s.now_ms < told_at_ms + gap_ms:
+        return told_at_ms + gap_ms
+    opinion.told_members, opinion.told_members_at_ms = members, s.now_ms
+    effects.append(SendMembers(peer.link, members))
+    return s.now_ms + gap_ms
+
+
+def heard(s: Situation, told: i.MembersHeard) -> tuple[str, ...] | None:
+    """A peer has told its members."""
+    members = told.members
+    opinion = s.observations.opinions.get((members.master, members.sender))
+    if opinion is None or not trust.may_join(s.state, members.sender, s.peer(members.sender).address, told.proof):
+        return None
+    before, opinion.members, opinion.members_at_ms = opinion.members, members, s.now_ms
+    return None if before == members else (members.master,)

@@ -1,1 +1,0 @@
-"""Operator requests: overrides (pause, drain, forget), and pending switchovers and drains."""

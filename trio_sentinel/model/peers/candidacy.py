@@ -1,0 +1,232 @@
+"""When a sentinel stands for election: its turn among the candidates, and how long it waits after an attempt.
+
+How long to wait follows from what is known, and not from `failover-timeout` as in stock:
+
+1. Candidates stand one after the other, in an order that all of them know. Those who do not answer are passed over,
+   and those who still find the master up get less time.
+2. After an election that nobody can have won, the losers stand again in that order. If somebody may have won it, they
+   first give that one the time to tell of the new master.
+3. A sentinel that got votes is left to work for as long as an election may take, or until it no longer answers.
+4. An attempt without anybody to promote, or without enough voters, leads to nothing but events. So it comes last, and
+   as rarely as in stock. As soon as one could succeed, it is made.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Final
+
+from trio_sentinel.model.observations import NEVER_MS
+from trio_sentinel.model.reasons.reason import Code
+from trio_sentinel.model.servers.data.ranking import disqualified, has_the_only_data
+from trio_sentinel.model.servers.durable import choice
+from trio_sentinel.model.situation import Situation
+from trio_sentinel.model.state import Failover, FailoverMode, Master, WaitingForVotes
+from trio_sentinel.model.values import Millis, RunId
+
+STAND_STEP_MS: Final = 100
+"""Candidates stand one after the other, each at least this much later than the one before, and as much as a vote takes.
+So the later ones vote instead of splitting the votes."""
+SHORT_STEP_MS: Final = 30
+"""The least step where all before me have just said that the master is up. A master that hangs is found down by one
+sentinel after the other, so they may not stand for a whole period of PINGs."""
+STAND_JITTER_MS: Final = 10
+"""Added by chance, because two candidates that reach different sentinels may take the same turn. The first one does not
+wait: a tie costs it RETRY_MS now and then, and this would be added to every failover."""
+MOST_STAND_STEP_MS: Final = 1000
+"""The step does not grow beyond this, because the first candidate may have died just now."""
+VOTE_ROUND_TRIPS: Final = 3
+"""A vote takes this many times what the slowest answer to my question took, and a save on either side. With a fixed
+step, all candidates would stand before a vote arrives where machines or disks are slow."""
+CROWD_STEP_MS: Final = 20
+"""The step grows by this much for each other master that is down: the first candidate has that many elections to
+win."""
+MOST_CROWD_STEP_MS: Final = 2000
+BATCH_WAIT_MS: Final = 8
+"""The first candidate waits this long for each other master that fell just before, so that their elections share an
+epoch ..."""
+MOST_BATCH_WAIT_MS: Final = 800
+"""... but no longer than this, and only until all of them are down for all."""
+INFO_MS: Final = 5000
+"""A replica that has not answered INFO for this long after the death of the master cannot be promoted."""
+SILENT_MS: Final = 1000
+"""A sentinel that has left a PING unanswered for longer is not waited for."""
+
+RETRY_MS: Final = 50
+"""After an election that nobody can have won, the first loser stands again this soon."""
+MOST_RETRY_STEP_MS: Final = 2000
+"""The others follow at the distance of a vote, twice as much with each further loss, and this at most."""
+TELLING_MS: Final = 500
+"""A sentinel that may have won an election without my knowledge has told of its new master after the time of a vote and
+this ..."""
+MOST_TELLING_MS: Final = 3000
+"""... or at the latest after this."""
+GONE_MS: Final = 3000
+"""A sentinel that got my vote and no longer answers is given this long: perhaps only I cannot reach it."""
+PROMOTION_RETRY_MS: Final = (0, 1000, 15_000)
+"""When I stand again after an attempt in which nobody was promoted: at once, for the next replica; then a little later;
+and then so late that the others come first, who may reach what I do not."""
+
+
+# ---------------------------------------------------------------- whose turn it is
+
+
+def stands(master: Master) -> bool:
+    """Whether I am a candidate for `master` and it is not decided yet."""
+    running = master.failover
+    return running is not None and running.mode is FailoverMode.AUTOMATIC and isinstance(running.phase, WaitingForVotes)
+
+
+def stand_delay_ms(s: Situation, master: Master) -> Millis:
+    """How long I wait for those before me, when a master has been found down for all.
+
+    It is the same for all masters, and the steps are longer where many are down: one sentinel then takes one epoch
+    after the other. Several would take epochs from each other, and stock members that have seen a higher one do not
+    vote under a lower.
+    """
+    if not master.peers:
+        return 0
+    step_ms = max(STAND_STEP_MS, min(_vote_ms(s, master), MOST_STAND_STEP_MS))
+    others = max(0, len(s.fallen()) - 1)
+    step_ms += min(CROWD_STEP_MS * others, MOST_CROWD_STEP_MS)
+    batch_ms = min(BATCH_WAIT_MS * others, MOST_BATCH_WAIT_MS)
+    before = turn(s, master)
+    return batch_ms + (before * step_ms + s.rng.below(STAND_JITTER_MS) if before else 0)
+
+
+def passes_over_at_ms(s: Situation, master: Master) -> Millis:
+    """When I stand before my turn, because all before me have just said that the master is up; NEVER_MS if I do not.
+    Only for the first attempt, and not where several masters fall: one sentinel takes all of those."""
+    since_ms = master.o_down_since_ms
+    if since_ms is None or (master.attempt_at_ms or 0) >= (master.s_down_since_ms or 0) or len(s.fallen()) > 1:
+        return NEVER_MS
+    before = _before_me(s, master)
+    if not all(_says_up(s, master, run_id) for run_id in before):
+        return NEVER_MS
+    return since_ms + len(before) * max(SHORT_STEP_MS, _vote_ms(s, master))
+
+
+def turn(s: Situation, master: Master) -> int:
+    """How many candidates stand before me. A candidate that sees nobody to promote comes last."""
+    last = 0 if sees_a_successor(s, master) else 1 + len(master.peers)
+    return last + place(s, master)
+
+
+def place(s: Situation, master: Master) -> int:
+    """How many sentinels that answer come before me."""
+    return len(_before_me(s, master))
+
+
+def _before_me(s: Situation, master: Master) -> list[RunId]:
+    """The sentinels that answer and come before me, by id. The order moves with each election of this master that led
+    to nothing, so that a slow first one does not stay first."""
+    ids = sorted([s.state.my_id, *master.peers])
+    moved = master.leader_epoch if master.leader_epoch > master.config_epoch else 0
+    first = -moved % len(ids)
+    order = ids[first:] + ids[:first]
+    return [run_id for run_id in order[: order.index(s.state.my_id)] if answers(s, run_id)]
+
+
+def _says_up(s: Situation, master: Master, run_id: RunId) -> bool:
+    """Whether a peer has answered that the master is up, since I have found it down."""
+    opinion = s.opinion(master, run_id)
+    return not opinion.master_down and opinion.answered_at_ms >= (master.s_down_since_ms or s.now_ms)
+
+
+def answers(s: Situation, run_id: RunId) -> bool:
+    """Whether another sentinel answers at this moment, as far as I can see."""
+    observed = s.observations.peers.get(run_id)
+    since_ms = None if observed is None else observed.silent_since_ms
+    return observed is not None and (since_ms is None or s.now_ms - since_ms <= SILENT_MS)
+
+
+def silence_due(s: Situation, master: Master) -> Iterator[Millis]:
+    """When peers that owe a reply count as silent."""
+    for run_id in master.peers:
+        since_ms = s.peer(run_id).silent_since_ms
+        if since_ms is not None and s.now_ms - since_ms <= SILENT_MS:
+            yield since_ms + SILENT_MS + 1
+
+
+def sees_a_successor(s: Situation, master: Master) -> bool:
+    """Whether there is a replica that I could promote, or a master that must be one again. How fresh an INFO is does
+    not matter at first: a leader asks for the newest one."""
+    if s.confirmations(master):
+        return choice.blocker(s, master) is None
+    just_fell = s.now_ms - (master.s_down_since_ms or s.now_ms) <= INFO_MS
+    for replica in master.replicas.values():
+        reason = disqualified(s, master, replica)
+        if reason is None or (reason.code == Code.INFO_TOO_OLD.value and just_fell):
+            return True
+    return has_the_only_data(s, master)
+
+
+def _vote_ms(s: Situation, master: Master) -> Millis:
+    """How long it takes to get a vote. A peer that agrees took some time to say so: its machine and the way there are
+    as busy for votes, and its disk may be as slow as mine."""
+    opinions = [s.opinion(master, run_id) for run_id in master.peers]
+    answer_ms = max(
+        (
+            opinion.answered_at_ms - opinion.asking.sent_at_ms
+            for opinion in opinions
+            if opinion.master_down and opinion.asking.sent_at_ms is not None and not opinion.asking.in_flight
+        ),
+        default=0,
+    )
+    return VOTE_ROUND_TRIPS * answer_ms + 2 * s.observations.save_ms
+
+
+# ---------------------------------------------------------------- after an attempt
+
+
+def next_attempt_at_ms(s: Situation, master: Master) -> Millis:
+    """From when on the last attempt, mine or that of the sentinel that got my vote, keeps me from another one no
+    more. After an attempt of my own, ``stand_at_ms`` says when it is my turn again."""
+    attempt_at_ms = master.attempt_at_ms
+    if attempt_at_ms is None:
+        return 0
+    wait_ms = 0 if could_succeed(s, master) else 2 * master.settings.failover_timeout_ms
+    if master.voted_for not in (None, s.state.my_id):
+        patience_ms = s.election_ms(master) if answers(s, master.voted_for) else GONE_MS
+        wait_ms = max(wait_ms, patience_ms + _after(s, master, master.voted_for) * STAND_STEP_MS)
+    return attempt_at_ms + wait_ms
+
+
+def least_patience_ms(s: Situation, master: Master) -> Millis:
+    """Until when the sentinel that got my vote is left to work in any case; 0 if none did."""
+    if master.attempt_at_ms is None or master.voted_for in (None, s.state.my_id):
+        return 0
+    return master.attempt_at_ms + min(s.election_ms(master), GONE_MS)
+
+
+def could_succeed(s: Situation, master: Master) -> bool:
+    """Whether I could be elected now, and promote somebody."""
+    up = 1 + sum(1 for peer in master.peers.values() if not peer.s_down)
+    return up >= master.votes_needed and sees_a_successor(s, master)
+
+
+def _after(s: Situation, master: Master, candidate: RunId) -> int:
+    """My place in the order of those who voted for a candidate: if nothing comes of it, they do not all stand at
+    once."""
+    ids = sorted([s.state.my_id, *master.peers])
+    first = ids.index(candidate) + 1 if candidate in ids else 0
+    return (ids.index(s.state.my_id) - first) % len(ids)
+
+
+def after_lost_election_ms(s: Situation, master: Master, failover: Failover, votes: int, most_votes: int) -> Millis:
+    """When I stand again after my own lost election, in which another candidate got `votes`, and at most `most_votes`
+    with those that I do not know."""
+    vote_ms = _vote_ms(s, master)
+    step_ms = min(max(RETRY_MS, vote_ms) << min(master.failed_attempts, 5), MOST_RETRY_STEP_MS)
+    known_at_ms = s.now_ms
+    if votes >= master.votes_needed:
+        known_at_ms += s.election_ms(master)  # it leads: as if it had my vote
+    elif most_votes >= master.votes_needed:
+        known_at_ms += min(TELLING_MS + vote_ms, MOST_TELLING_MS)
+    return known_at_ms + RETRY_MS + turn(s, master) * step_ms + s.rng.below(STAND_JITTER_MS)
+
+
+def after_failed_promotion_ms(s: Situation, master: Master, *, tried: bool) -> Millis:
+    """When I stand again after I was elected and could promote nobody. `tried`: a replica had its order."""
+    failures = sum(replica.failures for replica in master.replicas.values()) if tried else 1 + master.failed_attempts
+    return s.now_ms + PROMOTION_RETRY_MS[min(failures, len(PROMOTION_RETRY_MS) - 1)]

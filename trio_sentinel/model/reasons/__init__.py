@@ -1,0 +1,4 @@
+"""Reason codes, refusals, and the one sentence for each.
+
+May import only ``values`` and ``structs``.
+"""

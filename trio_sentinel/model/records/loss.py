@@ -1,0 +1,198 @@
+"""Data loss as values: what a server has held, and what became of it (docs/durability.md)."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Literal, NamedTuple, TypeAlias, TypeVar
+
+from msgspec import Struct
+
+from trio_sentinel.model.records.ledger import Entry, Point
+from trio_sentinel.model.structs import often_set
+from trio_sentinel.model.values import Address, Epoch, Millis
+from trio_sentinel.terminal import counted
+
+Verdict: TypeAlias = Literal["none", "possible", "lost", "unknown"]
+"""``possible``: the amount is known, and may be only hellos, PINGs, expiry and eviction."""
+Confirmed: TypeAlias = Literal["kept", "at-risk", "unknown"]
+"""What became of the writes that WAIT had confirmed. ``at-risk``: a power failure may have cut them from a file."""
+_Moment = TypeVar("_Moment")
+
+
+def written(since: _Moment | None, until: _Moment | None, shown: Callable[[_Moment], str]) -> str:
+    """When the lost writes were accepted, such as "after 12:00:05"; empty if neither bound is known."""
+    if since is None:
+        return "" if until is None else f"before {shown(until)}"
+    return f"after {shown(since)}" if until is None else f"between {shown(since)} and {shown(until)}"
+
+
+def summary_of(verdict: Verdict, confirmed: Confirmed, amount: str) -> str:
+    """A report for people: first whether confirmed writes were lost, then how many writes."""
+    if verdict == "none":
+        return amount
+    if confirmed == "kept":
+        return f"no confirmed write was lost. Unconfirmed writes lost: {amount}"
+    if confirmed == "at-risk":
+        return f"the last second may be missing, including confirmed writes. Writes lost: {amount}"
+    return f"confirmed writes may be affected. Writes lost: {amount}"
+
+
+@often_set
+class Holding(Struct, eq=False, kw_only=True):
+    """The most that one server was seen to have under one replication ID."""
+
+    offset: int
+    process: str | None
+    reached_at_ms: Millis
+    """When it first reported this offset."""
+    started_at_ms: Millis = 0
+    """When the process started that first reported it."""
+    left_at_ms: Millis | None = None
+    """When it first reported another replication ID or process."""
+    wrote: bool = False
+    """Whether it was the master of this ID."""
+    had_keys: bool = False
+    restarted: bool = False
+    """Whether another process has loaded it from a dump, which keeps the ID."""
+    counted: bool = False
+    """Whether `offset` covers all its writes. Not so after a restart, or for a master without a backlog."""
+    final: bool = False
+    """Whether it had stopped writing and replicating this ID when it reported `offset`."""
+    changes: tuple[int, int] | None = None
+    """As in `InfoReading`."""
+    removed_keys: int = 0
+    """Likewise."""
+    no_writes_after: int | None = None
+    """By `changes`, the stream after this offset has no write ..."""
+    writes_after: int | None = None
+    """... and the stream after this one has some."""
+    announced: bool = False
+    """Whether its loss was reported as unknown because the server is down."""
+    failed: bool = False
+    """Whether this sentinel saw it fail as the master, or was replacing it by force."""
+    file_of: str | None = None
+    """If it has nothing under this ID but its append-only file: the ID under which that file was written."""
+    is_intact: bool = False
+    """Durable mode: whether it had every write that it may have confirmed."""
+
+
+class FileStart(Struct, eq=False, kw_only=True):
+    """A process that has started from an append-only file (``file_starts.py``)."""
+
+    seen_at_ms: Millis
+    started_at_s: int | None = None
+    """By the server's own clock."""
+    entry: Entry
+    writer: Address
+    """The ledger's newest entry then, and the master."""
+    has_only_file: bool
+    """Whether it has not replicated since, and has not been reported as the master."""
+    was_cut: bool = False
+    """Whether the process before it had only a file that may have been cut."""
+    is_asked: bool = False
+    title: str | None = None
+    """Its process title; empty if it refuses to report that."""
+    awaits_writer: bool = False
+    """Whether it was promoted after a clean stop, and the writer's file has not been compared with its own."""
+
+
+class Rescue(Struct, eq=False, kw_only=True):
+    """The last rescue that this sentinel has led in durable mode."""
+
+    epoch: Epoch
+    entry: Entry
+    writer: Address
+    """The ledger's newest entry before it, and the master."""
+    is_reported: bool = False
+
+
+class Mark(NamedTuple):
+    """Where a master with a replica was at one moment, and how many keys it had expired or evicted."""
+
+    offset: int
+    at_ms: Millis
+    removed_keys: int
+
+
+class SalvagePlan(Struct, frozen=True, kw_only=True):
+    """What a salvage needs to know, as of the decision to demote the server."""
+
+    process: str | None
+    replid: str
+    follows: Address | None
+    """The server's run ID, its replication ID, and its master if it has one."""
+    kept: tuple[Point, ...]
+    """Up to which offset the master's timeline contains each replication ID."""
+    to: Address
+    to_process: str | None
+    """The master and its run ID."""
+    epochs: tuple[Epoch, Epoch]
+    """The configuration epoch of that master, and that of this sentinel's last vote."""
+
+
+class SalvageResult(Struct, frozen=True, kw_only=True):
+    """How far a salvage has come."""
+
+    point: Point | None = None
+    """The server's dataset; None if it did not answer."""
+    fenced: bool = False
+    """Whether the server accepts no write after `point`."""
+    path: str = ""
+    commands: int | None = None
+    """How many writes it has after the fork; None if they were not counted."""
+    deletions: int = 0
+    """How many of those are DEL, UNLINK or HDEL, which expiry and eviction also put into the stream."""
+    problem: str = ""
+    """Why nothing was saved."""
+
+
+class Loss(Struct, frozen=True, kw_only=True):
+    """What one server had that the master does not have."""
+
+    verdict: Verdict
+    confirmed: Confirmed = "unknown"
+    replid: str
+    """The replication ID under which it was written. Reports with the same ID are about the same writes. Empty for a
+    clean stop whose ID is not known."""
+    epoch: Epoch | None = None
+    """The last configuration epoch in which the master wrote that ID; None if it never did."""
+    bytes: int | None = None
+    """Of the replication stream; None if the amount is unknown."""
+    exact: bool = False
+    """False: `bytes` is a lower bound."""
+    commands: int | None = None
+    since_ms: Millis | None = None
+    until_ms: Millis | None = None
+    """The writes were accepted between these moments; None: not known."""
+    pending: bool = False
+    """The server is down. Another report follows if it is resynchronised."""
+    why: str = ""
+    """Why the amount is not known, or why nothing was lost."""
+    salvaged: str = ""
+    """Where this sentinel has saved the writes ..."""
+    not_salvaged: str = ""
+    """... or why it could not ..."""
+    where: str = ""
+    """... or else where they are now."""
+
+    @property
+    def amount(self) -> str:
+        """How many writes were lost, for people. The stream has more than writes, so its length is an upper bound."""
+        stream = f"{self.bytes or 0:,} bytes"
+        if self.verdict == "none":
+            return f"none: {self.why}" if self.why else "none"
+        if self.verdict == "unknown":
+            return f"unknown, because {self.why}"
+        if self.verdict == "possible":
+            return f"possibly none, at most {counted(self.commands, 'deletion') if self.commands else stream}"
+        if self.commands:
+            commands = counted(self.commands, "command")
+            return f"exactly {commands}" if self.exact else f"at least {commands}; {self.why}"
+        if self.exact:
+            return f"some, at most {stream}"
+        return f"some, in at least {stream} of replication stream; {self.why}" if self.bytes else f"some; {self.why}"
+
+    @property
+    def summary(self) -> str:
+        """See `summary_of`."""
+        return summary_of(self.verdict, self.confirmed, self.amount)

@@ -1,0 +1,129 @@
+"""Detects a crashed master long before `down-after-milliseconds` expires.
+
+When a process ends, its machine ends the connections to it and refuses new ones. A master that is refused for as long
+as ``crash_after`` says counts as down. Without that setting nothing here has an effect. Some things look alike:
+
+- The process restarted sooner: a connection is accepted meanwhile.
+- The listen queue is full, the machine is gone, or the network drops packets: nobody answers, and nobody refuses.
+- A firewall, a load balancer or another port keeps only new connections out: one that was open before stays open, or a
+  replica still has its link to the master.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+from trio_sentinel.model.observations import NEVER_MS, ServerObservation
+from trio_sentinel.model.servers.data.positions import follows_another
+from trio_sentinel.model.situation import Situation
+from trio_sentinel.model.state import Master
+from trio_sentinel.model.values import Millis
+
+GRID_MS: Final = 50
+"""Where many masters are watched, the attempts that decide are made together, at multiples of this."""
+ASK_AGAIN_MS: Final = 20
+"""A replica that still has its link is asked again this soon: it may not have noticed yet. Then ever more rarely."""
+
+CONNECTING_MS: Final = 1000
+"""A replica that was told to follow the master is asked this often whether it has its link."""
+
+
+# ---------------------------------------------------------------- what is heard
+
+
+def note_failed_attempt(s: Situation, observed: ServerObservation, *, refused: bool) -> None:
+    """An attempt to connect to a server has failed."""
+    crash_after_ms, began_at_ms = s.state.extras.detect.crash_after_ms, observed.command.wanted_at_ms
+    if crash_after_ms is None or began_at_ms is None or not observed.is_master or _is_certain(s, observed):
+        return
+    if not (refused and _has_worked(s, observed)):
+        observed.refused_since_ms = None
+    elif observed.refused_since_ms is None:
+        observed.refused_since_ms = observed.refused_at_ms = s.now_ms
+        s.due_sooner += s.observations.masters[observed.master].servers.values()
+    elif s.now_ms - began_at_ms <= crash_after_ms:  # one that was heard so late says nothing about now
+        observed.refused_at_ms = began_at_ms
+
+
+def _has_worked(s: Situation, observed: ServerObservation) -> bool:
+    """Whether connections were accepted at this address before. Where a name has several, that is known only after the
+    master has answered at one of them."""
+    host = observed.address.host
+    known = observed.accepted_ip == s.state.ip(host) if observed.accepted_ip else host not in s.observations.addresses
+    return known and observed.command.opened_at_ms is not None
+
+
+def note_accepted(s: Situation, observed: ServerObservation) -> None:
+    """A connection is open. A master that counts as down must also answer a PING."""
+    if observed.refused_since_ms is not None and not s.state.masters[observed.master].s_down:
+        observed.refused_since_ms = None
+
+
+# ---------------------------------------------------------------- what follows from it
+
+
+def _is_certain(s: Situation, observed: ServerObservation) -> bool:
+    """Whether connections were refused for long enough. The last attempt must have begun that late: if nobody answers
+    any more, time alone proves nothing."""
+    since_ms, crash_after_ms = observed.refused_since_ms, s.state.extras.detect.crash_after_ms
+    return since_ms is not None and crash_after_ms is not None and observed.refused_at_ms - since_ms >= crash_after_ms
+
+
+def gone_since_ms(s: Situation, master: Master) -> Millis | None:
+    """Since when the process of the master is gone; None if that is not certain, or if its name leads to another
+    address by now."""
+    observed = s.server(master)
+    if not _is_certain(s, observed):
+        return None
+    is_gone = master.s_down or (_has_worked(s, observed) and not _may_live(s, master, observed))
+    return observed.refused_since_ms if is_gone else None
+
+
+def _may_live(s: Situation, master: Master, observed: ServerObservation) -> bool:
+    """Whether somebody may still be connected to the master: I, or a replica that says so, or has not been heard since
+    while no other was. A replica that has never had its link cannot have lost it: it was just told to follow this
+    master, and may be copying its data. One that follows another server has nothing to say."""
+    if observed.pubsub.open:
+        return True
+    servers = [s.server(master, address) for address in master.replicas]
+    replicas = [one for one in servers if not follows_another(s, master, one)]
+    refused_since_ms = observed.refused_since_ms or 0
+    heard = [one for one in replicas if _has_been_linked(one) and (one.info_at_ms or 0) >= refused_since_ms]
+    if heard:
+        return any(one.master_link_up for one in heard)
+    return any(one.command.open and not master.replicas[one.address].s_down for one in replicas)
+
+
+def _has_been_linked(replica: ServerObservation) -> bool:
+    """Whether a replica has had a link to the server that it follows."""
+    return replica.linked_at_ms >= replica.conf_changed_at_ms
+
+
+# ---------------------------------------------------------------- what is done to find out
+
+
+def attempt_due_ms(s: Situation, observed: ServerObservation, usual_ms: Millis) -> Millis:
+    """When to connect again. While a master refuses connections, one attempt comes when it would be certain; where many
+    masters are watched, it is the only one."""
+    if (since_ms := observed.refused_since_ms) is None:
+        return usual_ms
+    crash_after_ms = s.state.extras.detect.crash_after_ms
+    if crash_after_ms is None or _is_certain(s, observed):
+        return usual_ms
+    decides_at_ms = since_ms + crash_after_ms
+    return -(-decides_at_ms // GRID_MS) * GRID_MS if s.pace.grid_ms else min(usual_ms, decides_at_ms)
+
+
+def info_due_ms(s: Situation, master: Master, replica: ServerObservation) -> Millis:
+    """When a replica is asked whether it has its link to the master: soon after it was told to follow that, and again
+    when the master refuses connections."""
+    since_ms, asked_at_ms = s.server(master).refused_since_ms, replica.polling.sent_at_ms
+    if master.s_down or replica.is_master or asked_at_ms is None:
+        return NEVER_MS
+    if not _has_been_linked(replica):
+        return asked_at_ms + CONNECTING_MS
+    if since_ms is None:
+        return NEVER_MS
+    if asked_at_ms < since_ms:
+        return s.now_ms
+    return asked_at_ms + max(ASK_AGAIN_MS, (asked_at_ms - since_ms) // 5) if replica.master_link_up else NEVER_MS

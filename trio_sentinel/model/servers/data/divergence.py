@@ -1,0 +1,377 @@
+"""What a server had that its master does not have, and so loses when it is resynchronised (docs/durability.md).
+
+A resynchronisation erases its own traces, and another sentinel or the server itself may start it. So every INFO updates
+the server's `Holding` of its replication ID. When the server reports the master's ID, its older holdings are compared
+with the master's timeline, reported, and dropped.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from typing import Final, TypeAlias
+
+from msgspec.structs import replace
+
+from trio_sentinel.model.events import DataLossAssessed, Event
+from trio_sentinel.model.observations import ServerObservation
+from trio_sentinel.model.records.ledger import MAX_ENTRIES, NO_END, Point, ancestry
+from trio_sentinel.model.records.loss import Holding, Loss, Mark, Rescue, SalvageResult, Verdict
+from trio_sentinel.model.servers.data import file_starts, positions, writes
+from trio_sentinel.model.situation import Situation
+from trio_sentinel.model.state import FailoverMode, Master
+from trio_sentinel.model.values import Address, InfoReading, Role
+
+MAX_MARKS: Final = 6
+"""The times of this many offsets are remembered for each replication ID."""
+NO_STREAM: Final = 1
+"""The offset of a replica that has started from an append-only file."""
+GONE_MS: Final = 2000
+"""A server without a connection for this long is down. A demotion closes connections for a moment."""
+
+IS_DOWN: Final = "the server has not come back"
+RESTARTED: Final = "the server restarted, and lost what it had only in memory"
+RESTARTED_EMPTY: Final = "the master restarted without any data"
+UNPLACED: Final = "its data cannot be compared with the master's"
+UNSEEN: Final = "this sentinel did not see its last offset"
+
+ON_ITS_DISK: Final = "on that server, if it has kept them"
+IN_ITS_FILES: Final = "overwritten, unless serve has salvaged the server's files (see its log)"
+NO_SALVAGE: Final = "overwritten, because salvage is not enabled"
+OVERWRITTEN: Final = "overwritten, unless another sentinel has salvaged them"
+
+Proof: TypeAlias = Callable[[Situation, Master, Iterable[str], Mapping[str, int]], bool | None]
+"""``servers/durable/confirmers.py: prove``"""
+
+
+# ---------------------------------------------------------------- what INFO reports
+
+
+def note(s: Situation, master: Master, observed: ServerObservation, reading: InfoReading) -> None:
+    """Update the holdings of a server of ours, whose dataset has just been noted."""
+    data, holdings = observed.data, observed.holdings
+    if data is None or reading.replid is None:
+        return
+    _note_failure(s, master, observed)
+    _note_rescue(s, master)
+    held = holdings.get(reading.replid)
+    if held is None or held.process != data.process or held.left_at_ms is not None:
+        held = _begin(s, master, observed, reading.replid, reading)
+        held.file_of = _file_of(s, master, observed, reading)
+    elif data.point.offset > held.offset:
+        held.file_of = None
+    offset = data.point.offset
+    if offset < held.offset:
+        return  # it restarted from an older file, or has begun a full resynchronisation
+    writes.note_counters(held, offset, reading)
+    if offset > held.offset:
+        held.offset, held.reached_at_ms = offset, s.now_ms
+    held.had_keys = held.had_keys or not data.empty
+    if data.as_master:
+        held.wrote, held.final = True, False
+        held.counted = held.counted or bool(reading.replicas) or reading.replid2 is not None  # it has a backlog
+        if min(reading.heard_ago_ms or (0,)) <= positions.MAX_LAG_MS and reading.replicas:
+            _mark(s, master, reading.replid, Mark(offset, observed.info_asked_at_ms, reading.removed_keys))
+    elif reading.master_link_up:
+        held.counted, held.final = held.counted or not held.wrote, False
+        held.restarted = held.restarted and held.wrote
+    else:
+        held.counted = held.counted or (reading.replid2 is not None and not held.restarted)
+        held.final = held.wrote or s.follows(observed, master.current_address)
+
+
+def _file_of(s: Situation, master: Master, observed: ServerObservation, reading: InfoReading) -> str | None:
+    """See `Holding.file_of`. A promotion, also that of a salvage, gives the same file another ID."""
+    start, parent = observed.file_start, observed.holdings.get(reading.replid2 or "")
+    if start is None or not start.has_only_file or (reading.role is Role.MASTER and reading.replid2 is None):
+        return None
+    fork = s.lineage(master).forks.get(reading.replid or "") if reading.replid2 is None else None
+    return parent.file_of if parent is not None else start.entry.replid if fork is None else fork.parent
+
+
+def _note_failure(s: Situation, master: Master, observed: ServerObservation) -> None:
+    """Note whether the master is being replaced for another reason than a switchover."""
+    running, at_master = master.failover, s.server(master)
+    has_failed = master.s_down or (running is not None and running.mode is not FailoverMode.COORDINATED)
+    if has_failed or (observed.is_master and master.role is Role.MASTER):
+        for held in at_master.holdings.values():
+            held.failed = has_failed or (held.failed and held.left_at_ms is not None)
+
+
+def _note_rescue(s: Situation, master: Master) -> None:
+    running, lineage, entries = master.failover, s.lineage(master), master.ledger.entries
+    if running is not None and running.order is not None and running.order.rescue and s.confirmations(master):
+        if entries and (lineage.rescue is None or lineage.rescue.epoch != running.epoch):
+            lineage.rescue = Rescue(epoch=running.epoch, entry=entries[-1], writer=master.address)
+
+
+def _begin(s: Situation, master: Master, observed: ServerObservation, replid: str, reading: InfoReading) -> Holding:
+    """The server reports another replication ID, or is another process."""
+    holdings = observed.holdings
+    for one in holdings.values():
+        one.left_at_ms = one.left_at_ms or s.now_ms
+    parent = holdings.get(reading.replid2 or "")
+    changes = None
+    is_promoted = reading.role is Role.MASTER  # a replica without a stream has reported offset 1, and forks at 0
+    if parent is not None and parent.process == reading.run_id and reading.replid2_until + is_promoted > parent.offset:
+        changes = parent.changes if is_promoted and _was_idle(s, master, parent, reading) else None
+        parent.offset, parent.final = reading.replid2_until - 1, True  # a promotion or a partial resynchronisation
+        parent.reached_at_ms, parent.no_writes_after = s.now_ms, None
+    new = Holding(offset=0, process=reading.run_id, reached_at_ms=s.now_ms, started_at_ms=observed.started_at_ms or 0)
+    if parent is not None and changes is not None:  # whatever it has counted since then, it has written itself
+        new.offset, new.changes, new.no_writes_after = parent.offset, changes, parent.offset
+    held = holdings.setdefault(replid, new)
+    if held.process != reading.run_id:
+        held.process, held.changes, held.counted = reading.run_id, None, held.counted and held.final
+        held.restarted = True
+    held.left_at_ms = None
+    if len(holdings) > MAX_ENTRIES:
+        del holdings[next(one for one in holdings if one != replid)]
+    return held
+
+
+def _was_idle(s: Situation, master: Master, parent: Holding, reading: InfoReading) -> bool:
+    """Whether a promoted server has replicated no change between its last INFO as a replica and its promotion."""
+    fork, servers = reading.replid2_until - 1, s.observations.masters[master.name].servers.values()
+    others = (held for one in servers if (held := one.holdings.get(reading.replid2 or "")) and not held.removed_keys)
+    idle = ((one.no_writes_after, one.offset) for one in others if one.no_writes_after is not None)
+    return fork == parent.offset or any(since <= parent.offset and fork <= until for since, until in idle)
+
+
+def _mark(s: Situation, master: Master, replid: str, mark: Mark) -> None:
+    """A later fork is near one of the last marks."""
+    marks = s.lineage(master).marks
+    marks[replid] = (*marks.get(replid, ())[1 - MAX_MARKS :], mark)
+    if len(marks) > MAX_ENTRIES:
+        del marks[next(iter(marks))]
+
+
+# ---------------------------------------------------------------- the reports
+
+
+def assess(s: Situation, master: Master, observed: ServerObservation, prove: Proof) -> Iterator[Event]:
+    """The losses that are known after an INFO of this server, once the ledger is up to date. Reports that wait for a
+    fact are tried again with each INFO of the master."""
+    newest, at_master = _newest(s, master), s.server(master)
+    if newest is None or observed.replid != newest or observed.loading or observed.foreign:
+        return
+    leads = observed.is_master and master.role is Role.MASTER
+    servers = s.observations.masters[master.name].servers.values()
+    for one in servers if leads or len(observed.holdings) > 1 else ():
+        if one.file_start is not None and one.file_start.has_only_file and _is_writer(one, newest):
+            if any(file_starts.awaits_title(s, other) for other in servers):
+                return
+            yield _event(s, master, one.file_start.writer, file_starts.of_master(s, master, one, one.file_start))
+    for one in servers if leads else (observed,):
+        if at_master.file_start is not None and (late := file_starts.of_late_writer(at_master.file_start, one)):
+            yield _event(s, master, one.address, late)
+        if one.replid == newest and not (one.loading or one.foreign):
+            if len(one.holdings) > 1 and _is_fork_known(s, master, newest) and not file_starts.awaits_title(s, one):
+                yield from _report(s, master, one, newest, prove, pending=False)
+        elif newest not in one.holdings and _is_lost_master(s, master, one):
+            yield from _report(s, master, one, newest, prove, pending=True)
+    if leads and (rescue := _completed_rescue(s, master)) is not None and not rescue.is_reported:
+        rescue.is_reported = True
+        yield from _report_unseen(s, master, rescue)
+
+
+def _completed_rescue(s: Situation, master: Master) -> Rescue | None:
+    """The rescue that has chosen the present master."""
+    rescue = s.lineage(master).rescue
+    return rescue if rescue is not None and rescue.epoch == master.config_epoch and master.failover is None else None
+
+
+def _newest(s: Situation, master: Master) -> str | None:
+    """The replication ID that the master writes. In durable mode the ledger has it only after W replicas have attached,
+    and after a rescue there may be none for a long time."""
+    ledger, observed = master.ledger, s.server(master)
+    if _completed_rescue(s, master) is None or (ledger.entries and ledger.entries[-1].epoch >= master.config_epoch):
+        return ledger.newest
+    is_promoted = observed.data is not None and observed.data.as_master and observed.restart is None
+    return observed.replid if is_promoted else ledger.newest
+
+
+def _report_unseen(s: Situation, master: Master, rescue: Rescue) -> Iterator[Event]:
+    """A rescue is reported even if its leader started after the old master failed, and has nothing to compare."""
+    entry, old = rescue.entry, s.observations.masters[master.name].servers.get(rescue.writer)
+    if old is None or old.is_master or entry.replid in old.holdings or entry.replid in s.lineage(master).from_files:
+        return
+    where = IN_ITS_FILES if old.command.open else ON_ITS_DISK
+    loss = Loss(verdict="unknown", replid=entry.replid, epoch=entry.epoch, why=UNSEEN, where=where)
+    yield _event(s, master, rescue.writer, loss)
+
+
+def _report(
+    s: Situation, master: Master, observed: ServerObservation, newest: str, prove: Proof, *, pending: bool
+) -> Iterator[Event]:
+    """Report the older holdings of a server, unless the proof about confirmed writes is about to be complete."""
+    kept = ancestry(s.lineage(master).forks, Point(newest, NO_END))
+    old = _diverged(s, master, observed, newest, kept)
+    loss = _loss(s, master, observed, old, kept, pending=pending) if old else None
+    if loss is not None and _is_worth_a_report(s, master, observed, old, loss):
+        streams = [replid for replid, one in old.items() if one.file_of is None]
+        is_proven = loss.verdict == "none" or (bool(streams) and prove(s, master, streams, kept))
+        if is_proven is None:
+            return
+        yield _event(s, master, observed.address, replace(loss, confirmed="kept" if is_proven else "unknown"))
+    elif not pending and (saved := file_starts.of_salvage(s, master, observed)) is not None:
+        yield _event(s, master, observed.address, saved)
+    if pending:
+        for one in observed.holdings.values():
+            one.announced = True
+    else:
+        observed.holdings = {replid: one for replid, one in observed.holdings.items() if replid == newest}
+        observed.salvage, observed.salvage_failures = None, 0
+
+
+def _is_worth_a_report(
+    s: Situation, master: Master, observed: ServerObservation, old: dict[str, Holding], loss: Loss
+) -> bool:
+    """Without evidence of a loss, a restart of the master from a file has its own report. And a master that was stopped
+    after it was replaced, without having failed, is reported by the leader, which has seen the handover."""
+    if loss.verdict == "lost" or loss.salvaged:
+        return True
+    if s.lineage(master).from_files.keys() >= old.keys():
+        return False
+    is_planned = not observed.is_master and not any(one.failed for one in old.values())
+    return not (
+        loss.verdict == "unknown" and is_planned and (loss.pending or file_starts.is_clean(observed.file_start))
+    )
+
+
+def _is_writer(observed: ServerObservation, replid: str) -> bool:
+    return replid in observed.holdings and observed.holdings[replid].wrote
+
+
+def _is_fork_known(s: Situation, master: Master, replid: str) -> bool:
+    """Whether the writer of a replication ID has reported it. Replicas may report too early a fork, or none."""
+    return any(_is_writer(one, replid) for one in s.observations.masters[master.name].servers.values())
+
+
+def _is_lost_master(s: Situation, master: Master, observed: ServerObservation) -> bool:
+    """Whether a replaced master is down, and that has not been reported."""
+    holdings = observed.holdings.values()
+    if observed.is_master or not any(one.wrote for one in holdings) or any(one.announced for one in holdings):
+        return False
+    closed_ms = 0 if observed.command.open else s.now_ms - (observed.command.lost_at_ms or s.now_ms)
+    return closed_ms > GONE_MS or master.replicas[observed.address].s_down
+
+
+def _event(s: Situation, master: Master, server: Address, loss: Loss) -> Event:
+    return DataLossAssessed(subject=s.state.subject_of_server(master, server), loss=loss, at_ms=s.now_ms)
+
+
+def diverged_bytes(s: Situation, master: Master, kept: dict[str, int], points: list[Point]) -> int | None:
+    """How much of the stream these datasets have beyond `kept`, the ancestry of the master's data. None if none of them
+    has anything in common with it."""
+    forks, ends = s.lineage(master).forks, dict[str, int]()
+    for has in (ancestry(forks, point) for point in points):
+        if not has.keys().isdisjoint(kept):
+            ends |= {replid: max(end, ends.get(replid, 0)) for replid, end in has.items()}
+    starts = {replid: kept.get(replid, forks[replid].base if replid in forks else 0) for replid in ends}
+    return sum(max(0, end - starts[replid]) for replid, end in ends.items()) if ends else None
+
+
+def _diverged(
+    s: Situation, master: Master, observed: ServerObservation, newest: str, kept: dict[str, int]
+) -> dict[str, Holding]:
+    """The older holdings that may have more than the timeline: those of a former master, and those of a replica that
+    was ahead. Where the timeline goes through a file, its fork is an estimate, like the position of any file."""
+    was_master, from_files = any(one.wrote for one in observed.holdings.values()), s.lineage(master).from_files
+
+    def is_measurable(replid: str, one: Holding) -> bool:
+        is_complete = from_files.get(one.file_of or replid)
+        return is_complete is None or not (is_complete or one.file_of or one.process != observed.told_by)
+
+    return {
+        replid: one
+        for replid, one in observed.holdings.items()
+        if replid != newest
+        and is_measurable(replid, one)
+        and (was_master or one.offset > NO_STREAM)  # else its file may have grown under a newer ID, unseen
+        and (
+            (one.wrote and (one.had_keys or replid in master.ledger.replids))
+            or diverged_bytes(s, master, kept, [Point(replid, one.offset)])
+        )
+    }
+
+
+def _loss(
+    s: Situation,
+    master: Master,
+    observed: ServerObservation,
+    old: dict[str, Holding],
+    kept: dict[str, int],
+    *,
+    pending: bool,
+) -> Loss | None:
+    """What these holdings of a server have beyond the timeline."""
+    size = diverged_bytes(s, master, kept, [Point(replid, one.offset) for replid, one in old.items()])
+    restarted = any(one.restarted or one.process != observed.told_by for one in old.values())
+    if not (size or restarted) and _is_writer(observed, _newest(s, master) or ""):
+        return None  # it has only changed its ID
+    replid, first = next(iter(old.items()))
+    placed = all(diverged_bytes(s, master, kept, [Point(one, 0)]) is not None for one in old)
+    salvage = observed.salvage or SalvageResult()
+    final = {replid for replid, one in old.items() if one.final or (salvage.fenced and one.process == observed.told_by)}
+    exact = placed and len(final) == len(old) and all(one.counted for one in old.values())
+    marks = s.lineage(master).marks.get(replid, ()) if replid in kept else ()
+    mark = max((one for one in marks if one.offset <= kept[replid]), default=None)
+    verdict = _verdict(s, master, old, kept, size, mark, salvage, observed.told_by, exact=exact)
+    why = IS_DOWN if pending else UNPLACED if not placed else RESTARTED if restarted else UNSEEN
+    if size is None and restarted and first.had_keys and _started_empty(observed):
+        verdict, why = "lost", RESTARTED_EMPTY
+    ends = [one.reached_at_ms if replid in final else one.left_at_ms for replid, one in old.items()]
+    return Loss(
+        verdict=verdict,
+        replid=replid,
+        epoch=next((entry.epoch for entry in master.ledger.entries if entry.replid == replid), None),
+        bytes=None if verdict == "unknown" else size,
+        exact=exact,
+        commands=salvage.commands,
+        since_ms=None if verdict == "none" or mark is None else mark.at_ms,
+        until_ms=None if verdict in ("none", "unknown") or None in ends else max(filter(None, ends), default=None),
+        pending=pending,
+        why="" if exact and verdict != "unknown" else why,
+        salvaged=salvage.path,
+        not_salvaged="" if verdict == "none" else salvage.problem,
+        where="" if verdict == "none" or salvage.path or salvage.problem else _where(s, pending, restarted),
+    )
+
+
+def _where(s: Situation, is_down: bool, has_restarted: bool) -> str:
+    if is_down or has_restarted:
+        return ON_ITS_DISK if is_down else IN_ITS_FILES
+    return NO_SALVAGE if s.state.extras.salvage is None else OVERWRITTEN
+
+
+def _started_empty(observed: ServerObservation) -> bool:
+    data = observed.data
+    return observed.is_master and data is not None and (data.empty or data.had_no_file)
+
+
+def _verdict(
+    s: Situation,
+    master: Master,
+    old: dict[str, Holding],
+    kept: dict[str, int],
+    size: int | None,
+    mark: Mark | None,
+    salvage: SalvageResult,
+    process: str | None,
+    *,
+    exact: bool,
+) -> Verdict:
+    """A salvage has counted the writes, but cannot tell a client's deletion from expiry."""
+    removed_keys = sum(one.removed_keys for one in old.values()) - (0 if mark is None else mark.removed_keys)
+    if (salvage.commands or 0) > (salvage.deletions if removed_keys else 0):
+        return "lost"
+    if salvage.commands == 0 and exact:
+        return "none"
+    if size is None or (salvage.commands == 0 and all(one.process == process for one in old.values())):
+        return "unknown"  # whatever it was seen to have, the salvage has found no write in it
+    began_ms = min(one.started_at_ms for one in old.values()) if mark is None else mark.at_ms
+    length_ms = max(one.reached_at_ms for one in old.values()) - began_ms + s.state.timing.publish_period_ms
+    found = writes.beyond(s, master, old, kept, size=size, length_ms=length_ms, removed_keys=max(0, removed_keys))
+    if found.at_least and not salvage.commands:
+        return "lost"
+    return "unknown" if not exact else "possible" if found.at_most else "none"

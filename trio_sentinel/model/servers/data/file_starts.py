@@ -1,0 +1,144 @@
+"""Servers that have started from an append-only file, and what a master lacks that has nothing else
+(docs/durability.md).
+
+Such a file has no replication offset, so nothing can be measured. What is known comes from ``serve``, which notes in
+the server's process title whether the file is exactly as a clean shutdown left it, and at which position it ends.
+"""
+
+from __future__ import annotations
+
+import re
+from typing import Final
+
+from trio_sentinel.model.observations import ServerObservation
+from trio_sentinel.model.records.ledger import MAX_ENTRIES, NO_REPLID
+from trio_sentinel.model.records.loss import FileStart, Loss
+from trio_sentinel.model.situation import Situation
+from trio_sentinel.model.state import Master
+from trio_sentinel.model.values import InfoReading
+
+CLEAN_NOTE: Final = "stopped=clean,started="
+"""The time of the start follows. CONFIG REWRITE saves the title, so a later start without ``serve`` has it too."""
+LAUNCH_S: Final = 30
+"""A server starts within this time of that note."""
+_CLEAN: Final = re.compile(CLEAN_NOTE + "([0-9]{1,19})")
+_CLOCK: Final = re.compile(rb"\nserver_time_usec:([0-9]{1,13})[0-9]{6}\r")
+_POSITION: Final = re.compile(r"position=([0-9]{1,19}):([0-9]+\+[0-9]+)")
+_WHOLE: Final = re.compile(r"position=\S+,whole")
+"""``serve`` has seen the server exit, so its host had power."""
+TITLE_MS: Final = 3000
+"""A report waits this long for a server's title."""
+RECENT_MS: Final = 3_600_000
+"""A master that has run for longer may have a new replication ID only because it has freed its backlog."""
+
+STOPPED_CLEANLY: Final = "it was stopped cleanly"
+MAY_BE_CUT: Final = "the master has only its append-only file, and no clean shutdown is known, as after a power failure"
+CRASHED: Final = "the master crashed. Its append-only file has all writes, unless a slow fsync had delayed some"
+OF_A_REPLICA: Final = "a replica was promoted with only its append-only file. If it was lagging, more is missing"
+UNCOMPARED: Final = "its append-only file cannot be compared with the master's"
+IN_FILES: Final = "nowhere, unless another server's file had them and was salvaged"
+
+
+def note(s: Situation, master: Master, observed: ServerObservation, reading: InfoReading) -> None:
+    """Note a restart, and whether the server has replicated since. Its dataset has just been noted."""
+    data, before, start = observed.data, observed.earlier_data, observed.file_start
+    if data is None or not master.ledger.entries:
+        return
+    is_new = before is None or before.process != data.process
+    if is_new:
+        start = observed.file_start = _begin(s, master, observed, reading, start)
+    if start is not None and not data.as_master:
+        start.has_only_file &= not (reading.master_link_up or reading.replid in master.ledger.replids)
+        start.writer = master.address if start.has_only_file and not master.failover else start.writer
+
+
+def _begin(
+    s: Situation, master: Master, observed: ServerObservation, reading: InfoReading, last: FileStart | None
+) -> FileStart | None:
+    data = observed.data
+    if data is None or data.aof_bytes is None or data.empty:
+        return None
+    has_replicated = not {reading.replid, reading.replid2}.isdisjoint(master.ledger.replids)
+    is_recent = (reading.uptime_ms or 0) < RECENT_MS
+    has_no_parent = reading.replid2 is None or reading.replid2_until <= 1  # promoted before it had a stream
+    is_writer = master.config_epoch <= master.ledger.entries[-1].epoch  # else it may have been promoted since
+    has_only_file = not has_replicated and (not data.as_master or (is_recent and has_no_parent and is_writer))
+    if not has_only_file and observed.earlier_data is None:
+        return None
+    clock = _CLOCK.search(observed.info_text)
+    return FileStart(
+        seen_at_ms=s.now_ms,
+        started_at_s=None if clock is None else int(clock[1]) - (reading.uptime_ms or 0) // 1000,
+        entry=master.ledger.entries[-1],
+        writer=master.address,
+        has_only_file=has_only_file,
+        was_cut=last is not None and last.has_only_file and last.title is not None and not is_clean(last),
+    )
+
+
+def is_clean(start: FileStart | None) -> bool:
+    """Whether a server is known to have started with all the data that it had."""
+    if start is None or start.was_cut or (noted := _CLEAN.search(start.title or "")) is None:
+        return False
+    return start.started_at_s is None or abs(start.started_at_s - int(noted[1])) <= LAUNCH_S
+
+
+def awaits_title(s: Situation, observed: ServerObservation) -> bool:
+    """Whether a restarted server is about to report its title."""
+    start = observed.file_start
+    return start is not None and start.title is None and s.now_ms - start.seen_at_ms < TITLE_MS
+
+
+def of_master(s: Situation, master: Master, observed: ServerObservation, start: FileStart) -> Loss:
+    """The report on the last master, after this server has become the master with only its file."""
+    start.has_only_file, own = False, start.writer == observed.address
+    writer = s.observations.masters[master.name].servers.get(start.writer)
+    is_complete = is_clean(start) if own else writer is not None and _is_same_file(start, writer.file_start)
+    from_files = s.lineage(master).from_files
+    from_files[start.entry.replid] = is_complete
+    if len(from_files) > MAX_ENTRIES:
+        del from_files[next(iter(from_files))]
+    if is_complete:
+        return _nothing_lost(start)
+    start.awaits_writer = not own and is_clean(start)
+    has_crashed = own and _WHOLE.search(start.title or "") is not None and not start.was_cut
+    return Loss(
+        verdict="unknown",
+        confirmed="unknown" if start.awaits_writer or has_crashed else "at-risk",
+        replid=start.entry.replid,
+        epoch=start.entry.epoch,
+        why=CRASHED if has_crashed else MAY_BE_CUT if own else OF_A_REPLICA,
+        where=IN_FILES,
+    )
+
+
+def of_late_writer(start: FileStart, returned: ServerObservation) -> Loss | None:
+    """The last master is back after a replica's file was promoted, and has the same file."""
+    if not (start.awaits_writer and returned.address == start.writer and _is_same_file(start, returned.file_start)):
+        return None
+    start.awaits_writer = False
+    return _nothing_lost(start)
+
+
+def of_salvage(s: Situation, master: Master, observed: ServerObservation) -> Loss | None:
+    """Where a file was salvaged that may have had more than the master's. It could not be compared with that."""
+    cut = (one.file_of for one in observed.holdings.values() if one.file_of is not None)
+    replid = next((one for one in cut if s.lineage(master).from_files.get(one) is False), None)
+    if replid is None or observed.salvage is None or not observed.salvage.path:
+        return None
+    return Loss(verdict="unknown", replid=replid, why=UNCOMPARED, salvaged=observed.salvage.path)
+
+
+def _is_same_file(start: FileStart, other: FileStart | None) -> bool:
+    if other is None or not (is_clean(start) and is_clean(other)):
+        return False
+    mine, its = (_POSITION.findall(one.title or "") for one in (start, other))
+    return bool(mine) and mine == its
+
+
+def _nothing_lost(start: FileStart) -> Loss:
+    """A clean stop vouches only for the last process. This sentinel may have missed a power failure and a whole process
+    since its newest entry, so the report names that entry only if the file ends in its epoch."""
+    entry, position = start.entry, _POSITION.search(start.title or "")
+    replid, epoch = (entry.replid, entry.epoch) if position and int(position[1]) == entry.epoch else (NO_REPLID, None)
+    return Loss(verdict="none", confirmed="kept", replid=replid, epoch=epoch, exact=True, why=STOPPED_CLEANLY)

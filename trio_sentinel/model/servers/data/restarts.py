@@ -1,0 +1,111 @@
+"""A restarted master must prove that it has the data (docs/data.md).
+
+A process can be back before anybody marks it as down, with an older file or none. Its replicas still have the writes,
+and will copy the older data within seconds. So its new replication ID does not enter the ledger until the replicas were
+compared with it. If one of them is ahead, the master counts as down and is replaced.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Final
+
+from trio_sentinel.model.observations import Dataset, Restart, ServerObservation
+from trio_sentinel.model.servers.data import evidence, positions
+from trio_sentinel.model.servers.data.ranking import WAIT_MS, disqualified
+from trio_sentinel.model.servers.overrides import pause_of
+from trio_sentinel.model.situation import Situation
+from trio_sentinel.model.state import Master, Replica
+from trio_sentinel.model.values import Address, Millis, Role
+
+SILENT_MS: Final = 2000
+"""A master that has not answered for longer may have died again."""
+
+
+def note_master(s: Situation, master: Master, observed: ServerObservation, before: Dataset | None) -> None:
+    """The master has reported its dataset; `before` is the last one from its address. If it has restarted, its trial
+    begins, and the replicas are asked immediately."""
+    data, pending = observed.data, observed.restart
+    if data is None or (before is not None and before.process == data.process):
+        return  # nearly always
+    observed.restart = None
+    if observed.replid in (None, master.ledger.newest) or not master.replicas:
+        return
+    started_at_ms = observed.started_at_ms or observed.reborn_at_ms or 0
+    serves_since_ms = max(started_at_ms, observed.loading_changed_at_ms)
+    is_placed = data.point.replid in s.lineage(master).forks
+    can_judge = s.now_ms - serves_since_ms <= WAIT_MS or (is_placed and before is not None)
+    if (data.empty and not is_placed) or (can_judge and not _was_elected(s, master, started_at_ms)):
+        had = before if pending is None else pending.had
+        observed.restart = Restart(s.now_ms, serves_since_ms, had, data.changes)
+        s.due_sooner += s.observations.masters[master.name].servers.values()
+
+
+def _was_elected(s: Situation, master: Master, started_at_ms: Millis) -> bool:
+    """Whether this process was chosen after the last entry of the ledger. Then the election has decided what counts."""
+    timer, entries = s.observations.masters[master.name], master.ledger.entries
+    unrecorded = not entries or entries[-1].epoch < master.config_epoch
+    return unrecorded and started_at_ms <= max(timer.followed_at_ms, timer.since_ms)
+
+
+def is_on_trial(s: Situation, master: Master) -> bool:
+    """Whether a restarted master may still be replaced for what it lacks. Its new writes count too, so that ends after
+    WAIT_MS unless it is empty or idle. During a pause, the operator has chosen its data."""
+    observed = s.server(master)
+    restart, data = observed.restart, observed.data
+    if restart is None or data is None or pause_of(s, master) is not None:
+        return False
+    is_idle = restart.changes is not None and restart.changes == data.changes and not s.confirmations(master)
+    return observed.keys == 0 or is_idle or s.now_ms - restart.serves_since_ms <= WAIT_MS
+
+
+def is_unproven(s: Situation, master: Master) -> bool:
+    """Whether a replica is ahead of the restarted master, or has not been compared with it yet."""
+    if not is_on_trial(s, master):
+        return False
+    return any(not is_compared(s, master, one) or evidence.is_ahead(s, master, one) for one in master.replicas.values())
+
+
+def awaits_replicas(s: Situation, master: Master) -> bool:
+    """Whether replicas are about to report what the restarted master lacks. That is logged even without a trial."""
+    restart = s.server(master).restart
+    recent = restart is not None and s.now_ms - restart.seen_at_ms <= SILENT_MS
+    return recent and not all(is_compared(s, master, one) for one in master.replicas.values())
+
+
+def is_compared(s: Situation, master: Master, replica: Replica) -> bool:
+    """Whether a replica has reported its data since the restart of the master."""
+    restart, observed = s.server(master).restart, s.server(master, replica.address)
+    heard_at_ms = observed.info_at_ms if observed.foreign or observed.data is None else observed.data.at_ms
+    return restart is None or (not observed.loading and (heard_at_ms or 0) >= restart.seen_at_ms)
+
+
+def is_back(s: Situation, master: Master) -> bool:
+    """Whether the master is on trial, and serves clients."""
+    observed = s.server(master)
+    if not is_on_trial(s, master) or master.role is not Role.MASTER or observed.loading or observed.foreign:
+        return False
+    current = observed.told_by == observed.process and observed.command.open
+    return current and s.now_ms - observed.last_ok_at_ms <= SILENT_MS
+
+
+def successors(s: Situation, master: Master) -> list[Address]:
+    """The replicas that are ahead of the restarted master, and could be promoted."""
+    if not is_back(s, master):
+        return []
+    compared = (one for one in _promotable(s, master) if is_compared(s, master, one))
+    return [one.address for one in compared if evidence.is_ahead(s, master, one)]
+
+
+def loading_since_ms(s: Situation, master: Master) -> Millis | None:
+    """Since when a master that is loading has not served, if an in-sync replica could do so in its place."""
+    observed = s.server(master)
+    if not observed.loading or not any(positions.is_in_sync(s, master, one) for one in _promotable(s, master)):
+        return None
+    lost_at_ms = observed.command.lost_at_ms or 0
+    restarted = observed.wrote_at_ms is not None and observed.wrote_at_ms <= lost_at_ms
+    return min(lost_at_ms, observed.loading_changed_at_ms) if restarted else observed.loading_changed_at_ms
+
+
+def _promotable(s: Situation, master: Master) -> Iterator[Replica]:
+    return (one for one in master.replicas.values() if disqualified(s, master, one, down=True) is None)

@@ -1,0 +1,89 @@
+"""When a demotion saves the server's diverged writes first, and which ones (docs/durability.md)."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from trio_sentinel.model.inputs import SalvageEnded
+from trio_sentinel.model.observations import Observations
+from trio_sentinel.model.records.ledger import NO_END, Point, ancestry
+from trio_sentinel.model.records.loss import SalvagePlan
+from trio_sentinel.model.servers.data.divergence import diverged_bytes
+from trio_sentinel.model.situation import Situation
+from trio_sentinel.model.state import Master, SentinelState
+from trio_sentinel.model.values import Address, Epoch, InfoReading
+
+MAX_FAILURES: Final = 2
+"""After this many salvages that did not demote a server, it is demoted without one. The first may have met a frozen
+server; the second follows a new INFO."""
+
+
+def plan(s: Situation, master: Master, address: Address, to: Address) -> SalvagePlan | None:
+    """What to salvage before the server at `address` replicates from `to`; None if it is demoted immediately.
+
+    A master may have accepted a write since its last INFO. A replica is salvaged only if it is known to be ahead,
+    or is a former master whose data cannot be placed."""
+    if s.state.extras.salvage is None or (epoch := _epoch_of(master, to)) is None:
+        return None
+    observed, target = s.server(master, address), s.server(master, to)
+    if observed.data is None or observed.replid is None or target.data is None or not target.data.as_master:
+        return None
+    if observed.handing_over or observed.salvage_failures >= MAX_FAILURES:
+        return None
+    kept = ancestry(s.lineage(master).forks, Point(target.data.point.replid, NO_END))
+    ahead = diverged_bytes(s, master, kept, [observed.data.point])
+    unplaced = ahead is None and any(one.wrote for one in observed.holdings.values())
+    if not (observed.data.as_master or ahead or unplaced):
+        return None
+    return SalvagePlan(
+        process=observed.process,
+        replid=observed.replid,
+        follows=None if observed.data.as_master else observed.leader,
+        kept=tuple(Point(*one) for one in kept.items()),
+        to=to,
+        to_process=target.process,
+        epochs=(epoch, master.leader_epoch),
+    )
+
+
+def _epoch_of(master: Master, address: Address) -> Epoch | None:
+    """The epoch in which the server at `address` is the master, or is becoming it; None if it is neither."""
+    if master.failover is not None and master.failover.promoted is not None:
+        return master.failover.epoch if master.failover.promoted == address else None
+    return master.config_epoch if master.address == address else None
+
+
+def is_current(state: SentinelState, observations: Observations, name: str, plan: SalvagePlan) -> bool:
+    """Whether the decision to demote still stands. REPLICAOF carries no epoch, and a salvage takes time: if the master
+    fails meanwhile, the next failover may choose the very server that is being salvaged."""
+    master = state.masters.get(name)
+    if master is None or (_epoch_of(master, plan.to), master.leader_epoch) != plan.epochs:
+        return False
+    target = master if master.address == plan.to else master.replicas[plan.to]
+    return not target.s_down and observations.servers[name, plan.to].process == plan.to_process
+
+
+def fork_of(plan: SalvagePlan, reading: InfoReading) -> Point | None:
+    """The last point that a server has in common with the master; None if its INFO shows none."""
+    kept = dict(plan.kept)
+    if reading.replid in kept:
+        return Point(reading.replid, kept[reading.replid])
+    if reading.replid2 in kept:
+        return Point(reading.replid2, min(kept[reading.replid2], reading.replid2_until - 1))
+    return None
+
+
+def ended(s: Situation, heard: SalvageEnded) -> None:
+    """Keep the result for the report of the loss."""
+    observed, result = s.observations.servers.get(heard.link), heard.result
+    if observed is None:
+        return
+    observed.salvage_failures += heard.unreachable
+    if result.path or observed.salvage is None or not observed.salvage.path:
+        observed.salvage = result
+    held = None if result.point is None else observed.holdings.get(result.point.replid)
+    if held is not None and result.point is not None and held.process == observed.process:
+        if result.point.offset > held.offset:
+            held.offset, held.reached_at_ms, held.no_writes_after = result.point.offset, s.now_ms, None
+        held.had_keys = held.had_keys or bool(result.path)
+        held.counted = held.counted or (result.commands is not None and not held.restarted)  # it has a backlog

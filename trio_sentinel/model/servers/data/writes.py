@@ -1,0 +1,75 @@
+"""How much of a replication stream clients have written (docs/data.md).
+
+The offset also counts hellos, PINGs, Pub/Sub messages, and the deletions of expiry and eviction. INFO does not tell
+them apart, but its counters give two bounds. The restart check and the loss report both use them.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Final, NamedTuple
+
+from trio_sentinel.model.records.loss import Holding
+from trio_sentinel.model.situation import Situation
+from trio_sentinel.model.state import Master
+from trio_sentinel.model.values import InfoReading, Millis, Role
+
+HELLO_BYTES: Final = 165
+"""What a hello adds to the stream, without the master's name and the two hosts."""
+SIGNED_HELLOS: Final = 3
+"""With a shared secret, a hello is published twice, and once with signatures."""
+DELETION_BYTES: Final = 128
+"""What the expiry of a key adds, if its name has up to 100 bytes."""
+UNSAVED_MS: Final = 2000
+"""A process that is no older has not saved yet, so its count of changes covers its whole life."""
+
+
+class Writes(NamedTuple):
+    """Bounds on the bytes that clients have written."""
+
+    at_least: int
+    at_most: int
+
+
+def hello_bytes(s: Situation, master: Master, length_ms: Millis) -> int:
+    """How far unsigned hellos can move the master's offset in this time."""
+    count = master.voters * (max(0, length_ms) // s.state.timing.publish_period_ms + 1)
+    return count * (HELLO_BYTES + len(master.name) + 2 * len(master.address.host))
+
+
+def note_counters(held: Holding, offset: int, reading: InfoReading) -> None:
+    """While a server's count of changes stays the same, it applies no write. A save resets that count. Expiry moves it
+    on a replica, and not on a master."""
+    before, changes = held.changes, reading.changes
+    held.changes, held.removed_keys = changes, reading.removed_keys
+    if changes is None or changes != before:
+        held.no_writes_after = None if changes is None else offset
+    is_new = reading.role is Role.MASTER and reading.uptime_ms is not None and reading.uptime_ms <= UNSAVED_MS
+    if is_new and changes is not None and changes[1] == 0 and not held.offset:
+        held.no_writes_after = max(0, reading.replid2_until - 1)
+    if changes is not None and before is not None and changes[0] == before[0] and changes[1] > before[1]:
+        held.writes_after = held.offset
+
+
+def beyond(
+    s: Situation,
+    master: Master,
+    holdings: Mapping[str, Holding],
+    kept: Mapping[str, int],
+    *,
+    size: int,
+    length_ms: Millis,
+    removed_keys: int,
+) -> Writes:
+    """The writes among the `size` bytes that a server has beyond the ancestry `kept`. It got them within `length_ms`,
+    and has expired or evicted at most `removed_keys` meanwhile."""
+    forks = s.lineage(master).forks
+    starts = {
+        replid: kept.get(replid, forks[replid].base) if replid in forks else kept.get(replid) for replid in holdings
+    }
+    parts = [(at, holdings[replid]) for replid, at in starts.items() if at is not None and at < holdings[replid].offset]
+    idle = sum(held.offset - max(at, held.no_writes_after) for at, held in parts if held.no_writes_after is not None)
+    hellos = hello_bytes(s, master, length_ms) * (SIGNED_HELLOS if s.state.peer_rules.proves else 1)
+    is_counted = any(held.writes_after is not None and held.writes_after >= at for at, held in parts)
+    at_most = max(0, size - idle)
+    return Writes(min(at_most, max(at_most - hellos - removed_keys * DELETION_BYTES, int(is_counted))), at_most)

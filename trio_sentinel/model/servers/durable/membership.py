@@ -1,0 +1,245 @@
+"""Which servers count in durable mode, and when one may be attached to a master or forgotten.
+
+Whatever the master counts as a replica may have confirmed a write, so it is a *holder* until W others have passed the
+position at which it disconnected. The ledger records that. A server that has restarted may have lost what it confirmed:
+it is not *intact* until it has caught up, which the ledger records too.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from typing import Final
+
+from trio_sentinel.model.observations import NEVER_SYNCED_MS, Opinion, ServerObservation
+from trio_sentinel.model.records.ledger import Point, Process, ancestry
+from trio_sentinel.model.servers.data import positions
+from trio_sentinel.model.servers.durable import detach_address, fence
+from trio_sentinel.model.situation import Situation
+from trio_sentinel.model.state import Master
+from trio_sentinel.model.values import Address, InfoReading, Members, Millis, Role, RunId
+
+ANNOUNCE_MS: Final = 10_000
+"""A sentinel tells the others its members at least this often (``observe/probes/members.py``) ..."""
+ANNOUNCED_MS: Final = 25_000
+"""... and what it has told counts for this long."""
+INFORMED_MS: Final = 3000
+CAUGHT_UP_MS: Final = 60_000
+"""A replica of which no process is saved has caught up if it has run for this long, and has had a link."""
+MAX_PROMOTIONS: Final = 64
+"""At most this many replication IDs are remembered as started by a promotion."""
+
+
+def members(master: Master) -> list[Address]:
+    """All servers, the master first."""
+    return [master.address, *(one.address for one in master.replicas.values() if not one.upstream)]
+
+
+def all_holders(s: Situation, master: Master) -> list[Address]:
+    """The servers and tools that may have a confirmed write which the others lack, for this sentinel or another one.
+    A peer that is down does not know which servers have been superseded since."""
+    ledger = master.ledger
+    own = [*(one for one in members(master) if one == master.address or one not in ledger.superseded), *ledger.readers]
+    found = dict.fromkeys(own)
+    for run_id, told in _announced(s, master):
+        known = [*own, *members(master)] if master.peers[run_id].s_down else own
+        found |= dict.fromkeys(_others(s, known, (one for one in told.servers if one not in told.superseded)))
+    return list(found)
+
+
+def everyone(s: Situation, master: Master) -> list[Address]:
+    """All that could confirm a write if they were connected to a master."""
+    own = [*members(master), *master.ledger.readers]
+    told = (one for _, told in _announced(s, master) for one in told.servers)
+    return list(dict.fromkeys([*own, *_others(s, own, told)]))
+
+
+def weight(address: Address, replicas: int) -> int:
+    """How many confirmations can come from one address. All tools on a host have port 0, so they may be W."""
+    return 1 if address.port else replicas
+
+
+def _announced(s: Situation, master: Master) -> Iterator[tuple[RunId, Members]]:
+    for run_id, opinion in s.observations.masters[master.name].opinions.items():
+        if opinion.members is not None and is_announced(s, opinion):
+            yield run_id, opinion.members
+
+
+def _others(s: Situation, known: Iterable[Address], told: Iterable[Address]) -> list[Address]:
+    places = {place for one in known for place in s.state.address_keys(one)}
+    return [one for one in told if places.isdisjoint(s.state.address_keys(one))]
+
+
+def is_announced(s: Situation, opinion: Opinion) -> bool:
+    """Whether a peer has recently told its members."""
+    return opinion.members is not None and s.now_ms - opinion.members_at_ms <= ANNOUNCED_MS
+
+
+def informed_at_ms(s: Situation, master: Master) -> Millis:
+    """From when on a sentinel that has just started has heard the members of the others, if they tell them."""
+    timer = s.observations.masters[master.name]
+    return 0 if all(one.members is not None for one in timer.opinions.values()) else timer.since_ms + INFORMED_MS
+
+
+# ---------------------------------------------------------------- restarts
+
+
+def note_process(s: Situation, master: Master, observed: ServerObservation, reading: InfoReading) -> None:
+    """Note a restart, and a promotion. `observed` still has the previous INFO."""
+    known = observed.durability
+    if known.process != reading.run_id:
+        had_a_process = known.process is not None or observed.came_at_ms is None  # the file may have named it
+        restarted = had_a_process and (reading.uptime_ms or 0) < CAUGHT_UP_MS
+        restarted = restarted or any(one.address == observed.address for one in master.ledger.processes)
+        saved = next((one for one in master.ledger.processes if one.run_id == reading.run_id), None)
+        known.intact = saved is not None and saved.has_caught_up
+        known.has_restarted = restarted if saved is None else not saved.has_caught_up
+        known.process, known.owes, known.seen_at_ms = reading.run_id, None, s.now_ms
+        if known.has_restarted and not observed.is_master:
+            s.server(master).polling.make_due()
+            s.due_sooner.append(s.server(master))
+    elif reading.role is Role.MASTER and reading.replid:
+        if (observed.is_master and known.intact) or detach_address.is_detached(observed):
+            promotions = s.lineage(master).promotions
+            promotions[reading.replid] = None
+            if len(promotions) > MAX_PROMOTIONS:
+                del promotions[next(iter(promotions))]
+
+
+def note_data(s: Situation, master: Master, observed: ServerObservation) -> None:
+    """Note whether a server is intact."""
+    known, data = observed.durability, observed.data
+    if observed.loading or data is None:
+        known.intact = False  # a full resynchronisation drops the old data first
+    elif is_blank(s, master, observed):
+        known.intact = _is_new(s, master, observed)  # else it has restarted, or copied a master that had
+    elif data.as_master and data.point.replid == master.ledger.newest:
+        known.intact = True
+        for address in master.replicas:
+            replica = s.server(master, address).durability
+            if replica.owes is None and replica.seen_at_ms <= observed.info_asked_at_ms and not replica.intact:
+                replica.owes = data.point
+    elif not (known.intact or data.as_master or observed.master_link_down_ms == NEVER_SYNCED_MS):
+        known.intact = not known.has_restarted or has_reached(s, master, observed, known.owes)
+
+
+def processes(master: Master, observed: ServerObservation) -> tuple[Process, ...]:
+    """The processes in the ledger after an INFO of one server."""
+    known, saved = observed.durability, master.ledger.processes
+    caught_up = Process(observed.address, known.process or "", has_caught_up=True)
+    if caught_up in saved or known.process is None or not (known.intact or known.has_restarted):
+        return saved
+    others = (one for one in saved if one.address != observed.address and one.address in members(master))
+    return tuple(sorted((*others, caught_up._replace(has_caught_up=known.intact))))
+
+
+def is_blank(s: Situation, master: Master, observed: ServerObservation) -> bool:
+    """Whether a replica has no data, and its offset is not one of the master's."""
+    data = observed.data
+    if data is None or not data.empty or data.as_master:
+        return False
+    return not positions.timeline_of(s, master).places(data.point)
+
+
+def _is_new(s: Situation, master: Master, observed: ServerObservation) -> bool:
+    """Whether a replica was added while this sentinel watched, and still awaits its first data: it has confirmed
+    nothing."""
+    watched = (observed.came_at_ms or 0) > s.observations.masters[master.name].since_ms + ANNOUNCED_MS
+    return watched and not observed.durability.has_restarted and observed.master_link_down_ms == NEVER_SYNCED_MS
+
+
+def needs_fresh_info(master: Master, observed: ServerObservation) -> bool:
+    """Whether a replica is asked for INFO as often as its master: until it is intact again, and while it has to pass a
+    holder that has disconnected."""
+    ledger = master.ledger
+    return not observed.durability.intact or len(ledger.out_of_sync) > len(ledger.superseded) or bool(ledger.readers)
+
+
+def has_reached(s: Situation, master: Master, observed: ServerObservation, point: Point | None) -> bool:
+    """Whether a server has the master's data up to `point`, or all of it that a later failover has kept."""
+    if point is None or observed.point is None:
+        return False
+    has = ancestry(s.lineage(master).forks, observed.point)
+    return has.get(point.replid, -1) >= point.offset or master.ledger.newest in has.keys() - {point.replid}
+
+
+# ---------------------------------------------------------------- attaching
+
+
+def may_attach(s: Situation, master: Master, server: Address, to: Address) -> bool:
+    """Whether `server` may be made a replica of `to`. That overwrites its data and lets `to` confirm writes, so this
+    sentinel must be sure that no newer leader has chosen another master."""
+    observed, target, running = s.server(master, server), s.server(master, to), master.failover
+    leads = running is not None and running.promoted == to
+    epoch = running.epoch if running is not None and leads else master.config_epoch
+    if (detached_in := detach_address.detached_in(observed, epoch)) is not None:
+        if detached_in > epoch:
+            return False
+        is_compared = leads or observed.durability.compared_in == epoch
+        if detached_in == epoch and (is_compared or not _has_unknown_data(s, master, observed)):
+            return True  # the leader of this epoch has compared it with the master
+    elif not observed.durability.as_master and s.follows(observed, to):
+        return True
+    elif leads and _has_handed_over(s, master, to) and s.follows(observed, master.address):
+        return not observed.durability.as_master
+    # A master that has W replicas has not been replaced: its successor's leader would have detached some of them.
+    return fence.is_writable(s, master, target) and target.info_asked_at_ms >= stray_since_ms(master, observed)
+
+
+def _has_handed_over(s: Situation, master: Master, to: Address) -> bool:
+    running = master.failover
+    return running is not None and running.is_switchover and s.server(master, to).durability.as_master
+
+
+def _has_unknown_data(s: Situation, master: Master, observed: ServerObservation) -> bool:
+    """Whether an intact server has writes that neither the ledger nor the master knows of."""
+    point, its = observed.point, s.server(master).point
+    if point is None or not observed.durability.intact or positions.timeline_of(s, master).beyond(point) == 0:
+        return False
+    return its is None or point.replid not in ancestry(s.lineage(master).forks, its)
+
+
+def stray_since_ms(master: Master, observed: ServerObservation) -> Millis:
+    """Since when a server has had its present role and its present master."""
+    replica = master.replicas.get(observed.address)
+    return max(observed.conf_changed_at_ms, master.role_since_ms if replica is None else replica.role_since_ms)
+
+
+def strays(s: Situation, master: Master) -> Iterator[ServerObservation]:
+    """The replicas that answer and do not replicate from the master."""
+    for replica in master.replicas.values():
+        observed = s.server(master, replica.address)
+        if observed.info_at_ms is not None:
+            elsewhere = observed.durability.as_master or positions.follows_another(s, master, observed)
+            if elsewhere and not (replica.s_down or observed.loading or s.same_server(replica, master)):
+                yield observed
+
+
+def is_confirmed_by_peers(s: Situation, master: Master) -> bool:
+    """Whether a majority of the sentinels has recently advertised the same master."""
+    return 1 + sum(s.state.same_address(one, master.address) for one in s.named(master)) > master.voters // 2
+
+
+# ---------------------------------------------------------------- leaving
+
+
+def is_passed(s: Situation, master: Master, left_at: Point | None) -> bool:
+    """Whether W replicas that the master still hears have everything up to the point at which it lost another one."""
+    others = (s.server(master, one) for one in members(master)[1:])
+    passed = (one.left_at is None and one.durability.intact and has_reached(s, master, one, left_at) for one in others)
+    return sum(passed) >= s.confirmations(master)
+
+
+def may_leave(s: Situation, master: Master, address: Address) -> bool:
+    """Whether a replica may be forgotten."""
+    if not s.confirmations(master) or master.replicas[address].upstream or address in master.ledger.superseded:
+        return True
+    return s.sane(master) and is_passed(s, master, s.server(master, address).left_at)
+
+
+def note_readers(master: Master, observed: ServerObservation, reading: InfoReading) -> None:
+    """Note where the master was when the tools in the ledger had all disconnected."""
+    known = observed.durability
+    if reading.readers or not master.ledger.readers:
+        known.readers_left_at = None
+    elif observed.is_master and known.as_master and reading.replid == master.ledger.newest:
+        known.readers_left_at = known.readers_left_at or observed.point

@@ -1,0 +1,107 @@
+"""Which standing orders hold now, and for whom. Each rule that obeys one asks here, and may end it."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from msgspec.structs import replace
+
+from trio_sentinel.model.events import StandingOrderEnded
+from trio_sentinel.model.records.override_kinds import MAX_LENGTH_MS, REMEMBERED_MS, Drain, Forget, Known, Pause, What
+from trio_sentinel.model.situation import Situation
+from trio_sentinel.model.state import Master
+from trio_sentinel.model.values import Address, Origin, RunId
+
+
+def in_force(s: Situation, what: What) -> Known | None:
+    """The order about this, if there is one that holds."""
+    known = s.state.standing.get(what)
+    return None if known is None or known.order.over or known.ends_at_ms <= s.now_ms else known
+
+
+def active_as(s: Situation, what: What) -> list[Known]:
+    """The active overrides that `what` means. A host can be drained under each of its names."""
+    same: list[What] = [what]
+    if isinstance(what, Drain):
+        drains = (one for one in s.state.standing if isinstance(one, Drain))
+        same = [one for one in drains if one.port == what.port and s.state.same_host(one.host, what.host)]
+    return [known for one in same if (known := in_force(s, one)) is not None]
+
+
+def over(s: Situation, known: Known, why: str) -> StandingOrderEnded:
+    """What an order was for has come: it is over for all sentinels."""
+    order, left_ms = known.order, known.ends_at_ms - s.now_ms
+    ended = replace(
+        order,
+        given_at_ms=order.given_at_ms + 1,
+        by=s.state.my_id,
+        until_ms=order.until_ms + REMEMBERED_MS,
+        length_ms=min(left_ms + REMEMBERED_MS, MAX_LENGTH_MS),
+        origin=Origin(name=f"the sentinel {s.state.my_id[:8]}", reason=why),
+        over=True,
+    )
+    return StandingOrderEnded(known=Known(ended, s.now_ms, s.now_ms + ended.length_ms))
+
+
+def pause_of(s: Situation, master: Master) -> Known | None:
+    """The order because of which no sentinel replaces this master by itself; of two, the one that holds longer."""
+    return max(_pauses_of(s, master), key=lambda one: one.ends_at_ms, default=None)
+
+
+def _pauses_of(s: Situation, master: Master) -> list[Known]:
+    if not s.state.standing:  # nearly always
+        return []
+    found = (in_force(s, Pause(master=master.name)), in_force(s, Pause()))
+    return [one for one in found if one is not None]
+
+
+def keeps_vote_from(s: Situation, master: Master, candidate: RunId) -> bool:
+    """Whether a candidate gets no vote because it does not know that the master is paused. One that knows it asks only
+    for the failover that an operator has ordered. So a pause holds in a quorum with stock sentinels, too, if those that
+    know it are so many that the others cannot elect a leader."""
+    pauses = _pauses_of(s, master)
+    if not pauses or candidate == s.state.my_id:
+        return False
+    peer = s.observations.peers.get(candidate)
+    return peer is None or peer.knows is None or not any(one.order in peer.knows for one in pauses)
+
+
+def drain_of(s: Situation, address: Address) -> Known | None:
+    """The order because of which the server at `address` is about to stop."""
+    for what in s.state.standing:
+        if isinstance(what, Drain) and is_on(s, address, what) and (known := in_force(s, what)) is not None:
+            return known
+    return None
+
+
+def is_on(s: Situation, address: Address, what: Drain) -> bool:
+    """Whether a server is meant by the order to drain a machine."""
+    return what.port in (0, address.port) and s.state.same_host(what.host, address.host)
+
+
+def is_moving_to(s: Situation, master: Master, what: Drain) -> bool:
+    """Whether this sentinel is making a server there the master. It chose that one before it knew the order."""
+    promoted = None if master.failover is None else master.failover.promoted
+    return promoted is not None and is_on(s, promoted, what)
+
+
+def forgotten(s: Situation, master: str) -> Iterator[tuple[Known, Forget]]:
+    """The orders to forget somebody who belongs to a master."""
+    for what, known in s.state.standing.items():
+        if isinstance(what, Forget) and what.master == master and in_force(s, what) is not None:
+            yield known, what
+
+
+def forgets_replica(s: Situation, master: Master, address: Address) -> Known | None:
+    """The order to forget the server at `address`."""
+    if not s.state.standing:
+        return None
+    for known, what in forgotten(s, master.name):
+        if what.replica is not None and s.state.names_same_server(what.replica, address):
+            return known
+    return None
+
+
+def forgets_sentinel(s: Situation, master: str, run_id: RunId) -> Known | None:
+    """The order to forget a sentinel."""
+    return in_force(s, Forget(master=master, sentinel=run_id)) if s.state.standing else None

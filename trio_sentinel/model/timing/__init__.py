@@ -1,1 +1,0 @@
-"""Scheduling of probes, connections and elections, and slowing down under overload."""

@@ -1,0 +1,348 @@
+"""Effect -> the bytes of Redis commands, and what their replies will be about
+(protocol/monitoring.md 2.2, protocol/failover.md 6).
+
+1. Commands are spelt exactly as redis-sentinel spells them (``SLAVEOF``, ``PUBLISH``, a lower-case
+   ``is-master-down-by-addr``): ACL rules and ``rename-command`` lines of existing servers depend on it.
+2. ``renamed`` maps a command to its name on that server; None when no command is renamed. Orders to peers do not use
+   it, because sentinels have no renamed commands (defect Q12).
+3. A transaction has only the commands that redis-sentinel sends: if the ACL of a server refused one more, the whole
+   transaction would fail.
+"""
+
+from __future__ import annotations
+
+import enum
+from collections.abc import Callable
+from functools import lru_cache
+from typing import Any, Final, NamedTuple, TypeAlias
+
+from trio_sentinel.model.effects import (
+    AskPeer,
+    DropClients,
+    DropReplicas,
+    HandOver,
+    KillClients,
+    KillScript,
+    PauseWriters,
+    PollInfo,
+    Promote,
+    ReadMarker,
+    ReadSettings,
+    Repoint,
+    SayHello,
+    SendMembers,
+    SendOverrides,
+    SendPing,
+    SetFence,
+    UnpauseWriters,
+    WriteMarker,
+)
+from trio_sentinel.model.servers.durable.fence import REQUIRED
+from trio_sentinel.model.values import Address, Channel, Hello, RunId
+from trio_sentinel.wire import marker, members, overrides, resp
+from trio_sentinel.wire.proofs import Call, Keys, Signer
+
+HELLO_CHANNEL: Final = "__sentinel__:hello"
+MAX_HELLO: Final = 1069  # bytes; redis-sentinel cuts its hellos there
+
+Renamed: TypeAlias = Callable[[str], str]
+
+
+class Awaited(enum.Enum):
+    """What an expected reply is about."""
+
+    NOTHING = "a reply that is ignored"
+    PONG = "the reply to PING"
+    INFO = "the reply to INFO"
+    PAUSE = "the reply to CLIENT PAUSE"
+    PROOF = "the reply to SENTINEL PROVE"
+    SETTING = "the reply to CONFIG GET or CONFIG SET"
+    STATISTICS = "the reply to INFO commandstats"
+    MARKER = "the reply to the transaction that reads the position marker"
+    MARKED = "the reply to the script that writes it"
+    UNUSED = "a reply that is ignored, even if it denies a permission"
+    LOGIN = "the reply to a login over a connection that works"
+
+
+class Sequel(NamedTuple):
+    """A reply that is ignored. `commands` are sent when it has come, and their `replies` are ignored too."""
+
+    commands: bytes
+    replies: int
+
+
+Expected: TypeAlias = Awaited | Sequel | SayHello | AskPeer | SendOverrides | SendMembers
+"""The reply to a hello or a question is expected as that effect, because the model needs its values."""
+PROVEN: Final = (SayHello, AskPeer, SendOverrides, SendMembers)
+"""What has a proof, and gets one with the reply, where sentinels prove themselves."""
+
+
+class Order(NamedTuple):
+    """Bytes to send, and the expected replies."""
+
+    data: bytes
+    expected: tuple[Expected, ...]
+
+
+def command(*words: str) -> bytes:
+    """One command in RESP. Surrogates become the bytes they stand for."""
+    return resp.bulks(words)
+
+
+def commands(renamed: Renamed | None, *lines: tuple[str, ...]) -> bytes:
+    """Some commands, with the names that they have on the server."""
+    if renamed is None:
+        return b"".join(command(*words) for words in lines)
+    return b"".join(command(renamed(words[0]), *words[1:]) for words in lines)
+
+
+_NOTHING: Final = (Awaited.NOTHING,)
+_PING: Final = Order(command("PING"), (Awaited.PONG,))
+_INFO: Final = Order(command("INFO"), (Awaited.INFO,))
+_PUBLISH: Final = b"*3" + command("PUBLISH", HELLO_CHANNEL)[2:]  # the payload follows
+_KILL_CLIENTS: Final = (("CLIENT", "KILL", "TYPE", "normal"), ("CLIENT", "KILL", "TYPE", "pubsub"))
+
+
+def handshake(
+    my_id: RunId, channel: Channel, auth_user: str | None, auth_pass: str | None, renamed: Renamed | None
+) -> Order:
+    """The first commands on a new connection: login, name, subscription. Their replies are ignored."""
+    lines: list[tuple[str, ...]] = []
+    if auth_pass is not None:
+        lines.append(("AUTH", auth_user, auth_pass) if auth_user else ("AUTH", auth_pass))
+    lines.append(("CLIENT", "SETNAME", f"sentinel-{my_id[:8]}-{channel.value}"))
+    if channel is Channel.PUBSUB:
+        lines.append(("SUBSCRIBE", HELLO_CHANNEL))
+    return Order(commands(renamed, *lines), _NOTHING * len(lines))
+
+
+@lru_cache(maxsize=16)  # most servers have the same login
+def try_login(auth_user: str | None, auth_pass: str | None, renamed: Renamed | None) -> Order:
+    """See whether a new connection could log in. If not, this one stays logged in, which AUTH does not promise: Redis 5
+    would log it out. It knows no HELLO."""
+    line = ("HELLO", "2", "AUTH", (auth_pass and auth_user) or "default", auth_pass or "")
+    return Order(commands(renamed, line), (Awaited.LOGIN,))
+
+
+TRIED: Final = (("SLAVEOF", "nobody", "no-port"), ("CONFIG", "REWRITE"), ("CLIENT", "KILL", "TYPE", "nobody"))
+"""The commands of a promotion, for a transaction that is never carried out. If it were, no server would follow anybody
+or lose a client. (Older servers take ``CLIENT KILL ID 0`` for all clients.)"""
+
+
+def ping(renamed: Renamed | None = None) -> Order:
+    """PING."""
+    return _PING if renamed is None else Order(command(renamed("PING")), _PING.expected)
+
+
+def info(renamed: Renamed | None = None) -> Order:
+    """INFO."""
+    return _INFO if renamed is None else Order(command(renamed("INFO")), _INFO.expected)
+
+
+def _hello_payload(hello: Hello, local_host: str) -> bytes:
+    """The text of a hello; `local_host` fills in where it names no host."""
+    return (
+        f"{hello.host or local_host},{hello.port},{hello.run_id},{hello.current_epoch},"
+        f"{hello.master},{hello.master_host},{hello.master_port},{hello.config_epoch}"
+    ).encode("utf-8", "surrogateescape")[:MAX_HELLO]
+
+
+def _publish(payload: bytes, renamed: Renamed | None = None) -> bytes:
+    """PUBLISH on the channel of hellos."""
+    name = "PUBLISH" if renamed is None else renamed("PUBLISH")
+    head = _PUBLISH if name == "PUBLISH" else b"*3" + command(name, HELLO_CHANNEL)[2:]
+    return b"%b$%d\r\n%b\r\n" % (head, len(payload), payload)
+
+
+def say_hello(effect: SayHello, local_host: str, renamed: Renamed | None = None) -> Order:
+    """PUBLISH our hello; `local_host` fills in where it names no host."""
+    return Order(_publish(_hello_payload(effect.hello, local_host), renamed), (effect,))
+
+
+def signed_hello(effect: SayHello, local_host: str, renamed: Renamed | None, keys: Keys, *, only: bool) -> Order:
+    """PUBLISH our hello on a server, with its signatures; unless `only`, after the plain one, which stock reads."""
+    payload = _hello_payload(effect.hello, local_host)
+    signed = _publish(payload + keys.signatures(payload), renamed)
+    return Order(signed, (effect,)) if only else Order(_publish(payload, renamed) + signed, (effect, Awaited.NOTHING))
+
+
+def prove(call: Call) -> Order:
+    """Ask a sentinel to prove itself, and prove ourselves."""
+    return Order(resp.bulks([b"SENTINEL", b"PROVE", *call.words, *call.tags]), (Awaited.PROOF,))
+
+
+def signed(order: Order, signer: Signer) -> Order:
+    """`order`, which has one command, with a proof that it is ours."""
+    head, _, body = order.data.partition(b"\r\n")
+    words = resp.bulks([b"SENTINEL", b"SIGNED", signer.sign_request(body)]).partition(b"\r\n")[2]
+    return Order(b"*%d\r\n%b%b" % (int(head[1:]) + 3, words, body), order.expected)
+
+
+def ask(effect: AskPeer) -> Order:
+    """Ask a peer whether it sees the master down, and for its vote when there is a candidate
+    (protocol/monitoring.md 7.3)."""
+    words = (effect.announced_host, str(effect.address.port), str(effect.epoch), effect.candidate or "*")
+    return Order(command("SENTINEL", "is-master-down-by-addr", *words), (effect,))
+
+
+def tell_orders(effect: SendOverrides) -> Order:
+    """PUBLISH our standing orders to another sentinel, where hellos go."""
+    return Order(_publish(overrides.message(effect.sender, effect.orders, effect.left_ms)), (effect,))
+
+
+def tell_members(effect: SendMembers) -> Order:
+    """PUBLISH the servers that we know to another sentinel, where hellos go."""
+    return Order(_publish(members.message(effect.members)), (effect,))
+
+
+def promote(renamed: Renamed | None, *, keeps_clients: bool = False, saves_role: bool = True) -> Order:
+    """Make the server a master, save that, and close the connections of its clients. INFO follows, to see the new role
+    at once. With `keeps_clients`, `kill_clients` saves it later."""
+    if keeps_clients:
+        return _followed_by_info(renamed, (("SLAVEOF", "NO", "ONE"), ("INFO",)))
+    lines = (("MULTI",), ("SLAVEOF", "NO", "ONE"), *_saved(saves_role), *_KILL_CLIENTS, ("EXEC",), ("INFO",))
+    return _followed_by_info(renamed, lines)
+
+
+def _saved(saves: bool) -> tuple[tuple[str, ...], ...]:
+    return (("CONFIG", "REWRITE"),) if saves else ()
+
+
+def read_settings(effect: ReadSettings, renamed: Renamed | None) -> Order:
+    """The command statistics, and CONFIG GET, one name at a time: servers before Redis 7 accept no more."""
+    lines = [("CONFIG", "GET", name) for name in (marker.TITLE_SETTING, *effect.names)]
+    expected = (Awaited.STATISTICS, *(Awaited.SETTING,) * len(lines))
+    return Order(commands(renamed, ("INFO", "commandstats"), *lines), expected)
+
+
+def set_fence(effect: SetFence, renamed: Renamed | None) -> Order:
+    """CONFIG SET. To get ``replicaof`` into its file, a master is a replica for the length of one transaction. Its
+    replicas reconnect and continue where they were."""
+    lines = [*(("CONFIG", "SET", *setting) for setting in effect.settings), *_saved(effect.saves)]
+    if (source := effect.restarts_from) is not None:
+        lines += [("SLAVEOF", source.host, str(source.port)), *_saved(True), ("SLAVEOF", "NO", "ONE")]
+        lines = [("MULTI",), *lines, _KILL_CLIENTS[0], ("EXEC",)]
+    return Order(commands(renamed, *lines), (Awaited.SETTING,) * len(lines))
+
+
+def read_marker(renamed: Renamed | None) -> Order:
+    """Read the position marker, and what ``serve`` has noted about it."""
+    reads = (("SELECT", str(marker.DATABASE)), ("GET", marker.KEY), ("CONFIG", "GET", marker.TITLE_SETTING))
+    lines = (("MULTI",), *reads, ("SELECT", "0"), ("EXEC",))
+    return Order(commands(renamed, *lines), (Awaited.UNUSED,) * (len(lines) - 1) + (Awaited.MARKER,))
+
+
+def write_marker(effect: WriteMarker, renamed: Renamed | None) -> Order:
+    """Write the position marker. No client can write while the fence is lifted for it: that is one transaction."""
+    script = ("EVAL", marker.WRITE, "1", marker.KEY, str(effect.epoch), *(["promoted"] if effect.is_promoted else []))
+    if not effect.fence:
+        return Order(commands(renamed, script), (Awaited.MARKED,))
+    lift, restore = (("CONFIG", "SET", REQUIRED, str(replicas)) for replicas in (0, effect.fence))
+    lines = (("MULTI",), lift, script, restore, ("EXEC",))
+    return Order(commands(renamed, *lines), (Awaited.UNUSED,) * len(lines))
+
+
+def repoint(effect: Repoint, renamed: Renamed | None) -> Order:
+    """Make the server follow another one; with `abort_handover` after FAILOVER ABORT. INFO follows."""
+    abort = (("FAILOVER", "ABORT"),) if effect.abort_handover else ()
+    follow = ("SLAVEOF", effect.host, str(effect.port))
+    lines = (("MULTI",), *abort, follow, ("CONFIG", "REWRITE"), *_KILL_CLIENTS, ("EXEC",), ("INFO",))
+    return _followed_by_info(renamed, lines)
+
+
+def _followed_by_info(renamed: Renamed | None, lines: tuple[tuple[str, ...], ...]) -> Order:
+    return Order(commands(renamed, *lines), _NOTHING * (len(lines) - 1) + (Awaited.INFO,))
+
+
+def pause_writers(effect: PauseWriters, renamed: Renamed | None) -> Order:
+    """Pause the writers of a master. INFO follows, for its replication offset."""
+    lines = (("CLIENT", "PAUSE", str(effect.pause_ms), "WRITE"), ("INFO",))
+    return Order(commands(renamed, *lines), (Awaited.PAUSE, Awaited.INFO))
+
+
+def unpause_writers(effect: UnpauseWriters, renamed: Renamed | None) -> Order:
+    """CLIENT UNPAUSE to a master; with `abort_handover` after FAILOVER ABORT, with `restore` after it is a master."""
+    before: tuple[tuple[str, ...], ...] = (("FAILOVER", "ABORT"),) if effect.abort_handover else ()
+    if effect.restore:
+        before = (("SLAVEOF", "NO", "ONE"), ("CONFIG", "REWRITE"))
+    lines = (*before, ("CLIENT", "UNPAUSE"))
+    return Order(commands(renamed, *lines), _NOTHING * len(lines))
+
+
+FORCED_AFTER_MS: Final = 10
+"""How long a master that is ordered to hand over at once still waits for its replica."""
+
+
+LONGEST_PAUSE_MS: Final = 6000
+"""If this sentinel dies now, nobody else ends the pause of the clients that are connected there."""
+
+
+def hand_over(effect: HandOver, renamed: Renamed | None) -> Order:
+    """Make a master pause its writers and hand over to one of its replicas by itself (protocol/failover.md 5.3).
+
+    With FORCE it waits at most FORCED_AFTER_MS for the replica to confirm that it has everything.
+    """
+    timeout = str(effect.timeout_ms)
+    target: tuple[str, ...] = ("FAILOVER", "TO", effect.host, str(effect.port))
+    target += ("FORCE", "TIMEOUT", str(FORCED_AFTER_MS)) if effect.at_once else ("TIMEOUT", timeout)
+    pause = str(min(effect.timeout_ms, LONGEST_PAUSE_MS)) if effect.at_once else timeout
+    lines = (("MULTI",), ("CLIENT", "PAUSE", pause, "WRITE"), target, ("EXEC",))
+    return Order(commands(renamed, *lines), _NOTHING * len(lines))
+
+
+def kill_clients(
+    renamed: Renamed | None, *, keeps_clients: bool = False, saves_role: bool = True, successor: Address | None = None
+) -> Order:
+    """After a handover: save the new role, close the connections of clients, and unpause the writers. A server answers
+    unpaused commands only at the end of its event loop's iteration, so refusing them first takes two round trips. A
+    handover can fail on the old master after it has succeeded on its `successor`, and would then apply them."""
+    if successor is not None:
+        kill = Sequel(commands(renamed, *_KILL_CLIENTS), len(_KILL_CLIENTS))
+        first = (("SLAVEOF", successor.host, str(successor.port)), *_saved(saves_role))
+        return Order(commands(renamed, *first, ("CLIENT", "UNPAUSE")), (*_NOTHING * len(first), kill))
+    if keeps_clients:
+        return Order(commands(renamed, *_saved(saves_role)), _NOTHING * saves_role)
+    lines = (("MULTI",), *_saved(saves_role), *_KILL_CLIENTS, ("CLIENT", "UNPAUSE"), ("EXEC",))
+    return Order(commands(renamed, *lines), _NOTHING * len(lines))
+
+
+def drop_replicas(renamed: Renamed | None) -> Order:
+    """Close the connections of all replicas. Those that are alive connect again."""
+    return Order(commands(renamed, ("CLIENT", "KILL", "TYPE", "replica")), _NOTHING)
+
+
+def kill_script(renamed: Renamed | None) -> Order:
+    """SCRIPT KILL."""
+    return Order(commands(renamed, ("SCRIPT", "KILL")), _NOTHING)
+
+
+def _options(effect: Promote | KillClients) -> dict[str, bool]:
+    return {"keeps_clients": effect.keeps_clients, "saves_role": effect.saves_role}
+
+
+ORDERS: Final[dict[type, Callable[[Any, str, Renamed | None], Order]]] = {
+    SendPing: lambda effect, local_host, renamed: ping(renamed),
+    PollInfo: lambda effect, local_host, renamed: info(renamed),
+    SayHello: say_hello,
+    AskPeer: lambda effect, local_host, renamed: ask(effect),
+    SendOverrides: lambda effect, local_host, renamed: tell_orders(effect),
+    SendMembers: lambda effect, local_host, renamed: tell_members(effect),
+    Promote: lambda effect, local_host, renamed: promote(
+        renamed, keeps_clients=effect.keeps_clients, saves_role=effect.saves_role
+    ),
+    Repoint: lambda effect, local_host, renamed: repoint(effect, renamed),
+    PauseWriters: lambda effect, local_host, renamed: pause_writers(effect, renamed),
+    UnpauseWriters: lambda effect, local_host, renamed: unpause_writers(effect, renamed),
+    HandOver: lambda effect, local_host, renamed: hand_over(effect, renamed),
+    KillClients: lambda effect, local_host, renamed: kill_clients(
+        renamed, keeps_clients=effect.keeps_clients, saves_role=effect.saves_role, successor=effect.successor
+    ),
+    ReadSettings: lambda effect, local_host, renamed: read_settings(effect, renamed),
+    SetFence: lambda effect, local_host, renamed: set_fence(effect, renamed),
+    ReadMarker: lambda effect, local_host, renamed: read_marker(renamed),
+    WriteMarker: lambda effect, local_host, renamed: write_marker(effect, renamed),
+    DropClients: lambda effect, local_host, renamed: Order(commands(renamed, _KILL_CLIENTS[0]), _NOTHING),
+    DropReplicas: lambda effect, local_host, renamed: drop_replicas(renamed),
+    KillScript: lambda effect, local_host, renamed: kill_script(renamed),
+}
+"""Effect -> order, for every effect that is sent over an open connection. `local_host` is the address of our end."""
