@@ -12,7 +12,7 @@ import trio_sentinel
 
 MODEL = Path(trio_sentinel.__path__[0]) / "model"
 LOOKERS = sorted(
-    [*(MODEL / "decide").glob("*.py"), *(MODEL / f"{name}.py" for name in ("react", "data/ranking", "views"))]
+    [*(MODEL / "decide").glob("*.py"), *(MODEL / f"{name}.py" for name in ("react", "servers/data/ranking", "views"))]
 )
 MUTATORS = {"append", "add", "clear", "discard", "extend", "insert", "pop", "popitem", "remove", "setdefault", "update"}
 

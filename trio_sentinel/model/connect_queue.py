@@ -38,7 +38,7 @@ class ConnectQueue(Struct, eq=False):
 
     def wait(self, observed: Linked) -> None:
         """Wait for the first attempt to connect to `observed`."""
-        is_master = isinstance(observed, ServerObservation) and observed.is_master
+        is_master = isinstance(observed, ServerObservation) and observed.is_configured_master
         (self.masters if is_master else self.others)[observed] = None
 
     def is_due(self, now_ms: Millis) -> bool:

@@ -67,8 +67,8 @@ class Pace(Struct, eq=False):
     wake-up."""
     ping_ms: Millis = NEVER_MS
     """The PING period of masters and peers where few links are watched; NEVER_MS: the usual one."""
-    lacks_time_until_ms: Millis = 0
-    """See ``pace.note_lack_of_time``."""
+    overloaded_until_ms: Millis = 0
+    """See ``pace.note_overload``."""
     pings_a_second: int = 0
     """How many PINGs a second may be sent to probe more often than stock does. It suffices where few servers are
     watched."""
@@ -106,9 +106,9 @@ class Situation(Struct, eq=False):
         return min(self.now_ms, self.heard_until_ms)
 
     @property
-    def lacks_time(self) -> bool:
+    def is_overloaded(self) -> bool:
         """Whether there is more to do than there is time for: those who answer are asked less often then."""
-        return self.now_ms < self.pace.lacks_time_until_ms
+        return self.now_ms < self.pace.overloaded_until_ms
 
     def fallen(self, good_for_ms: Millis = FALLEN_GAP_MS) -> tuple[str, ...]:
         """The masters that have fallen just now: they do not answer. Those that fall at the same moment are found down
@@ -119,7 +119,7 @@ class Situation(Struct, eq=False):
             found = tuple(
                 observed.master
                 for observed in self.observations.servers.values()
-                if observed.ping_since_ms is not None and observed.is_master and self._has_fallen(observed)
+                if observed.ping_since_ms is not None and observed.is_configured_master and self._has_fallen(observed)
             )
             self._fallen = self.now_ms, found
         return found
@@ -159,7 +159,7 @@ class Situation(Struct, eq=False):
 
     def follows(self, observed: ServerObservation, address: Address) -> bool:
         """Whether a server said last that its master is at `address`."""
-        return observed.master_host is not None and self.state.same_address(observed.leader, address)
+        return observed.master_host is not None and self.state.same_address(observed.replicates_from, address)
 
     def opinion(self, master: Master, run_id: RunId) -> Opinion:
         """What a peer last said about `master`."""
@@ -208,7 +208,7 @@ class Situation(Struct, eq=False):
         longest_ms = max(master.settings.failover_timeout_ms, LEAST_ELECTION_MS)
         return min(self.state.timing.election_timeout_ms, longest_ms)
 
-    def sane(self, master: Master) -> bool:
+    def is_healthy(self, master: Master) -> bool:
         """Whether the master is well enough to order others to follow it (protocol/monitoring.md 5.3)."""
         observed = self.server(master)
         return (

@@ -310,8 +310,8 @@ class SentinelState(Struct, kw_only=True):
     """What the host lacks (``problems.py``)."""
     names: dict[str, str] = field(default_factory=dict)
     """Resolved host names: name -> numeric IP."""
-    standing: dict[What, Known] = field(default_factory=dict)
-    """The standing orders, with those that are over. Rules ask ``in_force.py``."""
+    overrides: dict[What, Known] = field(default_factory=dict)
+    """The standing orders, with those that are over. Rules ask ``servers/overrides.py``."""
 
     def ip(self, host: str) -> str:
         """The numeric form of `host`; empty while a name is not resolved."""

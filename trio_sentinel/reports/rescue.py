@@ -22,7 +22,7 @@ def plan_of_rescue(
 ) -> SwitchoverReport:
     """What an order would do now, from the rules that decide about it."""
     s = situation_at(state, observations, now_ms)
-    reasons, best = tuple(rescue.in_the_way(s, master)), rescue.best(s, master)
+    reasons, best = tuple(rescue.rescue_blockers(s, master)), rescue.best(s, master)
     possible = not reasons and best is not None
     return SwitchoverReport(
         master=master.name,

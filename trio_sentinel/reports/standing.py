@@ -9,7 +9,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from trio_sentinel.model.decide.overrides import give
-from trio_sentinel.model.decide.switchover import in_the_way
+from trio_sentinel.model.decide.switchover import switchover_blockers
 from trio_sentinel.model.diagnosis.explain import situation_at
 from trio_sentinel.model.diagnosis.steps import shown
 from trio_sentinel.model.events import StandingOrderTaken
@@ -73,12 +73,12 @@ def orders_of(
     state: SentinelState, observations: Observations, now_ms: Millis, masters: Iterable[Master] | None = None
 ) -> tuple[OrderReport, ...]:
     """The orders in force; with `masters`, only those that concern one of them."""
-    if not state.standing:
+    if not state.overrides:
         return ()
     wanted = None if masters is None else {master.name for master in masters}
     return tuple(
         _report(state, observations, known, now_ms)
-        for known in state.standing.values()
+        for known in state.overrides.values()
         if not known.order.over and known.ends_at_ms > now_ms and _concerns(known, wanted)
     )
 
@@ -123,7 +123,7 @@ def _masters_there(s: Situation, what: Drain) -> Iterator[tuple[str, Reason | No
     """The masters on a machine that is about to stop, and why each of them cannot leave now."""
     for master in s.state.masters.values():
         if is_on(s, master.current_address, what):
-            yield master.name, next(in_the_way(s, master, None), None)
+            yield master.name, next(switchover_blockers(s, master, None), None)
 
 
 class DrainPlan(Struct, frozen=True, kw_only=True):
@@ -146,7 +146,7 @@ def plan_of_drain(
     if isinstance(given, Refusal | Refused):
         return given
     (known,) = [event.known for event in given if isinstance(event, StandingOrderTaken)]
-    drained = replace(state, standing={**state.standing, what: known})
+    drained = replace(state, overrides={**state.overrides, what: known})
     s, moving, staying = situation_at(drained, observations, now_ms), [], []
     for name, reason in _masters_there(s, what):
         if reason is None or reason.code == Code.FAILOVER_RUNNING.value:

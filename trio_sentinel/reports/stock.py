@@ -14,7 +14,7 @@ from msgspec.structs import replace
 from trio_sentinel.model.observations import (
     ChannelObservation,
     Dataset,
-    MasterTimer,
+    MasterObservation,
     Observations,
     Opinion,
     PeerObservation,
@@ -62,7 +62,7 @@ def status_of_stock(my_id: str, told: Sequence[Told], *, tilt: bool = False) -> 
     for one in told:
         master = _master(one, observations)
         state.masters[master.name] = master
-        observations.masters[master.name] = MasterTimer(master=master.name, since_ms=0)
+        observations.masters[master.name] = MasterObservation(master=master.name, since_ms=0)
         state.current_epoch = max(state.current_epoch, master.config_epoch)
         for host in (master.address.host, *(address.host for address in master.replicas)):
             state.names.setdefault(host, host)  # stock shows each host as it is announced
@@ -158,7 +158,7 @@ def _observe(master: Master, fields: Fields, observations: Observations) -> None
         ping_since_ms=None,
         command=_channel(fields),
         pubsub=_channel(fields),
-        is_master=address == master.address,
+        is_configured_master=address == master.address,
         # Stock says 0 for an INFO that never came; a server that answered one has a run id.
         identified=True,
         info_at_ms=_ago_ms(fields, "info-refresh") if fields.get("runid") else None,

@@ -86,7 +86,7 @@ def plan_of(
         if (reason := reach.in_minority(s, (master,))) is not None:
             return SwitchoverReport(master=master.name, result="refused", old_address=old, reasons=(reason,))
         return SwitchoverReport(master=master.name, result="unchanged", old_address=old, new_address=old)
-    reasons = tuple(switchover.in_the_way(s, master, to, force=force))
+    reasons = tuple(switchover.switchover_blockers(s, master, to, force=force))
     target = switchover.target(s, master, to)
     new = None if target is None else shown(state, target)
     steps: tuple[str, ...] = ()

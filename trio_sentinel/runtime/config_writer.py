@@ -84,7 +84,7 @@ class ConfigWriter:
         Returns what the model does not hear: the disk does not answer, or saves are of no use.
         """
         if self._saving_since_s is not None:
-            patience_s = HANGS_S * (BUSY_FACTOR if self._engine.lacks_time else 1)
+            patience_s = HANGS_S * (BUSY_FACTOR if self._engine.is_overloaded else 1)
             return HostProblemKind.DISK if trio.current_time() - self._saving_since_s >= patience_s else None
         if self._wanted > self._saved:
             return None  # a save is on its way, or fails and is tried again every second

@@ -30,7 +30,7 @@ from trio_sentinel.model.observe.on_input import MAX_STRANGERS
 from trio_sentinel.model.peers import trust
 from trio_sentinel.model.reasons.hosts import fault_of
 from trio_sentinel.model.reasons.reason import hint_about
-from trio_sentinel.model.servers.problems import refusal, refused_orders
+from trio_sentinel.model.servers.problems import denied_commands, refusal
 from trio_sentinel.model.state import SentinelState
 from trio_sentinel.model.values import Address, Channel, InfoReading, Level, LinkId, Millis, PeerLink, Subject, is_ip
 from trio_sentinel.runtime.sockets.dialing import CANNOT_BIND
@@ -174,7 +174,7 @@ class Diagnostics:
         """Log only a connection that could not be tried, and one that TLS ended. Refused and closed connections are
         events: +sdown and so on."""
         observed = self._observations.of(heard.link)
-        if heard.reason.startswith(OF_TLS) and observed is not None and observed.complaint != heard.reason:
+        if heard.reason.startswith(OF_TLS) and observed is not None and observed.ping_error != heard.reason:
             self._log(Level.WARNING, f"{self._subject(heard.link)}: {heard.reason}. {hint_about(heard.reason)}")
             return
         if heard.reason.startswith(UNPROVEN) and (peer := self._subject(heard.link)) is not None:
@@ -195,7 +195,7 @@ class Diagnostics:
         """Log once why a server or sentinel refuses us. Errors that only follow from a refused login say no more."""
         observed = self._observations.of(heard.link)
         subject = self._subject(heard.link)
-        if observed is None or subject is None or heard.text in (*observed.denied, observed.complaint):
+        if observed is None or subject is None or heard.text in (*observed.denied, observed.ping_error):
             return
         if heard.text.startswith(REFUSED):
             self._log(Level.WARNING, refusal(heard.text, None, str(subject)).text)
@@ -207,10 +207,10 @@ class Diagnostics:
     def _tried(self, heard: OrdersTried) -> None:
         """Log once what a server would refuse."""
         observed = self._observations.servers.get(heard.link)
-        if observed is None or heard.refused == observed.refused_orders:
+        if observed is None or heard.refused == observed.denied_commands:
             return
         who = str(self._subject(heard.link))
-        for reason in refused_orders(heard.refused, self._state.masters[heard.link.master], who):
+        for reason in denied_commands(heard.refused, self._state.masters[heard.link.master], who):
             self._log(Level.WARNING, f"{reason.text}. {reason.hint}")
 
     def _subject(self, link: LinkId) -> Subject | None:

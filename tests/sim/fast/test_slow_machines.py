@@ -54,7 +54,7 @@ def test_no_server_that_answers_is_called_down_however_little_time_there_is(mast
     assert downs(cluster) == set()
     for sentinel in cluster.each_up():
         servers = sentinel.engine.observations.servers.values()
-        assert all(one.had_turn for one in servers if one.is_master)
+        assert all(one.had_turn for one in servers if one.is_configured_master)
 
 
 def test_if_answers_were_not_read_first_servers_would_be_called_down(monkeypatch: pytest.MonkeyPatch) -> None:

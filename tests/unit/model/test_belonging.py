@@ -88,7 +88,7 @@ def test_it_is_named_with_what_shows_whose_it_is(reading: InfoReading, why: str)
     kit = healthy()
     replaced(kit, R1, reading)
     kit.wait(11_000)
-    assert kit.engine.observations.servers[NAME, R1].foreign == why
+    assert kit.engine.observations.servers[NAME, R1].foreign_reason == why
 
 
 OWN = {
@@ -168,7 +168,7 @@ def test_master_that_a_foreign_sentinel_announces_is_left_alone_and_so_are_our_e
     assert kit.master.address == MASTER
     assert P3 not in kit.master.peers
     assert (
-        kit.engine.observations.servers[NAME, R1].foreign
+        kit.engine.observations.servers[NAME, R1].foreign_reason
         == f'the sentinel 10.7.0.3:26379 reports it as the master "{name}"'
     )
 
@@ -282,7 +282,7 @@ def test_word_of_a_foreign_sentinel_does_not_count_against_the_next_server_at_th
         kit.servers[address].info = replica_info(run_id=f"{address.host:0<40}", replid=NEW, keys=5)
     replaced(kit, MASTER, master_info(run_id="6" * 40, replid=NEW, keys=5, uptime_ms=1000), gone_ms=500)
     assert not kit.wait(15_000).has(e.WentDown)
-    assert not kit.engine.observations.servers[NAME, MASTER].foreign
+    assert not kit.engine.observations.servers[NAME, MASTER].foreign_reason
 
 
 def test_sentinel_that_was_off_calls_a_server_foreign_that_only_a_foreign_sentinel_watches() -> None:
@@ -292,7 +292,7 @@ def test_sentinel_that_was_off_calls_a_server_foreign_that_only_a_foreign_sentin
         kit.hear(theirs("other", MASTER, on=MASTER))
         kit.wait(2000)
     why = 'it has different data, and the sentinel 10.7.0.3:26379 monitors it for the master "other"'
-    assert kit.engine.observations.servers[NAME, MASTER].foreign == why
+    assert kit.engine.observations.servers[NAME, MASTER].foreign_reason == why
     kit.ask(lambda n: i.ResetAsked(n, (NAME,)))
     kit.wait(3000)
     assert THEIR_REPLICA in kit.master.replicas, "an operator has the last word"
@@ -379,7 +379,7 @@ def test_no_hello_is_said_at_the_address_of_the_master_before_it_is_known_who_is
     theirs = replica_info(THEIR_MASTER, run_id="5" * 40, replid=OTHERS, keys=1, uptime_ms=HOUR_MS)
     kit.servers[MASTER].info = theirs
     heard = kit.find(MASTER)
-    assert kit.engine.observations.servers[NAME, MASTER].foreign
+    assert kit.engine.observations.servers[NAME, MASTER].foreign_reason
     assert not [one for one in heard.effects if isinstance(one, fx.SayHello) and one.link == (NAME, MASTER)]
 
 
@@ -387,9 +387,9 @@ def test_operator_who_orders_it_to_follow_has_the_last_word() -> None:
     kit = healthy()
     replaced(kit, R1, stranger())
     kit.wait(11_000)
-    assert kit.engine.observations.servers[NAME, R1].foreign
+    assert kit.engine.observations.servers[NAME, R1].foreign_reason
     kit.info(R1, replica_info(run_id="5" * 40, replid=OURS, keys=5))
-    assert not kit.engine.observations.servers[NAME, R1].foreign
+    assert not kit.engine.observations.servers[NAME, R1].foreign_reason
 
 
 def test_master_that_was_started_again_is_believed_whatever_its_data_are() -> None:
@@ -417,7 +417,7 @@ def test_master_of_another_name_is_not_taken_for_this_one_started_again() -> Non
     kit.hear(i.InfoHeard(there, master_info(run_id="4" * 40, replid=NEW, keys=1), b""))
     kit.hear(i.InfoHeard(there, theirs, b""))
     replaced(kit, MASTER, theirs, gone_ms=1000)
-    assert kit.engine.observations.servers[NAME, MASTER].foreign == 'it belongs to the master "theirs"'
+    assert kit.engine.observations.servers[NAME, MASTER].foreign_reason == 'it belongs to the master "theirs"'
     assert THEIR_REPLICA not in kit.master.replicas
 
 
@@ -432,7 +432,7 @@ def test_master_of_another_name_is_not_taken_for_the_one_that_the_others_have_pr
     for run_id in (P1, P2, P1, P2):
         kit.hello(run_id, epoch=1, config_epoch=1, master=R1)
         kit.wait(3000)
-    assert kit.engine.observations.servers[NAME, R1].foreign == 'it belongs to the master "theirs"'
+    assert kit.engine.observations.servers[NAME, R1].foreign_reason == 'it belongs to the master "theirs"'
     assert THEIR_REPLICA not in kit.master.replicas
 
 
@@ -441,7 +441,7 @@ def test_server_that_an_operator_moves_from_one_master_to_another_is_welcome() -
     kit.hear(i.InfoHeard(ServerLink("theirs", beside(MASTER, 1)), stranger(replicas=(R2,)), b""))
     moves = replica_info(run_id="6" * 40, replid=OTHERS, keys=1, uptime_ms=1000, master_link_up=False)
     replaced(kit, R2, moves)
-    assert kit.engine.observations.servers[NAME, R2].foreign == ""
+    assert kit.engine.observations.servers[NAME, R2].foreign_reason == ""
 
 
 @pytest.mark.parametrize("known_before", [True, False])
@@ -452,7 +452,7 @@ def test_two_names_for_one_deployment_take_no_server_from_each_other(known_befor
         kit.hear(i.InfoHeard(again, master_info(run_id="4" * 40, replid=OURS, keys=5), b""))
     kit.hear(i.InfoHeard(again, stranger(), b""))
     replaced(kit, MASTER, stranger(), gone_ms=1000)
-    assert kit.engine.observations.servers[NAME, MASTER].foreign == ""
+    assert kit.engine.observations.servers[NAME, MASTER].foreign_reason == ""
 
 
 def test_two_names_for_one_deployment_that_was_started_again_are_known_by_their_address() -> None:
@@ -464,7 +464,7 @@ def test_two_names_for_one_deployment_that_was_started_again_are_known_by_their_
     kit.hear(i.InfoHeard(again, stranger(), b""))
     kit.servers[MASTER].info = stranger()
     kit.find(MASTER)
-    assert kit.engine.observations.servers[NAME, MASTER].foreign == ""
+    assert kit.engine.observations.servers[NAME, MASTER].foreign_reason == ""
 
 
 def test_what_this_sentinel_has_promoted_is_ours_although_it_knows_nothing_else() -> None:
@@ -480,7 +480,7 @@ def test_what_this_sentinel_has_promoted_is_ours_although_it_knows_nothing_else(
     kit.find(MASTER)
     kit.info(MASTER, master_info(run_id="9" * 40, replid="other"))
     kit.info(R1, promoted)
-    assert not kit.engine.observations.servers[NAME, R1].foreign
+    assert not kit.engine.observations.servers[NAME, R1].foreign_reason
     kit.info(R2, replica_info(R1, replid="new"))
     assert kit.master.address == R1
     assert not kit.wait(2000).has(e.WentDown)
@@ -518,7 +518,7 @@ def test_a_replica_that_somebody_promoted_is_ours_although_this_sentinel_never_h
     kit.info(R1, replica_info(master_link_up=False, replid=OURS, **mine))
     kit.info(R1, master_info(replid=NEW, replid2=OURS, replid2_until=100, **mine))
     assert kit.engine.observations.servers[NAME, R1].was_master
-    assert kit.engine.observations.servers[NAME, R1].foreign == ""
+    assert kit.engine.observations.servers[NAME, R1].foreign_reason == ""
 
 
 EXCHANGED = {
@@ -565,7 +565,7 @@ def test_master_of_a_newer_configuration_with_unknown_data_is_believed_if_nobody
 def test_replica_of_our_master_is_ours_whoever_follows_it() -> None:
     kit = healthy()
     replaced(kit, R1, replica_info(run_id="5" * 40, replid=NEW, keys=5, uptime_ms=1000, replicas=(THEIR_REPLICA,)))
-    assert kit.engine.observations.servers[NAME, R1].foreign == ""
+    assert kit.engine.observations.servers[NAME, R1].foreign_reason == ""
 
 
 def test_replica_of_a_living_master_of_others_is_foreign_before_ours_was_heard() -> None:
@@ -573,7 +573,7 @@ def test_replica_of_a_living_master_of_others_is_foreign_before_ours_was_heard()
     kit.lose(MASTER)
     kit.wait(100)
     kit.info(R1, THEIRS["a replica"])
-    assert "it replicates from 10.7.0.1:6379" in kit.engine.observations.servers[NAME, R1].foreign
+    assert "it replicates from 10.7.0.1:6379" in kit.engine.observations.servers[NAME, R1].foreign_reason
 
 
 def test_master_is_not_down_for_what_was_heard_over_an_earlier_connection() -> None:
@@ -582,11 +582,11 @@ def test_master_is_not_down_for_what_was_heard_over_an_earlier_connection() -> N
     ours = kit.servers[MASTER].info
     replaced(kit, MASTER, THEIRS["a master"], gone_ms=0)
     kit.wait(3500)
-    assert kit.engine.observations.servers[NAME, MASTER].foreign
+    assert kit.engine.observations.servers[NAME, MASTER].foreign_reason
     kit.servers[MASTER].info = ours
     kit.ask(lambda n: i.ResetAsked(n, (NAME,)))
     assert not kit.wait(100).has(e.WentDown)
-    assert kit.engine.observations.servers[NAME, MASTER].foreign == ""
+    assert kit.engine.observations.servers[NAME, MASTER].foreign_reason == ""
 
 
 def test_order_to_a_replica_that_does_not_follow_is_not_repeated_to_somebody_else() -> None:
@@ -652,7 +652,7 @@ def test_a_foreign_append_only_file_stays_foreign_whatever_happens_later() -> No
     kit.lose(R1)
     kit.find(R1)
     kit.wait(11_000)
-    assert kit.engine.observations.servers[NAME, R1].foreign
+    assert kit.engine.observations.servers[NAME, R1].foreign_reason
 
 
 @pytest.mark.parametrize(("gone_ms", "ours"), [(0, True), (60_000, False)])

@@ -605,7 +605,7 @@ def test_q7_new_master_is_asked_for_info_at_once_and_not_trusted_before() -> Non
     heard = kit.info(R2, replica_info(R1))
     assert heard.has(e.MasterSwitched)
     assert any(poll.link == ServerLink(NAME, R1) for poll in heard.all(fx.PollInfo) + kit.wait(10).all(fx.PollInfo))
-    assert not kit.engine._s.sane(kit.master)
+    assert not kit.engine._s.is_healthy(kit.master)
 
 
 def test_votes_of_the_leader_survive_the_switch() -> None:

@@ -83,7 +83,7 @@ def test_a_name_that_means_all_servers_is_followed_to_the_one_that_is_the_master
     answer(kit, B, C, A)
     live(kit, a=MASTER_INFO, b=REPLICA_INFO, c=REPLICA_INFO)
     assert kit.engine.state.ip(NAMED.host) == A
-    assert not kit.engine.observations.servers[NAME, NAMED].foreign
+    assert not kit.engine.observations.servers[NAME, NAMED].foreign_reason
 
 
 def test_a_dead_master_is_down_on_time_although_its_name_leads_to_replicas_that_answer() -> None:
@@ -107,7 +107,7 @@ def test_a_master_that_moved_is_found_under_its_name() -> None:
     answer(kit, B)
     live(kit, b=MASTER_INFO)
     assert kit.engine.state.ip(NAMED.host) == B
-    assert kit.engine.observations.servers[NAME, NAMED].trial_since_ms is None
+    assert kit.engine.observations.servers[NAME, NAMED].dns_changed_at_ms is None
     assert not kit.master.s_down
 
 
@@ -120,7 +120,7 @@ def test_a_master_that_restarts_detached_at_another_address_is_found_under_its_n
     answer(kit, B)
     live(kit, b=replica_info(detach_address.mark(0), run_id="c" * 40, master_link_up=False, keys=0, uptime_ms=1000))
     assert kit.master.run_id == "c" * 40
-    assert kit.engine.observations.servers[NAME, NAMED].trial_since_ms is None
+    assert kit.engine.observations.servers[NAME, NAMED].dns_changed_at_ms is None
 
 
 def test_server_of_others_under_the_name_of_the_master_is_not_taken_for_it() -> None:

@@ -60,7 +60,7 @@ def test_no_epoch_is_taken_for_a_server_that_replicates_from_the_master_that_a_p
     kit.engine.observations.servers[NAME, MASTER].was_leading = False
     kit.info(MASTER, FOLLOWS_R1)
     kit.wait(100)
-    kit.engine.observations.servers[NAME, R1].foreign = "its data is unknown here"
+    kit.engine.observations.servers[NAME, R1].foreign_reason = "its data is unknown here"
     kit.hello(P2)
     assert not kit.hello(P1, master=R1).has(e.ConfigEpochAdopted)
     kit.wait(1500)

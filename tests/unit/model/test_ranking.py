@@ -584,7 +584,7 @@ def test_a_replica_whose_name_has_led_to_another_one_is_not_chosen() -> None:
     kit = given()
     kit.engine.observations.addresses[R1.host] = (R1.host, R2.host)
     assert ranking(kit)[0] == R1
-    kit.info(R1, replica_info(run_id=observed(kit, R2).process))
+    kit.info(R1, replica_info(run_id=observed(kit, R2).run_id))
     assert ranking(kit) == (R2, {R1: Code.UNCONNECTED})
 
 

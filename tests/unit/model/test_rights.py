@@ -23,7 +23,7 @@ def seen(kit: Given) -> Outlook:
 
 def tries(kit: Given, length_ms: int, address: Address) -> int:
     """How often the server at `address` is asked within this time; it answers as before."""
-    count, refused = 0, kit.engine.observations.servers[NAME, address].refused_orders
+    count, refused = 0, kit.engine.observations.servers[NAME, address].denied_commands
     for _ in range(length_ms // 1000):
         for effect in kit.wait(1000).effects:
             if isinstance(effect, fx.CheckPermissions) and effect.link.address == address:
@@ -106,7 +106,7 @@ def test_the_newest_word_about_the_orders_counts() -> None:
 def test_a_server_of_others_is_not_asked() -> None:
     """They would read of a strange SLAVEOF in their logs."""
     kit = given()
-    kit.engine.observations.servers[NAME, R1].foreign = "it belongs to others"
+    kit.engine.observations.servers[NAME, R1].foreign_reason = "it belongs to others"
     kit.servers[R1].info = None
     asked = [one.link.address for one in kit.wait(30_000).all(fx.CheckPermissions)]
     assert R2 in asked

@@ -833,7 +833,7 @@ def test_with_many_masters_and_too_little_time_servers_that_answer_get_only_hell
     kit.wait(5000)
     run_late(kit)
     kit.wait(100)
-    heard = kit.wait(pace.LACK_OF_TIME_MS - 200)
+    heard = kit.wait(pace.OVERLOAD_MS - 200)
     for link in (TO_MASTER, TO_R1):
         assert (sent(heard, fx.SendPing, link), sent(heard, fx.SayHello, link)) in ((0, 0), (0, 1)), link
     assert sent(kit.wait(4000), fx.SendPing, TO_MASTER) >= 2

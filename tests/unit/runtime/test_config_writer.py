@@ -111,7 +111,7 @@ async def test_the_disk_is_not_blamed_while_this_process_gets_no_time(autojump_c
     async with trio.open_nursery() as nursery:
         nursery.start_soon(config_writer.serve)
         await config_writer.check()
-        pace.note_lack_of_time(engine._s)
+        pace.note_overload(engine._s)
         await trio.sleep(2 * HANGS_S)
         assert await config_writer.check() is None
         await trio.sleep(BUSY_FACTOR * HANGS_S)

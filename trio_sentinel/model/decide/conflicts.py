@@ -75,11 +75,11 @@ def adopt_majority_master(s: Situation, master: Master, switch: Switch) -> Itera
     epoch. They have replaced my master and then lost their files, so they take me for a stranger, and would never agree
     that it is down."""
     observed, since_ms, epoch = s.server(master), master.s_down_since_ms, s.state.current_epoch + 1
-    if not (master.s_down and observed.master_link_up) or since_ms is None or observed.foreign:
+    if not (master.s_down and observed.master_link_up) or since_ms is None or observed.foreign_reason:
         return
     if not _may_take_an_epoch(s, master):
         return
-    other = observed.leader
+    other = observed.replicates_from
     witnesses = [
         peer
         for run_id, peer in master.peers.items()
@@ -147,7 +147,7 @@ def catch_up(s: Situation, record: CatchUpAsked) -> Iterator[Event]:
 def _is_calm(s: Situation, master: Master) -> bool:
     """Whether a new epoch for my master would interfere with no election. In durable mode it would also clear a
     restarted master that no election has compared with the replicas."""
-    if not (_may_take_an_epoch(s, master) and s.sane(master)):
+    if not (_may_take_an_epoch(s, master) and s.is_healthy(master)):
         return False
     if s.confirmations(master) and s.server(master).restart is not None:
         return False
@@ -198,5 +198,5 @@ def _works(s: Situation, master: Master, address: Address) -> bool | None:
             is_alias = isinstance(server, Replica) and s.same_server(server, master)
             if is_alias or (observed.info_at_ms is None and not server.s_down):
                 return None
-            return server.role is Role.MASTER and not (server.s_down or observed.foreign)
+            return server.role is Role.MASTER and not (server.s_down or observed.foreign_reason)
     return None

@@ -176,12 +176,12 @@ def _abort(s: Situation, master: Master, running: Failover, reason: Abort, why: 
 def _attach_to_promoted(s: Situation, master: Master, running: Failover, promoted: Address) -> Iterator[Event]:
     """All at once, whatever ``parallel-syncs`` says: the master accepts no writes without them."""
     target = s.server(master, promoted)
-    if not target.durability.as_master or identity.was_exchanged(s, master, promoted, running.phase_since_ms):
+    if not target.durability.as_master or identity.run_id_changed(s, master, promoted, running.phase_since_ms):
         return
     for address in membership.members(master):
         observed = s.server(master, address)
         handing_over = running.is_switchover and address == master.address
-        if observed.durability.attached_in != running.epoch and observed.process != target.process and not handing_over:
+        if observed.durability.attached_in != running.epoch and observed.run_id != target.run_id and not handing_over:
             if not observed.durability.as_master and identity.may_follow(s, master, address, promoted):
                 yield _attach(s, master, observed, promoted, running.epoch)
 
@@ -203,7 +203,7 @@ def _learn_epochs(s: Situation, master: Master) -> Iterator[Event]:
 
 def _attach_strays(s: Situation, master: Master) -> Iterator[Event]:
     """Servers that report the role of a master are left to ``topology.correct``."""
-    for observed in membership.strays(s, master) if s.sane(master) else ():
+    for observed in membership.strays(s, master) if s.is_healthy(master) else ():
         told_at_ms = observed.corrected_at_ms or 0
         ignores = observed.conf_changed_at_ms <= told_at_ms > s.now_ms - observed.correction_gap_ms
         if ignores or observed.durability.as_master or observed.handing_over:
@@ -222,7 +222,7 @@ def _keep_fence(s: Situation, master: Master) -> Iterator[Event]:
         yield from _report_error(s, master, observed)
         if not (known.settings_are_current and identity.is_ours(observed) and _needs_fence(s, master, observed)):
             continue
-        if known.as_master and not (observed.is_master and _is_settled(s, master)):
+        if known.as_master and not (observed.is_configured_master and _is_settled(s, master)):
             continue
         yield FenceSet(
             subject=s.state.subject_of_server(master, address),
@@ -282,8 +282,8 @@ def _was_set_within(s: Situation, observed: ServerObservation, period_ms: Millis
 
 
 def _is_settled(s: Situation, master: Master) -> bool:
-    busy = s.server(master).handing_over or restarts.is_on_trial(s, master)
-    return s.sane(master) and not busy and membership.is_confirmed_by_peers(s, master)
+    busy = s.server(master).handing_over or restarts.restart_is_unverified(s, master)
+    return s.is_healthy(master) and not busy and membership.is_confirmed_by_peers(s, master)
 
 
 def _needs_safe_restart(s: Situation, master: Master, observed: ServerObservation) -> bool:

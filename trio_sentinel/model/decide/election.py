@@ -106,7 +106,7 @@ def check_held(s: Situation, master: Master) -> Iterator[Event]:
         yield FailoverReleased(subject=subject, stand_at_ms=s.now_ms + candidacy.stand_delay_ms(s, master))
 
 
-def may_stand_at_ms(s: Situation, master: Master) -> Millis | None:
+def election_due_ms(s: Situation, master: Master) -> Millis | None:
     """When an automatic attempt may start, if at all (protocol/failover.md 3.1, property 11). Sooner after a vote for
     another sentinel: then it is time to look again."""
     if not master.o_down or master.failover is not None or master.stand_at_ms is None:
@@ -198,7 +198,7 @@ def _batch_until_ms(s: Situation) -> Millis:
 
 def check_candidacy(s: Situation, master: Master) -> Iterator[Event]:
     """Stand for election when it is time."""
-    at_ms = may_stand_at_ms(s, master)
+    at_ms = election_due_ms(s, master)
     if at_ms is not None and s.now_ms >= at_ms:
         yield from start_attempt(s, master, FailoverMode.AUTOMATIC)
 
@@ -438,7 +438,7 @@ def _most_votes(s: Situation, master: Master, failover: Failover) -> tuple[int, 
 
 def due(s: Situation, master: Master) -> Iterator[Millis]:
     """When an opinion grows too old, when I may stand, when an attempt is given up."""
-    if (at_ms := may_stand_at_ms(s, master)) is not None:
+    if (at_ms := election_due_ms(s, master)) is not None:
         yield at_ms
     running = master.failover
     if running is not None and isinstance(running.phase, WaitingForVotes) and running.phase.vote_saved:

@@ -289,7 +289,7 @@ def _is_connecting(s: Situation, master: Master, replica: Replica) -> bool:
     """Whether a replica has no link to the master yet. After another change of master it would need a full copy,
     because servers know the last two histories only."""
     observed = s.server(master, replica.address)
-    return observed.command.open and not (replica.s_down or observed.foreign or observed.master_link_up)
+    return observed.command.open and not (replica.s_down or observed.foreign_reason or observed.master_link_up)
 
 
 def _named(s: Situation, master: Master, to: Address, ranking: Ranking, *, rescue: bool) -> Event:
@@ -319,7 +319,7 @@ def _is_down_for_others(s: Situation, master: Master) -> bool:
 
 def _send_promotion(s: Situation, master: Master, failover: Failover, phase: SendingPromotion) -> Iterator[Event]:
     subject = s.state.subject_of_replica(master, phase.candidate)
-    if identity.was_exchanged(s, master, phase.candidate, failover.phase_since_ms):
+    if identity.run_id_changed(s, master, phase.candidate, failover.phase_since_ms):
         yield _abort(s, master, Abort.REPLICA_TIMEOUT, f"{phase.candidate} {EXCHANGED}")
     elif failover.order is not None and (reason := _not_a_direct_replica(s, master, failover, phase)) is not None:
         yield _abort(s, master, Abort.NO_GOOD_REPLICA, f"{phase.candidate}: {reason.text}")
@@ -458,7 +458,7 @@ def _has_caught_up(s: Situation, master: Master, phase: SendingPromotion) -> boo
 
 
 def _await_promotion(s: Situation, master: Master, failover: Failover, phase: WaitingForPromotion) -> Iterator[Event]:
-    if identity.was_exchanged(s, master, phase.candidate, failover.phase_since_ms):
+    if identity.run_id_changed(s, master, phase.candidate, failover.phase_since_ms):
         yield _abort(s, master, Abort.REPLICA_TIMEOUT, f"{phase.candidate} {EXCHANGED}")
     elif _out_of_time(s, master, failover) or _is_lost(s, master, failover, phase):
         yield _abort(s, master, Abort.REPLICA_TIMEOUT)
@@ -543,7 +543,7 @@ def _others(s: Situation, master: Master, promoted: Address) -> list[Replica]:
     return [
         replica
         for replica in master.replicas.values()
-        if not (s.same_server(replica, chosen) or s.server(master, replica.address).foreign)
+        if not (s.same_server(replica, chosen) or s.server(master, replica.address).foreign_reason)
     ]
 
 
@@ -650,7 +650,7 @@ def hear_info(s: Situation, master: Master, replica: Replica, reading: InfoReadi
     if isinstance(phase, WaitingForPromotion):
         promoted = phase.candidate == replica.address and reading.role is Role.MASTER
         promoted = promoted and not _awaits_replicas(s, master, replica)
-        if promoted and not identity.was_exchanged(s, master, replica.address, failover.phase_since_ms):
+        if promoted and not identity.run_id_changed(s, master, replica.address, failover.phase_since_ms):
             yield PromotionSeen(
                 subject=s.state.subject_of_replica(master, replica.address),
                 address=replica.address,

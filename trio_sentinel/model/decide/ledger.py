@@ -26,23 +26,23 @@ def hear_info(s: Situation, master: Master, observed: ServerObservation, reading
         return
     if s.confirmations(master) and (processes := membership.processes(master, observed)) != master.ledger.processes:
         yield ProcessesChanged(subject=s.state.subject_of_master(master), processes=processes)
-    if observed.is_master and observed.data.as_master:
+    if observed.is_configured_master and observed.data.as_master:
         yield from _record_holders(s, master, observed, reading)
     if s.confirmations(master) and master.ledger.entries and not fence.is_writable(s, master, observed):
         return  # in durable mode an entry shows that a master has had W replicas (``servers/durable/streams.py``)
     if running is not None and running.promoted is not None:
         if isinstance(running.phase, ReconfiguringReplicas) and running.promoted == observed.address:
-            if observed.data.as_master and not identity.was_exchanged(
+            if observed.data.as_master and not identity.run_id_changed(
                 s, master, observed.address, running.phase_since_ms
             ):
                 yield from _enter(s, master, observed.data.point, running.epoch)
     elif at_master.restart is not None and at_master.data is not None:
         if not restarts.is_unproven(s, master) and not restarts.awaits_replicas(s, master):
             yield from _enter(s, master, at_master.data.point, master.config_epoch, _what_is_lost(s, master))
-    elif observed.is_master and observed.data.as_master:
+    elif observed.is_configured_master and observed.data.as_master:
         yield from _enter(s, master, observed.data.point, master.config_epoch)
         yield from _record_replicas(s, master, observed.data.point, reading)
-    elif not observed.is_master and _reveals_the_master(s, master, observed):
+    elif not observed.is_configured_master and _reveals_the_master(s, master, observed):
         yield from _enter(s, master, observed.data.point, master.config_epoch)
 
 

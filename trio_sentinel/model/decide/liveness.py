@@ -64,17 +64,17 @@ def _silent(s: Situation, observed: LinkObservation, down_after_ms: Millis, *, w
     return s.judged_ms - since_ms > down_after_ms and _had_its_chance_ms(observed, down_after_ms) <= s.judged_ms
 
 
-def doubts(s: Situation, master: Master) -> Iterator[tuple[Code, Millis, Millis]]:
+def down_causes(s: Situation, master: Master) -> Iterator[tuple[Code, Millis, Millis]]:
     """What speaks against the master: since when, and after how long it is down because of it."""
     observed = s.server(master)
-    since_ms = observed.silent_since_ms if observed.trial_since_ms is None else observed.trial_since_ms
-    knows = master.s_down or observed.trial_since_ms is not None  # then others answer under its name
+    since_ms = observed.silent_since_ms if observed.dns_changed_at_ms is None else observed.dns_changed_at_ms
+    knows = master.s_down or observed.dns_changed_at_ms is not None  # then others answer under its name
     if since_ms is not None and (knows or _had_its_chance_ms(observed, observed.down_after_ms) <= s.judged_ms):
         yield Code.MASTER_SILENT, since_ms, master.settings.down_after_ms
     if s.state.extras.detect.crash_after_ms is not None and (gone_ms := crash.gone_since_ms(s, master)) is not None:
         yield Code.MASTER_GONE, gone_ms, s.state.extras.detect.crash_after_ms
     unknown = observed.command.open and not observed.identified  # the right server may be there again
-    if observed.foreign and (master.s_down or not unknown):
+    if observed.foreign_reason and (master.s_down or not unknown):
         yield Code.FOREIGN_MASTER, observed.foreign_since_ms, master.settings.down_after_ms
     if master.role is Role.REPLICA and not positions.copies_outside_server(s, master):
         wrong_role_ms = master.settings.down_after_ms + UNTOLD_PERIODS * s.state.timing.publish_period_ms
@@ -104,7 +104,7 @@ def _has_handed_over(s: Situation, master: Master) -> bool:
 def failing_ms(s: Situation, master: Master) -> Millis:
     """For how long the master has given no good answer. One that is back from a restart as a replica has failed since
     it stopped, although it answers again."""
-    observed, began = s.server(master), [since_ms for _, since_ms, _ in doubts(s, master)]
+    observed, began = s.server(master), [since_ms for _, since_ms, _ in down_causes(s, master)]
     if master.role is Role.REPLICA and observed.wrote_at_ms is not None:
         lost_at_ms = observed.command.lost_at_ms or 0
         began += [lost_at_ms] if observed.wrote_at_ms <= lost_at_ms <= (observed.restarted_at_ms or 0) else []
@@ -112,7 +112,7 @@ def failing_ms(s: Situation, master: Master) -> Millis:
 
 
 def _master_down(s: Situation, master: Master) -> bool:
-    for code, since_ms, limit_ms in doubts(s, master):
+    for code, since_ms, limit_ms in down_causes(s, master):
         judged_ms = s.judged_ms if code is Code.MASTER_SILENT and not master.s_down else s.now_ms
         if judged_ms - since_ms > limit_ms:
             return True
@@ -126,10 +126,10 @@ def _why_down(s: Situation, master: Master, found: dict[Code, Millis]) -> str:
     login_errors = [error for error in s.server(master).denied if is_login_error(error)]
     if login_errors:
         return f"it rejects this sentinel's credentials: {login_errors[0]}"
-    if complaint := s.server(master).complaint:
+    if complaint := s.server(master).ping_error:
         return f"it replies with an error: {complaint}"
     if Code.FOREIGN_MASTER in found:
-        return f"another server is at its address: {s.server(master).foreign}"
+        return f"another server is at its address: {s.server(master).foreign_reason}"
     if Code.UNSETTLED in found:
         return "it has restarted, or a failover has left servers detached"
     if Code.MASTER_IS_REPLICA in found:
@@ -147,9 +147,11 @@ def check(s: Situation, master: Master) -> Iterator[Event]:
     if (down := _is_down(s, master, _master_down(s, master))) != master.s_down:
         event = _changed(s, state.subject_of_master(master), master.address, None, down=down)
         if isinstance(event, WentDown):
-            restarted = any(code in (Code.MASTER_LOST_DATA, Code.LOADING) for code, _, _ in doubts(s, master))
+            restarted = any(code in (Code.MASTER_LOST_DATA, Code.LOADING) for code, _, _ in down_causes(s, master))
             hint = because(Code.MASTER_LOST_DATA, master=master.name).hint if restarted else ""
-            found = {code: since_ms for code, since_ms, limit_ms in doubts(s, master) if s.now_ms - since_ms > limit_ms}
+            found = {
+                code: since_ms for code, since_ms, limit_ms in down_causes(s, master) if s.now_ms - since_ms > limit_ms
+            }
             why, crashed = _why_down(s, master, found), Code.MASTER_GONE in found
             event = replace(event, why=why, crashed=crashed, hint=hint, failing_ms=failing_ms(s, master))
             event = replace(event, never_worked=s.server(master).wrote_at_ms is None)
@@ -169,7 +171,7 @@ def _may_be_foreign(s: Situation, replica: Replica, observed: ServerObservation)
     """Clients read from replicas that are not down. So a foreign server is down, and a server that is back stays down
     for the moment until its INFO shows whose it is."""
     asked = observed.polling.in_flight and s.now_ms - (observed.polling.sent_at_ms or 0) < ANSWER_MS
-    return replica.upstream or bool(observed.foreign) or (replica.s_down and asked and not observed.identified)
+    return replica.upstream or bool(observed.foreign_reason) or (replica.s_down and asked and not observed.identified)
 
 
 def _is_down(s: Situation, known: Master | Replica | Peer, silent: bool) -> bool:
@@ -190,8 +192,8 @@ def due(s: Situation, master: Master) -> Iterator[Millis]:
     if master.s_down:
         return
     observed = s.server(master)
-    if (since_ms := observed.trial_since_ms) is not None:
+    if (since_ms := observed.dns_changed_at_ms) is not None:
         yield max(since_ms + master.settings.down_after_ms + 1, _had_its_chance_ms(observed, observed.down_after_ms))
-    for code, since_ms, limit_ms in doubts(s, master):
+    for code, since_ms, limit_ms in down_causes(s, master):
         if code is not Code.MASTER_SILENT:
             yield since_ms + limit_ms + 1

@@ -31,7 +31,7 @@ from trio_sentinel.model.observations import NEVER_MS, LinkObservation, ServerOb
 from trio_sentinel.model.records.override_kinds import Forget
 from trio_sentinel.model.servers.durable.membership import may_leave
 from trio_sentinel.model.servers.identity import is_ours
-from trio_sentinel.model.servers.overrides import forgotten, over
+from trio_sentinel.model.servers.overrides import end_override, forgotten
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master, Peer, Replica
 from trio_sentinel.model.values import Address, Millis, RunId
@@ -97,7 +97,7 @@ def check(s: Situation, master: Master) -> Iterator[Event]:
 
 def obey(s: Situation, master: Master) -> Iterator[Event]:
     """Forget whom an operator has named. Somebody who answers one of the sentinels is not gone, and all keep it."""
-    if not s.state.standing or master.failover is not None:
+    if not s.state.overrides or master.failover is not None:
         return
     for known, what in [*forgotten(s, master.name)]:
         why = f"requested {known.order.origin}"
@@ -109,9 +109,9 @@ def obey(s: Situation, master: Master) -> Iterator[Event]:
                 subject = s.state.subject_of_peer(master, peer.run_id, peer.address)
                 yield PeerForgotten(subject=subject, run_id=peer.run_id, why=why)
             case Replica() as replica if _answers_since(s.server(master, replica.address), known.since_ms):
-                yield over(s, known, "it answers")
+                yield end_override(s, known, "it answers")
             case Peer() as peer if _answers_since(s.peer(peer.run_id), known.since_ms):
-                yield over(s, known, "it answers")
+                yield end_override(s, known, "it answers")
 
 
 def drop_surplus(s: Situation, master: Master) -> Iterator[Event]:
@@ -125,7 +125,7 @@ def drop_surplus(s: Situation, master: Master) -> Iterator[Event]:
         for run_id in lost if 1 + len(up) >= size.sentinels else ():
             subject = s.state.subject_of_peer(master, run_id, master.peers[run_id].address)
             yield PeerForgotten(subject=subject, run_id=run_id, why=f"all {size.sentinels} expected sentinels are up")
-    if size.servers is not None and len(master.replicas) >= size.servers and s.sane(master):
+    if size.servers is not None and len(master.replicas) >= size.servers and s.is_healthy(master):
         gone, here = _servers(s, master)
         for address in (one.key for one in gone) if len(here) >= size.servers else ():
             if may_leave(s, master, address):
@@ -179,7 +179,7 @@ def expected(s: Situation, master: Master) -> dict[Address | RunId, tuple[Addres
 def due(s: Situation, master: Master) -> Iterator[Millis]:
     """When to look again."""
     first_down_ms = _first_down_ms(master)
-    if s.state.standing and any(_named(s, master, what) is not None for _, what in forgotten(s, master.name)):
+    if s.state.overrides and any(_named(s, master, what) is not None for _, what in forgotten(s, master.name)):
         yield s.now_ms + LOOK_FOR_ANSWERS_MS
     if first_down_ms < NEVER_MS:
         size = s.state.extras.expected
@@ -200,7 +200,7 @@ def _first_down_ms(master: Master) -> Millis:
 
 def _is_whole(s: Situation, master: Master) -> bool:
     """Whether the master is well, and the sentinels here are those that count."""
-    if master.failover is not None or not s.sane(master):
+    if master.failover is not None or not s.is_healthy(master):
         return False
     commands = [s.peer(run_id).command for run_id, peer in master.peers.items() if not peer.s_down]
     if not all(one.open and s.now_ms - (one.opened_at_ms or 0) >= SETTLED_MS for one in commands):

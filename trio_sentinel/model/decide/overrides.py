@@ -23,7 +23,7 @@ from trio_sentinel.model.records.override_kinds import (
     StandingOrder,
     What,
 )
-from trio_sentinel.model.servers.overrides import active_as, in_force
+from trio_sentinel.model.servers.overrides import active, active_as
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master, Peer, Replica
 from trio_sentinel.model.values import Millis, Origin
@@ -37,7 +37,7 @@ def give(s: Situation, asked: StandingOrderAsked) -> tuple[Event, ...] | Refusal
     if not MIN_LENGTH_MS <= asked.length_ms <= MAX_LENGTH_MS:
         return Refusal.BAD_LENGTH
     if isinstance(asked.what, Pause):
-        known = in_force(s, asked.what)
+        known = active(s, asked.what)
         if known is not None and known.ends_at_ms > s.now_ms + asked.length_ms:
             return ()
     elif not asked.fenced and (reason := reach.in_minority(s, reach.concerned(s, asked.what))) is not None:
@@ -49,14 +49,14 @@ def give(s: Situation, asked: StandingOrderAsked) -> tuple[Event, ...] | Refusal
 
 def _refusal(s: Situation, what: What, *, fenced: bool) -> Refusal | Refused | None:
     """Why an order would have no sense."""
-    if isinstance(what, Drain) and in_force(s, what) is None:
+    if isinstance(what, Drain) and active(s, what) is None:
         return _nobody_there(s, what)
     if what.master is None:
         return None
     master = s.state.masters.get(what.master)
     if master is None:
         return Refusal.NO_SUCH_MASTER
-    if isinstance(what, Forget) and in_force(s, what) is None:
+    if isinstance(what, Forget) and active(s, what) is None:
         member: Replica | Peer | None = None if what.replica is None else master.replicas.get(what.replica)
         if what.sentinel is not None:
             member = master.peers.get(what.sentinel)
@@ -103,7 +103,7 @@ def take_back(s: Situation, asked: StandingOrderEndAsked) -> tuple[Event, ...] |
 def _new(
     s: Situation, what: What, origin: Origin, wall_ms: Millis, length_ms: Millis, *, over: bool = False
 ) -> StandingOrder:
-    known = s.state.standing.get(what)
+    known = s.state.overrides.get(what)
     return StandingOrder(
         what=what,
         given_at_ms=wall_ms if known is None else max(wall_ms, known.order.given_at_ms + 1),
@@ -125,7 +125,7 @@ def news(s: Situation, heard: StandingOrdersHeard) -> Iterator[tuple[StandingOrd
     """The orders of another sentinel that replace what is known here, and how long they hold. One that ends in this
     moment is over here already, and would go to and fro."""
     for order, left_ms in zip(heard.orders, heard.left_ms, strict=True):
-        known = s.state.standing.get(order.what)
+        known = s.state.overrides.get(order.what)
         if known is None or order.rank > known.order.rank:
             if left_ms >= MIN_LENGTH_MS // 2 and order.given_at_ms <= heard.wall_ms + MOST_AHEAD_MS:
                 yield order, left_ms
@@ -137,7 +137,7 @@ def _left_ms(order: StandingOrder, wall_ms: Millis) -> Millis:
 
 def _taken(s: Situation, order: StandingOrder, ends_at_ms: Millis) -> Iterator[Event]:
     """Nothing follows if there is no room for it."""
-    standing = s.state.standing
+    standing = s.state.overrides
     if order.what not in standing and len(standing) >= MAX_ORDERS:
         over = [known for known in standing.values() if known.order.over]
         if not over:
@@ -155,6 +155,6 @@ def restored(orders: tuple[StandingOrder, ...], wall_ms: Millis | None, now_ms: 
 
 def check_ends(s: Situation) -> Iterator[Event]:
     """The orders whose end has come."""
-    for known in s.state.standing.values():
+    for known in s.state.overrides.values():
         if known.ends_at_ms <= s.now_ms:
             yield StandingOrderExpired(order=known.order)

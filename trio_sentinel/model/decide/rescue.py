@@ -34,7 +34,7 @@ def begin(
     master = s.state.masters.get(asked.name)
     if master is None:
         return Refusal.NO_SUCH_MASTER
-    reason = next(in_the_way(s, master), None)
+    reason = next(rescue_blockers(s, master), None)
     if reason is not None:
         return Refused(reason)
     until_ms = s.now_ms + WITHIN_MS if before is None else before.until_ms
@@ -76,7 +76,7 @@ def no_replica(master: Master) -> Reason:
     return noted(reason, Note.MONITOR_ANEW, master=master.name) if master.s_down else reason
 
 
-def in_the_way(s: Situation, master: Master) -> Iterator[Reason]:
+def rescue_blockers(s: Situation, master: Master) -> Iterator[Reason]:
     """Why the order would be refused now; what matters most comes first."""
     if (reason := reach.in_minority(s, (master,))) is not None:
         yield reason

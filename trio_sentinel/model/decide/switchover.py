@@ -1,7 +1,7 @@
 """What an operator orders with SWITCHOVER: a coordinated failover to a chosen replica, or the reasons against it.
 
-`in_the_way` asks for what the failover itself needs, so that an order which cannot succeed changes nothing, and
-``--plan`` tells the same reasons.
+`switchover_blockers` asks for what the failover itself needs, so that an order which cannot succeed changes nothing,
+and ``--plan`` tells the same reasons.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ from trio_sentinel.model.servers.data.ranking import (
     rank,
     replicates_elsewhere,
 )
-from trio_sentinel.model.servers.overrides import drain_of, over, pause_of
+from trio_sentinel.model.servers.overrides import drain_of, end_override, pause_of
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import FailoverMode, Master, Switchover
 from trio_sentinel.model.values import MAX_EPOCH, Address, Millis, Origin
@@ -51,7 +51,7 @@ def begin(
     master = s.state.masters.get(asked.name)
     if master is None:
         return Refusal.NO_SUCH_MASTER
-    reason = next(in_the_way(s, master, asked.to, force=asked.force), None)
+    reason = next(switchover_blockers(s, master, asked.to, force=asked.force), None)
     if reason is not None:
         return Refused(reason)
     to = None if asked.to is None else replica_at(s, master, asked.to)
@@ -61,7 +61,7 @@ def begin(
     return tuple(start(s, master, FailoverMode.COORDINATED, order))
 
 
-def leave(s: Situation, master: Master, start: Start) -> Iterator[Event]:
+def evacuate(s: Situation, master: Master, start: Start) -> Iterator[Event]:
     """Hand over a master whose machine is about to stop."""
     drained = drain_of(s, master.address)
     if drained is None or not _is_mine(s, master, drained.order):
@@ -69,7 +69,7 @@ def leave(s: Situation, master: Master, start: Start) -> Iterator[Event]:
     begun_at_ms = s.observations.masters[master.name].attempted_at_ms
     given_up = master.changing_since_ms is None
     waits = given_up and begun_at_ms is not None and s.now_ms - begun_at_ms < LEAVE_AGAIN_MS
-    if not waits and next(in_the_way(s, master, None), None) is None:
+    if not waits and next(switchover_blockers(s, master, None), None) is None:
         assert isinstance(drained.order.what, Drain)
         order = Switchover(
             until_ms=s.now_ms + LEAVE_MS, origin=drained.order.origin, drained=drained.order.what.machine
@@ -87,7 +87,7 @@ def honour_priority(s: Situation, master: Master, start: Start) -> Iterator[Even
     if (
         observed.master_link_up
         and s.follows(observed, master.address)
-        and next(in_the_way(s, master, to), None) is None
+        and next(switchover_blockers(s, master, to), None) is None
     ):
         origin = Origin(name=f"the sentinel {s.state.my_id[:8]}", reason="its replica-priority is better")
         order = Switchover(to=to, until_ms=s.now_ms + LEAVE_MS, origin=origin)
@@ -113,15 +113,15 @@ def _is_mine(s: Situation, master: Master, order: StandingOrder) -> bool:
 
 def return_when_back(s: Situation, master: Master) -> Iterator[Event]:
     """A machine that was about to stop has been started again."""
-    for address in (master.address, *master.replicas) if s.state.standing else ():
+    for address in (master.address, *master.replicas) if s.state.overrides else ():
         drained = drain_of(s, address)
         if drained is not None and _has_restarted(s.server(master, address), drained):
-            yield over(s, drained, "it restarted")
+            yield end_override(s, drained, "it restarted")
 
 
 def _has_restarted(observed: ServerObservation, drain: Known) -> bool:
     """Whether a server has restarted since it was drained. If this sentinel was down then, only the uptime shows it."""
-    if observed.reborn_at_ms is not None and observed.reborn_at_ms > drain.since_ms:
+    if observed.run_id_changed_at_ms is not None and observed.run_id_changed_at_ms > drain.since_ms:
         return True
     given_at_ms = drain.ends_at_ms - drain.order.length_ms
     return observed.started_at_ms is not None and observed.started_at_ms > given_at_ms + UPTIME_MARGIN_MS
@@ -131,7 +131,7 @@ def due(s: Situation, master: Master) -> Iterator[Millis]:
     """When to look again whether a master can leave its machine, or a machine is back."""
     if master.failover is None and _preferred(s, master) is not None:
         yield s.now_ms + LEAVE_LOOK_MS
-    if s.state.standing and master.failover is None:
+    if s.state.overrides and master.failover is None:
         if any(drain_of(s, address) is not None for address in (master.address, *master.replicas)):
             yield s.now_ms + LEAVE_LOOK_MS
 
@@ -165,7 +165,7 @@ def in_zone(s: Situation, master: Master, zone: str) -> Address | Reason:
     return next(one for one in (master.address, ranking.best, *ranking.behind, *there) if one in there and one)
 
 
-def in_the_way(s: Situation, master: Master, to: Address | None, *, force: bool = False) -> Iterator[Reason]:
+def switchover_blockers(s: Situation, master: Master, to: Address | None, *, force: bool = False) -> Iterator[Reason]:
     """Why the master cannot be moved now to `to`, or to the best replica; what matters most comes first."""
     if master.failover is not None:
         yield because(Code.FAILOVER_RUNNING)

@@ -30,12 +30,12 @@ from trio_sentinel.model.events import (
 )
 from trio_sentinel.model.observations import ServerObservation
 from trio_sentinel.model.peers import trust
-from trio_sentinel.model.peers.candidacy import stands
+from trio_sentinel.model.peers.candidacy import is_candidate
 from trio_sentinel.model.reasons.hosts import fault_of
 from trio_sentinel.model.records.ledger import ancestry
 from trio_sentinel.model.servers import identity
 from trio_sentinel.model.servers.data import evidence, positions, restarts
-from trio_sentinel.model.servers.overrides import forgets_replica, forgets_sentinel, over
+from trio_sentinel.model.servers.overrides import end_override, forgets_replica, forgets_sentinel
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import (
     Failover,
@@ -116,7 +116,7 @@ def _new_replicas(s: Situation, master: Master, reading: InfoReading) -> Iterato
                 heard_at_ms = s.server(master).info_asked_at_ms - heard_ago_ms
                 if heard_at_ms - 1000 <= forgotten.since_ms:  # INFO has whole seconds
                     continue  # the master has not noticed yet that it is gone
-                yield over(s, forgotten, "it is back")
+                yield end_override(s, forgotten, "it is back")
             known.update(places)
             count += 1
             subject = s.state.subject_of_replica(master, address)
@@ -134,7 +134,9 @@ def follow_replica(s: Situation, master: Master, reading: InfoReading, switch: S
     master under the same epoch. Any higher one comes with a hello, or with the next election.
     """
     observed = s.server(master)
-    at_work = master.failover is not None and not stands(master)  # an election that nobody joins begins again and again
+    at_work = master.failover is not None and not is_candidate(
+        master
+    )  # an election that nobody joins begins again and again
     if reading.role is not Role.REPLICA or at_work or not observed.identified:
         return
     listened_ms = s.now_ms - (observed.pubsub.opened_at_ms or s.now_ms)
@@ -176,7 +178,7 @@ def check_upstream(s: Situation, master: Master) -> Iterator[Event]:
     """Stop watching the server that the configured master replicates from, once it is known to be no successor."""
     for known in [one for one in master.replicas.values() if one.upstream]:
         followed = master.role is Role.REPLICA and s.follows(s.server(master), known.address)
-        if not followed or (s.server(master, known.address).told_by and not _is_successor(s, master, known)):
+        if not followed or (s.server(master, known.address).data_run_id and not _is_successor(s, master, known)):
             subject = s.state.subject_of_replica(master, known.address)
             yield ReplicaForgotten(
                 subject=subject, address=known.address, why="there is no evidence that it belongs to this master"
@@ -201,11 +203,11 @@ def correct(s: Situation, master: Master, replica: Replica, reading: InfoReading
     is_elsewhere = positions.follows_another(s, master, observed)
     if reading.role is not Role.MASTER and not (is_elsewhere or observed.handing_over):
         return  # nearly always
-    if (failover is not None and failover.promoted == replica.address) or not s.sane(master):
+    if (failover is not None and failover.promoted == replica.address) or not s.is_healthy(master):
         return
     if not identity.may_follow(s, master, replica.address, master.address):
         return
-    if restarts.is_on_trial(s, master) and evidence.is_ahead(s, master, replica):
+    if restarts.restart_is_unverified(s, master) and evidence.is_ahead(s, master, replica):
         return  # it may have the only copy of what the master has lost
     if s.same_server(replica, master):
         return  # the master under another name: it must not be ordered to follow itself
@@ -238,7 +240,7 @@ def correct(s: Situation, master: Master, replica: Replica, reading: InfoReading
 def _follows_a_replica(s: Situation, master: Master, observed: ServerObservation) -> bool:
     """Whether a replica follows another one, which has said since then that it is one: so nobody has promoted that.
     Replicas that follow each other in a ring get no data at all."""
-    leader = observed.leader
+    leader = observed.replicates_from
     return any(
         known.role is Role.REPLICA
         and s.state.same_address(known.address, leader)
@@ -318,7 +320,7 @@ def hear_hello(s: Situation, hello: Hello, proof: Proof, switch: Switch) -> Iter
         if not usable(s, address) or len(master.peers) >= MAX_PEERS:
             return
         if (forgotten := forgets_sentinel(s, master.name, hello.run_id)) is not None:
-            yield over(s, forgotten, "it is back")
+            yield end_override(s, forgotten, "it is back")
         yield from _peer_arrives(s, master, hello.run_id, address)
     elif not s.state.same_address(known.address, address) and usable(s, address):
         yield from _peer_moves(s, master, hello.run_id, address)

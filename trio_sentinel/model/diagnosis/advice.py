@@ -88,7 +88,9 @@ def replace_replica(reason: Reason, s: Situation, master: Master) -> Reason:
     """`reason` with what to do about a configured master that is a replica."""
     observed = s.server(master)
     if observed.master_link_up:
-        return noted(reason, Note.FOLLOWS_LEADER, leader=observed.leader)
+        return noted(reason, Note.FOLLOWS_LEADER, leader=observed.replicates_from)
     if has_the_only_data(s, master):
         return noted(reason, Note.HAS_ONLY_DATA)
-    return noted(reason, Note.WILL_BE_REPLACED if master.replicas else Note.LEADER_GONE, leader=observed.leader)
+    return noted(
+        reason, Note.WILL_BE_REPLACED if master.replicas else Note.LEADER_GONE, leader=observed.replicates_from
+    )

@@ -31,7 +31,7 @@ from trio_sentinel.model.values import RunId
 from trio_sentinel.model.views import QuorumView
 
 
-def in_the_way(s: Situation, master: Master, ranking: Ranking, quorum: QuorumView) -> Iterator[Reason]:
+def failover_blockers(s: Situation, master: Master, ranking: Ranking, quorum: QuorumView) -> Iterator[Reason]:
     """Each rule that would prevent a failover of `master` now."""
     if not (master.replicas or master.peers) and (reason := locked_out(s.server(master), master)) is not None:
         yield reason  # the rest follows from it

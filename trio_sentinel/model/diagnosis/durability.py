@@ -25,7 +25,7 @@ def problems(s: Situation, master: Master) -> Iterator[Reason]:
     replicas, at_master = s.confirmations(master), s.server(master)
     if not replicas:
         return
-    if s.sane(master) and master.failover is None:
+    if s.is_healthy(master) and master.failover is None:
         count = at_master.durability.good_replicas
         if count < replicas and fence.is_set(s, master, at_master):
             yield because(Code.NOT_WRITABLE, needed=replicas, count=count)

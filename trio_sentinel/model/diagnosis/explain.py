@@ -71,7 +71,7 @@ def outlook(state: SentinelState, observations: Observations, master: Master, no
     """Look at one master, without changing anything."""
     s = situation_at(state, observations, now_ms)
     if master.o_down:
-        s.candidacies = dict.fromkeys(name for name, other in state.masters.items() if candidacy.stands(other))
+        s.candidacies = dict.fromkeys(name for name, other in state.masters.items() if candidacy.is_candidate(other))
     moved = master.failover is not None and master.failover.mode is FailoverMode.COORDINATED
     ranking = rank(s, master, moved=moved)
     missing = sum(votes.is_missing(s, peer) and not peer.s_down for peer in master.peers.values())
@@ -81,7 +81,7 @@ def outlook(state: SentinelState, observations: Observations, master: Master, no
     harmless = IN_PASSING | NO_VOTES if led_elsewhere else IN_PASSING
     in_the_way = [problem for problem in own if problem.code not in harmless]
     is_decided = master.failover is not None and master.failover.promoted is not None
-    reasons = () if is_decided else (*in_the_way, *blockers.in_the_way(s, master, ranking, quorum))
+    reasons = () if is_decided else (*in_the_way, *blockers.failover_blockers(s, master, ranking, quorum))
     problems = (*(problem for problem in own if problem.code in harmless), *master_health.problems(s, master, quorum))
     found = Outlook(
         own=own,

@@ -50,11 +50,11 @@ def locate(state: SentinelState, observations: Observations, master: Master, now
     observed = observations.servers.get((master.name, address))
     if server is None or observed is None or server.role is not Role.MASTER or server.s_down:
         return None
-    if not (observed.command.open and observed.identified) or observed.loading or observed.foreign:
+    if not (observed.command.open and observed.identified) or observed.loading or observed.foreign_reason:
         return None
-    if observed.process is None or observed.process != server.run_id:  # it has not said who it is since a switch
+    if observed.run_id is None or observed.run_id != server.run_id:  # it has not said who it is since a switch
         return None
-    if server is master and (observed.trial_since_ms is not None or _may_be_replaced(s, master, observed)):
+    if server is master and (observed.dns_changed_at_ms is not None or _may_be_replaced(s, master, observed)):
         return None
     ip = state.ip(address.host)
     if not ip or support_of(s, master).in_minority:
@@ -63,7 +63,7 @@ def locate(state: SentinelState, observations: Observations, master: Master, now
         name=master.name,
         address=address,
         ip=ip,
-        run_id=observed.process,
+        run_id=observed.run_id,
         config_epoch=master.config_epoch,
         agreed=_is_agreed(s, master),
     )
@@ -86,7 +86,7 @@ def outage_of(s: Situation, master: Master) -> Outage | None:
 
 def _may_be_replaced(s: Situation, master: Master, observed: ServerObservation) -> bool:
     """Whether something speaks against the master, or it is too early to say that nothing does."""
-    if any(code is not Code.MASTER_SILENT for code, _, _ in liveness.doubts(s, master)):
+    if any(code is not Code.MASTER_SILENT for code, _, _ in liveness.down_causes(s, master)):
         return True
     if observed.restart is None or s.now_ms - observed.restart.seen_at_ms > COMPARED_MS:
         return False

@@ -49,7 +49,7 @@ def problems(s: Situation, master: Master, found: QuorumView) -> Iterator[Reason
 
 def _of_master(s: Situation, master: Master) -> Iterator[Reason]:
     observed = s.server(master)
-    doubts = [*liveness.doubts(s, master)]
+    doubts = [*liveness.down_causes(s, master)]
     codes = {code for code, _, _ in doubts}
     for code, since_ms, limit_ms in doubts:
         if _FOLLOWS_FROM.get(code) in codes or code is Code.LOADING:
@@ -58,7 +58,7 @@ def _of_master(s: Situation, master: Master) -> Iterator[Reason]:
         if code in (Code.MASTER_GONE, Code.MASTER_LOST_DATA) or s.now_ms - since_ms > min(quiet_ms, limit_ms):
             yield _doubt(s, master, code, s.now_ms - since_ms, limit_ms)
     if positions.copies_outside_server(s, master):
-        yield because(Code.MIGRATING, leader=observed.leader)
+        yield because(Code.MIGRATING, leader=observed.replicates_from)
     if observed.loading and observed.command.open:
         reason = because(Code.MASTER_LOADING, master=master.name)
         yield noted(reason, Note.REPLICA_TAKES_OVER) if Code.LOADING in codes else reason
@@ -70,7 +70,7 @@ def _of_master(s: Situation, master: Master) -> Iterator[Reason]:
 
 def _doubt(s: Situation, master: Master, code: Code, for_ms: Millis, limit_ms: Millis) -> Reason:
     observed = s.server(master)
-    error = observed.complaint if code is Code.MASTER_SILENT else ""
+    error = observed.ping_error if code is Code.MASTER_SILENT else ""
     reason = because(Code.MASTER_ERROR if error else code, since=length(for_ms), error=error, master=master.name)
     is_down = for_ms > limit_ms or code is Code.MASTER_LOST_DATA
     reason = noted(reason, Note.COUNTS_AS_DOWN if is_down else Note.DOWN_SOON, limit=length(limit_ms))
@@ -85,7 +85,7 @@ def _takes_writes(s: Situation, master: Master, replica: Replica) -> Iterator[Re
     """A replica that may accept writes, which it does not while it loads its data. One that has rejected our
     credentials since the last failover may be the old master, which could not be demoted."""
     observed, address = s.server(master, replica.address), shown(s.state, replica.address)
-    if observed.foreign and observed.command.open:
+    if observed.foreign_reason and observed.command.open:
         yield identity.foreign_server(s, master, replica.address, Phrase.THE_SERVER(address=address))
         return
     if replica.role is Role.MASTER and not (replica.s_down or observed.loading or s.same_server(replica, master)):

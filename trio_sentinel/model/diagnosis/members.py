@@ -145,7 +145,7 @@ def _of_replication(s: Situation, master: Master, replica: Replica) -> Iterator[
     if detach_address.is_detached(observed):
         yield because(Code.DETACHED)
     elif positions.follows_another(s, master, observed):
-        yield because(Code.FOLLOWS_ANOTHER, leader=observed.leader)
+        yield because(Code.FOLLOWS_ANOTHER, leader=observed.replicates_from)
     elif observed.syncing and not observed.master_link_up:
         yield because(Code.SYNCING)
     elif not observed.master_link_up:
@@ -169,9 +169,9 @@ def of_peer(s: Situation, master: Master, peer: Peer, found: QuorumView, leaving
     elif peer.s_down:
         reason = because(Code.SENTINEL_DOWN, silent=length(s.now_ms - observed.last_ok_at_ms))
         if peer.run_id in leaving:
-            yield _until_forgotten(with_error(reason, observed.complaint), s, *leaving[peer.run_id])
-        elif observed.complaint:
-            yield with_error(reason, observed.complaint)
+            yield _until_forgotten(with_error(reason, observed.ping_error), s, *leaving[peer.run_id])
+        elif observed.ping_error:
+            yield with_error(reason, observed.ping_error)
         elif advice.is_heard(s, master, peer.run_id):
             yield noted(reason, Note.HELLOS_COME)
         else:

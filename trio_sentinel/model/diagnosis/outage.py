@@ -22,7 +22,7 @@ from trio_sentinel.model.reasons.wording import Step
 from trio_sentinel.model.records.override_kinds import Drain, Pause
 from trio_sentinel.model.servers.data.ranking import awaited, rank
 from trio_sentinel.model.servers.durable import choice, detach_address, membership
-from trio_sentinel.model.servers.overrides import drain_of, in_force
+from trio_sentinel.model.servers.overrides import active, drain_of
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master
 from trio_sentinel.model.values import Address, Role
@@ -175,7 +175,7 @@ def _without_replica(s: Situation, master: Master, cause: Reason) -> Diagnosis:
     if can_rescue:
         return diagnosis(cause, joined([step(Step.RESCUE, master=master.name), *resume]))
     if master.role is Role.REPLICA and not master.replicas and not observed.master_link_up:
-        return diagnosis(cause, _at_master(Step.DETACH, s, master, leader=observed.leader))
+        return diagnosis(cause, _at_master(Step.DETACH, s, master, leader=observed.replicates_from))
     return from_hint(cause)
 
 
@@ -192,19 +192,19 @@ def _waiting(s: Situation, master: Master, blockers: Reasons, why_down: Reason) 
 
 def _drain_in_the_way(s: Situation, master: Master) -> Drain | None:
     """The drain of the replica that would be promoted if nothing were drained."""
-    others = {what: known for what, known in s.state.standing.items() if not isinstance(what, Drain)}
-    if len(others) == len(s.state.standing) or s.confirmations(master):  # durable mode promotes a drained one too
+    others = {what: known for what, known in s.state.overrides.items() if not isinstance(what, Drain)}
+    if len(others) == len(s.state.overrides) or s.confirmations(master):  # durable mode promotes a drained one too
         return None
-    undrained = replace(s, state=replace(s.state, standing=others))
+    undrained = replace(s, state=replace(s.state, overrides=others))
     best = rank(undrained, master).best or rescue.best(undrained, master)
     known = None if best is None else drain_of(s, best)
     return known.order.what if known is not None and isinstance(known.order.what, Drain) else None
 
 
 def _resume(s: Situation, master: Master) -> list[NextStep]:
-    if in_force(s, Pause()) is not None:
+    if active(s, Pause()) is not None:
         return [step(Step.RESUME_ALL)]
-    return [step(Step.RESUME, master=master.name)] if in_force(s, Pause(master=master.name)) is not None else []
+    return [step(Step.RESUME, master=master.name)] if active(s, Pause(master=master.name)) is not None else []
 
 
 def _listed(s: Situation, servers: Sequence[Address]) -> str:

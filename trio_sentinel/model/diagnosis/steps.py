@@ -85,14 +85,14 @@ def _remedy(s: Situation, master: Master, address: Address) -> tuple[Step, str]:
     hangs = observed.command.opening and s.now_ms - (observed.command.wanted_at_ms or 0) > REFUSED_WITHIN_MS
     if observed.durability.refuses_connections and not (observed.command.open or hangs):
         return Step.START_SERVER if _service(s, master) else Step.START_SOMEHOW, ""
-    if observed.foreign:
+    if observed.foreign_reason:
         return Step.EVICT_STRANGER, ""
-    if observed.refuses_login or observed.refused_orders:
+    if observed.refuses_login or observed.denied_commands:
         return Step.GRANT_ACCESS, ""
     if observed.command.open and observed.loading:
         return Step.WAIT_FOR_SERVER, ""
-    if observed.complaint:
-        return Step.END_ERROR, hint_about(observed.complaint)
+    if observed.ping_error:
+        return Step.END_ERROR, hint_about(observed.ping_error)
     if s.now_ms - observed.last_ok_at_ms <= 2 * s.state.timing.ping_period_ms:
         return Step.WAIT_FOR_SERVER, ""
     return Step.WAKE_SERVER if _is_up(s, master, address.host) else Step.START_HOST, ""

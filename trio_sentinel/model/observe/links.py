@@ -69,11 +69,11 @@ def _redial_due_ms(s: Situation, observed: LinkObservation, connection: ChannelO
     if (
         gone_ms < 5 * MIN_REDIAL_MS
         and isinstance(observed, ServerObservation)
-        and observed.is_master
+        and observed.is_configured_master
         and not s.pace.sparing
     ):
         return connection.wanted_at_ms + max(gone_ms // 5, MASTER_REDIAL_MS)
-    if s.lacks_time and s.pace.sparing and gone_ms > observed.down_after_ms:
+    if s.is_overloaded and s.pace.sparing and gone_ms > observed.down_after_ms:
         length_ms = 2 * period_ms
     return -(-(connection.wanted_at_ms + length_ms) // REDIAL_GRID_MS) * REDIAL_GRID_MS
 
@@ -132,7 +132,7 @@ def opened(s: Situation, heard: i.LinkOpened) -> tuple[str, ...] | None:
             observed.identified = False
             observed.durability.begin_connection()
             observed.login_tried_at_ms, observed.next_login = s.now_ms, ""
-            observed.orders_tried_at_ms = None
+            observed.permissions_checked_at_ms = None
             names.begin_trial(s, observed)
             crash.note_accepted(s, observed)
         else:
@@ -145,7 +145,7 @@ def opened(s: Situation, heard: i.LinkOpened) -> tuple[str, ...] | None:
         observed.last_ping_at_ms = None
         observed.last_pong_at_ms = min(observed.last_pong_at_ms, s.now_ms - s.state.timing.ping_period_ms)
     connection.opening, connection.open, connection.opened_at_ms = False, True, s.now_ms
-    if isinstance(observed, ServerObservation) and not observed.is_master:
+    if isinstance(observed, ServerObservation) and not observed.is_configured_master:
         master = s.state.masters[observed.master]
         return (master.name,) if pace.is_urgent(master) else NO_MASTERS  # there may be a thousand replicas
     return observed.masters
@@ -186,9 +186,9 @@ def lost(s: Situation, heard: i.LinkLost) -> tuple[str, ...] | None:
         return None
     was_open = observed.connection(heard.channel).open
     if heard.reason.startswith(OF_TLS):
-        observed.complaint, observed.rejected_at_ms = heard.reason, s.now_ms
+        observed.ping_error, observed.rejected_at_ms = heard.reason, s.now_ms
     elif not was_open and heard.channel is Channel.COMMAND:
-        observed.complaint = ""  # it is unreachable, so its last error is out of date
+        observed.ping_error = ""  # it is unreachable, so its last error is out of date
     observed.lose(heard.channel, s.now_ms)
     s.due_sooner.append(observed)
     s.connect_queue.end(observed)
@@ -214,7 +214,7 @@ def forget_questions(s: Situation, observed: PeerObservation) -> None:
         opinion.asking.end()
         opinion.greeting.end()
         opinion.asked_about = opinion.said = None  # it may have been started again without its file
-    observed.told_orders = ()
+    observed.sent_overrides = ()
 
 
 def close_silent_command(
@@ -241,7 +241,7 @@ def close_blocked_command(s: Situation, master: Master, observed: ServerObservat
     sent_at_ms, ping_ms = observed.greeting.sent_at_ms, observed.ping_since_ms
     if not (observed.greeting.in_flight and observed.command.open) or sent_at_ms is None or ping_ms is None:
         return NEVER_MS
-    server = master if observed.is_master else master.replicas[observed.address]
+    server = master if observed.is_configured_master else master.replicas[observed.address]
     if server.s_down or (sent_at_ms >= ping_ms and not observed.hello_is_ping):  # in one write the PING comes first
         return NEVER_MS
     due_ms = 1 + ping_ms + master.settings.down_after_ms // 2
@@ -323,11 +323,11 @@ def access_denied(s: Situation, heard: i.AccessDenied) -> None:
     """The other side has refused the connection, our login or a command."""
     observed = s.observations.of(heard.link)
     if observed is not None and is_turned_away(heard.text):
-        observed.complaint, observed.rejected_at_ms = heard.text, s.now_ms
+        observed.ping_error, observed.rejected_at_ms = heard.text, s.now_ms
     elif observed is not None and heard.text not in observed.denied:
         observed.denied = (*observed.denied, heard.text)[:MAX_DENIED]
         if isinstance(observed, ServerObservation) and is_about_promotion(heard.text):
-            observed.orders_tried_at_ms = None  # the next trial shows whether it matters
+            observed.permissions_checked_at_ms = None  # the next trial shows whether it matters
 
 
 def login_tried(s: Situation, heard: i.LoginTried) -> None:
@@ -342,11 +342,11 @@ def orders_tried(s: Situation, heard: i.OrdersTried) -> tuple[str, ...] | None:
     observed = s.observations.of(heard.link)
     if not isinstance(observed, ServerObservation):
         return None
-    observed.orders_tried_at_ms = s.now_ms
+    observed.permissions_checked_at_ms = s.now_ms
     observed.denied = tuple([error for error in observed.denied if not is_about_promotion(error)])  # this is newer
-    if observed.refused_orders == heard.refused:
+    if observed.denied_commands == heard.refused:
         return None
-    observed.refused_orders = heard.refused
+    observed.denied_commands = heard.refused
     return observed.masters
 
 

@@ -47,7 +47,9 @@ def _works(s: Situation, host: str) -> bool:
 
 def _is_right(s: Situation, observed: ServerObservation) -> bool:
     master = s.state.masters[observed.master]
-    plays_its_part = not observed.is_master or (master.role is Role.MASTER and observed.trial_since_ms is None)
+    plays_its_part = not observed.is_configured_master or (
+        master.role is Role.MASTER and observed.dns_changed_at_ms is None
+    )
     return plays_its_part and identity.is_ours(observed)
 
 
@@ -71,11 +73,11 @@ def _leads_somewhere(s: Situation, host: str) -> bool:
 def begin_trial(s: Situation, observed: ServerObservation) -> None:
     """A connection to a server is open. If it is the master's, and leads to another address than before, the time
     without a master goes on until the server says what it is."""
-    if not observed.is_master or is_ip(observed.address.host):
+    if not observed.is_configured_master or is_ip(observed.address.host):
         return
     elsewhere = observed.accepted_ip not in (None, s.state.ip(observed.address.host))
-    if elsewhere and observed.trial_since_ms is None:
-        observed.trial_since_ms = s.now_ms if observed.silent_since_ms is None else observed.silent_since_ms
+    if elsewhere and observed.dns_changed_at_ms is None:
+        observed.dns_changed_at_ms = s.now_ms if observed.silent_since_ms is None else observed.silent_since_ms
         observed.restart = None  # that was the server at the last address
 
 
@@ -85,13 +87,13 @@ def find_master(s: Situation, observed: ServerObservation, reading: InfoReading)
     others = len(s.observations.addresses.get(host, ()))
     # In durable mode a master restarts detached. So does any server in an election: the name must be unambiguous.
     is_master = reading.role is Role.MASTER or (not others and detach_address.is_detached(observed))
-    if is_master and not (observed.trial_since_ms is not None and observed.foreign):
-        observed.accepted_ip, observed.trial_since_ms, observed.refusals = s.state.ip(host), None, 0
+    if is_master and not (observed.dns_changed_at_ms is not None and observed.foreign_reason):
+        observed.accepted_ip, observed.dns_changed_at_ms, observed.refusals = s.state.ip(host), None, 0
         return
-    if observed.trial_since_ms is None and (observed.accepted_ip is not None or observed.refusals >= others):
+    if observed.dns_changed_at_ms is None and (observed.accepted_ip is not None or observed.refusals >= others):
         return
     observed.refusals += 1
-    since_ms = observed.trial_since_ms
+    since_ms = observed.dns_changed_at_ms
     observed.lose(Channel.COMMAND, s.now_ms)
     observed.lose(Channel.PUBSUB, s.now_ms)
     if since_ms is not None:

@@ -16,7 +16,7 @@ from trio_sentinel.model.effects import (
 from trio_sentinel.model.observations import (
     Forgotten,
     Lineage,
-    MasterTimer,
+    MasterObservation,
     Opinion,
     PeerObservation,
     ServerObservation,
@@ -123,12 +123,12 @@ def _restructure(s: Situation, name: str) -> Iterator[Effect]:
     if master is None:
         return
     if name not in s.observations.masters:
-        s.observations.masters[name] = MasterTimer(master=name, since_ms=s.now_ms)
+        s.observations.masters[name] = MasterObservation(master=name, since_ms=s.now_ms)
     for address in (master.address, *master.replicas):
         watch_server(s, name, address)
     for address, observed in s.observations.masters[name].servers.items():
-        observed.is_master = address == master.address
-        observed.upstream = not observed.is_master and master.replicas[address].upstream
+        observed.is_configured_master = address == master.address
+        observed.upstream = not observed.is_configured_master and master.replicas[address].upstream
     for run_id in master.peers:
         yield from watch_peer(s, master, run_id)
 
@@ -246,21 +246,21 @@ def _master_moved(s: Situation, event: e.MasterSwitched | e.MasterReset) -> Iter
             timer.lineage = Lineage()  # whoever answers is believed
         # The next INFO comes a second later and not at once: scripts that ask right after RESET expect no replicas.
         # But where another server has answered, the master would count as down before that.
-        if observed.trial_since_ms is None and not observed.foreign:
+        if observed.dns_changed_at_ms is None and not observed.foreign_reason:
             observed.polling.put_off(s.now_ms)
         else:
             observed.polling.make_due()
         yield from links.close_server_links(s, event.subject.master, "reset")
 
 
-def _members(s: Situation, timer: MasterTimer) -> Forgotten:
+def _members(s: Situation, timer: MasterObservation) -> Forgotten:
     """Who belongs to a master, and who did before the last RESET, if the master has not been heard since."""
     before = timer.forgotten
-    replicas = [address for address, observed in timer.servers.items() if not observed.is_master]
+    replicas = [address for address, observed in timer.servers.items() if not observed.is_configured_master]
     replicas = [address for address in replicas if not timer.servers[address].upstream]
     peers = [(run_id, s.observations.peers[run_id].address) for run_id in timer.opinions]
     return Forgotten(
-        master=next(address for address, observed in timer.servers.items() if observed.is_master),
+        master=next(address for address, observed in timer.servers.items() if observed.is_configured_master),
         at_ms=s.now_ms,
         replicas=tuple(dict.fromkeys([*(before.replicas if before else ()), *replicas])),
         peers=tuple(dict.fromkeys([*(before.peers if before else ()), *peers])),
@@ -321,7 +321,7 @@ def _forgotten(s: Situation, event: e.PeerForgotten | e.ReplicaForgotten) -> Ite
 def _went_down(s: Situation, event: e.WentDown) -> Iterator[Effect]:
     master = s.state.masters[event.subject.master]
     if event.address == master.address and pace.is_crowd_down(s):
-        pace.note_lack_of_time(s)
+        pace.note_overload(s)
     return iter(())
 
 

@@ -1,7 +1,7 @@
 """The pace of one sentinel: how often it asks servers and other sentinels, and what it puts off while time is short.
 
 A sentinel has too little time when other programs use all cores, or when many masters fall at once
-(`note_lack_of_time`). Then it does less for some seconds, so that there is time for those in trouble:
+(`note_overload`). Then it does less for some seconds, so that there is time for those in trouble:
 
 - hellos come half as often (``observe/probes/hellos.py``);
 - with many masters, servers of healthy masters get a PING only with each INFO (``observe/probes/ping.py``), and a
@@ -32,7 +32,7 @@ LATE_TIMER_MS = 100
 """If timers are this late, the process got too little time, or was stopped."""
 CROWD = 10
 """When this many masters fall within half a minute, there is much to do for some seconds."""
-LACK_OF_TIME_MS = 3000
+OVERLOAD_MS = 3000
 """Probing stays reduced for this long."""
 
 
@@ -63,9 +63,9 @@ def aligned(s: Situation, number: int, due_ms: Millis, period_ms: Millis) -> Mil
     return due_ms - (due_ms - pace.phase_ms - number * pace.grid_ms) % period_ms
 
 
-def note_lack_of_time(s: Situation) -> None:
+def note_overload(s: Situation) -> None:
     """This process has more to do than it has time for. What it puts off stands at the head of this file."""
-    s.pace.lacks_time_until_ms = s.now_ms + LACK_OF_TIME_MS
+    s.pace.overloaded_until_ms = s.now_ms + OVERLOAD_MS
 
 
 def is_crowd_down(s: Situation, good_for_ms: Millis = FALLEN_GAP_MS) -> bool:

@@ -24,7 +24,7 @@ from trio_sentinel.model.effects import (
 )
 from trio_sentinel.model.observations import (
     NEVER_MS,
-    MasterTimer,
+    MasterObservation,
     Opinion,
     PeerObservation,
     ServerObservation,
@@ -61,7 +61,7 @@ def do_what_is_due(s: Situation, timer: Timer, effects: list[Effect]) -> Millis:
         )
     if isinstance(timer, Opinion):
         return _run_opinion_timer(s, timer, effects)
-    assert isinstance(timer, MasterTimer)
+    assert isinstance(timer, MasterObservation)
     return _run_master_timer(s, timer)
 
 
@@ -69,7 +69,7 @@ def masters_to_check(s: Situation, timer: Timer) -> tuple[str, ...]:
     """The masters at which the rules must look now because of `timer`."""
     if s.now_ms < timer.rules_due_ms:
         return ()
-    if isinstance(timer, (ServerObservation, MasterTimer)):
+    if isinstance(timer, (ServerObservation, MasterObservation)):
         return (timer.master,)
     if isinstance(timer, PeerObservation):
         return tuple(name for name in timer.known_to if _peer_down_for_master_ms(s, timer, name) <= s.now_ms)
@@ -96,7 +96,7 @@ def judged_links(s: Situation, timers: Iterable[Timer], now_ms: Millis) -> list[
         elif isinstance(timer, Opinion):
             if timer.asking.in_flight:
                 found[PeerLink(timer.run_id)] = None
-        elif isinstance(timer, MasterTimer) and timer.rules_due_ms <= now_ms:
+        elif isinstance(timer, MasterObservation) and timer.rules_due_ms <= now_ms:
             concerned = (one.link for one in timers_of(s, s.state.masters[timer.master]) if isinstance(one, _LINKS))
             found.update(dict.fromkeys(concerned))
     found.update((observed.link, None) for observed in s.connect_queue.under_way)
@@ -129,7 +129,7 @@ def timers_of(s: Situation, master: Master) -> list[Timer]:
     return timers
 
 
-def _run_master_timer(s: Situation, timer: MasterTimer) -> Millis:
+def _run_master_timer(s: Situation, timer: MasterObservation) -> Millis:
     master = s.state.masters[timer.master]
     timer.rules_due_ms = NEVER_MS
     if s.state.tilt_since_ms is None:
@@ -215,7 +215,7 @@ def _server_rules_due_ms(s: Situation, master: Master, observed: ServerObservati
     """When a server that is up goes down if nothing is heard."""
     if observed.ping_since_ms is None and observed.command.open:
         return NEVER_MS
-    server = master if observed.is_master else master.replicas[observed.address]
+    server = master if observed.is_configured_master else master.replicas[observed.address]
     if server.s_down or s.state.tilt_since_ms is not None:
         return NEVER_MS
     return liveness.silent_due_ms(observed, master.settings.down_after_ms)

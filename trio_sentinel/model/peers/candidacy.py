@@ -71,7 +71,7 @@ and then so late that the others come first, who may reach what I do not."""
 # ---------------------------------------------------------------- whose turn it is
 
 
-def stands(master: Master) -> bool:
+def is_candidate(master: Master) -> bool:
     """Whether I am a candidate for `master` and it is not decided yet."""
     running = master.failover
     return running is not None and running.mode is FailoverMode.AUTOMATIC and isinstance(running.phase, WaitingForVotes)

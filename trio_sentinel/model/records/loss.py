@@ -42,7 +42,7 @@ class Holding(Struct, eq=False, kw_only=True):
     """The most that one server was seen to have under one replication ID."""
 
     offset: int
-    process: str | None
+    run_id: str | None
     reached_at_ms: Millis
     """When it first reported this offset."""
     started_at_ms: Millis = 0

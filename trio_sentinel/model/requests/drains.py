@@ -8,13 +8,13 @@ from typing import Final
 
 from msgspec import Struct
 
-from trio_sentinel.model.decide.switchover import in_the_way
+from trio_sentinel.model.decide.switchover import switchover_blockers
 from trio_sentinel.model.effects import Answer
 from trio_sentinel.model.inputs import StandingOrderAsked
 from trio_sentinel.model.observations import NEVER_MS
 from trio_sentinel.model.reasons.refusals import Refusal
 from trio_sentinel.model.records.override_kinds import Drain, What
-from trio_sentinel.model.servers.overrides import in_force, is_moving_to, is_on
+from trio_sentinel.model.servers.overrides import active, is_moving_to, is_on
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master
 from trio_sentinel.model.values import Millis
@@ -49,7 +49,7 @@ class Drains:
     def check(self) -> Iterator[Answer]:
         """Answer those whose machine may stop, or whose time is over."""
         for one in tuple(self._waiting):
-            if in_force(self._s, one.asked.what) is None:
+            if active(self._s, one.asked.what) is None:
                 self._waiting.remove(one)
                 yield Answer(one.asked.request, OVER)
                 continue
@@ -80,12 +80,12 @@ class Drains:
 
     def _quiet_ms(self, one: _Waiting) -> Millis:
         """For how long no master must have been there."""
-        order, peers = self._s.state.standing[one.asked.what].order, self._s.observations.peers.values()
+        order, peers = self._s.state.overrides[one.asked.what].order, self._s.observations.peers.values()
         late = [peer for peer in peers if order not in (peer.knows or ())]
         if any(peer.command.open and peer.knows is not None for peer in late):
             return NEVER_MS  # it is about to say so
         return QUIET_MS if late else 0
 
     def _why(self, master: Master) -> str:
-        reason = next(in_the_way(self._s, master, None), None)
+        reason = next(switchover_blockers(self._s, master, None), None)
         return f"GIVENUP The master {master.name} is still on the host" + ("" if reason is None else f". {reason.text}")

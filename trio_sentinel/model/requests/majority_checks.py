@@ -37,7 +37,7 @@ class _RollCall(Struct, eq=False):
     applied: StandingOrderAsked | StandingOrderEndAsked | None
 
 
-class RollCalls:
+class MajorityChecks:
     """The roll calls of one engine."""
 
     def __init__(self, s: Situation, drains: Drains) -> None:
@@ -58,7 +58,7 @@ class RollCalls:
         yield from self._check(call)
         for run_id in dict.fromkeys(run_id for master in masters for run_id in master.peers) if call.masters else ():
             peer = s.peer(run_id)
-            peer.next_ping_ms, peer.in_roll_call = s.now_ms, True
+            peer.next_ping_ms, peer.in_majority_check = s.now_ms, True
             s.due_sooner.append(peer)
 
     def check(self) -> Iterator[Answer]:

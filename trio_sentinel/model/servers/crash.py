@@ -34,7 +34,7 @@ CONNECTING_MS: Final = 1000
 def note_failed_attempt(s: Situation, observed: ServerObservation, *, refused: bool) -> None:
     """An attempt to connect to a server has failed."""
     crash_after_ms, began_at_ms = s.state.extras.detect.crash_after_ms, observed.command.wanted_at_ms
-    if crash_after_ms is None or began_at_ms is None or not observed.is_master or _is_certain(s, observed):
+    if crash_after_ms is None or began_at_ms is None or not observed.is_configured_master or _is_certain(s, observed):
         return
     if not (refused and _has_worked(s, observed)):
         observed.refused_since_ms = None
@@ -118,7 +118,7 @@ def info_due_ms(s: Situation, master: Master, replica: ServerObservation) -> Mil
     """When a replica is asked whether it has its link to the master: soon after it was told to follow that, and again
     when the master refuses connections."""
     since_ms, asked_at_ms = s.server(master).refused_since_ms, replica.polling.sent_at_ms
-    if master.s_down or replica.is_master or asked_at_ms is None:
+    if master.s_down or replica.is_configured_master or asked_at_ms is None:
         return NEVER_MS
     if not _has_been_linked(replica):
         return asked_at_ms + CONNECTING_MS

@@ -51,14 +51,14 @@ def may_follow(s: Situation, master: Master, server: Address, to: Address) -> bo
 
 def is_ours(observed: ServerObservation) -> bool:
     """Whether it is known who answers there now, and nothing speaks against it."""
-    return observed.identified and observed.command.open and not observed.foreign
+    return observed.identified and observed.command.open and not observed.foreign_reason
 
 
-def was_exchanged(s: Situation, master: Master, address: Address, since_ms: Millis) -> bool:
+def run_id_changed(s: Situation, master: Master, address: Address, since_ms: Millis) -> bool:
     """Whether another process has been found at an address since then. If it is a master, that is no promotion: it may
     have older data or belong to others, and all our servers would copy it."""
-    reborn_at_ms = s.server(master, address).reborn_at_ms
-    return reborn_at_ms is not None and reborn_at_ms >= since_ms
+    run_id_changed_at_ms = s.server(master, address).run_id_changed_at_ms
+    return run_id_changed_at_ms is not None and run_id_changed_at_ms >= since_ms
 
 
 def claim_on(s: Situation, observed: ServerObservation) -> Claim | None:
@@ -73,7 +73,7 @@ def foreign_server(s: Situation, master: Master, address: Address, who: str = IT
     return because(
         Code.FOREIGN_SERVER,
         who=who,
-        evidence=s.server(master, address).foreign,
+        evidence=s.server(master, address).foreign_reason,
         host=state.named_host(address.host),
         port=address.port,
         master_host=state.named_host(master.current_address.host),
@@ -92,14 +92,14 @@ def judge(s: Situation, master: Master, observed: ServerObservation, reading: In
         return ""  # nearly always
     unknown = _unknown_replicas(s, master, reading)
     used_by_others = bool(unknown) and not _follows_ours(s, master, reading)
-    known = {*lineage.histories, *(() if observed.is_master else master.ledger.replids)}
+    known = {*lineage.histories, *(() if observed.is_configured_master else master.ledger.replids)}
     goes_on = reading.replid2 in known and not used_by_others and not _ran_before(s, observed, reading)
     by_history = reading.replid in known or goes_on  # else it may be a copy that others made of our data
     if not (by_history or reading.run_id in lineage.processes):
         elsewhere = _belongs_elsewhere(s, master, reading, lineage)
         if elsewhere and not _follows_ours(s, master, reading):  # else an operator moves it from there to here
             return elsewhere
-        if observed.is_master:
+        if observed.is_configured_master:
             why = _why_no_master_of_ours(s, observed, reading, unknown, lineage)
             if why:
                 return why
@@ -109,7 +109,7 @@ def judge(s: Situation, master: Master, observed: ServerObservation, reading: In
             if not why and unheard and reading.run_id is not None and _follows_ours(s, master, reading):
                 _remember(lineage.processes, reading.run_id)  # the master may be dead, and this one the next
             return why
-    elif reading.role is Role.MASTER and not observed.is_master and _is_copy(reading, lineage):
+    elif reading.role is Role.MASTER and not observed.is_configured_master and _is_copy(reading, lineage):
         return ""  # a new process with a copy of our data: it may get replicas and sentinels of its own yet
     _remember(lineage.histories, reading.replid)
     if reading.replid2 is not None:
@@ -131,9 +131,9 @@ def adopt(s: Situation, master: Master, address: Address) -> None:
     observed, lineage = s.server(master, address), s.lineage(master)
     for history in filter(None, (observed.replid, observed.replid2)):
         _remember(lineage.histories, history)
-    if observed.process is not None:
-        _remember(lineage.processes, observed.process)
-    observed.foreign, lineage.in_doubt = "", False
+    if observed.run_id is not None:
+        _remember(lineage.processes, observed.run_id)
+    observed.foreign_reason, lineage.in_doubt = "", False
 
 
 def follow_hello(s: Situation, master: Master) -> None:
@@ -141,15 +141,15 @@ def follow_hello(s: Situation, master: Master) -> None:
     else may have that address by now. So data that have nothing in common with ours are in doubt, as after a start."""
     observed, lineage = s.server(master), s.lineage(master)
     known = (
-        observed.process in lineage.processes
+        observed.run_id in lineage.processes
         or observed.replid in lineage.histories
         or observed.replid2 in lineage.histories
     )
-    if (known and not observed.foreign) or not lineage.histories:
+    if (known and not observed.foreign_reason) or not lineage.histories:
         adopt(s, master, master.address)
     else:
         lineage.in_doubt, lineage.doubted_at_ms = True, s.now_ms
-        observed.identified, observed.foreign = False, ""  # its next INFO is judged anew
+        observed.identified, observed.foreign_reason = False, ""  # its next INFO is judged anew
 
 
 def forget_all(s: Situation, name: str) -> None:
@@ -241,8 +241,8 @@ def _why_no_replica_of_ours(
 def _restarted_in_place(s: Situation, master: Master, observed: ServerObservation, reading: InfoReading) -> bool:
     """Whether this is our replica, restarted from its append-only file. That leaves no replication ID to go by. But its
     file has grown by no more than the master had sent. Where that cannot be known, it must be back within moments."""
-    before, head = observed.data, observed.left_at or s.server(master).point
-    if before is not None and before.process == reading.run_id:
+    before, head = observed.data, observed.disconnect_point or s.server(master).point
+    if before is not None and before.run_id == reading.run_id:
         return not before.empty  # it was recognised before
     if reading.aof_bytes is None or reading.uptime_ms is None or _ran_before(s, observed, reading):
         return False
@@ -253,7 +253,7 @@ def _restarted_in_place(s: Situation, master: Master, observed: ServerObservatio
     sent = None if head is None else positions.timeline_of(s, master).missing(before.point, head)
     if grown is not None and grown <= (sent or 0):
         return True
-    unbounded = before.aof_rewriting or (grown is not None and observed.left_at is None and master.s_down)
+    unbounded = before.aof_rewriting or (grown is not None and observed.disconnect_point is None and master.s_down)
     return unbounded and started_at_ms - before.at_ms <= s.state.timing.info_period_ms + MARGIN_MS
 
 
@@ -277,15 +277,15 @@ def _unknown_replicas(s: Situation, master: Master, reading: InfoReading) -> lis
 
 def _ran_before(s: Situation, observed: ServerObservation, reading: InfoReading) -> bool:
     """Whether this process ran while another one answered at its address: then it is not that one, started again."""
-    if reading.uptime_ms is None or observed.process in (None, reading.run_id):
+    if reading.uptime_ms is None or observed.run_id in (None, reading.run_id):
         return False
-    return s.now_ms - reading.uptime_ms < observed.process_at_ms - MARGIN_MS
+    return s.now_ms - reading.uptime_ms < observed.run_id_at_ms - MARGIN_MS
 
 
 def _is_new_to_me(s: Situation, master: Master, observed: ServerObservation, reading: InfoReading) -> bool:
     """Whether this sentinel was started again, and has found this process running. It remembers no other one there, so
     only data that came from the master show that it is ours."""
-    if reading.uptime_ms is None or observed.process not in (None, reading.run_id):
+    if reading.uptime_ms is None or observed.run_id not in (None, reading.run_id):
         return False
     return s.now_ms - reading.uptime_ms < s.observations.masters[master.name].since_ms - STARTED_TOGETHER_MS
 
@@ -302,7 +302,11 @@ def note_hello(s: Situation, heard: HelloHeard) -> bool:
     claim = Claim(Address(hello.host, hello.port), hello.master, s.now_ms)
     observed = None if server is None else s.observations.servers.get((server.master, server.address))
     if heard.proof is Proof.NONE:
-        if observed is not None and observed.is_master and s.observations.masters[observed.master].lineage.in_doubt:
+        if (
+            observed is not None
+            and observed.is_configured_master
+            and s.observations.masters[observed.master].lineage.in_doubt
+        ):
             if not (hello.master == observed.master and hello.run_id in s.observations.peers):  # a peer for another one
                 observed.claim = claim
         if not _names_our_master(s, heard, named) and _members_know_better(
@@ -315,19 +319,19 @@ def note_hello(s: Situation, heard: HelloHeard) -> bool:
     if hello.run_id in master.peers:
         return False
     histories = s.lineage(master).histories
-    if not _hears_same_server(observed) and (histories or not observed.is_master):
+    if not _hears_same_server(observed) and (histories or not observed.is_configured_master):
         return True  # it comes again in two seconds
-    if observed.is_master:
+    if observed.is_configured_master:
         if hello.master not in s.state.masters:
             observed.claim = claim
-        return bool(observed.foreign)
+        return bool(observed.foreign_reason)
     if not s.state.same_address(named, observed.address):
-        return bool(observed.foreign)
+        return bool(observed.foreign_reason)
     if histories and observed.replid not in histories:
         observed.claim = claim
         return True
     # Its master had this address before, unless our replica was promoted just now, and will say so.
-    return bool(observed.foreign) or master.replicas[observed.address].role is Role.REPLICA
+    return bool(observed.foreign_reason) or master.replicas[observed.address].role is Role.REPLICA
 
 
 def _names_our_master(s: Situation, heard: HelloHeard, named: Address) -> bool:
@@ -360,7 +364,7 @@ def _members_know_better(s: Situation, name: str, named: Address, *, direct: boo
         return False
     member = any(s.state.same_address(named, address) for address in master.replicas)
     if not is_ours(s.server(master)):
-        return not (member or direct or s.server(master).foreign)  # it comes again when the master has answered
+        return not (member or direct or s.server(master).foreign_reason)  # it comes again when the master has answered
     # Those who have fallen silent may have lost their files, and be the strangers that our replica follows by now.
     followed = any(_is_linked_to(s, s.server(master, address), named) for address in master.replicas)
     if not (member or followed):
@@ -427,14 +431,14 @@ def _hears_same_server(observed: ServerObservation) -> bool:
 def note_info(s: Situation, master: Master, observed: ServerObservation, reading: InfoReading) -> None:
     """See whose the server is that sent this INFO."""
     unlike_before: str | None = "the master replicates from it" if observed.upstream else ""
-    if observed.is_master and s.lineage(master).in_doubt:
+    if observed.is_configured_master and s.lineage(master).in_doubt:
         unlike_before = _compare_with_file(s, master, observed, reading)
     observed.identified = unlike_before is not None
     if unlike_before is None:
         return
-    observed.was_leading = observed.was_leading or (observed.is_master and reading.role is Role.MASTER)
-    was_foreign, observed.foreign = observed.foreign, unlike_before or judge(s, master, observed, reading)
-    if observed.foreign and not was_foreign:
+    observed.was_leading = observed.was_leading or (observed.is_configured_master and reading.role is Role.MASTER)
+    was_foreign, observed.foreign_reason = observed.foreign_reason, unlike_before or judge(s, master, observed, reading)
+    if observed.foreign_reason and not was_foreign:
         observed.foreign_since_ms = s.now_ms
-    if not observed.foreign or observed.process is None:
-        observed.process, observed.process_at_ms = reading.run_id, s.now_ms
+    if not observed.foreign_reason or observed.run_id is None:
+        observed.run_id, observed.run_id_at_ms = reading.run_id, s.now_ms

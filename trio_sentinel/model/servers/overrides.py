@@ -13,9 +13,9 @@ from trio_sentinel.model.state import Master
 from trio_sentinel.model.values import Address, Origin, RunId
 
 
-def in_force(s: Situation, what: What) -> Known | None:
+def active(s: Situation, what: What) -> Known | None:
     """The order about this, if there is one that holds."""
-    known = s.state.standing.get(what)
+    known = s.state.overrides.get(what)
     return None if known is None or known.order.over or known.ends_at_ms <= s.now_ms else known
 
 
@@ -23,12 +23,12 @@ def active_as(s: Situation, what: What) -> list[Known]:
     """The active overrides that `what` means. A host can be drained under each of its names."""
     same: list[What] = [what]
     if isinstance(what, Drain):
-        drains = (one for one in s.state.standing if isinstance(one, Drain))
+        drains = (one for one in s.state.overrides if isinstance(one, Drain))
         same = [one for one in drains if one.port == what.port and s.state.same_host(one.host, what.host)]
-    return [known for one in same if (known := in_force(s, one)) is not None]
+    return [known for one in same if (known := active(s, one)) is not None]
 
 
-def over(s: Situation, known: Known, why: str) -> StandingOrderEnded:
+def end_override(s: Situation, known: Known, why: str) -> StandingOrderEnded:
     """What an order was for has come: it is over for all sentinels."""
     order, left_ms = known.order, known.ends_at_ms - s.now_ms
     ended = replace(
@@ -49,9 +49,9 @@ def pause_of(s: Situation, master: Master) -> Known | None:
 
 
 def _pauses_of(s: Situation, master: Master) -> list[Known]:
-    if not s.state.standing:  # nearly always
+    if not s.state.overrides:  # nearly always
         return []
-    found = (in_force(s, Pause(master=master.name)), in_force(s, Pause()))
+    found = (active(s, Pause(master=master.name)), active(s, Pause()))
     return [one for one in found if one is not None]
 
 
@@ -68,8 +68,8 @@ def keeps_vote_from(s: Situation, master: Master, candidate: RunId) -> bool:
 
 def drain_of(s: Situation, address: Address) -> Known | None:
     """The order because of which the server at `address` is about to stop."""
-    for what in s.state.standing:
-        if isinstance(what, Drain) and is_on(s, address, what) and (known := in_force(s, what)) is not None:
+    for what in s.state.overrides:
+        if isinstance(what, Drain) and is_on(s, address, what) and (known := active(s, what)) is not None:
             return known
     return None
 
@@ -87,14 +87,14 @@ def is_moving_to(s: Situation, master: Master, what: Drain) -> bool:
 
 def forgotten(s: Situation, master: str) -> Iterator[tuple[Known, Forget]]:
     """The orders to forget somebody who belongs to a master."""
-    for what, known in s.state.standing.items():
-        if isinstance(what, Forget) and what.master == master and in_force(s, what) is not None:
+    for what, known in s.state.overrides.items():
+        if isinstance(what, Forget) and what.master == master and active(s, what) is not None:
             yield known, what
 
 
 def forgets_replica(s: Situation, master: Master, address: Address) -> Known | None:
     """The order to forget the server at `address`."""
-    if not s.state.standing:
+    if not s.state.overrides:
         return None
     for known, what in forgotten(s, master.name):
         if what.replica is not None and s.state.names_same_server(what.replica, address):
@@ -104,4 +104,4 @@ def forgets_replica(s: Situation, master: Master, address: Address) -> Known | N
 
 def forgets_sentinel(s: Situation, master: str, run_id: RunId) -> Known | None:
     """The order to forget a sentinel."""
-    return in_force(s, Forget(master=master, sentinel=run_id)) if s.state.standing else None
+    return active(s, Forget(master=master, sentinel=run_id)) if s.state.overrides else None

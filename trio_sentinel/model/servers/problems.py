@@ -77,7 +77,7 @@ def refusals(observed: LinkObservation, master: Master | None, who: str = IT) ->
     yield from dict.fromkeys(refusal(error, master, who) for error in errors)
     if not isinstance(observed, ServerObservation) or master is None:
         return
-    yield from refused_orders(observed.refused_orders, master, who)
+    yield from denied_commands(observed.denied_commands, master, who)
     if observed.next_login and not observed.refuses_login:
         yield noted(refused_login(observed.next_login.rstrip("."), master), Note.NEXT_LOGIN, who=who)
 
@@ -86,7 +86,7 @@ RIGHTS: Final = ("multi", "exec", "slaveof", "config|rewrite", "client|kill")
 """What a promotion needs. Without the first ones, a server does not tell whether the others are missing."""
 
 
-def refused_orders(errors: Sequence[str], master: Master, who: str = IT) -> Iterator[Reason]:
+def denied_commands(errors: Sequence[str], master: Master, who: str = IT) -> Iterator[Reason]:
     """What would keep a server from being promoted, or from following another one, by its own word. Rights that are
     missing are told together, with the command that gives all."""
     rights = [right for error in errors if (right := _missing_right(error))]

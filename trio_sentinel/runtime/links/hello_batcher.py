@@ -53,12 +53,12 @@ class Subscription(Protocol):
 
 @define(eq=False, repr=False)
 class HelloBatcher:
-    """The connections that are gathered now. `may_gather` says whether the hellos of a master may wait, `lacks_time`
+    """The connections that are gathered now. `may_gather` says whether the hellos of a master may wait, `is_overloaded`
     whether there is too little time; `call_later` is that of the bridge: nobody wakes up for this."""
 
     may_gather: Callable[[str], bool]
     call_later: Callable[[Callable[[], None], float], None]
-    lacks_time: Callable[[], bool] = lambda: False
+    is_overloaded: Callable[[], bool] = lambda: False
     clock_s: Callable[[], float] = trio.current_time
     _parts: list[dict[Subscription, None]] = Factory(lambda: [{} for _ in range(PARTS)])
     _part_of: dict[Subscription, int] = Factory(dict)
@@ -117,7 +117,7 @@ class HelloBatcher:
 
     def _due(self) -> int:
         """The last part that should have been read."""
-        return self._number() - (LATE_PARTS if self.lacks_time() else 0)
+        return self._number() - (LATE_PARTS if self.is_overloaded() else 0)
 
     def _number(self) -> int:
         """The number of the part that belongs to this moment."""

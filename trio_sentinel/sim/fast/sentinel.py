@@ -549,7 +549,7 @@ class SimSentinel:
     def _try_orders(self, effect: fx.CheckPermissions) -> None:
         """Most servers refuse nothing, so that nothing is learnt."""
         server, observed = self.network.processes.get(effect.link.address), self.engine.observations.of(effect.link)
-        if getattr(server, "refuses_orders", False) or getattr(observed, "refused_orders", ()):
+        if getattr(server, "refuses_orders", False) or getattr(observed, "denied_commands", ()):
             self._send(effect)
 
     def _ask_peer(self, effect: fx.AskPeer) -> None:

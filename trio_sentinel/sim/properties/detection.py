@@ -30,7 +30,7 @@ def _went_down(history: History, sentinel: SimSentinel, replayed: ReplayedSentin
             return
     elif event.address is not None and event.run_id is None:
         observed = sentinel.engine.observations.servers.get((master.name, event.address))
-        if observed is not None and observed.foreign:
+        if observed is not None and observed.foreign_reason:
             abstain(26, "the replica looks like a server of another deployment")
             return
     link = PeerLink(event.run_id) if event.run_id is not None else master.link(event.address)
@@ -59,7 +59,7 @@ def _answers_in_vain(history: History, sentinel: SimSentinel, master: Master) ->
         return "the master is loading"
     if (not is_ip(master.address.host) and place != master.address) or _is_elsewhere(sentinel, master):
         return "the name of the master has resolved to another server"
-    if sentinel.engine.observations.servers[master.name, master.address].foreign:
+    if sentinel.engine.observations.servers[master.name, master.address].foreign_reason:
         if place in cluster.tenants or history.duplicate_ids or _looks_foreign(history, sentinel, master):
             return "the master looks like that of another deployment"
     return None
@@ -126,7 +126,9 @@ def _is_elsewhere(sentinel: SimSentinel, master: Master) -> bool:
     if is_ip(master.address.host):
         return False
     observed, now_ms = sentinel.engine.observations.servers[master.name, master.address], sentinel.clock_ms()
-    return observed.trial_since_ms is not None and now_ms - observed.trial_since_ms >= master.settings.down_after_ms
+    return (
+        observed.dns_changed_at_ms is not None and now_ms - observed.dns_changed_at_ms >= master.settings.down_after_ms
+    )
 
 
 def _came_back(history: History, sentinel: SimSentinel, replayed: ReplayedSentinel, event: e.CameBack) -> None:

@@ -23,7 +23,7 @@ def _whoever_is_there_is_ours(patch: Patch) -> None:
 
 def _any_master_there_is_the_promoted_one(patch: Patch) -> None:
     """As in stock: who says at the address of the chosen replica that it is a master, is the new master."""
-    patch.setattr(identity, "was_exchanged", lambda s, master, address, since_ms: False)
+    patch.setattr(identity, "run_id_changed", lambda s, master, address, since_ms: False)
 
 
 def _the_file_has_no_histories(patch: Patch) -> None:

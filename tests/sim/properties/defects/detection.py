@@ -25,7 +25,7 @@ def _attempt_without_agreement(patch: Patch) -> None:
     def at_once(s: Situation, master: Master) -> int | None:
         return s.now_ms if master.s_down and master.failover is None and master.attempt_at_ms is None else None
 
-    patch.setattr(election, "may_stand_at_ms", at_once)
+    patch.setattr(election, "election_due_ms", at_once)
 
 
 def _attempt_again_at_once(patch: Patch) -> None:
@@ -35,7 +35,7 @@ def _attempt_again_at_once(patch: Patch) -> None:
         free = master.o_down and master.failover is None and not s.state.disk_failing
         return master.stand_at_ms if free else None
 
-    patch.setattr(election, "may_stand_at_ms", at_once)
+    patch.setattr(election, "election_due_ms", at_once)
 
 
 def _agreed_alone(patch: Patch) -> None:
@@ -64,14 +64,14 @@ def _opinions_kept_after_a_switch(patch: Patch) -> None:
 
 def _down_too_early(patch: Patch) -> None:
     """A server is down after half of `down-after-milliseconds`."""
-    silent, due_ms, doubts = liveness._silent, liveness.silent_due_ms, liveness.doubts
+    silent, due_ms, down_causes = liveness._silent, liveness.silent_due_ms, liveness.down_causes
 
     def halved(s: Situation, master: Master) -> Iterator[tuple[Code, int, int]]:
-        return ((code, since_ms, limit_ms // 2) for code, since_ms, limit_ms in doubts(s, master))
+        return ((code, since_ms, limit_ms // 2) for code, since_ms, limit_ms in down_causes(s, master))
 
     patch.setattr(liveness, "_silent", lambda s, observed, after_ms, **how: silent(s, observed, after_ms // 2, **how))
     patch.setattr(liveness, "silent_due_ms", lambda observed, after_ms: due_ms(observed, after_ms // 2))
-    patch.setattr(liveness, "doubts", halved)
+    patch.setattr(liveness, "down_causes", halved)
 
 
 def _down_in_tilt(patch: Patch) -> None:

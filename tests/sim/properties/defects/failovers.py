@@ -266,7 +266,7 @@ def _no_time_limit(patch: Patch) -> None:
     """No phase before the promotion has a time limit, and a silent replica is waited for (defect Q14)."""
     patch.setattr(failover, "_timeout_ms", lambda master, running: NEVER_MS)
     patch.setattr(failover, "_is_lost", lambda s, master, running, phase: False)
-    patch.setattr(identity, "was_exchanged", lambda s, master, address, since_ms: False)
+    patch.setattr(identity, "run_id_changed", lambda s, master, address, since_ms: False)
 
 
 def _questions_stay_open(patch: Patch) -> None:

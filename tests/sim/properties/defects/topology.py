@@ -80,7 +80,7 @@ def _repointed_at_once(patch: Patch) -> None:
 
     def planted(s: Situation, master: Master, replica: Any, reading: Any) -> Iterator[e.Event]:
         promoted = master.failover is not None and master.failover.promoted == replica.address
-        if reading.role is Role.REPLICA and s.sane(master) and not promoted:
+        if reading.role is Role.REPLICA and s.is_healthy(master) and not promoted:
             if positions.follows_another(s, master, s.server(master, replica.address)):
                 subject = s.state.subject_of_replica(master, replica.address)
                 yield e.ReplicaRepointed(subject=subject, address=replica.address)

@@ -25,7 +25,7 @@ from trio_sentinel.model.inputs import (
     SwitchoverAsked,
     TimingSetAsked,
 )
-from trio_sentinel.model.observations import MasterTimer, Observations
+from trio_sentinel.model.observations import MasterObservation, Observations
 from trio_sentinel.model.settings import MasterSettings
 from trio_sentinel.model.state import Master, SentinelState
 from trio_sentinel.model.values import Address, Level, RunId, is_ip
@@ -166,7 +166,7 @@ class FakeModel:
         """Add a master to the state."""
         master = Master(name=name, address=Address(host, port), settings=MasterSettings(quorum=quorum))
         self.state.masters[name] = master
-        self.observations.masters[name] = MasterTimer(master=name, since_ms=0)
+        self.observations.masters[name] = MasterObservation(master=name, since_ms=0)
         self.version += 1
         return master
 

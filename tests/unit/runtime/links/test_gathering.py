@@ -43,12 +43,12 @@ class World:
     def __init__(self) -> None:
         self.now_s = 1000.0
         self.may_wait = True
-        self.lacks_time = False
+        self.is_overloaded = False
         self.timers: list[tuple[float, Callable[[], None]]] = []
         self.gathering = HelloBatcher(
             lambda master: self.may_wait,
             lambda callback, after_s: self.timers.append((self.now_s + after_s, callback)),
-            lambda: self.lacks_time,
+            lambda: self.is_overloaded,
             lambda: self.now_s,
         )
 
@@ -118,11 +118,11 @@ def test_while_time_is_short_connections_wait_longer_but_never_for_three_hello_p
         world.wait(PART_S)
         connections.append(world.gathered())
     world.wait(PERIOD_S)
-    began_s, world.lacks_time = world.now_s, True
+    began_s, world.is_overloaded = world.now_s, True
     world.wait(1.4)
     assert not [at_s for one in connections for at_s in one.read_at_s if at_s > began_s]
     world.wait(10.0)
-    world.lacks_time = False
+    world.is_overloaded = False
     world.wait(10.0)
     gaps = [later - before for one in connections for before, later in pairwise(one.read_at_s)]
     assert PERIOD_S + 1.2 < max(gaps) < 5.8

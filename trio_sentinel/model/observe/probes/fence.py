@@ -35,7 +35,7 @@ def ask(s: Situation, observed: ServerObservation, effects: list[Effect]) -> Mil
 def ask_title(observed: ServerObservation, effects: list[Effect]) -> None:
     """Ask for the title of a restarted server (``servers/data/file_starts.py``), unless `ask` has."""
     start = observed.file_start
-    if start is None or start.title is not None or start.is_asked or observed.foreign:
+    if start is None or start.title is not None or start.is_asked or observed.foreign_reason:
         return
     if observed.durability.settings_asked_at_ms is None:
         start.is_asked = True
@@ -49,7 +49,7 @@ def keep_closed(s: Situation, master: Master, observed: ServerObservation, effec
     That discards their output buffers. If the backlog cannot replace those, it waits until an election is likely: this
     sentinel has voted, or the other side of a partition can have marked the master as down."""
     stall, observed.durability.stall = observed.durability.stall, None
-    if stall is None or not (observed.is_master and identity.is_ours(observed)):
+    if stall is None or not (observed.is_configured_master and identity.is_ours(observed)):
         return
     settings = master.settings
     may_be_down = stall.length_ms >= settings.down_after_ms - fence.ROUNDING_MS and support_of(s, master).in_minority
@@ -62,7 +62,11 @@ def keep_closed(s: Situation, master: Master, observed: ServerObservation, effec
 def drop_writers(s: Situation, master: Master, observed: ServerObservation, effects: list[Effect]) -> None:
     """Clients ask a sentinel only when they connect. So while the master's address is withheld, they are disconnected
     whenever it has refused another write. Readers stay for as long as nobody writes."""
-    if observed.is_master and identity.is_ours(observed) and views.is_withheld(s.state, s.observations, master):
+    if (
+        observed.is_configured_master
+        and identity.is_ours(observed)
+        and views.is_withheld(s.state, s.observations, master)
+    ):
         count = int(found[1]) if (found := _REFUSED.search(observed.info_text)) else 0
         if count and count != observed.durability.refused_writes:
             effects.append(DropClients(observed.link))

@@ -130,7 +130,7 @@ def _next_ms(s: Situation, told: ServerObservation | Opinion, sent_at_ms: Millis
     period_ms, extra_ms = s.state.timing.publish_period_ms, 0
     if isinstance(told, Opinion) and s.pace.sparing and _knows(s, told):
         period_ms *= REMINDER_PERIODS
-    elif s.lacks_time:
+    elif s.is_overloaded:
         extra_ms = period_ms
     return pace.aligned(s, told.number, sent_at_ms + period_ms + extra_ms, period_ms)
 
@@ -163,10 +163,12 @@ def server_due_ms(s: Situation, master: Master, observed: ServerObservation) -> 
     (protocol/monitoring.md 4, rule R3)."""
     if observed.greeting.in_flight or s.state.disk_failing or observed.handing_over:
         return NEVER_MS
-    if observed.foreign or not (observed.identified or _is_first(s, observed)):  # sentinels of others may read it
+    if observed.foreign_reason or not (
+        observed.identified or _is_first(s, observed)
+    ):  # sentinels of others may read it
         return NEVER_MS
     due_ms = due_ms_of(s, observed)
-    if not observed.is_master:
+    if not observed.is_configured_master:
         return max(due_ms, _free_until_ms(master, observed))
     running = master.failover
     if running is not None and running.mode is FailoverMode.COORDINATED:
@@ -188,7 +190,12 @@ def is_left_paused(s: Situation, master: Master, observed: ServerObservation) ->
     greeting, voted_at_ms = observed.greeting, master.attempt_at_ms
     if master.s_down:
         return False
-    if greeting.held_since_ms is None or voted_at_ms is None or not observed.is_master or observed.handing_over:
+    if (
+        greeting.held_since_ms is None
+        or voted_at_ms is None
+        or not observed.is_configured_master
+        or observed.handing_over
+    ):
         return False
     return (greeting.taken_at_ms or 0) < voted_at_ms <= s.now_ms - AFTER_VOTE_MS
 
@@ -196,7 +203,7 @@ def is_left_paused(s: Situation, master: Master, observed: ServerObservation) ->
 def _is_first(s: Situation, observed: ServerObservation) -> bool:
     """Whether this is the master, and nobody was known before it. Then whoever answers there is believed."""
     known = s.observations.masters[observed.master].lineage.histories or s.state.masters[observed.master].peers
-    return observed.is_master and not known
+    return observed.is_configured_master and not known
 
 
 def _free_until_ms(master: Master, observed: ServerObservation) -> Millis:
@@ -228,7 +235,7 @@ def covers_ms(s: Situation, master: Master, observed: ServerObservation) -> Mill
         return 0
     if not hello_about(s, master).master_host:
         return 0
-    return min(s.pace.ping_ms, timing.ping_period_ms) if observed.is_master else timing.publish_period_ms
+    return min(s.pace.ping_ms, timing.ping_period_ms) if observed.is_configured_master else timing.publish_period_ms
 
 
 def tells_nothing_new(s: Situation, name: str) -> bool:

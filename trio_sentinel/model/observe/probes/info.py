@@ -93,10 +93,10 @@ def expect_info(s: Situation, name: str, address: Address) -> None:
 def _may_have_other_rights(s: Situation, observed: ServerObservation) -> bool:
     """Whether to check our right to promote it again: seldom while we have it, with each INFO while we do not, and only
     after an INFO has identified the server."""
-    if not observed.identified or observed.foreign or observed.refuses_login or s.lacks_time:
+    if not observed.identified or observed.foreign_reason or observed.refuses_login or s.is_overloaded:
         return False
-    tried_at_ms = observed.orders_tried_at_ms
-    return bool(observed.refused_orders) or tried_at_ms is None or s.now_ms - tried_at_ms >= ORDERS_PERIOD_MS
+    tried_at_ms = observed.permissions_checked_at_ms
+    return bool(observed.denied_commands) or tried_at_ms is None or s.now_ms - tried_at_ms >= ORDERS_PERIOD_MS
 
 
 def _info_due_ms(s: Situation, master: Master, observed: ServerObservation) -> Millis:
@@ -107,18 +107,18 @@ def _info_due_ms(s: Situation, master: Master, observed: ServerObservation) -> M
         return sent_at_ms + FAST_INFO_MS  # after an error no more than one a second
     if not observed.identified and sent_at_ms < (observed.command.opened_at_ms or 0):
         return s.now_ms  # somebody else may have the address now
-    restart = None if observed.is_master else s.server(master).restart
+    restart = None if observed.is_configured_master else s.server(master).restart
     if restart is not None and sent_at_ms <= restart.seen_at_ms and observed.info_at_ms < restart.seen_at_ms:
         return s.now_ms  # before it copies what the master has now
     down_since_ms = master.s_down_since_ms
-    if master.s_down and not observed.is_master and down_since_ms is not None and sent_at_ms < down_since_ms:
+    if master.s_down and not observed.is_configured_master and down_since_ms is not None and sent_at_ms < down_since_ms:
         return s.now_ms  # offsets no longer change: asked now, a leader need not wait for them later
     period_ms = _info_period_ms(s, master, observed)
     if period_ms < FAST_INFO_MS:
         return max(observed.info_at_ms, sent_at_ms) + period_ms
     if sent_at_ms > observed.info_at_ms:
         return sent_at_ms + FAST_INFO_MS  # the last one was answered with an error
-    if s.lacks_time and s.pace.sparing and master.failover is None and pace.is_crowd_down(s, CROWD_GAP_MS):
+    if s.is_overloaded and s.pace.sparing and master.failover is None and pace.is_crowd_down(s, CROWD_GAP_MS):
         half_ms = period_ms // 2
         return pace.aligned(s, observed.number, sent_at_ms + period_ms + half_ms, half_ms)
     return pace.aligned(s, observed.number, sent_at_ms + period_ms, period_ms)
@@ -126,7 +126,7 @@ def _info_due_ms(s: Situation, master: Master, observed: ServerObservation) -> M
 
 def _info_period_ms(s: Situation, master: Master, observed: ServerObservation) -> Millis:
     info_period_ms = s.state.timing.info_period_ms
-    if observed.is_master and not _hands_over(master):
+    if observed.is_configured_master and not _hands_over(master):
         if failover.awaits_catching_up(master):
             return CATCHING_UP_INFO_MS
         well = master.role is Role.MASTER and observed.identified and not s.confirmations(master)
@@ -145,7 +145,7 @@ def _info_period_ms(s: Situation, master: Master, observed: ServerObservation) -
         return min(FAST_INFO_MS, info_period_ms)
     if s.confirmations(master) and membership.needs_fresh_info(master, observed):
         return min(FAST_INFO_MS, info_period_ms)
-    replica = None if observed.is_master else master.replicas[observed.address]
+    replica = None if observed.is_configured_master else master.replicas[observed.address]
     if replica is not None and replica.role is Role.MASTER and not s.same_server(replica, master):
         return min(FAST_INFO_MS, info_period_ms)  # it may take writes that will be lost
     return info_period_ms
@@ -216,13 +216,15 @@ def answered(s: Situation, heard: i.InfoHeard) -> tuple[str, ...] | None:
         observed.set_loading(reading.loading, s.now_ms)
     identity.note_info(s, master, observed, reading)
     observed.started_at_ms = None if reading.uptime_ms is None else s.now_ms - reading.uptime_ms
-    if observed.is_master and (reading.unusable or any(one not in master.replicas for one in reading.replicas)):
+    if observed.is_configured_master and (
+        reading.unusable or any(one not in master.replicas for one in reading.replicas)
+    ):
         _note_unusable_replicas(s, master, reading)
     if observed.denied:
         links.allow(observed, "info")
     observed.info_text, observed.profile = heard.text, None
     observed.listed, observed.zone = reading.replicas, reading.zone
-    if observed.is_master:
+    if observed.is_configured_master:
         replicas.note_full_syncs(s, master, observed, reading)
     _note_replication(s, observed, reading)
     if not observed.loading:  # a server that loads its file has no replication ID yet
@@ -238,9 +240,9 @@ def answered(s: Situation, heard: i.InfoHeard) -> tuple[str, ...] | None:
         return (master.name,)  # this server may have lost its link to it, too
     if master.role is Role.REPLICA:
         return (master.name,)  # this server may have taken over
-    if observed.is_master and observed.foreign:
+    if observed.is_configured_master and observed.foreign_reason:
         return (master.name,)  # from now on its time runs, or goes on over a new connection
-    if not observed.is_master and master.replicas[observed.address].s_down != bool(observed.foreign):
+    if not observed.is_configured_master and master.replicas[observed.address].s_down != bool(observed.foreign_reason):
         return (master.name,)  # a foreign server counts as down
     return waiting
 
@@ -278,15 +280,15 @@ def _note_replication(s: Situation, observed: ServerObservation, reading: InfoRe
 
 def _note_data(s: Situation, master: Master, observed: ServerObservation, reading: InfoReading) -> None:
     """Which data a server has that has finished loading."""
-    observed.replid, observed.replid2, observed.told_by = reading.replid, reading.replid2, reading.run_id
+    observed.replid, observed.replid2, observed.data_run_id = reading.replid, reading.replid2, reading.run_id
     observed.keys, before = reading.keys, observed.data
-    if observed.foreign:
+    if observed.foreign_reason:
         return
     observed.earlier_data = before
     positions.note_data(s, master, observed, reading)
     file_starts.note(s, master, observed, reading)
     divergence.note(s, master, observed, reading)
-    if observed.is_master and reading.role is Role.MASTER:
+    if observed.is_configured_master and reading.role is Role.MASTER:
         restarts.note_master(s, master, observed, before)
         s.observations.masters[master.name].forgotten = None
         if observed.restart is None:
@@ -307,7 +309,7 @@ def _note_link(s: Situation, master: Master, observed: ServerObservation, readin
         return
     if not s.state.same_address(Address(reading.master_host or "", reading.master_port or 0), master.address):
         return
-    same = (observed.master_link_up, observed.process, observed.replid) == (True, reading.run_id, reading.replid)
+    same = (observed.master_link_up, observed.run_id, observed.replid) == (True, reading.run_id, reading.replid)
     at_master = s.server(master)
     if not same and not at_master.command.open:
         at_master.found_at_ms = s.now_ms
@@ -318,13 +320,13 @@ def _note_link(s: Situation, master: Master, observed: ServerObservation, readin
 
 def _note_restart(s: Situation, master: Master, observed: ServerObservation, reading: InfoReading) -> None:
     """Note that another process answers than before."""
-    if reading.run_id is not None and observed.process not in (None, reading.run_id):
-        observed.reborn_at_ms = observed.restarted_at_ms = s.now_ms
+    if reading.run_id is not None and observed.run_id not in (None, reading.run_id):
+        observed.run_id_changed_at_ms = observed.restarted_at_ms = s.now_ms
         replicas.note_restart(s, master, observed)
         observed.users, observed.users_due_ms = None, s.now_ms
         if observed.started_at_ms is not None:
-            observed.before_ran_ms = observed.process_at_ms - observed.started_at_ms
-    if reading.role is Role.REPLICA and not observed.is_master:
+            observed.before_ran_ms = observed.run_id_at_ms - observed.started_at_ms
+    if reading.role is Role.REPLICA and not observed.is_configured_master:
         observed.restarted_at_ms = None  # if it is a master later, somebody has promoted it
 
 

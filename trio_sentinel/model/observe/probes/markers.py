@@ -19,7 +19,7 @@ REFUSED_MS: Final = 30_000
 def write(s: Situation, master: Master, observed: ServerObservation, effects: list[Effect]) -> None:
     """Call it just after a hello. A pause of writes delays both, and ``links.close_blocked_command`` sees to that."""
     known = observed.durability
-    serves = observed.is_master and identity.is_ours(observed) and fence.is_writable(s, master, observed)
+    serves = observed.is_configured_master and identity.is_ours(observed) and fence.is_writable(s, master, observed)
     if not serves or observed.replid != master.ledger.newest or not markers.are_needed(s, master):
         return
     if not known.marker_error or s.now_ms - known.marker_written_at_ms >= REFUSED_MS:

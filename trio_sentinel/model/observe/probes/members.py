@@ -25,11 +25,11 @@ def tell(s: Situation, master: Master, peer: PeerObservation, opinion: Opinion, 
     members = Members(
         s.state.my_id, master.name, own, (*membership.members(master), *master.ledger.readers), superseded
     )
-    opened_at_ms, told_at_ms = peer.command.opened_at_ms or 0, opinion.told_members_at_ms
+    opened_at_ms, told_at_ms = peer.command.opened_at_ms or 0, opinion.sent_members_at_ms
     gap_ms = min(max(FIRST_REPEAT_MS, told_at_ms - opened_at_ms), membership.ANNOUNCE_MS)
-    if members == opinion.told_members and opened_at_ms <= told_at_ms and s.now_ms < told_at_ms + gap_ms:
+    if members == opinion.sent_members and opened_at_ms <= told_at_ms and s.now_ms < told_at_ms + gap_ms:
         return told_at_ms + gap_ms
-    opinion.told_members, opinion.told_members_at_ms = members, s.now_ms
+    opinion.sent_members, opinion.sent_members_at_ms = members, s.now_ms
     effects.append(SendMembers(peer.link, members))
     return s.now_ms + gap_ms
 

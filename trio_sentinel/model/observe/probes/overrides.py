@@ -34,19 +34,19 @@ REPEAT_MS = 10_000
 
 def tell(s: Situation, observed: PeerObservation, effects: list[Effect]) -> Millis:
     """Tell a peer the standing orders if that is due; returns when to look again."""
-    if not s.state.standing or not observed.command.open:
+    if not s.state.overrides or not observed.command.open:
         return NEVER_MS
-    told = [known for what, known in s.state.standing.items() if not _is_broken(s, observed, what)]
+    told = [known for what, known in s.state.overrides.items() if not _is_broken(s, observed, what)]
     orders = tuple([known.order for known in told])
-    if orders == observed.told_orders:
+    if orders == observed.sent_overrides:
         if observed.knows == frozenset(orders):
             return NEVER_MS
         due_ms = _repeat_at_ms(observed)
         if s.now_ms < due_ms:
             return due_ms
     else:
-        observed.told_orders, observed.told_orders_since_ms = orders, s.now_ms
-    observed.told_orders_at_ms = s.now_ms
+        observed.sent_overrides, observed.sent_overrides_since_ms = orders, s.now_ms
+    observed.sent_overrides_at_ms = s.now_ms
     left_ms = tuple([known.ends_at_ms - s.now_ms for known in told])
     effects.append(SendOverrides(observed.link, s.state.my_id, orders, left_ms))
     return _repeat_at_ms(observed)
@@ -64,8 +64,8 @@ def _is_broken(s: Situation, observed: PeerObservation, what: What) -> bool:
 
 
 def _repeat_at_ms(observed: PeerObservation) -> Millis:
-    took_ms = observed.told_orders_at_ms - observed.told_orders_since_ms
-    return observed.told_orders_at_ms + min(max(took_ms, FIRST_REPEAT_MS), REPEAT_MS)
+    took_ms = observed.sent_overrides_at_ms - observed.sent_overrides_since_ms
+    return observed.sent_overrides_at_ms + min(max(took_ms, FIRST_REPEAT_MS), REPEAT_MS)
 
 
 def answered(s: Situation, heard: i.StandingOrdersHeard) -> tuple[str, ...] | None:

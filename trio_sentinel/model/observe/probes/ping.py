@@ -47,7 +47,7 @@ def send(
     last_at_ms, quick_ms = observed.last_ping_at_ms, period_ms
     if isinstance(observed, PeerObservation):
         quick_ms = _usual_peer_ms(s, observed, period_ms, down_after_ms)
-    elif observed.is_master and s.pace.ping_ms < period_ms:
+    elif observed.is_configured_master and s.pace.ping_ms < period_ms:
         quick_ms = s.pace.ping_ms
     if last_at_ms is None:
         due_ms = observed.last_pong_at_ms + period_ms
@@ -55,7 +55,7 @@ def send(
         due_ms = max(observed.last_pong_at_ms + period_ms, last_at_ms + period_ms // 2)
     else:
         due_ms = min(observed.next_ping_ms, last_at_ms + quick_ms)  # a master may be in trouble since the last one
-        if s.lacks_time:
+        if s.is_overloaded:
             due_ms = max(due_ms, last_at_ms + _rest_ms(s, observed, quick_ms, down_after_ms))
     if s.now_ms < due_ms and not (covered_ms or with_info):
         return due_ms
@@ -106,8 +106,8 @@ def answered(s: Situation, heard: i.PingAnswered) -> tuple[str, ...] | None:
         return None
     links.note_reply(s, observed)
     well = heard.text.startswith(GOOD_PONGS)
-    if observed.complaint or not well:
-        observed.complaint = "" if well else heard.text
+    if observed.ping_error or not well:
+        observed.ping_error = "" if well else heard.text
     concerned = note_answer(s, observed, well=well)
     if isinstance(observed, ServerObservation) and observed.loading is not (heard.text[:7] == "LOADING"):
         observed.set_loading(not observed.loading, s.now_ms)
@@ -132,14 +132,14 @@ def note_answer(s: Situation, observed: ServerObservation | PeerObservation, *, 
             s.due_sooner.append(observed)
     in_time = since_ms is not None and s.now_ms - since_ms <= observed.down_after_ms  # so no master counts it as down
     if isinstance(observed, PeerObservation):
-        was_called, observed.in_roll_call = observed.in_roll_call, False
+        was_called, observed.in_majority_check = observed.in_majority_check, False
         if in_time:
             return NO_MASTERS if was_called else None
         return tuple(name for name in observed.known_to if s.state.masters[name].peers[observed.run_id].s_down) or None
-    if in_time and not observed.is_master and not observed.script_kill_sent:
+    if in_time and not observed.is_configured_master and not observed.script_kill_sent:
         return None
     master = s.state.masters[observed.master]
-    if observed.is_master:
+    if observed.is_configured_master:
         observed.refused_since_ms = None if well else observed.refused_since_ms
         matters = master.s_down or master.rebooting_since_ms is not None
     else:

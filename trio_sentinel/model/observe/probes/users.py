@@ -24,7 +24,7 @@ def ask(s: Situation, master: Master, observed: ServerObservation, effects: list
     """Read the users of a server whose time has come, unless there is something more urgent to do."""
     if not (observed.info_text and 0 < len(master.replicas) <= MAX_WITH_USERS and identity.is_ours(observed)):
         return
-    if s.lacks_time or pace.is_urgent(master):
+    if s.is_overloaded or pace.is_urgent(master):
         return
     round_ms, is_first = GAP_MS * len(s.observations.servers), observed.users_due_ms == 0
     if is_first and round_ms > PERIOD_MS:  # not all at once after a start

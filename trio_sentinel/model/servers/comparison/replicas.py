@@ -30,7 +30,7 @@ MAX_WITH_USERS: Final = 16
 
 def profile_of(observed: ServerObservation) -> Profile:
     """The profile in the last INFO of a server of ours. Each INFO is parsed at most once."""
-    if observed.foreign:
+    if observed.foreign_reason:
         return UNKNOWN
     if observed.profile is None:
         observed.profile = read_profile(observed.info_text)
@@ -112,7 +112,7 @@ def note_restart(s: Situation, master: Master, observed: ServerObservation) -> N
     stopped_at_ms = observed.command.lost_at_ms or s.now_ms
     resynced = any(at_ms >= stopped_at_ms for at_ms, _ in s.server(master).full_syncs[1:])
     rejected = profile_of(observed).rejected + observed.rejected_before
-    observed.rejected_before = 0 if resynced or observed.is_master else rejected
+    observed.rejected_before = 0 if resynced or observed.is_configured_master else rejected
 
 
 def note_full_syncs(s: Situation, master: Master, observed: ServerObservation, reading: InfoReading) -> None:

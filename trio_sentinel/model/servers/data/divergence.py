@@ -54,7 +54,7 @@ def note(s: Situation, master: Master, observed: ServerObservation, reading: Inf
     _note_failure(s, master, observed)
     _note_rescue(s, master)
     held = holdings.get(reading.replid)
-    if held is None or held.process != data.process or held.left_at_ms is not None:
+    if held is None or held.run_id != data.run_id or held.left_at_ms is not None:
         held = _begin(s, master, observed, reading.replid, reading)
         held.file_of = _file_of(s, master, observed, reading)
     elif data.point.offset > held.offset:
@@ -92,7 +92,7 @@ def _note_failure(s: Situation, master: Master, observed: ServerObservation) -> 
     """Note whether the master is being replaced for another reason than a switchover."""
     running, at_master = master.failover, s.server(master)
     has_failed = master.s_down or (running is not None and running.mode is not FailoverMode.COORDINATED)
-    if has_failed or (observed.is_master and master.role is Role.MASTER):
+    if has_failed or (observed.is_configured_master and master.role is Role.MASTER):
         for held in at_master.holdings.values():
             held.failed = has_failed or (held.failed and held.left_at_ms is not None)
 
@@ -112,16 +112,16 @@ def _begin(s: Situation, master: Master, observed: ServerObservation, replid: st
     parent = holdings.get(reading.replid2 or "")
     changes = None
     is_promoted = reading.role is Role.MASTER  # a replica without a stream has reported offset 1, and forks at 0
-    if parent is not None and parent.process == reading.run_id and reading.replid2_until + is_promoted > parent.offset:
+    if parent is not None and parent.run_id == reading.run_id and reading.replid2_until + is_promoted > parent.offset:
         changes = parent.changes if is_promoted and _was_idle(s, master, parent, reading) else None
         parent.offset, parent.final = reading.replid2_until - 1, True  # a promotion or a partial resynchronisation
         parent.reached_at_ms, parent.no_writes_after = s.now_ms, None
-    new = Holding(offset=0, process=reading.run_id, reached_at_ms=s.now_ms, started_at_ms=observed.started_at_ms or 0)
+    new = Holding(offset=0, run_id=reading.run_id, reached_at_ms=s.now_ms, started_at_ms=observed.started_at_ms or 0)
     if parent is not None and changes is not None:  # whatever it has counted since then, it has written itself
         new.offset, new.changes, new.no_writes_after = parent.offset, changes, parent.offset
     held = holdings.setdefault(replid, new)
-    if held.process != reading.run_id:
-        held.process, held.changes, held.counted = reading.run_id, None, held.counted and held.final
+    if held.run_id != reading.run_id:
+        held.run_id, held.changes, held.counted = reading.run_id, None, held.counted and held.final
         held.restarted = True
     held.left_at_ms = None
     if len(holdings) > MAX_ENTRIES:
@@ -152,9 +152,9 @@ def assess(s: Situation, master: Master, observed: ServerObservation, prove: Pro
     """The losses that are known after an INFO of this server, once the ledger is up to date. Reports that wait for a
     fact are tried again with each INFO of the master."""
     newest, at_master = _newest(s, master), s.server(master)
-    if newest is None or observed.replid != newest or observed.loading or observed.foreign:
+    if newest is None or observed.replid != newest or observed.loading or observed.foreign_reason:
         return
-    leads = observed.is_master and master.role is Role.MASTER
+    leads = observed.is_configured_master and master.role is Role.MASTER
     servers = s.observations.masters[master.name].servers.values()
     for one in servers if leads or len(observed.holdings) > 1 else ():
         if one.file_start is not None and one.file_start.has_only_file and _is_writer(one, newest):
@@ -164,7 +164,7 @@ def assess(s: Situation, master: Master, observed: ServerObservation, prove: Pro
     for one in servers if leads else (observed,):
         if at_master.file_start is not None and (late := file_starts.of_late_writer(at_master.file_start, one)):
             yield _event(s, master, one.address, late)
-        if one.replid == newest and not (one.loading or one.foreign):
+        if one.replid == newest and not (one.loading or one.foreign_reason):
             if len(one.holdings) > 1 and _is_fork_known(s, master, newest) and not file_starts.awaits_title(s, one):
                 yield from _report(s, master, one, newest, prove, pending=False)
         elif newest not in one.holdings and _is_lost_master(s, master, one):
@@ -193,7 +193,12 @@ def _newest(s: Situation, master: Master) -> str | None:
 def _report_unseen(s: Situation, master: Master, rescue: Rescue) -> Iterator[Event]:
     """A rescue is reported even if its leader started after the old master failed, and has nothing to compare."""
     entry, old = rescue.entry, s.observations.masters[master.name].servers.get(rescue.writer)
-    if old is None or old.is_master or entry.replid in old.holdings or entry.replid in s.lineage(master).from_files:
+    if (
+        old is None
+        or old.is_configured_master
+        or entry.replid in old.holdings
+        or entry.replid in s.lineage(master).from_files
+    ):
         return
     where = IN_ITS_FILES if old.command.open else ON_ITS_DISK
     loss = Loss(verdict="unknown", replid=entry.replid, epoch=entry.epoch, why=UNSEEN, where=where)
@@ -232,7 +237,7 @@ def _is_worth_a_report(
         return True
     if s.lineage(master).from_files.keys() >= old.keys():
         return False
-    is_planned = not observed.is_master and not any(one.failed for one in old.values())
+    is_planned = not observed.is_configured_master and not any(one.failed for one in old.values())
     return not (
         loss.verdict == "unknown" and is_planned and (loss.pending or file_starts.is_clean(observed.file_start))
     )
@@ -250,7 +255,11 @@ def _is_fork_known(s: Situation, master: Master, replid: str) -> bool:
 def _is_lost_master(s: Situation, master: Master, observed: ServerObservation) -> bool:
     """Whether a replaced master is down, and that has not been reported."""
     holdings = observed.holdings.values()
-    if observed.is_master or not any(one.wrote for one in holdings) or any(one.announced for one in holdings):
+    if (
+        observed.is_configured_master
+        or not any(one.wrote for one in holdings)
+        or any(one.announced for one in holdings)
+    ):
         return False
     closed_ms = 0 if observed.command.open else s.now_ms - (observed.command.lost_at_ms or s.now_ms)
     return closed_ms > GONE_MS or master.replicas[observed.address].s_down
@@ -280,7 +289,7 @@ def _diverged(
 
     def is_measurable(replid: str, one: Holding) -> bool:
         is_complete = from_files.get(one.file_of or replid)
-        return is_complete is None or not (is_complete or one.file_of or one.process != observed.told_by)
+        return is_complete is None or not (is_complete or one.file_of or one.run_id != observed.data_run_id)
 
     return {
         replid: one
@@ -306,17 +315,19 @@ def _loss(
 ) -> Loss | None:
     """What these holdings of a server have beyond the timeline."""
     size = diverged_bytes(s, master, kept, [Point(replid, one.offset) for replid, one in old.items()])
-    restarted = any(one.restarted or one.process != observed.told_by for one in old.values())
+    restarted = any(one.restarted or one.run_id != observed.data_run_id for one in old.values())
     if not (size or restarted) and _is_writer(observed, _newest(s, master) or ""):
         return None  # it has only changed its ID
     replid, first = next(iter(old.items()))
     placed = all(diverged_bytes(s, master, kept, [Point(one, 0)]) is not None for one in old)
     salvage = observed.salvage or SalvageResult()
-    final = {replid for replid, one in old.items() if one.final or (salvage.fenced and one.process == observed.told_by)}
+    final = {
+        replid for replid, one in old.items() if one.final or (salvage.fenced and one.run_id == observed.data_run_id)
+    }
     exact = placed and len(final) == len(old) and all(one.counted for one in old.values())
     marks = s.lineage(master).marks.get(replid, ()) if replid in kept else ()
     mark = max((one for one in marks if one.offset <= kept[replid]), default=None)
-    verdict = _verdict(s, master, old, kept, size, mark, salvage, observed.told_by, exact=exact)
+    verdict = _verdict(s, master, old, kept, size, mark, salvage, observed.data_run_id, exact=exact)
     why = IS_DOWN if pending else UNPLACED if not placed else RESTARTED if restarted else UNSEEN
     if size is None and restarted and first.had_keys and _started_empty(observed):
         verdict, why = "lost", RESTARTED_EMPTY
@@ -346,7 +357,7 @@ def _where(s: Situation, is_down: bool, has_restarted: bool) -> str:
 
 def _started_empty(observed: ServerObservation) -> bool:
     data = observed.data
-    return observed.is_master and data is not None and (data.empty or data.had_no_file)
+    return observed.is_configured_master and data is not None and (data.empty or data.had_no_file)
 
 
 def _verdict(
@@ -367,7 +378,7 @@ def _verdict(
         return "lost"
     if salvage.commands == 0 and exact:
         return "none"
-    if size is None or (salvage.commands == 0 and all(one.process == process for one in old.values())):
+    if size is None or (salvage.commands == 0 and all(one.run_id == process for one in old.values())):
         return "unknown"  # whatever it was seen to have, the salvage has found no write in it
     began_ms = min(one.started_at_ms for one in old.values()) if mark is None else mark.at_ms
     length_ms = max(one.reached_at_ms for one in old.values()) - began_ms + s.state.timing.publish_period_ms

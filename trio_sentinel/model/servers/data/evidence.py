@@ -18,7 +18,7 @@ def is_ahead(s: Situation, master: Master, replica: Replica) -> bool:
     that only the master has."""
     at_master, observed = s.server(master), s.server(master, replica.address)
     mine, its, restart = at_master.data, observed.data, at_master.restart
-    if mine is None or its is None or restart is None or observed.foreign or (mine.empty and its.empty):
+    if mine is None or its is None or restart is None or observed.foreign_reason or (mine.empty and its.empty):
         return False
     timeline = positions.timeline_of(s, master)
     if timeline.missing(mine.point, its.point) is None:
@@ -43,7 +43,7 @@ def has_lost_writes(s: Situation, master: Master, size: int) -> bool:
     observed = s.server(master)
     assert observed.data is not None and observed.restart is not None
     had, kept = observed.restart.had, ancestry(s.lineage(master).forks, observed.data.point)
-    earlier = {replid: one for replid, one in observed.holdings.items() if one.process != observed.data.process}
+    earlier = {replid: one for replid, one in observed.holdings.items() if one.run_id != observed.data.run_id}
     length_ms = s.state.timing.info_period_ms
     found = writes.beyond(s, master, earlier, kept, size=size, length_ms=length_ms, removed_keys=0)
     return found.at_least > 0 or (had is not None and _has_more_keys(had, observed.data))

@@ -44,7 +44,7 @@ def note(s: Situation, master: Master, observed: ServerObservation, reading: Inf
     data, before, start = observed.data, observed.earlier_data, observed.file_start
     if data is None or not master.ledger.entries:
         return
-    is_new = before is None or before.process != data.process
+    is_new = before is None or before.run_id != data.run_id
     if is_new:
         start = observed.file_start = _begin(s, master, observed, reading, start)
     if start is not None and not data.as_master:

@@ -34,7 +34,7 @@ def note_data(s: Situation, master: Master, observed: ServerObservation, reading
     offset = reading.written_offset if reading.role is Role.MASTER else reading.repl_offset
     data = Dataset(
         point=Point(reading.replid or NO_REPLID, offset or 0),
-        process=reading.run_id,
+        run_id=reading.run_id,
         as_master=reading.role is Role.MASTER,
         empty=reading.keys == 0,
         is_promoted=_is_promoted(reading),
@@ -49,13 +49,13 @@ def note_data(s: Situation, master: Master, observed: ServerObservation, reading
         at_ms=s.now_ms,
     )
     if reading.master_link_up:
-        observed.left_at = None
-    elif observed.is_master and data.as_master and reading.replid == master.ledger.newest:
+        observed.disconnect_point = None
+    elif observed.is_configured_master and data.as_master and reading.replid == master.ledger.newest:
         heard = heard_replicas(s, master, reading)
         for replica in (s.server(master, address) for address in master.replicas):
-            replica.left_at = None if replica.address in heard else replica.left_at or data.point
-    if data.aof_bytes is not None and not observed.is_master:
-        data = replace(data, unfiled=_unfiled(s.server(master), observed.data, data))
+            replica.disconnect_point = None if replica.address in heard else replica.disconnect_point or data.point
+    if data.aof_bytes is not None and not observed.is_configured_master:
+        data = replace(data, non_write_bytes=_unfiled(s.server(master), observed.data, data))
     forks, replid = s.lineage(master).forks, reading.replid
     if replid is not None and reading.replid2 is not None:
         note_fork(forks, replid, reading.replid2, reading.replid2_until)
@@ -87,13 +87,13 @@ def is_rewritten(before: Dataset, restarted: Dataset) -> bool:
 
 
 def _unfiled(at_master: ServerObservation, before: Dataset | None, data: Dataset) -> int:
-    """The new `Dataset.unfiled` of a replica. The sum restarts with the interval in which the master last reported, so
+    """The new `Dataset.non_write_bytes`. The sum restarts with the interval in which the master last reported, so
     it covers at least the time that the growth of the master's file is compared over."""
     grown = file_growth(before, data.aof_bytes)
-    if before is None or grown is None or (before.process, before.point.replid) != (data.process, data.point.replid):
+    if before is None or grown is None or (before.run_id, before.point.replid) != (data.run_id, data.point.replid):
         return 0
     last = at_master.data if at_master.restart is None else at_master.restart.had
-    earlier = before.unfiled if last is not None and last.at_ms < before.at_ms else 0
+    earlier = before.non_write_bytes if last is not None and last.at_ms < before.at_ms else 0
     return earlier + max(0, data.point.offset - before.point.offset - grown)
 
 
@@ -102,7 +102,7 @@ def has_all_writes(had: Dataset | None, restarted: Dataset, replica: Dataset) ->
     grown = file_growth(had, restarted.aof_bytes)
     if had is None or grown is None or had.point.replid != replica.point.replid:
         return False
-    return replica.point.offset - replica.unfiled <= had.point.offset + grown
+    return replica.point.offset - replica.non_write_bytes <= had.point.offset + grown
 
 
 def _unreported_fork(
@@ -118,7 +118,7 @@ def _unreported_fork(
     before, (replid, offset) = observed.data, data.point
     if replid in master.ledger.replids or (before is not None and before.point.replid == replid):
         return None
-    if before is not None and before.process == data.process:
+    if before is not None and before.run_id == data.run_id:
         stayed_master = before.as_master and data.as_master and before.point.replid != NO_REPLID
         return Fork(*before.point, before.point.offset) if stayed_master else None
     has_copied = not data.as_master and observed.master_link_down_ms != NEVER_SYNCED_MS
@@ -126,11 +126,15 @@ def _unreported_fork(
         return None
     base = backlog_from if data.as_master and backlog_from is not None else offset
     if before is None:  # this sentinel was restarted too. A master needs better proof than the ledger's lower bound
-        recorded = None if observed.is_master or s.confirmations(master) else _recorded_point(master, observed)
+        recorded = (
+            None if observed.is_configured_master or s.confirmations(master) else _recorded_point(master, observed)
+        )
         return None if recorded is None else Fork(*recorded, base)
     if (grown := file_growth(before, data.aof_bytes)) is None or is_rewritten(before, data):
         return None
-    if grown and observed.is_master and not s.confirmations(master):  # hellos are in the stream, and not in the file
+    if (
+        grown and observed.is_configured_master and not s.confirmations(master)
+    ):  # hellos are in the stream, and not in the file
         grown += hello_bytes(s, master, (observed.command.lost_at_ms or s.now_ms) - before.at_ms)
     return Fork(before.point.replid, before.point.offset + grown, base)
 
@@ -191,7 +195,7 @@ def unlinked_ms(observed: ServerObservation, served_at_ms: Millis | None) -> Mil
 def kept_its_link(s: Situation, master: Master, observed: ServerObservation) -> bool:
     """Whether a replica had a link until the last sign of life of the process that wrote the ledger's newest entry."""
     at_master = s.server(master)
-    serves = at_master.identified and not (at_master.loading or at_master.foreign) and master.role is Role.MASTER
+    serves = at_master.identified and not (at_master.loading or at_master.foreign_reason) and master.role is Role.MASTER
     same = serves and at_master.restart is None and at_master.wrote_at_ms is not None
     served_at_ms = at_master.last_ok_at_ms if same else at_master.wrote_at_ms
     return observed.master_link_down_ms != NEVER_SYNCED_MS and unlinked_ms(observed, served_at_ms) <= LINK_MARGIN_MS

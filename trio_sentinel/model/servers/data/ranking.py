@@ -23,7 +23,7 @@ from trio_sentinel.model.servers import identity, overrides, zones
 from trio_sentinel.model.servers.comparison import replicas as comparison
 from trio_sentinel.model.servers.comparison.rules import LAG_BYTES
 from trio_sentinel.model.servers.data import positions
-from trio_sentinel.model.servers.problems import refusal, refused_orders
+from trio_sentinel.model.servers.problems import denied_commands, refusal
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master, Replica
 from trio_sentinel.model.values import Address, Millis, Role
@@ -125,7 +125,7 @@ def replicates_elsewhere(s: Situation, master: Master, address: Address) -> Reas
     if (observed.info_at_ms or 0) - switched_at_ms < REPOINTED_MS or master.replicas[address].role is not Role.REPLICA:
         return None
     is_elsewhere = positions.follows_another(s, master, observed)
-    return because(Code.FOLLOWS_ANOTHER, leader=observed.leader) if is_elsewhere else None
+    return because(Code.FOLLOWS_ANOTHER, leader=observed.replicates_from) if is_elsewhere else None
 
 
 def disqualified(
@@ -146,10 +146,10 @@ def disqualified(
     timing = s.state.timing
     ok_ago_ms, ok_limit_ms = s.now_ms - observed.last_ok_at_ms, 5 * timing.ping_period_ms
     info_limit_ms = 5 * timing.ping_period_ms if down else 3 * timing.info_period_ms
-    if observed.command.open and observed.foreign:
+    if observed.command.open and observed.foreign_reason:
         return identity.foreign_server(s, master, replica.address)
     if replica.s_down:
-        return with_error(because(Code.REPLICA_DOWN, silent=length(ok_ago_ms)), observed.complaint)
+        return with_error(because(Code.REPLICA_DOWN, silent=length(ok_ago_ms)), observed.ping_error)
     if not observed.command.open:
         return because(Code.UNCONNECTED)
     if replica.address.host in s.observations.addresses and (twin := _twin(s, master, replica)) is not None:
@@ -159,8 +159,8 @@ def disqualified(
     if (drained := overrides.drain_of(s, replica.address)) is not None:
         assert isinstance(drained.order.what, Drain)
         return because(Code.DRAINED, origin=drained.order.origin, machine=drained.order.what.machine)
-    if observed.refused_orders:
-        return next(refused_orders(observed.refused_orders, master))
+    if observed.denied_commands:
+        return next(denied_commands(observed.denied_commands, master))
     if observed.denied and (error := observed.missing_command) is not None:
         return refusal(error, master)
     if observed.priority == 0 and not rescue:
@@ -169,7 +169,7 @@ def disqualified(
         return because(Code.LOADING)
     if observed.info_at_ms is None or not observed.identified:
         return because(Code.NO_INFO_YET)
-    if observed.told_by != observed.process:
+    if observed.data_run_id != observed.run_id:
         return because(Code.DATA_NOT_REPORTED)
     info_ago_ms = s.now_ms - observed.info_at_ms
     if info_ago_ms > info_limit_ms:
@@ -186,9 +186,9 @@ def disqualified(
 def _twin(s: Situation, master: Master, replica: Replica) -> Address | None:
     """The server that has answered for a replica whose name has several addresses. For the other servers and for
     clients that name may lead elsewhere."""
-    process, shared_names = s.server(master, replica.address).process, s.observations.addresses
+    process, shared_names = s.server(master, replica.address).run_id, s.observations.addresses
     others = (one for one in (master.address, *master.replicas) if one.host not in shared_names)
-    return next((one for one in others if process is not None and s.server(master, one).process == process), None)
+    return next((one for one in others if process is not None and s.server(master, one).run_id == process), None)
 
 
 def _unfit_data(s: Situation, master: Master, replica: Replica) -> Reason | None:
@@ -202,7 +202,7 @@ def _unfit_data(s: Situation, master: Master, replica: Replica) -> Reason | None
         # Without any INFO from the master, nothing shows that a lost link ended together with its last write.
         if not (positions.is_in_sync(s, master, replica) and (linked or at_master.wrote_at_ms is not None)):
             if not at_master.refuses_login:
-                return because(Code.MASTER_REJECTS, error=at_master.complaint)
+                return because(Code.MASTER_REJECTS, error=at_master.ping_error)
             return because(Code.SYNC_UNKNOWN if linked else Code.MASTER_ALIVE, master=master.name)
     if _lacks_data(s, master, replica):
         return because(Code.NO_DATA, master=master.name)
@@ -213,7 +213,7 @@ def _locks_us_out(s: Situation, at_master: ServerObservation) -> bool:
     """Whether the master is alive and rejects this sentinel's password, certificate or connection. It may well be
     serving other clients."""
     rejected_at_ms = at_master.rejected_at_ms
-    if at_master.complaint and rejected_at_ms is not None and s.now_ms - rejected_at_ms <= REJECTED_MS:
+    if at_master.ping_error and rejected_at_ms is not None and s.now_ms - rejected_at_ms <= REJECTED_MS:
         return True
     return at_master.refuses_login and at_master.command.open
 
@@ -349,7 +349,7 @@ def awaited(s: Situation, master: Master) -> tuple[Address, Millis] | None:
 
 def _may_have_more(s: Situation, master: Master, ranking: Ranking, best: Replica) -> Iterator[Address]:
     in_sync = any(positions.is_in_sync(s, master, master.replicas[one]) for one in (best.address, *ranking.behind))
-    if not in_sync and master.role is Role.MASTER and not s.server(master).foreign:
+    if not in_sync and master.role is Role.MASTER and not s.server(master).foreign_reason:
         yield master.address
     timeline = positions.timeline_of(s, master)
     reached = timeline.position(s.server(master, best.address).point)

@@ -26,12 +26,12 @@ def note_master(s: Situation, master: Master, observed: ServerObservation, befor
     """The master has reported its dataset; `before` is the last one from its address. If it has restarted, its trial
     begins, and the replicas are asked immediately."""
     data, pending = observed.data, observed.restart
-    if data is None or (before is not None and before.process == data.process):
+    if data is None or (before is not None and before.run_id == data.run_id):
         return  # nearly always
     observed.restart = None
     if observed.replid in (None, master.ledger.newest) or not master.replicas:
         return
-    started_at_ms = observed.started_at_ms or observed.reborn_at_ms or 0
+    started_at_ms = observed.started_at_ms or observed.run_id_changed_at_ms or 0
     serves_since_ms = max(started_at_ms, observed.loading_changed_at_ms)
     is_placed = data.point.replid in s.lineage(master).forks
     can_judge = s.now_ms - serves_since_ms <= WAIT_MS or (is_placed and before is not None)
@@ -48,7 +48,7 @@ def _was_elected(s: Situation, master: Master, started_at_ms: Millis) -> bool:
     return unrecorded and started_at_ms <= max(timer.followed_at_ms, timer.since_ms)
 
 
-def is_on_trial(s: Situation, master: Master) -> bool:
+def restart_is_unverified(s: Situation, master: Master) -> bool:
     """Whether a restarted master may still be replaced for what it lacks. Its new writes count too, so that ends after
     WAIT_MS unless it is empty or idle. During a pause, the operator has chosen its data."""
     observed = s.server(master)
@@ -61,7 +61,7 @@ def is_on_trial(s: Situation, master: Master) -> bool:
 
 def is_unproven(s: Situation, master: Master) -> bool:
     """Whether a replica is ahead of the restarted master, or has not been compared with it yet."""
-    if not is_on_trial(s, master):
+    if not restart_is_unverified(s, master):
         return False
     return any(not is_compared(s, master, one) or evidence.is_ahead(s, master, one) for one in master.replicas.values())
 
@@ -76,16 +76,21 @@ def awaits_replicas(s: Situation, master: Master) -> bool:
 def is_compared(s: Situation, master: Master, replica: Replica) -> bool:
     """Whether a replica has reported its data since the restart of the master."""
     restart, observed = s.server(master).restart, s.server(master, replica.address)
-    heard_at_ms = observed.info_at_ms if observed.foreign or observed.data is None else observed.data.at_ms
+    heard_at_ms = observed.info_at_ms if observed.foreign_reason or observed.data is None else observed.data.at_ms
     return restart is None or (not observed.loading and (heard_at_ms or 0) >= restart.seen_at_ms)
 
 
 def is_back(s: Situation, master: Master) -> bool:
     """Whether the master is on trial, and serves clients."""
     observed = s.server(master)
-    if not is_on_trial(s, master) or master.role is not Role.MASTER or observed.loading or observed.foreign:
+    if (
+        not restart_is_unverified(s, master)
+        or master.role is not Role.MASTER
+        or observed.loading
+        or observed.foreign_reason
+    ):
         return False
-    current = observed.told_by == observed.process and observed.command.open
+    current = observed.data_run_id == observed.run_id and observed.command.open
     return current and s.now_ms - observed.last_ok_at_ms <= SILENT_MS
 
 

@@ -36,12 +36,12 @@ def plan(s: Situation, master: Master, address: Address, to: Address) -> Salvage
     if not (observed.data.as_master or ahead or unplaced):
         return None
     return SalvagePlan(
-        process=observed.process,
+        process=observed.run_id,
         replid=observed.replid,
-        follows=None if observed.data.as_master else observed.leader,
+        follows=None if observed.data.as_master else observed.replicates_from,
         kept=tuple(Point(*one) for one in kept.items()),
         to=to,
-        to_process=target.process,
+        to_process=target.run_id,
         epochs=(epoch, master.leader_epoch),
     )
 
@@ -60,7 +60,7 @@ def is_current(state: SentinelState, observations: Observations, name: str, plan
     if master is None or (_epoch_of(master, plan.to), master.leader_epoch) != plan.epochs:
         return False
     target = master if master.address == plan.to else master.replicas[plan.to]
-    return not target.s_down and observations.servers[name, plan.to].process == plan.to_process
+    return not target.s_down and observations.servers[name, plan.to].run_id == plan.to_process
 
 
 def fork_of(plan: SalvagePlan, reading: InfoReading) -> Point | None:
@@ -82,7 +82,7 @@ def ended(s: Situation, heard: SalvageEnded) -> None:
     if result.path or observed.salvage is None or not observed.salvage.path:
         observed.salvage = result
     held = None if result.point is None else observed.holdings.get(result.point.replid)
-    if held is not None and result.point is not None and held.process == observed.process:
+    if held is not None and result.point is not None and held.run_id == observed.run_id:
         if result.point.offset > held.offset:
             held.offset, held.reached_at_ms, held.no_writes_after = result.point.offset, s.now_ms, None
         held.had_keys = held.had_keys or bool(result.path)

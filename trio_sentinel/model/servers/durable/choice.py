@@ -54,7 +54,7 @@ def reachable(s: Situation, master: Master) -> list[Address]:
     for address in membership.members(master):
         observed = s.server(master, address)
         answers = observed.silent_since_ms is None or s.now_ms - observed.silent_since_ms <= SILENT_MS
-        obeys = not (observed.loading or observed.refused_orders or observed.complaint)
+        obeys = not (observed.loading or observed.denied_commands or observed.ping_error)
         if answers and obeys and identity.is_ours(observed) and observed.data is not None:
             found.append(address)
     return found
@@ -218,13 +218,13 @@ def unsettled_at_ms(s: Situation, master: Master) -> Millis:
     Whatever a single sentinel must not repair is settled in this one way: a master that has restarted, servers that a
     dead leader left detached, and a master without enough replicas while other servers replicate from elsewhere."""
     observed = s.server(master)
-    if observed.foreign or observed.info_at_ms is None or observed.loading:
+    if observed.foreign_reason or observed.info_at_ms is None or observed.loading:
         return NEVER_MS
     if detach_address.is_detached(observed):
         return observed.conf_changed_at_ms
     if not observed.durability.as_master or pause_of(s, master) is not None:
         return NEVER_MS
-    if observed.restart is not None and restarts.is_on_trial(s, master):
+    if observed.restart is not None and restarts.restart_is_unverified(s, master):
         return observed.restart.seen_at_ms
     at_ms, writable = NEVER_MS, fence.is_writable(s, master, observed)
     for stray in membership.strays(s, master):

@@ -23,10 +23,16 @@ WAIT_MS: Final = 12_000
 def note(s: Situation, master: Master, observed: ServerObservation) -> None:
     """Note who can confirm the master's writes, and where a server has left an older stream."""
     confirmers, held = s.lineage(master).confirmers, observed.holdings.get(observed.replid or "")
-    if not s.confirmations(master) or held is None or observed.replid is None or observed.loading or observed.foreign:
+    if (
+        not s.confirmations(master)
+        or held is None
+        or observed.replid is None
+        or observed.loading
+        or observed.foreign_reason
+    ):
         return
     held.is_intact = observed.durability.intact
-    if observed.is_master and observed.durability.as_master and observed.replid == master.ledger.newest:
+    if observed.is_configured_master and observed.durability.as_master and observed.replid == master.ledger.newest:
         confirmers.setdefault(observed.replid, {}).update(dict.fromkeys(membership.everyone(s, master), NO_END))
         confirmers[observed.replid][observed.address] = NOTHING  # it does not acknowledge its own writes
         if len(confirmers) > MAX_ENTRIES:
@@ -35,7 +41,7 @@ def note(s: Situation, master: Master, observed: ServerObservation) -> None:
         confirmers[observed.replid][observed.address] = NO_END
     left, ends = observed.holdings.get(observed.replid2 or ""), confirmers.get(observed.replid2 or "")
     if ends is not None and left is not None and not left.wrote:
-        if left.is_intact and left.final and left.process == observed.process:
+        if left.is_intact and left.final and left.run_id == observed.run_id:
             ends[observed.address] = left.offset
 
 

@@ -35,12 +35,12 @@ def is_mark(address: Address) -> bool:
 
 def is_detached(observed: ServerObservation) -> bool:
     """Whether a server was detached at its last INFO."""
-    return not observed.durability.as_master and is_mark(observed.leader)
+    return not observed.durability.as_master and is_mark(observed.replicates_from)
 
 
 def detached_in(observed: ServerObservation, near: Epoch) -> Epoch | None:
     """The epoch in which a server was detached, taken to be the one closest to `near`; None if it is not detached."""
-    found = _HOST.fullmatch(observed.leader.host) if is_detached(observed) else None
+    found = _HOST.fullmatch(observed.replicates_from.host) if is_detached(observed) else None
     if found is None:
         return None
     a, b, c = map(int, found.groups())

@@ -98,7 +98,7 @@ def _contact(s: Situation, observed: ServerObservation, reading: InfoReading) ->
     until_ms = s.now_ms - max(0, down_ms - ROUNDING_MS)
     if before is None:
         return Contact(source, until_ms, linked=False)
-    if (reading.run_id, reading.repl_offset) == (observed.process, observed.repl_offset):  # it has heard nothing since
+    if (reading.run_id, reading.repl_offset) == (observed.run_id, observed.repl_offset):  # it has heard nothing since
         until_ms = min(until_ms, before.until_ms)
     if source.port == 0:  # it was detached just now, or earlier
         return Contact(before.source, until_ms, before.linked)

@@ -66,7 +66,7 @@ def highest(s: Situation, master: Master, servers: Sequence[ServerObservation], 
     files = {one: _length(master, one, marker) for one, marker in equal.items() if is_from_file(master, one)}
     running = [one for one in equal if one not in files]
     longest = [one for one, length in files.items() if length == max(files.values())]
-    if running and not (longest and _is_ahead(equal[longest[0]], longest[0].is_master, running)):
+    if running and not (longest and _is_ahead(equal[longest[0]], longest[0].is_configured_master, running)):
         return streams.covering(s, master, running, running, unknown)
     return [one.address for one in longest]
 
@@ -76,7 +76,7 @@ def _length(master: Master, observed: ServerObservation, marker: Marker) -> tupl
     exact, the others may have counted older writes: then it wins if its file is whole, or the markers have stopped."""
     is_exact = marker.tail_bytes is not None and not marker.is_rewritten
     is_first = not is_exact and (marker.is_whole or not is_current(master, observed))
-    return observed.is_master and is_first, marker.tail_bytes or 0, observed.is_master
+    return observed.is_configured_master and is_first, marker.tail_bytes or 0, observed.is_configured_master
 
 
 def _is_ahead(file: Marker, is_master: bool, running: Sequence[ServerObservation]) -> bool:

@@ -86,19 +86,19 @@ def informed_at_ms(s: Situation, master: Master) -> Millis:
 def note_process(s: Situation, master: Master, observed: ServerObservation, reading: InfoReading) -> None:
     """Note a restart, and a promotion. `observed` still has the previous INFO."""
     known = observed.durability
-    if known.process != reading.run_id:
-        had_a_process = known.process is not None or observed.came_at_ms is None  # the file may have named it
+    if known.run_id != reading.run_id:
+        had_a_process = known.run_id is not None or observed.came_at_ms is None  # the file may have named it
         restarted = had_a_process and (reading.uptime_ms or 0) < CAUGHT_UP_MS
         restarted = restarted or any(one.address == observed.address for one in master.ledger.processes)
         saved = next((one for one in master.ledger.processes if one.run_id == reading.run_id), None)
         known.intact = saved is not None and saved.has_caught_up
         known.has_restarted = restarted if saved is None else not saved.has_caught_up
-        known.process, known.owes, known.seen_at_ms = reading.run_id, None, s.now_ms
-        if known.has_restarted and not observed.is_master:
+        known.run_id, known.catch_up_point, known.seen_at_ms = reading.run_id, None, s.now_ms
+        if known.has_restarted and not observed.is_configured_master:
             s.server(master).polling.make_due()
             s.due_sooner.append(s.server(master))
     elif reading.role is Role.MASTER and reading.replid:
-        if (observed.is_master and known.intact) or detach_address.is_detached(observed):
+        if (observed.is_configured_master and known.intact) or detach_address.is_detached(observed):
             promotions = s.lineage(master).promotions
             promotions[reading.replid] = None
             if len(promotions) > MAX_PROMOTIONS:
@@ -116,17 +116,21 @@ def note_data(s: Situation, master: Master, observed: ServerObservation) -> None
         known.intact = True
         for address in master.replicas:
             replica = s.server(master, address).durability
-            if replica.owes is None and replica.seen_at_ms <= observed.info_asked_at_ms and not replica.intact:
-                replica.owes = data.point
+            if (
+                replica.catch_up_point is None
+                and replica.seen_at_ms <= observed.info_asked_at_ms
+                and not replica.intact
+            ):
+                replica.catch_up_point = data.point
     elif not (known.intact or data.as_master or observed.master_link_down_ms == NEVER_SYNCED_MS):
-        known.intact = not known.has_restarted or has_reached(s, master, observed, known.owes)
+        known.intact = not known.has_restarted or has_reached(s, master, observed, known.catch_up_point)
 
 
 def processes(master: Master, observed: ServerObservation) -> tuple[Process, ...]:
     """The processes in the ledger after an INFO of one server."""
     known, saved = observed.durability, master.ledger.processes
-    caught_up = Process(observed.address, known.process or "", has_caught_up=True)
-    if caught_up in saved or known.process is None or not (known.intact or known.has_restarted):
+    caught_up = Process(observed.address, known.run_id or "", has_caught_up=True)
+    if caught_up in saved or known.run_id is None or not (known.intact or known.has_restarted):
         return saved
     others = (one for one in saved if one.address != observed.address and one.address in members(master))
     return tuple(sorted((*others, caught_up._replace(has_caught_up=known.intact))))
@@ -222,10 +226,13 @@ def is_confirmed_by_peers(s: Situation, master: Master) -> bool:
 # ---------------------------------------------------------------- leaving
 
 
-def is_passed(s: Situation, master: Master, left_at: Point | None) -> bool:
+def is_passed(s: Situation, master: Master, disconnect_point: Point | None) -> bool:
     """Whether W replicas that the master still hears have everything up to the point at which it lost another one."""
     others = (s.server(master, one) for one in members(master)[1:])
-    passed = (one.left_at is None and one.durability.intact and has_reached(s, master, one, left_at) for one in others)
+    passed = (
+        one.disconnect_point is None and one.durability.intact and has_reached(s, master, one, disconnect_point)
+        for one in others
+    )
     return sum(passed) >= s.confirmations(master)
 
 
@@ -233,7 +240,7 @@ def may_leave(s: Situation, master: Master, address: Address) -> bool:
     """Whether a replica may be forgotten."""
     if not s.confirmations(master) or master.replicas[address].upstream or address in master.ledger.superseded:
         return True
-    return s.sane(master) and is_passed(s, master, s.server(master, address).left_at)
+    return s.is_healthy(master) and is_passed(s, master, s.server(master, address).disconnect_point)
 
 
 def note_readers(master: Master, observed: ServerObservation, reading: InfoReading) -> None:
@@ -241,5 +248,5 @@ def note_readers(master: Master, observed: ServerObservation, reading: InfoReadi
     known = observed.durability
     if reading.readers or not master.ledger.readers:
         known.readers_left_at = None
-    elif observed.is_master and known.as_master and reading.replid == master.ledger.newest:
+    elif observed.is_configured_master and known.as_master and reading.replid == master.ledger.newest:
         known.readers_left_at = known.readers_left_at or observed.point
