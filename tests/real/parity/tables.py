@@ -1034,6 +1034,7 @@ SENTINEL = _stories(
     a sentinel config set loglevel notice
     a sentinel config set loglevel foo
     a sentinel config set announce-ip "\\x01"
+    a sentinel config set announce-ip ""
     a sentinel config set x
     a sentinel config foo x y
     a sentinel config set announce-port x foo bar
