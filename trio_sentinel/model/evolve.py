@@ -175,15 +175,15 @@ def _host_problem_over(state: SentinelState, event: e.HostProblemOver) -> None:
 
 
 def _standing_orders_restored(state: SentinelState, event: e.StandingOrdersRestored) -> None:
-    state.overrides = {known.order.what: known for known in event.known}
+    state.standing = {known.order.what: known for known in event.known}
 
 
 def _standing_order_known(state: SentinelState, event: e.StandingOrderTaken | e.StandingOrderEnded) -> None:
-    state.overrides[event.known.order.what] = event.known
+    state.standing[event.known.order.what] = event.known
 
 
 def _standing_order_expired(state: SentinelState, event: e.StandingOrderExpired) -> None:
-    del state.overrides[event.order.what]
+    del state.standing[event.order.what]
 
 
 def _failover_held(state: SentinelState, event: e.FailoverHeld) -> None:

@@ -79,7 +79,7 @@ def snapshot_of(state: SentinelState, unchanged: Mapping[str, MasterSnapshot] | 
         current_epoch=state.current_epoch,
         settings=state.settings,
         masters=tuple(made.get(name) or _master_snapshot(master) for name, master in state.masters.items()),
-        orders=tuple([known.order for known in state.overrides.values()]),
+        orders=tuple([known.order for known in state.standing.values()]),
     )
 
 

@@ -119,7 +119,7 @@ class Saves:
         lost = [order for since, order in self._orders if since <= version]
         self._orders = [(since, order) for since, order in self._orders if since > version]
         yield from (
-            order for order in lost if (known := self._s.state.overrides.get(order.what)) and known.order == order
+            order for order in lost if (known := self._s.state.standing.get(order.what)) and known.order == order
         )
 
     def _drop_waiting_pause(self, link: ServerLink, released: list[Effect]) -> None:

@@ -310,7 +310,7 @@ class SentinelState(Struct, kw_only=True):
     """What the host lacks (``problems.py``)."""
     names: dict[str, str] = field(default_factory=dict)
     """Resolved host names: name -> numeric IP."""
-    overrides: dict[What, Known] = field(default_factory=dict)
+    standing: dict[What, Known] = field(default_factory=dict)
     """The standing orders, with those that are over. Rules ask ``servers/overrides.py``."""
 
     def ip(self, host: str) -> str:

@@ -73,12 +73,12 @@ def orders_of(
     state: SentinelState, observations: Observations, now_ms: Millis, masters: Iterable[Master] | None = None
 ) -> tuple[OrderReport, ...]:
     """The orders in force; with `masters`, only those that concern one of them."""
-    if not state.overrides:
+    if not state.standing:
         return ()
     wanted = None if masters is None else {master.name for master in masters}
     return tuple(
         _report(state, observations, known, now_ms)
-        for known in state.overrides.values()
+        for known in state.standing.values()
         if not known.order.over and known.ends_at_ms > now_ms and _concerns(known, wanted)
     )
 
@@ -146,7 +146,7 @@ def plan_of_drain(
     if isinstance(given, Refusal | Refused):
         return given
     (known,) = [event.known for event in given if isinstance(event, StandingOrderTaken)]
-    drained = replace(state, overrides={**state.overrides, what: known})
+    drained = replace(state, standing={**state.standing, what: known})
     s, moving, staying = situation_at(drained, observations, now_ms), [], []
     for name, reason in _masters_there(s, what):
         if reason is None or reason.code == Code.FAILOVER_RUNNING.value:

@@ -71,7 +71,7 @@ def test_a_minority_records_a_pause_and_its_end_but_no_drain() -> None:
     assert holds(kit)
     assert "is recorded here" in reply(kit, resume)
     assert "is recorded here" not in reply(kit, COMMANDS["drain"])
-    assert Drain(host=R1.host) not in kit.engine.state.overrides
+    assert Drain(host=R1.host) not in kit.engine.state.standing
 
 
 def test_after_a_partition_the_reply_waits_until_a_peer_has_named_the_master() -> None:

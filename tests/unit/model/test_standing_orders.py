@@ -111,7 +111,7 @@ def test_an_order_holds_until_its_end() -> None:
     kit.wait(1)
     assert not holds(kit)
     kit.wait(1000)
-    assert not kit.engine.state.overrides
+    assert not kit.engine.state.standing
 
 
 def test_the_later_of_two_orders_holds_in_whatever_sequence_they_come() -> None:
@@ -121,8 +121,8 @@ def test_the_later_of_two_orders_holds_in_whatever_sequence_they_come() -> None:
     for kit, orders in ((first, (older, newer, same)), (second, (same, newer, older))):
         for one in orders:
             told(kit, one)
-    assert first.engine.state.overrides == second.engine.state.overrides
-    assert first.engine.state.overrides[PAUSE].order == newer
+    assert first.engine.state.standing == second.engine.state.standing
+    assert first.engine.state.standing[PAUSE].order == newer
 
 
 def test_a_sentinel_that_was_away_learns_that_an_order_is_over() -> None:
@@ -132,7 +132,7 @@ def test_a_sentinel_that_was_away_learns_that_an_order_is_over() -> None:
     resume(kit)
     told(kit, order(kit, given_at_ms=kit.wall_ms - 1))
     assert not holds(kit)
-    over = kit.engine.state.overrides[PAUSE].order
+    over = kit.engine.state.standing[PAUSE].order
     told(away, over, by=P2)
     assert not holds(away)
     kit.wait(60 * MINUTE_MS)
@@ -151,7 +151,7 @@ def test_a_restart_keeps_the_orders_and_their_end() -> None:
     pause(kit, 10 * MINUTE_MS)
     kit.now_ms += 11 * MINUTE_MS
     kit.restart()
-    assert not kit.engine.state.overrides
+    assert not kit.engine.state.standing
 
 
 def test_a_clock_that_is_wrong_makes_no_order_eternal() -> None:
@@ -187,17 +187,17 @@ def test_an_order_with_a_made_up_time_does_not_rule_out_later_ones() -> None:
     assert resume(kit).one(e.StandingOrderEnded).known.order.rank > highest.rank
     other = given()
     other.wait(1000)
-    assert told(other, kit.engine.state.overrides[PAUSE].order).has(e.StandingOrderEnded), "the others take it, too"
+    assert told(other, kit.engine.state.standing[PAUSE].order).has(e.StandingOrderEnded), "the others take it, too"
 
 
 def test_the_number_of_orders_has_a_limit() -> None:
     kit = given()
     told(kit, *(order(kit, what=Pause(master=f"m{n}")) for n in range(MAX_ORDERS + 5)))
-    assert len(kit.engine.state.overrides) == MAX_ORDERS
+    assert len(kit.engine.state.standing) == MAX_ORDERS
     assert pause(kit).one(fx.Answer).error == Refusal.TOO_MANY_ORDERS.value
     resume(kit, Pause(master="m3"))
     assert pause(kit).one(fx.Answer).error is None, "one that is over makes room"
-    assert len(kit.engine.state.overrides) == MAX_ORDERS
+    assert len(kit.engine.state.standing) == MAX_ORDERS
 
 
 def test_only_known_sentinels_that_are_believed_can_tell_orders() -> None:
@@ -664,4 +664,4 @@ def test_a_short_pause_does_not_end_a_longer_one() -> None:
     kit.wait(5000)
     assert holds(kit)
     pause(kit, 2 * MINUTE_MS)
-    assert kit.engine.state.overrides[PAUSE].ends_at_ms == kit.now_ms + 2 * MINUTE_MS
+    assert kit.engine.state.standing[PAUSE].ends_at_ms == kit.now_ms + 2 * MINUTE_MS

@@ -19,7 +19,7 @@ def test_a_master_that_can_leave_is_named_and_nothing_changes() -> None:
     kit.wait(11_000)
     assert plan(kit, MASTER.host) == DrainPlan(moving=(NAME,))
     assert plan(kit, R1.host) == DrainPlan()
-    assert not kit.engine.state.overrides
+    assert not kit.engine.state.standing
     assert isinstance(plan(kit, "10.0.0.77"), Refused)
 
 

@@ -97,7 +97,7 @@ def check(s: Situation, master: Master) -> Iterator[Event]:
 
 def obey(s: Situation, master: Master) -> Iterator[Event]:
     """Forget whom an operator has named. Somebody who answers one of the sentinels is not gone, and all keep it."""
-    if not s.state.overrides or master.failover is not None:
+    if not s.state.standing or master.failover is not None:
         return
     for known, what in [*forgotten(s, master.name)]:
         why = f"requested {known.order.origin}"
@@ -179,7 +179,7 @@ def expected(s: Situation, master: Master) -> dict[Address | RunId, tuple[Addres
 def due(s: Situation, master: Master) -> Iterator[Millis]:
     """When to look again."""
     first_down_ms = _first_down_ms(master)
-    if s.state.overrides and any(_named(s, master, what) is not None for _, what in forgotten(s, master.name)):
+    if s.state.standing and any(_named(s, master, what) is not None for _, what in forgotten(s, master.name)):
         yield s.now_ms + LOOK_FOR_ANSWERS_MS
     if first_down_ms < NEVER_MS:
         size = s.state.extras.expected

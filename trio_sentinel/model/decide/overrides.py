@@ -103,7 +103,7 @@ def take_back(s: Situation, asked: StandingOrderEndAsked) -> tuple[Event, ...] |
 def _new(
     s: Situation, what: What, origin: Origin, wall_ms: Millis, length_ms: Millis, *, over: bool = False
 ) -> StandingOrder:
-    known = s.state.overrides.get(what)
+    known = s.state.standing.get(what)
     return StandingOrder(
         what=what,
         given_at_ms=wall_ms if known is None else max(wall_ms, known.order.given_at_ms + 1),
@@ -125,7 +125,7 @@ def news(s: Situation, heard: StandingOrdersHeard) -> Iterator[tuple[StandingOrd
     """The orders of another sentinel that replace what is known here, and how long they hold. One that ends in this
     moment is over here already, and would go to and fro."""
     for order, left_ms in zip(heard.orders, heard.left_ms, strict=True):
-        known = s.state.overrides.get(order.what)
+        known = s.state.standing.get(order.what)
         if known is None or order.rank > known.order.rank:
             if left_ms >= MIN_LENGTH_MS // 2 and order.given_at_ms <= heard.wall_ms + MOST_AHEAD_MS:
                 yield order, left_ms
@@ -137,7 +137,7 @@ def _left_ms(order: StandingOrder, wall_ms: Millis) -> Millis:
 
 def _taken(s: Situation, order: StandingOrder, ends_at_ms: Millis) -> Iterator[Event]:
     """Nothing follows if there is no room for it."""
-    standing = s.state.overrides
+    standing = s.state.standing
     if order.what not in standing and len(standing) >= MAX_ORDERS:
         over = [known for known in standing.values() if known.order.over]
         if not over:
@@ -155,6 +155,6 @@ def restored(orders: tuple[StandingOrder, ...], wall_ms: Millis | None, now_ms: 
 
 def check_ends(s: Situation) -> Iterator[Event]:
     """The orders whose end has come."""
-    for known in s.state.overrides.values():
+    for known in s.state.standing.values():
         if known.ends_at_ms <= s.now_ms:
             yield StandingOrderExpired(order=known.order)

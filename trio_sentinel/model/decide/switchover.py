@@ -113,7 +113,7 @@ def _is_mine(s: Situation, master: Master, order: StandingOrder) -> bool:
 
 def return_when_back(s: Situation, master: Master) -> Iterator[Event]:
     """A machine that was about to stop has been started again."""
-    for address in (master.address, *master.replicas) if s.state.overrides else ():
+    for address in (master.address, *master.replicas) if s.state.standing else ():
         drained = drain_of(s, address)
         if drained is not None and _has_restarted(s.server(master, address), drained):
             yield end_override(s, drained, "it restarted")
@@ -131,7 +131,7 @@ def due(s: Situation, master: Master) -> Iterator[Millis]:
     """When to look again whether a master can leave its machine, or a machine is back."""
     if master.failover is None and _preferred(s, master) is not None:
         yield s.now_ms + LEAVE_LOOK_MS
-    if s.state.overrides and master.failover is None:
+    if s.state.standing and master.failover is None:
         if any(drain_of(s, address) is not None for address in (master.address, *master.replicas)):
             yield s.now_ms + LEAVE_LOOK_MS
 

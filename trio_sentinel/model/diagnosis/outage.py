@@ -192,10 +192,10 @@ def _waiting(s: Situation, master: Master, blockers: Reasons, why_down: Reason) 
 
 def _drain_in_the_way(s: Situation, master: Master) -> Drain | None:
     """The drain of the replica that would be promoted if nothing were drained."""
-    others = {what: known for what, known in s.state.overrides.items() if not isinstance(what, Drain)}
-    if len(others) == len(s.state.overrides) or s.confirmations(master):  # durable mode promotes a drained one too
+    others = {what: known for what, known in s.state.standing.items() if not isinstance(what, Drain)}
+    if len(others) == len(s.state.standing) or s.confirmations(master):  # durable mode promotes a drained one too
         return None
-    undrained = replace(s, state=replace(s.state, overrides=others))
+    undrained = replace(s, state=replace(s.state, standing=others))
     best = rank(undrained, master).best or rescue.best(undrained, master)
     known = None if best is None else drain_of(s, best)
     return known.order.what if known is not None and isinstance(known.order.what, Drain) else None

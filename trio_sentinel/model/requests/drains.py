@@ -80,7 +80,7 @@ class Drains:
 
     def _quiet_ms(self, one: _Waiting) -> Millis:
         """For how long no master must have been there."""
-        order, peers = self._s.state.overrides[one.asked.what].order, self._s.observations.peers.values()
+        order, peers = self._s.state.standing[one.asked.what].order, self._s.observations.peers.values()
         late = [peer for peer in peers if order not in (peer.knows or ())]
         if any(peer.command.open and peer.knows is not None for peer in late):
             return NEVER_MS  # it is about to say so

@@ -15,7 +15,7 @@ from trio_sentinel.model.values import Address, Origin, RunId
 
 def active(s: Situation, what: What) -> Known | None:
     """The order about this, if there is one that holds."""
-    known = s.state.overrides.get(what)
+    known = s.state.standing.get(what)
     return None if known is None or known.order.over or known.ends_at_ms <= s.now_ms else known
 
 
@@ -23,7 +23,7 @@ def active_as(s: Situation, what: What) -> list[Known]:
     """The active overrides that `what` means. A host can be drained under each of its names."""
     same: list[What] = [what]
     if isinstance(what, Drain):
-        drains = (one for one in s.state.overrides if isinstance(one, Drain))
+        drains = (one for one in s.state.standing if isinstance(one, Drain))
         same = [one for one in drains if one.port == what.port and s.state.same_host(one.host, what.host)]
     return [known for one in same if (known := active(s, one)) is not None]
 
@@ -49,7 +49,7 @@ def pause_of(s: Situation, master: Master) -> Known | None:
 
 
 def _pauses_of(s: Situation, master: Master) -> list[Known]:
-    if not s.state.overrides:  # nearly always
+    if not s.state.standing:  # nearly always
         return []
     found = (active(s, Pause(master=master.name)), active(s, Pause()))
     return [one for one in found if one is not None]
@@ -68,7 +68,7 @@ def keeps_vote_from(s: Situation, master: Master, candidate: RunId) -> bool:
 
 def drain_of(s: Situation, address: Address) -> Known | None:
     """The order because of which the server at `address` is about to stop."""
-    for what in s.state.overrides:
+    for what in s.state.standing:
         if isinstance(what, Drain) and is_on(s, address, what) and (known := active(s, what)) is not None:
             return known
     return None
@@ -87,14 +87,14 @@ def is_moving_to(s: Situation, master: Master, what: Drain) -> bool:
 
 def forgotten(s: Situation, master: str) -> Iterator[tuple[Known, Forget]]:
     """The orders to forget somebody who belongs to a master."""
-    for what, known in s.state.overrides.items():
+    for what, known in s.state.standing.items():
         if isinstance(what, Forget) and what.master == master and active(s, what) is not None:
             yield known, what
 
 
 def forgets_replica(s: Situation, master: Master, address: Address) -> Known | None:
     """The order to forget the server at `address`."""
-    if not s.state.overrides:
+    if not s.state.standing:
         return None
     for known, what in forgotten(s, master.name):
         if what.replica is not None and s.state.names_same_server(what.replica, address):
@@ -104,4 +104,4 @@ def forgets_replica(s: Situation, master: Master, address: Address) -> Known | N
 
 def forgets_sentinel(s: Situation, master: str, run_id: RunId) -> Known | None:
     """The order to forget a sentinel."""
-    return active(s, Forget(master=master, sentinel=run_id)) if s.state.overrides else None
+    return active(s, Forget(master=master, sentinel=run_id)) if s.state.standing else None

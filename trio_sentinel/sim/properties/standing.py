@@ -33,7 +33,7 @@ class Orders:
         """Check one event with the state before it."""
         if isinstance(event, e.StandingOrderTaken) and isinstance(event.known.order.what, Forget):
             self._note_death(event.known.order.what)
-        if not state.overrides:
+        if not state.standing:
             return
         now_ms = sentinel.clock_ms()
         match event:
@@ -112,7 +112,7 @@ def _is_told(heard: Any, ended: StandingOrder) -> bool:
 
 
 def _in_force(state: SentinelState, now_ms: int) -> dict[What, StandingOrder]:
-    return {what: one.order for what, one in state.overrides.items() if not one.order.over and one.ends_at_ms > now_ms}
+    return {what: one.order for what, one in state.standing.items() if not one.order.over and one.ends_at_ms > now_ms}
 
 
 def _pause_of(state: SentinelState, master: str, now_ms: int) -> StandingOrder | None:

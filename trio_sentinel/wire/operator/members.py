@@ -36,7 +36,7 @@ def member_of(state: SentinelState, master: Master, word: str) -> Forget:
     that are down can be meant. Raises CommandRefused."""
     members = {one.address: Forget(master=master.name, replica=one.address) for one in master.replicas.values()}
     members |= {one.address: Forget(master=master.name, sentinel=one.run_id) for one in master.peers.values()}
-    gone = [what for what in state.overrides if isinstance(what, Forget) and what.master == master.name]
+    gone = [what for what in state.standing if isinstance(what, Forget) and what.master == master.name]
     members = {what.replica: what for what in gone if what.replica is not None} | members
     ids = {*master.peers, *(what.sentinel for what in gone if what.sentinel is not None)}
     if len(word) >= SHORTEST_ID and (by_id := sorted(one for one in ids if one.startswith(word))):

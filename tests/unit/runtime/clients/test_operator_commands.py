@@ -53,7 +53,7 @@ def test_a_pause_needs_an_end() -> None:
 def test_orders_tell_who_wants_what_until_when() -> None:
     port = ClientPort()
     port.model.monitor("mymaster")
-    port.model.state.overrides[ORDER.what] = Known(ORDER, 0, port.model.clock_ms + 1)
+    port.model.state.standing[ORDER.what] = Known(ORDER, 0, port.model.clock_ms + 1)
     client = port.client()
     (order,) = documents.read(OrdersReport, client.read("SENTINEL", "ORDERS")).orders
     assert (order.order, order.origin) == ("pause mymaster", ORDER.origin)
@@ -122,6 +122,6 @@ def test_the_end_of_an_override_can_be_planned() -> None:
     port = ClientPort()
     client = port.client()
     assert client.say(b"SENTINEL RESUME mymaster PLAN\r\n") == b"-ERR There is no such order\r\n"
-    port.model.state.overrides[ORDER.what] = Known(ORDER, 0, port.model.clock_ms + 1)
+    port.model.state.standing[ORDER.what] = Known(ORDER, 0, port.model.clock_ms + 1)
     assert client.read("SENTINEL", "RESUME", "mymaster", "PLAN") == "pause mymaster"
     assert {type(one) for one in port.model.asked} == {RollCallAsked}

@@ -34,9 +34,9 @@ REPEAT_MS = 10_000
 
 def tell(s: Situation, observed: PeerObservation, effects: list[Effect]) -> Millis:
     """Tell a peer the standing orders if that is due; returns when to look again."""
-    if not s.state.overrides or not observed.command.open:
+    if not s.state.standing or not observed.command.open:
         return NEVER_MS
-    told = [known for what, known in s.state.overrides.items() if not _is_broken(s, observed, what)]
+    told = [known for what, known in s.state.standing.items() if not _is_broken(s, observed, what)]
     orders = tuple([known.order for known in told])
     if orders == observed.sent_overrides:
         if observed.knows == frozenset(orders):

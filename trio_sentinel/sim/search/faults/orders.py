@@ -183,6 +183,6 @@ def end_work(cluster: Cluster) -> None:
     """The work is done: every pause is taken back, and every machine is ready again."""
     for sentinel in cluster.sentinels.values():
         if sentinel.kind == "ours":
-            for what, known in tuple(sentinel.engine.state.overrides.items()):
+            for what, known in tuple(sentinel.engine.state.standing.items()):
                 if isinstance(what, Pause | Drain) and not known.order.over:
                     take_back(sentinel, what)
