@@ -67,6 +67,6 @@ def test_a_master_that_is_back_soon_or_refused_to_few_is_not_replaced(seed: int)
 
 def test_without_the_rule_for_it_there_are_failovers(monkeypatch: pytest.MonkeyPatch) -> None:
     """A planted mistake: who is refused once takes the process for gone."""
-    monkeypatch.setattr(crash, "_is_certain", lambda s, observed: observed.refused_since_ms is not None)
+    monkeypatch.setattr(crash, "is_certain", lambda s, observed: observed.refused_since_ms is not None)
     with pytest.raises(Exception, match="property 43"):
         failovers(0)

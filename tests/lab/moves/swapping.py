@@ -29,7 +29,7 @@ CALM_S = FAILOVER_TIMEOUT_S + 15.0
 """By then, sentinels have given orders to every server that they take for their own."""
 GROWN_UP_S = 20.0
 """Servers that were started in the same seconds as the master cannot be told from it, started again
-(``belonging.MARGIN_MS``)."""
+(``lineage.MARGIN_MS``)."""
 _ORDER = re.compile(r"(REPLICAOF \S+|\w+ MODE) enabled \(user request from '.* name=sentinel-(\w{8})-cmd")
 _COPY = re.compile(r"Full resync from (?:master|primary): (\w{40})")
 

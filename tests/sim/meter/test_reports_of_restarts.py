@@ -10,6 +10,7 @@ from tests.unit.reports.journals import merged_history
 from tests.unit.reports.test_failover_endings import after_a_cold_start
 from trio_sentinel.model import inputs as i
 from trio_sentinel.model.events import DataLossAssessed
+from trio_sentinel.model.observe.history import durability
 from trio_sentinel.model.records.loss import FileStart, Loss
 from trio_sentinel.model.servers.data import file_starts
 from trio_sentinel.model.servers.durable import confirmers
@@ -110,7 +111,7 @@ def test_that_is_not_claimed_while_a_replica_is_missing() -> None:
 
 def test_nor_if_a_tool_could_acknowledge_writes(monkeypatch: pytest.MonkeyPatch) -> None:
     """The tool has left by the time of the crash, but the sentinels do not know how much it had."""
-    cluster, note = running(), confirmers.note
+    cluster, note = running(), durability.note_confirmers
 
     def with_tool(s, master, observed) -> None:
         with monkeypatch.context() as patch:
@@ -118,9 +119,9 @@ def test_nor_if_a_tool_could_acknowledge_writes(monkeypatch: pytest.MonkeyPatch)
             patch.setattr(confirmers.membership, "everyone", lambda *_: [*everyone, Address("10.0.0.9", 0)])
             note(s, master, observed)
 
-    monkeypatch.setattr(confirmers, "note", with_tool)
+    monkeypatch.setattr(durability, "note_confirmers", with_tool)
     cluster.world.run_for(2000)
-    monkeypatch.setattr(confirmers, "note", note)
+    monkeypatch.setattr(durability, "note_confirmers", note)
     assert after_a_crash(cluster) == {"unknown"}
 
 

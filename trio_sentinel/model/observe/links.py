@@ -25,7 +25,7 @@ from trio_sentinel.model.observations import (
     is_login_error,
     is_turned_away,
 )
-from trio_sentinel.model.observe import names, pace
+from trio_sentinel.model.observe import names, pace, refused_connections
 from trio_sentinel.model.servers import crash
 from trio_sentinel.model.situation import NO_MASTERS, Situation
 from trio_sentinel.model.state import (
@@ -122,7 +122,7 @@ def opened(s: Situation, heard: i.LinkOpened) -> tuple[str, ...] | None:
         assert isinstance(observed, ServerObservation)
         connection = observed.pubsub
         connection.heard_at_ms = s.now_ms
-        crash.note_accepted(s, observed)
+        refused_connections.note_accepted(s, observed)
     else:
         connection = observed.command
         observed.end_conversation()
@@ -134,7 +134,7 @@ def opened(s: Situation, heard: i.LinkOpened) -> tuple[str, ...] | None:
             observed.login_tried_at_ms, observed.next_login = s.now_ms, ""
             observed.permissions_checked_at_ms = None
             names.begin_trial(s, observed)
-            crash.note_accepted(s, observed)
+            refused_connections.note_accepted(s, observed)
         else:
             observed.proven = heard.proven
             if heard.proven:
@@ -194,7 +194,7 @@ def lost(s: Situation, heard: i.LinkLost) -> tuple[str, ...] | None:
     s.connect_queue.end(observed)
     if not was_open:
         if isinstance(observed, ServerObservation) and heard.channel is Channel.COMMAND:
-            crash.note_failed_attempt(s, observed, refused=heard.refused)
+            refused_connections.note_failed_attempt(s, observed, refused=heard.refused)
             observed.durability.refuses_connections = heard.refused
             if observed.refused_since_ms is not None:
                 return (observed.master,)

@@ -22,9 +22,9 @@ from trio_sentinel.model.observations import (
     ServerObservation,
 )
 from trio_sentinel.model.observe import links, pace
+from trio_sentinel.model.observe.history import lineage
 from trio_sentinel.model.observe.probes.hellos import make_hellos_due
 from trio_sentinel.model.observe.probes.info import expect_info
-from trio_sentinel.model.servers import identity
 from trio_sentinel.model.servers.durable import fence
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import (
@@ -233,13 +233,13 @@ def _master_moved(s: Situation, event: e.MasterSwitched | e.MasterReset) -> Iter
     follows = isinstance(event, e.MasterSwitched) and event.follows
     timer.followed, timer.followed_at_ms = (timer.followed + 1 if follows else 0), s.now_ms
     if isinstance(event, e.MasterSwitched) and event.only_in_file:
-        identity.forget_all(s, event.subject.master)
+        lineage.forget_all(s, event.subject.master)
     if isinstance(event, e.MasterSwitched):
         master = s.state.masters[event.subject.master]
         if event.by is None:
-            identity.adopt(s, master, event.new)
+            lineage.adopt(s, master, event.new)
         else:
-            identity.follow_hello(s, master)
+            lineage.follow_hello(s, master)
     if isinstance(event, e.MasterReset):
         observed = s.server(s.state.masters[event.subject.master])
         if timer.lineage.in_doubt and observed.command.open:
@@ -268,7 +268,7 @@ def _members(s: Situation, timer: MasterObservation) -> Forgotten:
 
 
 def _promotion_seen(s: Situation, event: e.PromotionSeen) -> Iterator[Effect]:
-    identity.adopt(s, s.state.masters[event.subject.master], event.address)
+    lineage.adopt(s, s.state.masters[event.subject.master], event.address)
     return iter(())
 
 

@@ -22,11 +22,10 @@ from trio_sentinel.model.observations import (
     Stranger,
 )
 from trio_sentinel.model.observe import links, names
+from trio_sentinel.model.observe.history import holdings, lineage
 from trio_sentinel.model.observe.probes import fence, hellos, info, markers, members, overrides, ping, questions, users
 from trio_sentinel.model.peers import trust
 from trio_sentinel.model.records.override_kinds import What
-from trio_sentinel.model.servers import identity
-from trio_sentinel.model.servers.data import salvage
 from trio_sentinel.model.servers.overrides import forgets_sentinel
 from trio_sentinel.model.situation import NO_MASTERS, Situation
 from trio_sentinel.model.state import (
@@ -73,7 +72,7 @@ def _hello_heard(s: Situation, heard: i.HelloHeard) -> tuple[str, ...] | None:
         if forgotten is not None:  # it is one of ours, whichever master it names
             if not _goes_on(s, forgotten.order.what):
                 return None
-        elif identity.note_hello(s, heard):
+        elif lineage.note_hello(s, heard):
             return None
         if hello.master in s.state.masters and not topology.usable(s, Address(hello.host, hello.port)):
             names.note_unusable(s, hello.master, hello.host, hello.host, hello.run_id)
@@ -216,7 +215,7 @@ PERCEIVE: dict[type[i.Input], Callable[[Situation, Any], tuple[str, ...] | None]
     i.InfoHeard: info.answered,
     i.PauseAnswered: _pause_answered,
     i.MasterStopped: _master_stopped,
-    i.SalvageEnded: salvage.ended,
+    i.SalvageEnded: holdings.salvage_ended,
     i.HelloAccepted: hellos.answered,
     i.PubSubHeard: links.pubsub_heard,
     i.HelloHeard: _hello_heard,

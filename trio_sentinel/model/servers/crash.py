@@ -28,24 +28,7 @@ CONNECTING_MS: Final = 1000
 """A replica that was told to follow the master is asked this often whether it has its link."""
 
 
-# ---------------------------------------------------------------- what is heard
-
-
-def note_failed_attempt(s: Situation, observed: ServerObservation, *, refused: bool) -> None:
-    """An attempt to connect to a server has failed."""
-    crash_after_ms, began_at_ms = s.state.extras.detect.crash_after_ms, observed.command.wanted_at_ms
-    if crash_after_ms is None or began_at_ms is None or not observed.is_configured_master or _is_certain(s, observed):
-        return
-    if not (refused and _has_worked(s, observed)):
-        observed.refused_since_ms = None
-    elif observed.refused_since_ms is None:
-        observed.refused_since_ms = observed.refused_at_ms = s.now_ms
-        s.due_sooner += s.observations.masters[observed.master].servers.values()
-    elif s.now_ms - began_at_ms <= crash_after_ms:  # one that was heard so late says nothing about now
-        observed.refused_at_ms = began_at_ms
-
-
-def _has_worked(s: Situation, observed: ServerObservation) -> bool:
+def has_worked(s: Situation, observed: ServerObservation) -> bool:
     """Whether connections were accepted at this address before. Where a name has several, that is known only after the
     master has answered at one of them."""
     host = observed.address.host
@@ -53,16 +36,7 @@ def _has_worked(s: Situation, observed: ServerObservation) -> bool:
     return known and observed.command.opened_at_ms is not None
 
 
-def note_accepted(s: Situation, observed: ServerObservation) -> None:
-    """A connection is open. A master that counts as down must also answer a PING."""
-    if observed.refused_since_ms is not None and not s.state.masters[observed.master].s_down:
-        observed.refused_since_ms = None
-
-
-# ---------------------------------------------------------------- what follows from it
-
-
-def _is_certain(s: Situation, observed: ServerObservation) -> bool:
+def is_certain(s: Situation, observed: ServerObservation) -> bool:
     """Whether connections were refused for long enough. The last attempt must have begun that late: if nobody answers
     any more, time alone proves nothing."""
     since_ms, crash_after_ms = observed.refused_since_ms, s.state.extras.detect.crash_after_ms
@@ -73,9 +47,9 @@ def gone_since_ms(s: Situation, master: Master) -> Millis | None:
     """Since when the process of the master is gone; None if that is not certain, or if its name leads to another
     address by now."""
     observed = s.server(master)
-    if not _is_certain(s, observed):
+    if not is_certain(s, observed):
         return None
-    is_gone = master.s_down or (_has_worked(s, observed) and not _may_live(s, master, observed))
+    is_gone = master.s_down or (has_worked(s, observed) and not _may_live(s, master, observed))
     return observed.refused_since_ms if is_gone else None
 
 
@@ -108,7 +82,7 @@ def attempt_due_ms(s: Situation, observed: ServerObservation, usual_ms: Millis) 
     if (since_ms := observed.refused_since_ms) is None:
         return usual_ms
     crash_after_ms = s.state.extras.detect.crash_after_ms
-    if crash_after_ms is None or _is_certain(s, observed):
+    if crash_after_ms is None or is_certain(s, observed):
         return usual_ms
     decides_at_ms = since_ms + crash_after_ms
     return -(-decides_at_ms // GRID_MS) * GRID_MS if s.pace.grid_ms else min(usual_ms, decides_at_ms)

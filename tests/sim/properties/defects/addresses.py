@@ -6,6 +6,7 @@ from tests.sim.properties.defects.planting import Defect, Patch
 from trio_sentinel.model.decide import topology
 from trio_sentinel.model.observations import Lineage
 from trio_sentinel.model.observe import names, on_event
+from trio_sentinel.model.observe.history import lineage
 from trio_sentinel.model.servers import identity
 
 GIVEN_AWAY = (("address of others", 10), ("kill server", 1))
@@ -18,7 +19,7 @@ SLOWLY = (("named", True), ("pause_ms", 40_000), ("faults_ms", 120_000), ("lasti
 
 def _whoever_is_there_is_ours(patch: Patch) -> None:
     """As in stock: who answers at the address of a replica is ordered to follow the master."""
-    patch.setattr(identity, "judge", lambda s, master, observed, reading: "")
+    patch.setattr(lineage, "judge", lambda s, master, observed, reading: "")
 
 
 def _any_master_there_is_the_promoted_one(patch: Patch) -> None:

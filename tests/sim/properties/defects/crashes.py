@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from tests.sim.properties.defects.planting import Defect, Patch
+from trio_sentinel.model.observe import refused_connections
 from trio_sentinel.model.servers import crash
 
 RESTARTS = (("quick restart", 8), ("refused connections", 8), ("full listen queue", 3))
@@ -11,12 +12,12 @@ ON = (("crash_after_ms", 250), ("down_after_ms", 5000))
 
 def _one_refusal_is_enough(patch: Patch) -> None:
     """A master is gone as soon as it refuses a connection."""
-    patch.setattr(crash, "_is_certain", lambda s, observed: observed.refused_since_ms is not None)
+    patch.setattr(crash, "is_certain", lambda s, observed: observed.refused_since_ms is not None)
 
 
 def _restart_does_not_count(patch: Patch) -> None:
     """An accepted connection does not end the time of refusals."""
-    patch.setattr(crash, "note_accepted", lambda s, observed: None)
+    patch.setattr(refused_connections, "note_accepted", lambda s, observed: None)
 
 
 def _replicas_are_not_asked(patch: Patch) -> None:

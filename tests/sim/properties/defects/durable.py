@@ -5,6 +5,7 @@ from __future__ import annotations
 from tests.sim.properties.defects.planting import Defect, Patch
 from trio_sentinel.model.decide import admin_commands, durable, member_expiry
 from trio_sentinel.model.events import PositionsFrozen
+from trio_sentinel.model.observe.history import durability
 from trio_sentinel.model.servers.durable import choice, fence, membership
 
 DURABLE = (("durable", 1), ("stable_ms", 2000), ("faults_ms", 15_000))
@@ -57,7 +58,7 @@ def _restarts_count(patch: Patch) -> None:
     def count(s, master, observed):
         observed.durability.intact = True
 
-    patch.setattr(membership, "note_data", count)
+    patch.setattr(durability, "note_intact", count)
 
 
 def _no_wait(patch: Patch) -> None:

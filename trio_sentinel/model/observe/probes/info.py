@@ -17,12 +17,11 @@ from trio_sentinel.model.observations import (
     ServerObservation,
 )
 from trio_sentinel.model.observe import links, names, pace
+from trio_sentinel.model.observe.history import datasets, durability, holdings, lineage, resyncs, starts
 from trio_sentinel.model.observe.probes import users
-from trio_sentinel.model.servers import crash, identity
-from trio_sentinel.model.servers.comparison import replicas
-from trio_sentinel.model.servers.data import divergence, file_starts, positions, restarts
+from trio_sentinel.model.servers import crash
 from trio_sentinel.model.servers.data.ranking import WAIT_MS
-from trio_sentinel.model.servers.durable import fence, membership
+from trio_sentinel.model.servers.durable import membership
 from trio_sentinel.model.situation import NO_MASTERS, Situation
 from trio_sentinel.model.state import (
     Master,
@@ -210,11 +209,11 @@ def answered(s: Situation, heard: i.InfoHeard) -> tuple[str, ...] | None:
     _note_restart(s, master, observed, reading)
     durable = s.confirmations(master) > 0
     if durable:
-        membership.note_process(s, master, observed, reading)
-        fence.note_info(s, master, observed, reading)
+        durability.note_process(s, master, observed, reading)
+        durability.note_fence(s, master, observed, reading)
     if reading.loading is not None:
         observed.set_loading(reading.loading, s.now_ms)
-    identity.note_info(s, master, observed, reading)
+    lineage.note_info(s, master, observed, reading)
     observed.started_at_ms = None if reading.uptime_ms is None else s.now_ms - reading.uptime_ms
     if observed.is_configured_master and (
         reading.unusable or any(one not in master.replicas for one in reading.replicas)
@@ -225,13 +224,13 @@ def answered(s: Situation, heard: i.InfoHeard) -> tuple[str, ...] | None:
     observed.info_text, observed.profile = heard.text, None
     observed.listed, observed.zone = reading.replicas, reading.zone
     if observed.is_configured_master:
-        replicas.note_full_syncs(s, master, observed, reading)
+        resyncs.note_full_syncs(s, master, observed, reading)
     _note_replication(s, observed, reading)
     if not observed.loading:  # a server that loads its file has no replication ID yet
         _note_data(s, master, observed, reading)
     if durable:
-        membership.note_data(s, master, observed)
-        membership.note_readers(master, observed, reading)
+        durability.note_intact(s, master, observed)
+        durability.note_readers(master, observed, reading)
         return (master.name,)  # a server may have to be attached, or an election be needed
     at_master = s.server(master)
     if at_master.restart is not None or at_master.loading:
@@ -285,11 +284,11 @@ def _note_data(s: Situation, master: Master, observed: ServerObservation, readin
     if observed.foreign_reason:
         return
     observed.earlier_data = before
-    positions.note_data(s, master, observed, reading)
-    file_starts.note(s, master, observed, reading)
-    divergence.note(s, master, observed, reading)
+    datasets.note(s, master, observed, reading)
+    starts.note_file_start(s, master, observed, reading)
+    holdings.note(s, master, observed, reading)
     if observed.is_configured_master and reading.role is Role.MASTER:
-        restarts.note_master(s, master, observed, before)
+        starts.note_master(s, master, observed, before)
         s.observations.masters[master.name].forgotten = None
         if observed.restart is None:
             observed.wrote_at_ms = s.now_ms
@@ -322,7 +321,7 @@ def _note_restart(s: Situation, master: Master, observed: ServerObservation, rea
     """Note that another process answers than before."""
     if reading.run_id is not None and observed.run_id not in (None, reading.run_id):
         observed.run_id_changed_at_ms = observed.restarted_at_ms = s.now_ms
-        replicas.note_restart(s, master, observed)
+        resyncs.note_restart(s, master, observed)
         observed.users, observed.users_due_ms = None, s.now_ms
         if observed.started_at_ms is not None:
             observed.before_ran_ms = observed.run_id_at_ms - observed.started_at_ms

@@ -15,14 +15,13 @@ from trio_sentinel.model.servers.comparison import rules
 from trio_sentinel.model.servers.comparison.rules import Difference
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master
-from trio_sentinel.model.values import Address, InfoReading
+from trio_sentinel.model.values import Address
 
 IN_FLIGHT_MS: Final = 1000
 """What the master writes in this time does not count as replication lag."""
 LOOP_MS: Final = 300_000
 LOOP_SYNCS: Final = 3
 """This many full resynchronisations for each replica within `LOOP_MS` are a loop."""
-MAX_SYNC_SAMPLES: Final = 32
 MAX_VERSIONS: Final = 8
 MAX_WITH_USERS: Final = 16
 """With more replicas, users are not read: anybody who can write to a server can announce a thousand."""
@@ -103,29 +102,7 @@ def _lasting_lag(at_master: ServerObservation, observed: ServerObservation) -> i
     return lag if lag - written * gap_ms // max(1, now.at_ms - before.at_ms) > rules.LAG_BYTES else 0
 
 
-# ---------------------------------------------------------------- what one INFO does not show
-
-
-def note_restart(s: Situation, master: Master, observed: ServerObservation) -> None:
-    """A replica that has rejected commands restarts with the gaps in its snapshot, and with a counter of 0. Remember
-    the count until its master has served a full resynchronisation."""
-    stopped_at_ms = observed.command.lost_at_ms or s.now_ms
-    resynced = any(at_ms >= stopped_at_ms for at_ms, _ in s.server(master).full_syncs[1:])
-    rejected = profile_of(observed).rejected + observed.rejected_before
-    observed.rejected_before = 0 if resynced or observed.is_configured_master else rejected
-
-
-def note_full_syncs(s: Situation, master: Master, observed: ServerObservation, reading: InfoReading) -> None:
-    """Note when the master's ``sync_full`` changes."""
-    samples, count = observed.full_syncs, reading.full_syncs
-    if count is None or (samples and samples[-1][1] == count):
-        return
-    if not samples or count < samples[-1][1]:
-        observed.full_syncs = ((s.now_ms, count),)
-        return
-    observed.full_syncs = (*samples[-MAX_SYNC_SAMPLES:], (s.now_ms, count))
-    for replica in (s.server(master, one) for one in master.replicas):
-        replica.rejected_before = 0
+# ---------------------------------------------------------------- resynchronisation loops
 
 
 def resync_loop(s: Situation, master: Master) -> Reason | None:

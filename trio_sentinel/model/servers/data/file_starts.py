@@ -15,21 +15,17 @@ from trio_sentinel.model.records.ledger import MAX_ENTRIES, NO_REPLID
 from trio_sentinel.model.records.loss import FileStart, Loss
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master
-from trio_sentinel.model.values import InfoReading
 
 CLEAN_NOTE: Final = "stopped=clean,started="
 """The time of the start follows. CONFIG REWRITE saves the title, so a later start without ``serve`` has it too."""
 LAUNCH_S: Final = 30
 """A server starts within this time of that note."""
 _CLEAN: Final = re.compile(CLEAN_NOTE + "([0-9]{1,19})")
-_CLOCK: Final = re.compile(rb"\nserver_time_usec:([0-9]{1,13})[0-9]{6}\r")
 _POSITION: Final = re.compile(r"position=([0-9]{1,19}):([0-9]+\+[0-9]+)")
 _WHOLE: Final = re.compile(r"position=\S+,whole")
 """``serve`` has seen the server exit, so its host had power."""
 TITLE_MS: Final = 3000
 """A report waits this long for a server's title."""
-RECENT_MS: Final = 3_600_000
-"""A master that has run for longer may have a new replication ID only because it has freed its backlog."""
 
 STOPPED_CLEANLY: Final = "it was stopped cleanly"
 MAY_BE_CUT: Final = "the master has only its append-only file, and no clean shutdown is known, as after a power failure"
@@ -37,43 +33,6 @@ CRASHED: Final = "the master crashed. Its append-only file has all writes, unles
 OF_A_REPLICA: Final = "a replica was promoted with only its append-only file. If it was lagging, more is missing"
 UNCOMPARED: Final = "its append-only file cannot be compared with the master's"
 IN_FILES: Final = "nowhere, unless another server's file had them and was salvaged"
-
-
-def note(s: Situation, master: Master, observed: ServerObservation, reading: InfoReading) -> None:
-    """Note a restart, and whether the server has replicated since. Its dataset has just been noted."""
-    data, before, start = observed.data, observed.earlier_data, observed.file_start
-    if data is None or not master.ledger.entries:
-        return
-    is_new = before is None or before.run_id != data.run_id
-    if is_new:
-        start = observed.file_start = _begin(s, master, observed, reading, start)
-    if start is not None and not data.as_master:
-        start.has_only_file &= not (reading.master_link_up or reading.replid in master.ledger.replids)
-        start.writer = master.address if start.has_only_file and not master.failover else start.writer
-
-
-def _begin(
-    s: Situation, master: Master, observed: ServerObservation, reading: InfoReading, last: FileStart | None
-) -> FileStart | None:
-    data = observed.data
-    if data is None or data.aof_bytes is None or data.empty:
-        return None
-    has_replicated = not {reading.replid, reading.replid2}.isdisjoint(master.ledger.replids)
-    is_recent = (reading.uptime_ms or 0) < RECENT_MS
-    has_no_parent = reading.replid2 is None or reading.replid2_until <= 1  # promoted before it had a stream
-    is_writer = master.config_epoch <= master.ledger.entries[-1].epoch  # else it may have been promoted since
-    has_only_file = not has_replicated and (not data.as_master or (is_recent and has_no_parent and is_writer))
-    if not has_only_file and observed.earlier_data is None:
-        return None
-    clock = _CLOCK.search(observed.info_text)
-    return FileStart(
-        seen_at_ms=s.now_ms,
-        started_at_s=None if clock is None else int(clock[1]) - (reading.uptime_ms or 0) // 1000,
-        entry=master.ledger.entries[-1],
-        writer=master.address,
-        has_only_file=has_only_file,
-        was_cut=last is not None and last.has_only_file and last.title is not None and not is_clean(last),
-    )
 
 
 def is_clean(start: FileStart | None) -> bool:

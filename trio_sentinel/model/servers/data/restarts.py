@@ -10,7 +10,6 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Final
 
-from trio_sentinel.model.observations import Dataset, Restart, ServerObservation
 from trio_sentinel.model.servers.data import evidence, positions
 from trio_sentinel.model.servers.data.ranking import WAIT_MS, disqualified
 from trio_sentinel.model.servers.overrides import pause_of
@@ -20,32 +19,6 @@ from trio_sentinel.model.values import Address, Millis, Role
 
 SILENT_MS: Final = 2000
 """A master that has not answered for longer may have died again."""
-
-
-def note_master(s: Situation, master: Master, observed: ServerObservation, before: Dataset | None) -> None:
-    """The master has reported its dataset; `before` is the last one from its address. If it has restarted, its trial
-    begins, and the replicas are asked immediately."""
-    data, pending = observed.data, observed.restart
-    if data is None or (before is not None and before.run_id == data.run_id):
-        return  # nearly always
-    observed.restart = None
-    if observed.replid in (None, master.ledger.newest) or not master.replicas:
-        return
-    started_at_ms = observed.started_at_ms or observed.run_id_changed_at_ms or 0
-    serves_since_ms = max(started_at_ms, observed.loading_changed_at_ms)
-    is_placed = data.point.replid in s.lineage(master).forks
-    can_judge = s.now_ms - serves_since_ms <= WAIT_MS or (is_placed and before is not None)
-    if (data.empty and not is_placed) or (can_judge and not _was_elected(s, master, started_at_ms)):
-        had = before if pending is None else pending.had
-        observed.restart = Restart(s.now_ms, serves_since_ms, had, data.changes)
-        s.due_sooner += s.observations.masters[master.name].servers.values()
-
-
-def _was_elected(s: Situation, master: Master, started_at_ms: Millis) -> bool:
-    """Whether this process was chosen after the last entry of the ledger. Then the election has decided what counts."""
-    timer, entries = s.observations.masters[master.name], master.ledger.entries
-    unrecorded = not entries or entries[-1].epoch < master.config_epoch
-    return unrecorded and started_at_ms <= max(timer.followed_at_ms, timer.since_ms)
 
 
 def restart_is_unverified(s: Situation, master: Master) -> bool:

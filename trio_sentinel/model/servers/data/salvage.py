@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from typing import Final
 
-from trio_sentinel.model.inputs import SalvageEnded
 from trio_sentinel.model.observations import Observations
 from trio_sentinel.model.records.ledger import NO_END, Point, ancestry
 from trio_sentinel.model.records.loss import SalvagePlan
@@ -71,19 +70,3 @@ def fork_of(plan: SalvagePlan, reading: InfoReading) -> Point | None:
     if reading.replid2 in kept:
         return Point(reading.replid2, min(kept[reading.replid2], reading.replid2_until - 1))
     return None
-
-
-def ended(s: Situation, heard: SalvageEnded) -> None:
-    """Keep the result for the report of the loss."""
-    observed, result = s.observations.servers.get(heard.link), heard.result
-    if observed is None:
-        return
-    observed.salvage_failures += heard.unreachable
-    if result.path or observed.salvage is None or not observed.salvage.path:
-        observed.salvage = result
-    held = None if result.point is None else observed.holdings.get(result.point.replid)
-    if held is not None and result.point is not None and held.run_id == observed.run_id:
-        if result.point.offset > held.offset:
-            held.offset, held.reached_at_ms, held.no_writes_after = result.point.offset, s.now_ms, None
-        held.had_keys = held.had_keys or bool(result.path)
-        held.counted = held.counted or (result.commands is not None and not held.restarted)  # it has a backlog

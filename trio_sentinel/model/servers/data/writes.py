@@ -12,7 +12,7 @@ from typing import Final, NamedTuple
 from trio_sentinel.model.records.loss import Holding
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master
-from trio_sentinel.model.values import InfoReading, Millis, Role
+from trio_sentinel.model.values import Millis
 
 HELLO_BYTES: Final = 165
 """What a hello adds to the stream, without the master's name and the two hosts."""
@@ -20,8 +20,6 @@ SIGNED_HELLOS: Final = 3
 """With a shared secret, a hello is published twice, and once with signatures."""
 DELETION_BYTES: Final = 128
 """What the expiry of a key adds, if its name has up to 100 bytes."""
-UNSAVED_MS: Final = 2000
-"""A process that is no older has not saved yet, so its count of changes covers its whole life."""
 
 
 class Writes(NamedTuple):
@@ -35,20 +33,6 @@ def hello_bytes(s: Situation, master: Master, length_ms: Millis) -> int:
     """How far unsigned hellos can move the master's offset in this time."""
     count = master.voters * (max(0, length_ms) // s.state.timing.publish_period_ms + 1)
     return count * (HELLO_BYTES + len(master.name) + 2 * len(master.address.host))
-
-
-def note_counters(held: Holding, offset: int, reading: InfoReading) -> None:
-    """While a server's count of changes stays the same, it applies no write. A save resets that count. Expiry moves it
-    on a replica, and not on a master."""
-    before, changes = held.changes, reading.changes
-    held.changes, held.removed_keys = changes, reading.removed_keys
-    if changes is None or changes != before:
-        held.no_writes_after = None if changes is None else offset
-    is_new = reading.role is Role.MASTER and reading.uptime_ms is not None and reading.uptime_ms <= UNSAVED_MS
-    if is_new and changes is not None and changes[1] == 0 and not held.offset:
-        held.no_writes_after = max(0, reading.replid2_until - 1)
-    if changes is not None and before is not None and changes[0] == before[0] and changes[1] > before[1]:
-        held.writes_after = held.offset
 
 
 def beyond(

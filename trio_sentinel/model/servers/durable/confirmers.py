@@ -10,39 +10,13 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from typing import Final
 
-from trio_sentinel.model.observations import ServerObservation
-from trio_sentinel.model.records.ledger import MAX_ENTRIES, NO_END, NOTHING
+from trio_sentinel.model.records.ledger import NO_END
 from trio_sentinel.model.servers.durable import membership
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master
 
 WAIT_MS: Final = 12_000
 """After a failover, a report waits this long for the replicas that answer to follow the new master."""
-
-
-def note(s: Situation, master: Master, observed: ServerObservation) -> None:
-    """Note who can confirm the master's writes, and where a server has left an older stream."""
-    confirmers, held = s.lineage(master).confirmers, observed.holdings.get(observed.replid or "")
-    if (
-        not s.confirmations(master)
-        or held is None
-        or observed.replid is None
-        or observed.loading
-        or observed.foreign_reason
-    ):
-        return
-    held.is_intact = observed.durability.intact
-    if observed.is_configured_master and observed.durability.as_master and observed.replid == master.ledger.newest:
-        confirmers.setdefault(observed.replid, {}).update(dict.fromkeys(membership.everyone(s, master), NO_END))
-        confirmers[observed.replid][observed.address] = NOTHING  # it does not acknowledge its own writes
-        if len(confirmers) > MAX_ENTRIES:
-            del confirmers[next(iter(confirmers))]
-    if not held.wrote and observed.address in confirmers.get(observed.replid, ()):
-        confirmers[observed.replid][observed.address] = NO_END
-    left, ends = observed.holdings.get(observed.replid2 or ""), confirmers.get(observed.replid2 or "")
-    if ends is not None and left is not None and not left.wrote:
-        if left.is_intact and left.final and left.run_id == observed.run_id:
-            ends[observed.address] = left.offset
 
 
 def prove(s: Situation, master: Master, replids: Iterable[str], kept: Mapping[str, int]) -> bool | None:

@@ -9,10 +9,10 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping
 from typing import Final
 
-from trio_sentinel.model.observations import NEVER_SYNCED_MS, Contact, ServerObservation, Stall
+from trio_sentinel.model.observations import Contact, ServerObservation
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master
-from trio_sentinel.model.values import Address, InfoReading, Millis, Role
+from trio_sentinel.model.values import Address, Millis
 
 MAX_LAG_S: Final = 2
 """Replicas acknowledge once a second. With 1, a late acknowledgement could refuse writes in a healthy deployment."""
@@ -61,48 +61,6 @@ def is_unsaved(observed: ServerObservation) -> bool:
 def is_writable(s: Situation, master: Master, observed: ServerObservation) -> bool:
     """Whether a server was a master with enough replicas at its last INFO."""
     return observed.durability.as_master and observed.durability.good_replicas >= s.confirmations(master)
-
-
-def note_info(s: Situation, master: Master, observed: ServerObservation, reading: InfoReading) -> None:
-    """Note how many replicas a master has, and until when a replica can have been heard by its master. `observed` still
-    has the previous INFO."""
-    known = observed.durability
-    known.as_master, known.has_config_file = reading.role is Role.MASTER, reading.has_config_file
-    heard_ago = reading.heard_ago_ms or (0,) * len(reading.replicas)
-    counted = sum(ago_ms <= 1000 * MAX_LAG_S for ago_ms in heard_ago)
-    known.good_replicas = counted if reading.good_replicas is None else reading.good_replicas
-    synchronising = counted > known.good_replicas  # they are listed without a lag, and do not count
-    is_counted = reading.good_replicas is not None and not synchronising
-    known.stall = _stall(reading, s.confirmations(master)) if is_counted else None
-    known.contact = None if known.as_master else _contact(s, observed, reading)
-
-
-def _stall(reading: InfoReading, replicas: int) -> Stall | None:
-    """Hellos extend the stream until the replicas are back, so half of the backlog is a reserve."""
-    best = sorted(reading.heard_ago_ms)[:replicas]
-    if not best or best[-1] < OVERDUE_MS:
-        return None
-    behind = (reading.written_offset or 0) - (reading.acknowledged_offset or 0)
-    return Stall(best[-1], is_in_backlog=reading.backlog_bytes is None or 2 * behind <= reading.backlog_bytes)
-
-
-def _contact(s: Situation, observed: ServerObservation, reading: InfoReading) -> Contact | None:
-    before, source = observed.durability.contact, Address(reading.master_host or "", reading.master_port or 0)
-    if reading.master_link_up:
-        heard_at_ms = s.now_ms - max(0, reading.master_silent_ms - ROUNDING_MS)
-        return Contact(source, heard_at_ms + SILENCE_MS, linked=True)
-    if reading.master_link_down_ms == NEVER_SYNCED_MS:  # an earlier process may have had a link
-        down_ms = reading.uptime_ms or 0
-    else:
-        down_ms = reading.master_link_down_ms
-    until_ms = s.now_ms - max(0, down_ms - ROUNDING_MS)
-    if before is None:
-        return Contact(source, until_ms, linked=False)
-    if (reading.run_id, reading.repl_offset) == (observed.run_id, observed.repl_offset):  # it has heard nothing since
-        until_ms = min(until_ms, before.until_ms)
-    if source.port == 0:  # it was detached just now, or earlier
-        return Contact(before.source, until_ms, before.linked)
-    return Contact(source, until_ms, linked=False)
 
 
 def closed_at_ms(s: Situation, master: Master, detached: Collection[Address]) -> Millis:

@@ -10,23 +10,19 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from typing import Final
 
-from trio_sentinel.model.observations import NEVER_SYNCED_MS, Opinion, ServerObservation
+from trio_sentinel.model.observations import Opinion, ServerObservation
 from trio_sentinel.model.records.ledger import Point, Process, ancestry
 from trio_sentinel.model.servers.data import positions
 from trio_sentinel.model.servers.durable import detach_address, fence
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master
-from trio_sentinel.model.values import Address, InfoReading, Members, Millis, Role, RunId
+from trio_sentinel.model.values import Address, Members, Millis, RunId
 
 ANNOUNCE_MS: Final = 10_000
 """A sentinel tells the others its members at least this often (``observe/probes/members.py``) ..."""
 ANNOUNCED_MS: Final = 25_000
 """... and what it has told counts for this long."""
 INFORMED_MS: Final = 3000
-CAUGHT_UP_MS: Final = 60_000
-"""A replica of which no process is saved has caught up if it has run for this long, and has had a link."""
-MAX_PROMOTIONS: Final = 64
-"""At most this many replication IDs are remembered as started by a promotion."""
 
 
 def members(master: Master) -> list[Address]:
@@ -83,49 +79,6 @@ def informed_at_ms(s: Situation, master: Master) -> Millis:
 # ---------------------------------------------------------------- restarts
 
 
-def note_process(s: Situation, master: Master, observed: ServerObservation, reading: InfoReading) -> None:
-    """Note a restart, and a promotion. `observed` still has the previous INFO."""
-    known = observed.durability
-    if known.run_id != reading.run_id:
-        had_a_process = known.run_id is not None or observed.came_at_ms is None  # the file may have named it
-        restarted = had_a_process and (reading.uptime_ms or 0) < CAUGHT_UP_MS
-        restarted = restarted or any(one.address == observed.address for one in master.ledger.processes)
-        saved = next((one for one in master.ledger.processes if one.run_id == reading.run_id), None)
-        known.intact = saved is not None and saved.has_caught_up
-        known.has_restarted = restarted if saved is None else not saved.has_caught_up
-        known.run_id, known.catch_up_point, known.seen_at_ms = reading.run_id, None, s.now_ms
-        if known.has_restarted and not observed.is_configured_master:
-            s.server(master).polling.make_due()
-            s.due_sooner.append(s.server(master))
-    elif reading.role is Role.MASTER and reading.replid:
-        if (observed.is_configured_master and known.intact) or detach_address.is_detached(observed):
-            promotions = s.lineage(master).promotions
-            promotions[reading.replid] = None
-            if len(promotions) > MAX_PROMOTIONS:
-                del promotions[next(iter(promotions))]
-
-
-def note_data(s: Situation, master: Master, observed: ServerObservation) -> None:
-    """Note whether a server is intact."""
-    known, data = observed.durability, observed.data
-    if observed.loading or data is None:
-        known.intact = False  # a full resynchronisation drops the old data first
-    elif is_blank(s, master, observed):
-        known.intact = _is_new(s, master, observed)  # else it has restarted, or copied a master that had
-    elif data.as_master and data.point.replid == master.ledger.newest:
-        known.intact = True
-        for address in master.replicas:
-            replica = s.server(master, address).durability
-            if (
-                replica.catch_up_point is None
-                and replica.seen_at_ms <= observed.info_asked_at_ms
-                and not replica.intact
-            ):
-                replica.catch_up_point = data.point
-    elif not (known.intact or data.as_master or observed.master_link_down_ms == NEVER_SYNCED_MS):
-        known.intact = not known.has_restarted or has_reached(s, master, observed, known.catch_up_point)
-
-
 def processes(master: Master, observed: ServerObservation) -> tuple[Process, ...]:
     """The processes in the ledger after an INFO of one server."""
     known, saved = observed.durability, master.ledger.processes
@@ -142,13 +95,6 @@ def is_blank(s: Situation, master: Master, observed: ServerObservation) -> bool:
     if data is None or not data.empty or data.as_master:
         return False
     return not positions.timeline_of(s, master).places(data.point)
-
-
-def _is_new(s: Situation, master: Master, observed: ServerObservation) -> bool:
-    """Whether a replica was added while this sentinel watched, and still awaits its first data: it has confirmed
-    nothing."""
-    watched = (observed.came_at_ms or 0) > s.observations.masters[master.name].since_ms + ANNOUNCED_MS
-    return watched and not observed.durability.has_restarted and observed.master_link_down_ms == NEVER_SYNCED_MS
 
 
 def needs_fresh_info(master: Master, observed: ServerObservation) -> bool:
@@ -241,12 +187,3 @@ def may_leave(s: Situation, master: Master, address: Address) -> bool:
     if not s.confirmations(master) or master.replicas[address].upstream or address in master.ledger.superseded:
         return True
     return s.is_healthy(master) and is_passed(s, master, s.server(master, address).disconnect_point)
-
-
-def note_readers(master: Master, observed: ServerObservation, reading: InfoReading) -> None:
-    """Note where the master was when the tools in the ledger had all disconnected."""
-    known = observed.durability
-    if reading.readers or not master.ledger.readers:
-        known.readers_left_at = None
-    elif observed.is_configured_master and known.as_master and reading.replid == master.ledger.newest:
-        known.readers_left_at = known.readers_left_at or observed.point

@@ -1,0 +1,148 @@
+"""Records the most that each server has had under each replication ID, for the loss reports (``losses.py``)."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from trio_sentinel.model.inputs import SalvageEnded
+from trio_sentinel.model.observations import ServerObservation
+from trio_sentinel.model.records.ledger import MAX_ENTRIES
+from trio_sentinel.model.records.loss import Holding, Mark, Rescue
+from trio_sentinel.model.servers.data import positions
+from trio_sentinel.model.situation import Situation
+from trio_sentinel.model.state import FailoverMode, Master
+from trio_sentinel.model.values import InfoReading, Role
+
+MAX_MARKS: Final = 6
+"""The times of this many offsets are remembered for each replication ID."""
+UNSAVED_MS: Final = 2000
+"""A process that is no older has not saved yet, so its count of changes covers its whole life."""
+
+
+def note(s: Situation, master: Master, observed: ServerObservation, reading: InfoReading) -> None:
+    """Update the holdings of a server of ours, whose dataset has just been noted."""
+    data, holdings = observed.data, observed.holdings
+    if data is None or reading.replid is None:
+        return
+    _note_failure(s, master, observed)
+    _note_rescue(s, master)
+    held = holdings.get(reading.replid)
+    if held is None or held.run_id != data.run_id or held.left_at_ms is not None:
+        held = _begin(s, master, observed, reading.replid, reading)
+        held.file_of = _file_of(s, master, observed, reading)
+    elif data.point.offset > held.offset:
+        held.file_of = None
+    offset = data.point.offset
+    if offset < held.offset:
+        return  # it restarted from an older file, or has begun a full resynchronisation
+    _note_counters(held, offset, reading)
+    if offset > held.offset:
+        held.offset, held.reached_at_ms = offset, s.now_ms
+    held.had_keys = held.had_keys or not data.empty
+    if data.as_master:
+        held.wrote, held.final = True, False
+        held.counted = held.counted or bool(reading.replicas) or reading.replid2 is not None  # it has a backlog
+        if min(reading.heard_ago_ms or (0,)) <= positions.MAX_LAG_MS and reading.replicas:
+            _mark(s, master, reading.replid, Mark(offset, observed.info_asked_at_ms, reading.removed_keys))
+    elif reading.master_link_up:
+        held.counted, held.final = held.counted or not held.wrote, False
+        held.restarted = held.restarted and held.wrote
+    else:
+        held.counted = held.counted or (reading.replid2 is not None and not held.restarted)
+        held.final = held.wrote or s.follows(observed, master.current_address)
+
+
+def _file_of(s: Situation, master: Master, observed: ServerObservation, reading: InfoReading) -> str | None:
+    """See `Holding.file_of`. A promotion, also that of a salvage, gives the same file another ID."""
+    start, parent = observed.file_start, observed.holdings.get(reading.replid2 or "")
+    if start is None or not start.has_only_file or (reading.role is Role.MASTER and reading.replid2 is None):
+        return None
+    fork = s.lineage(master).forks.get(reading.replid or "") if reading.replid2 is None else None
+    return parent.file_of if parent is not None else start.entry.replid if fork is None else fork.parent
+
+
+def _note_failure(s: Situation, master: Master, observed: ServerObservation) -> None:
+    """Note whether the master is being replaced for another reason than a switchover."""
+    running, at_master = master.failover, s.server(master)
+    has_failed = master.s_down or (running is not None and running.mode is not FailoverMode.COORDINATED)
+    if has_failed or (observed.is_configured_master and master.role is Role.MASTER):
+        for held in at_master.holdings.values():
+            held.failed = has_failed or (held.failed and held.left_at_ms is not None)
+
+
+def _note_rescue(s: Situation, master: Master) -> None:
+    running, lineage, entries = master.failover, s.lineage(master), master.ledger.entries
+    if running is not None and running.order is not None and running.order.rescue and s.confirmations(master):
+        if entries and (lineage.rescue is None or lineage.rescue.epoch != running.epoch):
+            lineage.rescue = Rescue(epoch=running.epoch, entry=entries[-1], writer=master.address)
+
+
+def _begin(s: Situation, master: Master, observed: ServerObservation, replid: str, reading: InfoReading) -> Holding:
+    """The server reports another replication ID, or is another process."""
+    holdings = observed.holdings
+    for one in holdings.values():
+        one.left_at_ms = one.left_at_ms or s.now_ms
+    parent = holdings.get(reading.replid2 or "")
+    changes = None
+    is_promoted = reading.role is Role.MASTER  # a replica without a stream has reported offset 1, and forks at 0
+    if parent is not None and parent.run_id == reading.run_id and reading.replid2_until + is_promoted > parent.offset:
+        changes = parent.changes if is_promoted and _was_idle(s, master, parent, reading) else None
+        parent.offset, parent.final = reading.replid2_until - 1, True  # a promotion or a partial resynchronisation
+        parent.reached_at_ms, parent.no_writes_after = s.now_ms, None
+    new = Holding(offset=0, run_id=reading.run_id, reached_at_ms=s.now_ms, started_at_ms=observed.started_at_ms or 0)
+    if parent is not None and changes is not None:  # whatever it has counted since then, it has written itself
+        new.offset, new.changes, new.no_writes_after = parent.offset, changes, parent.offset
+    held = holdings.setdefault(replid, new)
+    if held.run_id != reading.run_id:
+        held.run_id, held.changes, held.counted = reading.run_id, None, held.counted and held.final
+        held.restarted = True
+    held.left_at_ms = None
+    if len(holdings) > MAX_ENTRIES:
+        del holdings[next(one for one in holdings if one != replid)]
+    return held
+
+
+def _was_idle(s: Situation, master: Master, parent: Holding, reading: InfoReading) -> bool:
+    """Whether a promoted server has replicated no change between its last INFO as a replica and its promotion."""
+    fork, servers = reading.replid2_until - 1, s.observations.masters[master.name].servers.values()
+    others = (held for one in servers if (held := one.holdings.get(reading.replid2 or "")) and not held.removed_keys)
+    idle = ((one.no_writes_after, one.offset) for one in others if one.no_writes_after is not None)
+    return fork == parent.offset or any(since <= parent.offset and fork <= until for since, until in idle)
+
+
+def _mark(s: Situation, master: Master, replid: str, mark: Mark) -> None:
+    """A later fork is near one of the last marks."""
+    marks = s.lineage(master).marks
+    marks[replid] = (*marks.get(replid, ())[1 - MAX_MARKS :], mark)
+    if len(marks) > MAX_ENTRIES:
+        del marks[next(iter(marks))]
+
+
+def _note_counters(held: Holding, offset: int, reading: InfoReading) -> None:
+    """While a server's count of changes stays the same, it applies no write. A save resets that count. Expiry moves it
+    on a replica, and not on a master."""
+    before, changes = held.changes, reading.changes
+    held.changes, held.removed_keys = changes, reading.removed_keys
+    if changes is None or changes != before:
+        held.no_writes_after = None if changes is None else offset
+    is_new = reading.role is Role.MASTER and reading.uptime_ms is not None and reading.uptime_ms <= UNSAVED_MS
+    if is_new and changes is not None and changes[1] == 0 and not held.offset:
+        held.no_writes_after = max(0, reading.replid2_until - 1)
+    if changes is not None and before is not None and changes[0] == before[0] and changes[1] > before[1]:
+        held.writes_after = held.offset
+
+
+def salvage_ended(s: Situation, heard: SalvageEnded) -> None:
+    """Keep the result for the report of the loss."""
+    observed, result = s.observations.servers.get(heard.link), heard.result
+    if observed is None:
+        return
+    observed.salvage_failures += heard.unreachable
+    if result.path or observed.salvage is None or not observed.salvage.path:
+        observed.salvage = result
+    held = None if result.point is None else observed.holdings.get(result.point.replid)
+    if held is not None and result.point is not None and held.run_id == observed.run_id:
+        if result.point.offset > held.offset:
+            held.offset, held.reached_at_ms, held.no_writes_after = result.point.offset, s.now_ms, None
+        held.had_keys = held.had_keys or bool(result.path)
+        held.counted = held.counted or (result.commands is not None and not held.restarted)  # it has a backlog

@@ -1,0 +1,404 @@
+"""Whose a server is: an address is only where it was last seen.
+
+Tomorrow the address of a dead replica may belong to the master of another deployment. So no server is ordered to follow
+a master before its INFO came over the same connection, and shows nothing that speaks against it. It is known
+
+- by its data (replication ids), or by its process (run id), which have been seen with this master;
+- by what it does: it follows this master or one of its replicas;
+- by having nothing to lose: it is empty, and nobody else uses it.
+
+It is a stranger if it has data of another history, replicas that nobody here knows, or a sentinel that does not belong
+to us and calls it its master. So is a server of another master that this sentinel watches. A master that is started
+again from an append-only file has a new history, too. So one more thing counts: whether it may be the master of before,
+started after that one was last heard.
+
+What a sentinel knows of the data survives its own restart (`Master.ledger`). Somebody else may have the address of
+the master since, so a server there with other data is believed only when the members say that it is the master, or when
+no sentinel of others speaks on it.
+"""
+
+from __future__ import annotations
+
+from trio_sentinel.model.inputs import HelloHeard
+from trio_sentinel.model.observations import Claim, Lineage, ServerObservation
+from trio_sentinel.model.reasons.reason import length
+from trio_sentinel.model.servers.data import positions
+from trio_sentinel.model.servers.durable import detach_address
+from trio_sentinel.model.servers.identity import claim_on, is_ours, may_follow
+from trio_sentinel.model.situation import Situation
+from trio_sentinel.model.state import Master
+from trio_sentinel.model.values import Address, InfoReading, Proof, Role
+
+MAX_KNOWN = 4096
+"""At most this many histories and processes of one master are remembered."""
+ACQUAINTED_MS = 10_000
+"""By then, the known sentinels have told a sentinel that was started again what they know, and those of others have
+spoken."""
+STARTED_TOGETHER_MS = 60_000
+"""Processes of one machine are started within this time."""
+MARGIN_MS = 5000
+"""INFO tells the age of a process in seconds, and the clocks of two machines may differ."""
+MAX_NAMED = 3
+
+
+def judge(s: Situation, master: Master, observed: ServerObservation, reading: InfoReading) -> str:
+    """Why the server with this INFO does not belong to `master`; empty if nothing speaks against it. The data and the
+    process of one that is surely ours are remembered."""
+    lineage = s.lineage(master)
+    if reading.replid is None:  # the server is too old to tell
+        return ""
+    if reading.replid in lineage.histories and reading.run_id in lineage.processes:
+        observed.was_master = observed.was_master or reading.role is Role.MASTER
+        return ""  # nearly always
+    unknown = _unknown_replicas(s, master, reading)
+    used_by_others = bool(unknown) and not _follows_ours(s, master, reading)
+    known = {*lineage.histories, *(() if observed.is_configured_master else master.ledger.replids)}
+    goes_on = reading.replid2 in known and not used_by_others and not _ran_before(s, observed, reading)
+    by_history = reading.replid in known or goes_on  # else it may be a copy that others made of our data
+    if not (by_history or reading.run_id in lineage.processes):
+        elsewhere = _belongs_elsewhere(s, master, reading, lineage)
+        if elsewhere and not _follows_ours(s, master, reading):  # else an operator moves it from there to here
+            return elsewhere
+        if observed.is_configured_master:
+            why = _why_no_master_of_ours(s, observed, reading, unknown, lineage)
+            if why:
+                return why
+        else:
+            why = _why_no_replica_of_ours(s, master, observed, reading, unknown, lineage)
+            unheard = master.s_down if lineage.in_doubt else not lineage.histories
+            if not why and unheard and reading.run_id is not None and _follows_ours(s, master, reading):
+                _remember(lineage.processes, reading.run_id)  # the master may be dead, and this one the next
+            return why
+    elif reading.role is Role.MASTER and not observed.is_configured_master and _is_copy(reading, lineage):
+        return ""  # a new process with a copy of our data: it may get replicas and sentinels of its own yet
+    _remember(lineage.histories, reading.replid)
+    if reading.replid2 is not None:
+        _remember(lineage.histories, reading.replid2)
+    if reading.run_id is not None:
+        _remember(lineage.processes, reading.run_id)
+    observed.was_master = observed.was_master or reading.role is Role.MASTER
+    return ""
+
+
+def _is_copy(reading: InfoReading, lineage: Lineage) -> bool:
+    """Whether neither the process nor its history was seen before, but only the one from which it goes on."""
+    return reading.replid not in lineage.histories and reading.run_id not in lineage.processes
+
+
+def adopt(s: Situation, master: Master, address: Address) -> None:
+    """Remember a server that was promoted by us: it is ours by that. A sentinel that was started again may know no
+    other history yet."""
+    observed, lineage = s.server(master, address), s.lineage(master)
+    for history in filter(None, (observed.replid, observed.replid2)):
+        _remember(lineage.histories, history)
+    if observed.run_id is not None:
+        _remember(lineage.processes, observed.run_id)
+    observed.foreign_reason, lineage.in_doubt = "", False
+
+
+def follow_hello(s: Situation, master: Master) -> None:
+    """A newer configuration names the master. It may be old news from a sentinel that was off as well, and somebody
+    else may have that address by now. So data that have nothing in common with ours are in doubt, as after a start."""
+    observed, lineage = s.server(master), s.lineage(master)
+    known = (
+        observed.run_id in lineage.processes
+        or observed.replid in lineage.histories
+        or observed.replid2 in lineage.histories
+    )
+    if (known and not observed.foreign_reason) or not lineage.histories:
+        adopt(s, master, master.address)
+    else:
+        lineage.in_doubt, lineage.doubted_at_ms = True, s.now_ms
+        observed.identified, observed.foreign_reason = False, ""  # its next INFO is judged anew
+
+
+def forget_all(s: Situation, name: str) -> None:
+    """The master of the file was never the master, and perhaps a server of others: what was learnt from it counts for
+    nothing, and each server must say anew who it is."""
+    timer = s.observations.masters[name]
+    timer.lineage.histories.clear()
+    timer.lineage.processes.clear()
+    for observed in timer.servers.values():
+        observed.identified = observed.was_master = observed.was_leading = False
+        observed.data, observed.holdings = None, {}
+
+
+def _remember(known: dict[str, None], one: str) -> None:
+    known[one] = None
+    if len(known) > MAX_KNOWN:
+        del known[next(iter(known))]
+
+
+def _belongs_elsewhere(s: Situation, master: Master, reading: InfoReading, lineage: Lineage) -> str:
+    """That this process or its data belong to another master that this sentinel watches; empty if they do not. Two
+    names for the same servers have an address, a process or a history in common."""
+    for name, timer in s.observations.masters.items():
+        theirs = timer.lineage
+        if name != master.name and (reading.run_id in theirs.processes or reading.replid in theirs.histories):
+            others = theirs.histories.keys() | theirs.processes.keys()
+            others -= {reading.run_id, reading.replid, reading.replid2}
+            apart = others and others.isdisjoint(lineage.histories.keys() | lineage.processes.keys())
+            if lineage.histories and apart and _servers(master).isdisjoint(_servers(s.state.masters[name])):
+                return f'it belongs to the master "{name}"'
+    return ""
+
+
+def _servers(master: Master) -> set[Address]:
+    return {master.address, *master.replicas}
+
+
+def _why_no_master_of_ours(
+    s: Situation, observed: ServerObservation, reading: InfoReading, unknown: list[Address], lineage: Lineage
+) -> str:
+    """Where the master is, operators have said. So a master that was started again is believed, whatever its data are,
+    and so is one that our replicas follow."""
+    if not lineage.histories or not _ran_before(s, observed, reading) or len(unknown) < len(reading.replicas):
+        return ""
+    uptime = length(reading.uptime_ms or 0)
+    return f"it has been up for {uptime} while another server was the master, and has different data"
+
+
+def _why_no_replica_of_ours(
+    s: Situation,
+    master: Master,
+    observed: ServerObservation,
+    reading: InfoReading,
+    unknown: list[Address],
+    lineage: Lineage,
+) -> str:
+    if (claim := claim_on(s, observed)) is not None:
+        return f'the sentinel {claim.by} reports it as the master "{claim.master}"'
+    of_master = reading.role is Role.REPLICA and s.state.same_address(_leader(reading), master.address)
+    if of_master and not _ran_before(s, observed, reading):
+        return ""  # whoever follows it in turn
+    if unknown:
+        named = ", ".join(map(str, unknown[:MAX_NAMED]))
+        return f"it has replicas that do not belong to this master: {named}"
+    elsewhere = reading.master_link_up and not _follows_ours(s, master, reading)
+    if not lineage.histories and reading.role is not Role.MASTER and not elsewhere:
+        return ""  # the master has not been heard yet
+    data = "data" if reading.keys is None else "1 key" if reading.keys == 1 else f"{reading.keys} keys"
+    if reading.role is Role.REPLICA:
+        leader, ours = _leader(reading), _follows_ours(s, master, reading)
+        if ours and not _is_new_to_me(s, master, observed, reading) and not _ran_before(s, observed, reading):
+            return ""
+        if not ours and reading.keys == 0 and not reading.master_link_up:
+            return ""
+        return f"it replicates from {leader}" + (
+            f", and has {data} that did not come from this master" if reading.keys else ""
+        )
+    if reading.keys == 0:
+        return ""
+    if _restarted_in_place(s, master, observed, reading):
+        return ""
+    replica = master.replicas.get(observed.address)
+    was_master = observed.was_master or (replica is not None and replica.was_master)
+    if was_master and not (_ran_before(s, observed, reading) or _is_new_to_me(s, master, observed, reading)):
+        return ""
+    return f"it is a master with {data} that did not come from this one"
+
+
+def _restarted_in_place(s: Situation, master: Master, observed: ServerObservation, reading: InfoReading) -> bool:
+    """Whether this is our replica, restarted from its append-only file. That leaves no replication ID to go by. But its
+    file has grown by no more than the master had sent. Where that cannot be known, it must be back within moments."""
+    before, head = observed.data, observed.disconnect_point or s.server(master).point
+    if before is not None and before.run_id == reading.run_id:
+        return not before.empty  # it was recognised before
+    if reading.aof_bytes is None or reading.uptime_ms is None or _ran_before(s, observed, reading):
+        return False
+    started_at_ms = s.now_ms - reading.uptime_ms
+    if before is None:  # this sentinel was restarted too, as in a cold start
+        return abs(started_at_ms - s.observations.masters[master.name].since_ms) <= STARTED_TOGETHER_MS
+    grown = positions.file_growth(before, reading.aof_bytes)
+    sent = None if head is None else positions.timeline_of(s, master).missing(before.point, head)
+    if grown is not None and grown <= (sent or 0):
+        return True
+    unbounded = before.aof_rewriting or (grown is not None and observed.disconnect_point is None and master.s_down)
+    return unbounded and started_at_ms - before.at_ms <= s.state.timing.info_period_ms + MARGIN_MS
+
+
+def _leader(reading: InfoReading) -> Address:
+    return Address(reading.master_host or "", reading.master_port or 0)
+
+
+def _follows_ours(s: Situation, master: Master, reading: InfoReading) -> bool:
+    leader = _leader(reading)
+    return detach_address.is_mark(leader) or any(
+        s.state.same_address(leader, one) for one in (master.address, *master.replicas)
+    )
+
+
+def _unknown_replicas(s: Situation, master: Master, reading: InfoReading) -> list[Address]:
+    if not reading.replicas:
+        return []
+    known = {place for address in (master.address, *master.replicas) for place in s.state.address_keys(address)}
+    return [address for address in reading.replicas if known.isdisjoint(s.state.address_keys(address))]
+
+
+def _ran_before(s: Situation, observed: ServerObservation, reading: InfoReading) -> bool:
+    """Whether this process ran while another one answered at its address: then it is not that one, started again."""
+    if reading.uptime_ms is None or observed.run_id in (None, reading.run_id):
+        return False
+    return s.now_ms - reading.uptime_ms < observed.run_id_at_ms - MARGIN_MS
+
+
+def _is_new_to_me(s: Situation, master: Master, observed: ServerObservation, reading: InfoReading) -> bool:
+    """Whether this sentinel was started again, and has found this process running. It remembers no other one there, so
+    only data that came from the master show that it is ours."""
+    if reading.uptime_ms is None or observed.run_id not in (None, reading.run_id):
+        return False
+    return s.now_ms - reading.uptime_ms < s.observations.masters[master.name].since_ms - STARTED_TOGETHER_MS
+
+
+def note_hello(s: Situation, heard: HelloHeard) -> bool:
+    """Note what the hello of a sentinel that is no peer says of the server on which it was heard; returns whether it
+    comes from a sentinel of others, so that nothing else in it matters here.
+
+    Sentinels of two deployments whose masters have the same name would take each other for peers otherwise, and the
+    higher epoch would decide whose data are left.
+    """
+    hello, server = heard.hello, heard.server
+    named = hello.named
+    claim = Claim(Address(hello.host, hello.port), hello.master, s.now_ms)
+    observed = None if server is None else s.observations.servers.get((server.master, server.address))
+    if heard.proof is Proof.NONE:
+        if (
+            observed is not None
+            and observed.is_configured_master
+            and s.observations.masters[observed.master].lineage.in_doubt
+        ):
+            if not (hello.master == observed.master and hello.run_id in s.observations.peers):  # a peer for another one
+                observed.claim = claim
+        if not _names_our_master(s, heard, named) and _members_know_better(
+            s, hello.master, named, direct=server is None
+        ):
+            return True
+    if observed is None:
+        return False
+    master = s.state.masters[observed.master]
+    if hello.run_id in master.peers:
+        return False
+    histories = s.lineage(master).histories
+    if not _hears_same_server(observed) and (histories or not observed.is_configured_master):
+        return True  # it comes again in two seconds
+    if observed.is_configured_master:
+        if hello.master not in s.state.masters:
+            observed.claim = claim
+        return bool(observed.foreign_reason)
+    if not s.state.same_address(named, observed.address):
+        return bool(observed.foreign_reason)
+    if histories and observed.replid not in histories:
+        observed.claim = claim
+        return True
+    # Its master had this address before, unless our replica was promoted just now, and will say so.
+    return bool(observed.foreign_reason) or master.replicas[observed.address].role is Role.REPLICA
+
+
+def _names_our_master(s: Situation, heard: HelloHeard, named: Address) -> bool:
+    """Whether a stranger says on one of our servers that another one of them is the master, and that one says so, too.
+    Then it has promoted that server, and those whom we know may have lost the file in which it was."""
+    master, server = s.state.masters.get(heard.hello.master), heard.server
+    if master is None or server is None or server.master != master.name or s.state.same_address(named, server.address):
+        return False
+    promoted = (one.address for one in master.replicas.values() if one.role is Role.MASTER)
+    return any(
+        s.state.same_address(address, named) and may_follow(s, master, server.address, address) for address in promoted
+    )
+
+
+def _members_know_better(s: Situation, name: str, named: Address, *, direct: bool) -> bool:
+    """Whether a stranger names another master, which the sentinels that we know would have told of if it were ours; or
+    the same address, where somebody else may be since this sentinel was started again."""
+    master = s.state.masters.get(name)
+    if master is None:
+        return False
+    timer = s.observations.masters[name]
+    starts_again = bool(master.peers) and s.now_ms - timer.since_ms < ACQUAINTED_MS
+    if s.state.same_address(named, master.address):
+        return timer.lineage.in_doubt and (starts_again or s.server(master).command.open)
+    if direct and timer.lineage.histories:
+        return True  # meant for the sentinel that had our address before, or else it is also heard on our servers
+    if starts_again:
+        return True
+    if master.role is not Role.MASTER or master.s_down:
+        return False
+    member = any(s.state.same_address(named, address) for address in master.replicas)
+    if not is_ours(s.server(master)):
+        return not (member or direct or s.server(master).foreign_reason)  # it comes again when the master has answered
+    # Those who have fallen silent may have lost their files, and be the strangers that our replica follows by now.
+    followed = any(_is_linked_to(s, s.server(master, address), named) for address in master.replicas)
+    if not (member or followed):
+        return True  # a hello alone does not replace a master that works: tools that copy data copy hellos too
+    said = [one.known_hello for one in timer.opinions.values() if not followed or s.is_recent(one.hello_at_ms)]
+    return any(one is not None and s.state.same_address(one.named, master.address) for one in said)
+
+
+def _is_linked_to(s: Situation, observed: ServerObservation, leader: Address) -> bool:
+    """Whether a server of ours has a link to `leader`."""
+    return is_ours(observed) and observed.master_link_up and s.follows(observed, leader)
+
+
+def _compare_with_file(s: Situation, master: Master, observed: ServerObservation, reading: InfoReading) -> str | None:
+    """After a restart of this sentinel, why the server at the address of the master is none of ours; empty if it is,
+    None while that is not known.
+
+    After a power failure all servers may have new histories. Then those of the file say nothing about them.
+    """
+    lineage = s.lineage(master)
+    if reading.replid is not None and lineage.histories.keys().isdisjoint((reading.replid, reading.replid2)):
+        if lineage.doubted_at_ms and (elsewhere := _belongs_elsewhere(s, master, reading, lineage)):
+            return elsewhere  # a hello has named it, and that name may lead to another server for its sender
+        if not _members_call_it_master(s, master, reading):
+            since_ms = max(observed.command.opened_at_ms or s.now_ms, lineage.doubted_at_ms)
+            if observed.loading or s.now_ms - since_ms < ACQUAINTED_MS:
+                return None
+            claim = claim_on(s, observed)
+            if claim is not None and claim.at_ms >= (observed.command.opened_at_ms or 0):  # else of the one before
+                return f'it has different data, and the sentinel {claim.by} monitors it for the master "{claim.master}"'
+        lineage.histories.clear()
+        lineage.from_file = False
+    lineage.in_doubt, observed.claim = False, None
+    return ""
+
+
+def _members_call_it_master(s: Situation, master: Master, reading: InfoReading) -> bool:
+    """Whether most of the members that are known say so: the other sentinels name it, and the replicas have its data.
+    Some of them may only repeat what is in their files. In durable mode a master restarts detached, in its own epoch
+    or in none, and no replica can have its data before an election."""
+    timer, members = s.observations.masters[master.name], len(master.peers) + len(master.replicas)
+    named = [one.known_hello for one in timer.opinions.values() if one.known_hello is not None]
+    count = sum(s.state.same_address(one.named, master.address) for one in named)
+    if s.confirmations(master) and _leader(reading) in (
+        detach_address.mark(master.config_epoch),
+        detach_address.UNASSIGNED,
+    ):
+        return 1 + count > master.voters // 2
+    for replica in (s.server(master, address) for address in master.replicas):
+        count += replica.identified and replica.master_link_up and replica.replid == reading.replid
+    return 2 * count > members or not members
+
+
+def _hears_same_server(observed: ServerObservation) -> bool:
+    """Whether hellos come from the server that has said who it is. A connection that was made again may lead to another
+    server, before the loss of the other one is noticed."""
+    command, pubsub = observed.command, observed.pubsub
+    if not (command.open and observed.identified):
+        return False
+    opened_at_ms, info_at_ms = pubsub.opened_at_ms or 0, observed.info_at_ms or 0
+    return info_at_ms > opened_at_ms or (pubsub.lost_at_ms or 0) <= (command.opened_at_ms or 0)
+
+
+def note_info(s: Situation, master: Master, observed: ServerObservation, reading: InfoReading) -> None:
+    """See whose the server is that sent this INFO."""
+    unlike_before: str | None = "the master replicates from it" if observed.upstream else ""
+    if observed.is_configured_master and s.lineage(master).in_doubt:
+        unlike_before = _compare_with_file(s, master, observed, reading)
+    observed.identified = unlike_before is not None
+    if unlike_before is None:
+        return
+    observed.was_leading = observed.was_leading or (observed.is_configured_master and reading.role is Role.MASTER)
+    was_foreign, observed.foreign_reason = observed.foreign_reason, unlike_before or judge(s, master, observed, reading)
+    if observed.foreign_reason and not was_foreign:
+        observed.foreign_since_ms = s.now_ms
+    if not observed.foreign_reason or observed.run_id is None:
+        observed.run_id, observed.run_id_at_ms = reading.run_id, s.now_ms

@@ -1,0 +1,81 @@
+"""Records that a server has started from an append-only file, and that a master has restarted (docs/data.md)."""
+
+from __future__ import annotations
+
+import re
+from typing import Final
+
+from trio_sentinel.model.observations import Dataset, Restart, ServerObservation
+from trio_sentinel.model.records.loss import FileStart
+from trio_sentinel.model.servers.data.file_starts import is_clean
+from trio_sentinel.model.servers.data.ranking import WAIT_MS
+from trio_sentinel.model.situation import Situation
+from trio_sentinel.model.state import Master
+from trio_sentinel.model.values import InfoReading, Millis
+
+_CLOCK: Final = re.compile(rb"\nserver_time_usec:([0-9]{1,13})[0-9]{6}\r")
+RECENT_MS: Final = 3_600_000
+"""A master that has run for longer may have a new replication ID only because it has freed its backlog."""
+
+
+def note_file_start(s: Situation, master: Master, observed: ServerObservation, reading: InfoReading) -> None:
+    """Note a restart, and whether the server has replicated since. Its dataset has just been noted."""
+    data, before, start = observed.data, observed.earlier_data, observed.file_start
+    if data is None or not master.ledger.entries:
+        return
+    is_new = before is None or before.run_id != data.run_id
+    if is_new:
+        start = observed.file_start = _begin(s, master, observed, reading, start)
+    if start is not None and not data.as_master:
+        start.has_only_file &= not (reading.master_link_up or reading.replid in master.ledger.replids)
+        start.writer = master.address if start.has_only_file and not master.failover else start.writer
+
+
+def _begin(
+    s: Situation, master: Master, observed: ServerObservation, reading: InfoReading, last: FileStart | None
+) -> FileStart | None:
+    data = observed.data
+    if data is None or data.aof_bytes is None or data.empty:
+        return None
+    has_replicated = not {reading.replid, reading.replid2}.isdisjoint(master.ledger.replids)
+    is_recent = (reading.uptime_ms or 0) < RECENT_MS
+    has_no_parent = reading.replid2 is None or reading.replid2_until <= 1  # promoted before it had a stream
+    is_writer = master.config_epoch <= master.ledger.entries[-1].epoch  # else it may have been promoted since
+    has_only_file = not has_replicated and (not data.as_master or (is_recent and has_no_parent and is_writer))
+    if not has_only_file and observed.earlier_data is None:
+        return None
+    clock = _CLOCK.search(observed.info_text)
+    return FileStart(
+        seen_at_ms=s.now_ms,
+        started_at_s=None if clock is None else int(clock[1]) - (reading.uptime_ms or 0) // 1000,
+        entry=master.ledger.entries[-1],
+        writer=master.address,
+        has_only_file=has_only_file,
+        was_cut=last is not None and last.has_only_file and last.title is not None and not is_clean(last),
+    )
+
+
+def note_master(s: Situation, master: Master, observed: ServerObservation, before: Dataset | None) -> None:
+    """The master has reported its dataset; `before` is the last one from its address. If it has restarted, its trial
+    begins, and the replicas are asked immediately."""
+    data, pending = observed.data, observed.restart
+    if data is None or (before is not None and before.run_id == data.run_id):
+        return  # nearly always
+    observed.restart = None
+    if observed.replid in (None, master.ledger.newest) or not master.replicas:
+        return
+    started_at_ms = observed.started_at_ms or observed.run_id_changed_at_ms or 0
+    serves_since_ms = max(started_at_ms, observed.loading_changed_at_ms)
+    is_placed = data.point.replid in s.lineage(master).forks
+    can_judge = s.now_ms - serves_since_ms <= WAIT_MS or (is_placed and before is not None)
+    if (data.empty and not is_placed) or (can_judge and not _was_elected(s, master, started_at_ms)):
+        had = before if pending is None else pending.had
+        observed.restart = Restart(s.now_ms, serves_since_ms, had, data.changes)
+        s.due_sooner += s.observations.masters[master.name].servers.values()
+
+
+def _was_elected(s: Situation, master: Master, started_at_ms: Millis) -> bool:
+    """Whether this process was chosen after the last entry of the ledger. Then the election has decided what counts."""
+    timer, entries = s.observations.masters[master.name], master.ledger.entries
+    unrecorded = not entries or entries[-1].epoch < master.config_epoch
+    return unrecorded and started_at_ms <= max(timer.followed_at_ms, timer.since_ms)
