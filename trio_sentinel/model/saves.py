@@ -33,12 +33,12 @@ from trio_sentinel.model.effects import (
     UnpauseWriters,
     WriteMarker,
 )
-from trio_sentinel.model.observations import Probe, Timer
+from trio_sentinel.model.observe import links, own
 from trio_sentinel.model.reasons.refusals import Refusal
 from trio_sentinel.model.records.override_kinds import StandingOrder
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Failover, ReconfiguringReplicas, WaitingForVotes
-from trio_sentinel.model.values import Epoch, LinkId, Millis, ServerLink
+from trio_sentinel.model.values import Epoch, Millis, ServerLink
 
 RETRY_MS: Final = 1000
 MAX_UNPUBLISHED: Final = 10_000
@@ -133,7 +133,7 @@ class Saves:
             if observed is not None and any(
                 isinstance(x, Repoint) or (isinstance(x, PauseWriters) and not x.everybody) for x in dropped
             ):
-                observed.take_back(observed.polling)
+                links.note_not_sent(self._s, link, None, observed.polling)
 
     def drop_commands(self, link: ServerLink) -> None:
         """A server has a new connection. In durable mode the commands that were decided over the last one must not be
@@ -163,7 +163,7 @@ class Saves:
         self.saved_version = max(self.saved_version, version)
         self._orders = [(since, order) for since, order in self._orders if since > self.saved_version]
         if self.saved_version >= self._raised[1]:
-            self._s.observations.unsaved_epoch = None
+            own.forget_unsaved_epoch(self._s)
         if version == self.version:
             self._retry_at_ms = None
         released, self._unpublished = self._unpublished, []
@@ -219,7 +219,7 @@ class Saves:
 
     def failed(self, version: int) -> list[Effect]:
         """A save failed; returns the effects that are carried out anyway, because they announce no promise."""
-        self._s.observations.unsaved_epoch = None
+        own.forget_unsaved_epoch(self._s)
         self._retry_at_ms = self._s.now_ms + RETRY_MS
         released: list[Effect] = []
         for effect in itertools.chain.from_iterable(self._take_held(version)):
@@ -251,25 +251,16 @@ def _take_back(s: Situation, effect: Effect) -> Effect | None:
             return Answer(effect.request, Refusal.NOT_SAVED.value)
         case AskPeer():
             opinion = s.observations.opinions.get((effect.master, effect.peer.run_id))
-            _not_sent(s, effect.peer, opinion, None if opinion is None else opinion.asking)
+            links.note_not_sent(s, effect.peer, opinion, None if opinion is None else opinion.asking)
             return None
         case SayHello():
             told = s.observations.told(effect.link, effect.hello.master)
-            _not_sent(s, effect.link, told, None if told is None else told.greeting)
+            links.note_not_sent(s, effect.link, told, None if told is None else told.greeting)
             return None
         case SendOverrides():  # told again if it still holds
             return None
         case _:
             return effect
-
-
-def _not_sent(s: Situation, link: LinkId, about: Timer | None, probe: Probe | None) -> None:
-    """`probe` was counted as sent over `link` and is not sent. It is due again, unless what it is about is gone."""
-    observed = s.observations.of(link)
-    if observed is not None:
-        observed.take_back(probe or Probe())
-    if about is not None:
-        s.due_sooner.append(about)
 
 
 def _is_message_about(name: str, effect: Effect) -> bool:

@@ -19,7 +19,9 @@ from trio_sentinel.model.observations import (
     LinkObservation,
     Opinion,
     PeerObservation,
+    Probe,
     ServerObservation,
+    Timer,
     is_about,
     is_about_promotion,
     is_login_error,
@@ -33,6 +35,7 @@ from trio_sentinel.model.state import (
 )
 from trio_sentinel.model.values import (
     Channel,
+    LinkId,
     Millis,
     is_ip,
 )
@@ -353,3 +356,12 @@ def orders_tried(s: Situation, heard: i.OrdersTried) -> tuple[str, ...] | None:
 def allow(observed: ServerObservation, command: str) -> None:
     """A command works that was refused before."""
     observed.denied = tuple([error for error in observed.denied if not is_about(error, command)])
+
+
+def note_not_sent(s: Situation, link: LinkId, about: Timer | None, probe: Probe | None) -> None:
+    """`probe` was counted as sent over `link` and is not sent. It is due again, unless what it is about is gone."""
+    observed = s.observations.of(link)
+    if observed is not None:
+        observed.take_back(probe or Probe())
+    if about is not None:
+        s.due_sooner.append(about)

@@ -8,9 +8,9 @@ detached. Addresses that lead nowhere are noted here, too.
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 
-from trio_sentinel.model.effects import CloseLink, Effect
+from trio_sentinel.model.effects import CloseLink, Effect, ResolveName
 from trio_sentinel.model.observations import MAX_UNUSABLE, ServerObservation, Unusable
 from trio_sentinel.model.reasons.hosts import fault_of
 from trio_sentinel.model.servers import identity
@@ -110,3 +110,10 @@ def note_unusable(s: Situation, name: str, host: str, shown: str, run_id: RunId 
     noted, key = s.observations.masters[name].unusable, run_id or shown
     if key in noted or len(noted) < MAX_UNUSABLE:
         noted[key] = Unusable(shown, fault, s.now_ms, run_id)
+
+
+def resolve_again(s: Situation, hosts: Iterable[str]) -> list[ResolveName]:
+    """Look up names that may lead to the wrong server. Their next answer counts even if the old address works."""
+    doubtful = tuple(hosts)
+    s.observations.doubtful.update(doubtful)
+    return [ResolveName(host) for host in doubtful]

@@ -266,3 +266,10 @@ def _run_opinion_timer(s: Situation, opinion: Opinion, effects: list[Effect]) ->
         members.tell(s, master, observed, opinion, effects) if s.confirmations(master) else NEVER_MS,
         questions.ask(s, master, observed, opinion, effects),
     )
+
+
+def wake(timers: Iterable[Timer], due: dict[Timer, None]) -> None:
+    """Add timers to those that are checked in this step, for everything and not only for their next PING."""
+    for timer in timers:
+        timer.ping_only_until_ms = 0
+        due[timer] = None

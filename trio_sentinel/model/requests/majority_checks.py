@@ -14,6 +14,7 @@ from msgspec import Struct
 from trio_sentinel.model.effects import Answer
 from trio_sentinel.model.inputs import StandingOrderAsked, StandingOrderEndAsked
 from trio_sentinel.model.observations import NEVER_MS
+from trio_sentinel.model.observe.probes import ping
 from trio_sentinel.model.peers import reach
 from trio_sentinel.model.reasons.reason import Reason, noted
 from trio_sentinel.model.reasons.refusals import Refusal, Refused
@@ -57,9 +58,7 @@ class MajorityChecks:
         self._calls.append(call)
         yield from self._check(call)
         for run_id in dict.fromkeys(run_id for master in masters for run_id in master.peers) if call.masters else ():
-            peer = s.peer(run_id)
-            peer.next_ping_ms, peer.in_majority_check = s.now_ms, True
-            s.due_sooner.append(peer)
+            ping.begin_majority_check(s, s.peer(run_id))
 
     def check(self) -> Iterator[Answer]:
         """Answer the roll calls that are decided."""

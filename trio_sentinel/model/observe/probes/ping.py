@@ -161,3 +161,9 @@ def script_to_kill(s: Situation, heard: i.PingAnswered) -> Iterator[Effect]:
     if down and heard.text.startswith("BUSY") and not observed.script_kill_sent:
         observed.script_kill_sent = True
         yield KillScript(heard.link)
+
+
+def begin_majority_check(s: Situation, peer: PeerObservation) -> None:
+    """Send a PING immediately, because the reply to an operator waits for this peer."""
+    peer.next_ping_ms, peer.in_majority_check = s.now_ms, True
+    s.due_sooner.append(peer)

@@ -110,3 +110,11 @@ def answered(s: Situation, heard: i.OpinionHeard) -> tuple[str, ...] | None:
         if heard.leader == s.state.my_id and asked_about is not None and asked_about[1:] == (heard.leader_epoch, True):
             opinion.confirmed = heard.leader_epoch
     return (heard.master,)
+
+
+def ask_again(s: Situation, master: Master) -> None:
+    """A peer that asks has marked the master as down. The others may have by now: ask those that have not agreed."""
+    for run_id in master.peers:
+        opinion = s.opinion(master, run_id)
+        opinion.ask_again = opinion.ask_again or not opinion.master_down
+        s.due_sooner.append(opinion)

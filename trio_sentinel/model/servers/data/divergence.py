@@ -7,19 +7,14 @@ with the master's timeline, reported, and dropped.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Mapping
-from typing import Final, TypeAlias
+from typing import Final
 
-from msgspec.structs import replace
-
-from trio_sentinel.model.events import DataLossAssessed, Event
 from trio_sentinel.model.observations import ServerObservation
-from trio_sentinel.model.records.ledger import NO_END, Point, ancestry
+from trio_sentinel.model.records.ledger import Point, ancestry
 from trio_sentinel.model.records.loss import Holding, Loss, Mark, Rescue, SalvageResult, Verdict
 from trio_sentinel.model.servers.data import file_starts, writes
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master
-from trio_sentinel.model.values import Address, Role
 
 NO_STREAM: Final = 1
 """The offset of a replica that has started from an append-only file."""
@@ -37,91 +32,35 @@ IN_ITS_FILES: Final = "overwritten, unless serve has salvaged the server's files
 NO_SALVAGE: Final = "overwritten, because salvage is not enabled"
 OVERWRITTEN: Final = "overwritten, unless another sentinel has salvaged them"
 
-Proof: TypeAlias = Callable[[Situation, Master, Iterable[str], Mapping[str, int]], bool | None]
-"""``servers/durable/confirmers.py: prove``"""
 
-
-def assess(s: Situation, master: Master, observed: ServerObservation, prove: Proof) -> Iterator[Event]:
-    """The losses that are known after an INFO of this server, once the ledger is up to date. Reports that wait for a
-    fact are tried again with each INFO of the master."""
-    newest, at_master = _newest(s, master), s.server(master)
-    if newest is None or observed.replid != newest or observed.loading or observed.foreign_reason:
-        return
-    leads = observed.is_configured_master and master.role is Role.MASTER
-    servers = s.observations.masters[master.name].servers.values()
-    for one in servers if leads or len(observed.holdings) > 1 else ():
-        if one.file_start is not None and one.file_start.has_only_file and _is_writer(one, newest):
-            if any(file_starts.awaits_title(s, other) for other in servers):
-                return
-            yield _event(s, master, one.file_start.writer, file_starts.of_master(s, master, one, one.file_start))
-    for one in servers if leads else (observed,):
-        if at_master.file_start is not None and (late := file_starts.of_late_writer(at_master.file_start, one)):
-            yield _event(s, master, one.address, late)
-        if one.replid == newest and not (one.loading or one.foreign_reason):
-            if len(one.holdings) > 1 and _is_fork_known(s, master, newest) and not file_starts.awaits_title(s, one):
-                yield from _report(s, master, one, newest, prove, pending=False)
-        elif newest not in one.holdings and _is_lost_master(s, master, one):
-            yield from _report(s, master, one, newest, prove, pending=True)
-    if leads and (rescue := _completed_rescue(s, master)) is not None and not rescue.is_reported:
-        rescue.is_reported = True
-        yield from _report_unseen(s, master, rescue)
-
-
-def _completed_rescue(s: Situation, master: Master) -> Rescue | None:
+def completed_rescue(s: Situation, master: Master) -> Rescue | None:
     """The rescue that has chosen the present master."""
     rescue = s.lineage(master).rescue
     return rescue if rescue is not None and rescue.epoch == master.config_epoch and master.failover is None else None
 
 
-def _newest(s: Situation, master: Master) -> str | None:
+def newest_replid(s: Situation, master: Master) -> str | None:
     """The replication ID that the master writes. In durable mode the ledger has it only after W replicas have attached,
     and after a rescue there may be none for a long time."""
     ledger, observed = master.ledger, s.server(master)
-    if _completed_rescue(s, master) is None or (ledger.entries and ledger.entries[-1].epoch >= master.config_epoch):
+    if completed_rescue(s, master) is None or (ledger.entries and ledger.entries[-1].epoch >= master.config_epoch):
         return ledger.newest
     is_promoted = observed.data is not None and observed.data.as_master and observed.restart is None
     return observed.replid if is_promoted else ledger.newest
 
 
-def _report_unseen(s: Situation, master: Master, rescue: Rescue) -> Iterator[Event]:
+def unseen_by_rescue(s: Situation, master: Master, rescue: Rescue) -> Loss | None:
     """A rescue is reported even if its leader started after the old master failed, and has nothing to compare."""
     entry, old = rescue.entry, s.observations.masters[master.name].servers.get(rescue.writer)
-    if (
-        old is None
-        or old.is_configured_master
-        or entry.replid in old.holdings
-        or entry.replid in s.lineage(master).from_files
-    ):
-        return
+    if old is None or old.is_configured_master:
+        return None
+    if entry.replid in old.holdings or entry.replid in s.lineage(master).from_files:
+        return None
     where = IN_ITS_FILES if old.command.open else ON_ITS_DISK
-    loss = Loss(verdict="unknown", replid=entry.replid, epoch=entry.epoch, why=UNSEEN, where=where)
-    yield _event(s, master, rescue.writer, loss)
+    return Loss(verdict="unknown", replid=entry.replid, epoch=entry.epoch, why=UNSEEN, where=where)
 
 
-def _report(
-    s: Situation, master: Master, observed: ServerObservation, newest: str, prove: Proof, *, pending: bool
-) -> Iterator[Event]:
-    """Report the older holdings of a server, unless the proof about confirmed writes is about to be complete."""
-    kept = ancestry(s.lineage(master).forks, Point(newest, NO_END))
-    old = _diverged(s, master, observed, newest, kept)
-    loss = _loss(s, master, observed, old, kept, pending=pending) if old else None
-    if loss is not None and _is_worth_a_report(s, master, observed, old, loss):
-        streams = [replid for replid, one in old.items() if one.file_of is None]
-        is_proven = loss.verdict == "none" or (bool(streams) and prove(s, master, streams, kept))
-        if is_proven is None:
-            return
-        yield _event(s, master, observed.address, replace(loss, confirmed="kept" if is_proven else "unknown"))
-    elif not pending and (saved := file_starts.of_salvage(s, master, observed)) is not None:
-        yield _event(s, master, observed.address, saved)
-    if pending:
-        for one in observed.holdings.values():
-            one.announced = True
-    else:
-        observed.holdings = {replid: one for replid, one in observed.holdings.items() if replid == newest}
-        observed.salvage, observed.salvage_failures = None, 0
-
-
-def _is_worth_a_report(
+def is_worth_a_report(
     s: Situation, master: Master, observed: ServerObservation, old: dict[str, Holding], loss: Loss
 ) -> bool:
     """Without evidence of a loss, a restart of the master from a file has its own report. And a master that was stopped
@@ -136,16 +75,17 @@ def _is_worth_a_report(
     )
 
 
-def _is_writer(observed: ServerObservation, replid: str) -> bool:
+def is_writer(observed: ServerObservation, replid: str) -> bool:
+    """Whether this server was the master of a replication ID."""
     return replid in observed.holdings and observed.holdings[replid].wrote
 
 
-def _is_fork_known(s: Situation, master: Master, replid: str) -> bool:
+def is_fork_known(s: Situation, master: Master, replid: str) -> bool:
     """Whether the writer of a replication ID has reported it. Replicas may report too early a fork, or none."""
-    return any(_is_writer(one, replid) for one in s.observations.masters[master.name].servers.values())
+    return any(is_writer(one, replid) for one in s.observations.masters[master.name].servers.values())
 
 
-def _is_lost_master(s: Situation, master: Master, observed: ServerObservation) -> bool:
+def is_lost_master(s: Situation, master: Master, observed: ServerObservation) -> bool:
     """Whether a replaced master is down, and that has not been reported."""
     holdings = observed.holdings.values()
     if (
@@ -156,10 +96,6 @@ def _is_lost_master(s: Situation, master: Master, observed: ServerObservation) -
         return False
     closed_ms = 0 if observed.command.open else s.now_ms - (observed.command.lost_at_ms or s.now_ms)
     return closed_ms > GONE_MS or master.replicas[observed.address].s_down
-
-
-def _event(s: Situation, master: Master, server: Address, loss: Loss) -> Event:
-    return DataLossAssessed(subject=s.state.subject_of_server(master, server), loss=loss, at_ms=s.now_ms)
 
 
 def diverged_bytes(s: Situation, master: Master, kept: dict[str, int], points: list[Point]) -> int | None:
@@ -173,7 +109,7 @@ def diverged_bytes(s: Situation, master: Master, kept: dict[str, int], points: l
     return sum(max(0, end - starts[replid]) for replid, end in ends.items()) if ends else None
 
 
-def _diverged(
+def diverged(
     s: Situation, master: Master, observed: ServerObservation, newest: str, kept: dict[str, int]
 ) -> dict[str, Holding]:
     """The older holdings that may have more than the timeline: those of a former master, and those of a replica that
@@ -197,7 +133,7 @@ def _diverged(
     }
 
 
-def _loss(
+def loss_of(
     s: Situation,
     master: Master,
     observed: ServerObservation,
@@ -209,7 +145,7 @@ def _loss(
     """What these holdings of a server have beyond the timeline."""
     size = diverged_bytes(s, master, kept, [Point(replid, one.offset) for replid, one in old.items()])
     restarted = any(one.restarted or one.run_id != observed.data_run_id for one in old.values())
-    if not (size or restarted) and _is_writer(observed, _newest(s, master) or ""):
+    if not (size or restarted) and is_writer(observed, newest_replid(s, master) or ""):
         return None  # it has only changed its ID
     replid, first = next(iter(old.items()))
     placed = all(diverged_bytes(s, master, kept, [Point(one, 0)]) is not None for one in old)

@@ -11,7 +11,7 @@ import re
 from typing import Final
 
 from trio_sentinel.model.observations import ServerObservation
-from trio_sentinel.model.records.ledger import MAX_ENTRIES, NO_REPLID
+from trio_sentinel.model.records.ledger import NO_REPLID
 from trio_sentinel.model.records.loss import FileStart, Loss
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master
@@ -48,18 +48,17 @@ def awaits_title(s: Situation, observed: ServerObservation) -> bool:
     return start is not None and start.title is None and s.now_ms - start.seen_at_ms < TITLE_MS
 
 
-def of_master(s: Situation, master: Master, observed: ServerObservation, start: FileStart) -> Loss:
-    """The report on the last master, after this server has become the master with only its file."""
-    start.has_only_file, own = False, start.writer == observed.address
+def has_all_data(s: Situation, master: Master, observed: ServerObservation, start: FileStart) -> bool:
+    """Whether the file that this server started from is known to have everything that the last master had."""
+    if start.writer == observed.address:
+        return is_clean(start)
     writer = s.observations.masters[master.name].servers.get(start.writer)
-    is_complete = is_clean(start) if own else writer is not None and _is_same_file(start, writer.file_start)
-    from_files = s.lineage(master).from_files
-    from_files[start.entry.replid] = is_complete
-    if len(from_files) > MAX_ENTRIES:
-        del from_files[next(iter(from_files))]
-    if is_complete:
-        return _nothing_lost(start)
-    start.awaits_writer = not own and is_clean(start)
+    return writer is not None and _is_same_file(start, writer.file_start)
+
+
+def may_be_cut(observed: ServerObservation, start: FileStart) -> Loss:
+    """The report on the last master, after this server has become the master with a file that may lack writes."""
+    own = start.writer == observed.address
     has_crashed = own and _WHOLE.search(start.title or "") is not None and not start.was_cut
     return Loss(
         verdict="unknown",
@@ -71,12 +70,9 @@ def of_master(s: Situation, master: Master, observed: ServerObservation, start: 
     )
 
 
-def of_late_writer(start: FileStart, returned: ServerObservation) -> Loss | None:
-    """The last master is back after a replica's file was promoted, and has the same file."""
-    if not (start.awaits_writer and returned.address == start.writer and _is_same_file(start, returned.file_start)):
-        return None
-    start.awaits_writer = False
-    return _nothing_lost(start)
+def is_awaited_writer(start: FileStart, returned: ServerObservation) -> bool:
+    """Whether the last master is back after a replica's file was promoted, and has the same file."""
+    return start.awaits_writer and returned.address == start.writer and _is_same_file(start, returned.file_start)
 
 
 def of_salvage(s: Situation, master: Master, observed: ServerObservation) -> Loss | None:
@@ -95,7 +91,7 @@ def _is_same_file(start: FileStart, other: FileStart | None) -> bool:
     return bool(mine) and mine == its
 
 
-def _nothing_lost(start: FileStart) -> Loss:
+def nothing_lost(start: FileStart) -> Loss:
     """A clean stop vouches only for the last process. This sentinel may have missed a power failure and a whole process
     since its newest entry, so the report names that entry only if the file ends in its epoch."""
     entry, position = start.entry, _POSITION.search(start.title or "")

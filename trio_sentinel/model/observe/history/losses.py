@@ -1,0 +1,97 @@
+"""Reports each loss once: drops a server's older holdings when ``servers/data/divergence.py`` has measured them."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from msgspec.structs import replace
+
+from trio_sentinel.model.events import DataLossAssessed
+from trio_sentinel.model.observations import ServerObservation
+from trio_sentinel.model.records.ledger import MAX_ENTRIES, NO_END, Point, ancestry
+from trio_sentinel.model.records.loss import FileStart, Loss
+from trio_sentinel.model.servers.data import divergence, file_starts
+from trio_sentinel.model.servers.durable import confirmers
+from trio_sentinel.model.situation import Situation
+from trio_sentinel.model.state import Master
+from trio_sentinel.model.values import Address, Role
+
+
+def collect(s: Situation, master: Master, observed: ServerObservation) -> list[DataLossAssessed]:
+    """The losses that are known after an INFO of this server, once the ledger is up to date. Reports that wait for a
+    fact are retried with each INFO of the master."""
+    return [
+        DataLossAssessed(subject=s.state.subject_of_server(master, server), loss=loss, at_ms=s.now_ms)
+        for server, loss in _losses(s, master, observed)
+    ]
+
+
+def _losses(s: Situation, master: Master, observed: ServerObservation) -> Iterator[tuple[Address, Loss]]:
+    newest = divergence.newest_replid(s, master)
+    if newest is None or observed.replid != newest or observed.loading or observed.foreign_reason:
+        return
+    leads = observed.is_configured_master and master.role is Role.MASTER
+    servers = s.observations.masters[master.name].servers.values()
+    for one in servers if leads or len(observed.holdings) > 1 else ():
+        if one.file_start is not None and one.file_start.has_only_file and divergence.is_writer(one, newest):
+            if any(file_starts.awaits_title(s, other) for other in servers):
+                return
+            yield one.file_start.writer, _close_file_start(s, master, one, one.file_start)
+    for one in servers if leads else (observed,):
+        for loss in _of_server(s, master, one, newest):
+            yield one.address, loss
+    if leads and (rescue := divergence.completed_rescue(s, master)) is not None and not rescue.is_reported:
+        rescue.is_reported = True
+        if (unseen := divergence.unseen_by_rescue(s, master, rescue)) is not None:
+            yield rescue.writer, unseen
+
+
+def _close_file_start(s: Situation, master: Master, observed: ServerObservation, start: FileStart) -> Loss:
+    """The report on the last master, after this server has become the master with only its file."""
+    from_files = s.lineage(master).from_files
+    start.has_only_file = False
+    from_files[start.entry.replid] = is_complete = file_starts.has_all_data(s, master, observed, start)
+    if len(from_files) > MAX_ENTRIES:
+        del from_files[next(iter(from_files))]
+    if is_complete:
+        return file_starts.nothing_lost(start)
+    start.awaits_writer = start.writer != observed.address and file_starts.is_clean(start)
+    return file_starts.may_be_cut(observed, start)
+
+
+def _of_server(s: Situation, master: Master, observed: ServerObservation, newest: str) -> Iterator[Loss]:
+    """A server is reported when it has joined the master's replication ID, or as pending if it was the master and is
+    down."""
+    start = s.server(master).file_start
+    if start is not None and file_starts.is_awaited_writer(start, observed):
+        start.awaits_writer = False
+        yield file_starts.nothing_lost(start)
+    if observed.replid == newest and not (observed.loading or observed.foreign_reason):
+        is_measurable = len(observed.holdings) > 1 and divergence.is_fork_known(s, master, newest)
+        if is_measurable and not file_starts.awaits_title(s, observed):
+            yield from _close_holdings(s, master, observed, newest, pending=False)
+    elif newest not in observed.holdings and divergence.is_lost_master(s, master, observed):
+        yield from _close_holdings(s, master, observed, newest, pending=True)
+
+
+def _close_holdings(
+    s: Situation, master: Master, observed: ServerObservation, newest: str, *, pending: bool
+) -> Iterator[Loss]:
+    """Report the older holdings of a server, unless the proof about confirmed writes is about to be complete."""
+    kept = ancestry(s.lineage(master).forks, Point(newest, NO_END))
+    old = divergence.diverged(s, master, observed, newest, kept)
+    loss = divergence.loss_of(s, master, observed, old, kept, pending=pending) if old else None
+    if loss is not None and divergence.is_worth_a_report(s, master, observed, old, loss):
+        streams = [replid for replid, one in old.items() if one.file_of is None]
+        is_proven = loss.verdict == "none" or (bool(streams) and confirmers.prove(s, master, streams, kept))
+        if is_proven is None:
+            return
+        yield replace(loss, confirmed="kept" if is_proven else "unknown")
+    elif not pending and (saved := file_starts.of_salvage(s, master, observed)) is not None:
+        yield saved
+    if pending:
+        for one in observed.holdings.values():
+            one.announced = True
+    else:
+        observed.holdings = {replid: one for replid, one in observed.holdings.items() if replid == newest}
+        observed.salvage, observed.salvage_failures = None, 0
