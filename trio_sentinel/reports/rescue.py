@@ -8,8 +8,7 @@ from trio_sentinel.model.decide import rescue
 from trio_sentinel.model.diagnosis.explain import situation_at
 from trio_sentinel.model.diagnosis.steps import shown
 from trio_sentinel.model.observations import Observations, lag_bytes
-from trio_sentinel.model.servers.data.ranking import rank
-from trio_sentinel.model.servers.durable import choice
+from trio_sentinel.model.servers.selection import Purpose, ranking_for, select
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master, SentinelState
 from trio_sentinel.model.values import Address, Millis
@@ -38,11 +37,11 @@ def _steps(s: Situation, master: Master, best: Address) -> Iterator[str]:
     observed, name = s.server(master, best), shown(s.state, best)
     yield f"{master.votes_needed} of {master.voters} sentinels vote for it"
     keys = "an unknown number of keys" if observed.keys is None else counted(observed.keys, "key")
-    refused = rank(s, master).refused.get(best)
+    refused = ranking_for(s, master, Purpose.AUTOMATIC).refused.get(best)
     why = "" if refused is None else f". Normally it would be rejected: {refused.text}"
     yield f"{name} becomes the master, with {keys}{why}"
     if replicas := s.confirmations(master):
-        if (refusal := choice.expected(s, master).refusal) is not None:
+        if (refusal := select(s, master, Purpose.AUTOMATIC).refusal) is not None:
             yield f"This overrides durable mode. {refusal.text}"
         yield f"It refuses writes until it has {counted(replicas, 'replica')}"
     lag, same = lag_bytes(s.server(master), observed), observed.replid in (s.server(master).replid, None)

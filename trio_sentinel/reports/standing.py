@@ -19,8 +19,9 @@ from trio_sentinel.model.peers import reach
 from trio_sentinel.model.reasons.reason import Code, Reason, because, listed
 from trio_sentinel.model.reasons.refusals import Refusal, Refused
 from trio_sentinel.model.records.override_kinds import MAX_LENGTH_MS, Drain, Known, Pause
-from trio_sentinel.model.servers.data.ranking import is_ready_soon, rank
+from trio_sentinel.model.servers.data.ranking import is_ready_soon
 from trio_sentinel.model.servers.overrides import drain_of, is_on
+from trio_sentinel.model.servers.selection import Purpose, ranking_for
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master, Peer, SentinelState
 from trio_sentinel.model.values import Millis, Origin
@@ -170,7 +171,7 @@ def _lost_with(s: Situation, master: Master, what: Drain) -> Iterator[Code]:
     """What `master` loses with the drained host."""
     if any(is_on(s, address, what) for address in (master.address, *master.replicas)):
         successor = int(is_on(s, master.address, what))  # one replica becomes the master
-        refused = rank(s, master).refused
+        refused = ranking_for(s, master, Purpose.AUTOMATIC).refused
         left = [one for one in master.replicas.values() if not (one.s_down or drain_of(s, one.address))]
         usable = [one.address for one in left]
         usable = [one for one in usable if one not in refused or is_ready_soon(s, master, one, refused[one])]

@@ -17,7 +17,7 @@ from trio_sentinel.model.peers import reach
 from trio_sentinel.model.reasons.reason import Code, Reason, because, length, listed, noted
 from trio_sentinel.model.reasons.wording import Note
 from trio_sentinel.model.servers.comparison import replicas as comparison
-from trio_sentinel.model.servers.data.ranking import rank
+from trio_sentinel.model.servers.selection import Purpose, ranking_for
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master, SentinelState
 from trio_sentinel.model.values import Address, Millis
@@ -92,7 +92,7 @@ def plan_of(
     steps: tuple[str, ...] = ()
     if not reasons and new is not None:
         rest = [shown(state, address) for address in master.replicas if address != target]
-        late = [] if to is not None else list(not_ready_yet(s, master, rank(s, master, moved=True)))
+        late = [] if to is not None else list(not_ready_yet(s, master, ranking_for(s, master, Purpose.SWITCHOVER)))
         names = ", ".join(shown(state, address) for address in late if address != target)
         steps = (
             f"{master.votes_needed} of {master.voters} sentinels vote for the switchover",

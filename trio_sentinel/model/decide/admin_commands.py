@@ -36,9 +36,8 @@ from trio_sentinel.model.inputs import (
     TimingSetAsked,
 )
 from trio_sentinel.model.reasons.refusals import Refusal
-from trio_sentinel.model.servers.data.ranking import rank
-from trio_sentinel.model.servers.durable import choice
 from trio_sentinel.model.servers.durable.membership import may_leave
+from trio_sentinel.model.servers.selection import Purpose, ranking_for, select
 from trio_sentinel.model.settings import MasterSettings
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.snapshot import MasterSnapshot
@@ -191,10 +190,10 @@ def failover(s: Situation, asked: FailoverAsked, start: Start) -> Verdict:
         return Refusal.IN_PROGRESS
     if s.state.current_epoch >= MAX_EPOCH:
         return Refusal.NO_MORE_EPOCHS
-    if rank(s, master, ordered=not asked.coordinated).best is None:
+    if ranking_for(s, master, Purpose.SWITCHOVER if asked.coordinated else Purpose.FORCED).best is None:
         return Refusal.NO_GOOD_REPLICA
     durable, works = s.confirmations(master) > 0, not master.s_down and s.server(master).command.open
-    if durable and not works and choice.expected(s, master).address is None:
+    if durable and not works and select(s, master, Purpose.FORCED).address is None:
         return Refusal.NO_GOOD_REPLICA
     if s.state.disk_failing:
         return Refusal.NOT_SAVED

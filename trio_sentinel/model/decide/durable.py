@@ -32,9 +32,9 @@ from trio_sentinel.model.observations import ServerObservation, lag_bytes
 from trio_sentinel.model.peers import candidacy, trust
 from trio_sentinel.model.servers import identity
 from trio_sentinel.model.servers.data import restarts
-from trio_sentinel.model.servers.data.ranking import rank
 from trio_sentinel.model.servers.durable import choice, detach_address, fence, membership, originals
 from trio_sentinel.model.servers.overrides import pause_of
+from trio_sentinel.model.servers.selection import purpose_of, select
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Failover, FailoverMode, Master, SelectingReplica, WaitingForPromotion
 from trio_sentinel.model.values import Address, Millis
@@ -124,12 +124,8 @@ def _has_been_confirmed(s: Situation, master: Master, running: Failover) -> bool
 
 
 def _choose(s: Situation, master: Master, running: Failover, detached: list[Address]) -> choice.Choice:
-    """An operator who orders a rescue accepts that confirmed writes may be lost."""
-    to = running.order.to if running.order is not None and running.order.rescue else None
-    if to is None or to not in detached:
-        return choice.choose(s, master, detached)
-    others = rank(s, master, ordered=True, rescue=True).not_chosen
-    return choice.Choice(to, None, {address: why for address, why in others.items() if address != to})
+    to = None if running.order is None else running.order.to
+    return select(s, master, purpose_of(running), to=to, detached=detached)
 
 
 def _promote(s: Situation, master: Master, running: Failover, detached: list[Address]) -> Iterator[Event]:

@@ -39,10 +39,10 @@ from trio_sentinel.model.servers.data.ranking import (
     awaited,
     has_the_only_data,
     is_ready_soon,
-    rank,
     replicates_elsewhere,
 )
 from trio_sentinel.model.servers.durable import fence, membership
+from trio_sentinel.model.servers.selection import Purpose, purpose_of, select
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import (
     Failover,
@@ -184,16 +184,12 @@ def _select(s: Situation, master: Master, failover: Failover, phase: SelectingRe
             return
         if s.now_ms - failover.phase_since_ms < NOTICED_MS:
             return
-    rescue = failover.order is not None and failover.order.rescue
-    ordered, moved = failover.mode is FailoverMode.FORCED, failover.mode is FailoverMode.COORDINATED
-    to = None if failover.order is None else failover.order.to
-    ranking = rank(
-        s, master, ordered=ordered, rescue=rescue, moved=moved, to=to, successors=restarts.successors(s, master)
-    )
+    purpose, to = purpose_of(failover), None if failover.order is None else failover.order.to
+    ranking = select(s, master, purpose, to=to, successors=restarts.successors(s, master)).ranking
     if _can_wait(s, master, failover, ranking):
         return
     if to is not None:
-        yield _named(s, master, to, ranking, rescue=rescue)
+        yield _named(s, master, to, ranking, rescue=purpose is Purpose.RESCUE)
         return
     if ranking.best is None:
         if waited or not any(_was_lost_just_now(s, master, replica) for replica in master.replicas.values()):
@@ -207,7 +203,7 @@ def _select(s: Situation, master: Master, failover: Failover, phase: SelectingRe
         address=ranking.best,
         not_chosen=tuple((address, reason.text) for address, reason in ranking.not_chosen.items()),
         lag_bytes=lag_bytes(s.server(master), s.server(master, ranking.best)),
-        preferred=None if moved else ranking.preferred,
+        preferred=None if purpose is Purpose.SWITCHOVER else ranking.preferred,
         at_ms=s.now_ms,
     )
 

@@ -15,8 +15,8 @@ from trio_sentinel.model.peers import reach
 from trio_sentinel.model.reasons.reason import Code, Reason, because, noted, with_drain
 from trio_sentinel.model.reasons.refusals import Refusal, Refused
 from trio_sentinel.model.reasons.wording import Note
-from trio_sentinel.model.servers.data.ranking import has_the_only_data, rank
-from trio_sentinel.model.servers.durable import choice
+from trio_sentinel.model.servers.data.ranking import has_the_only_data
+from trio_sentinel.model.servers.selection import Purpose, ranking_for, select
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import FailoverMode, Master, Switchover
 from trio_sentinel.model.values import MAX_EPOCH, Address, Role
@@ -44,8 +44,7 @@ def begin(
 
 def best(s: Situation, master: Master) -> Address | None:
     """The replica with the best data, whatever else speaks against it. In durable mode that may be the master."""
-    replica = rank(s, master, ordered=True, rescue=True).best
-    return choice.most_advanced(s, master, replica) if s.confirmations(master) else replica
+    return select(s, master, Purpose.RESCUE).address
 
 
 def is_needed(s: Situation, master: Master) -> bool:
@@ -61,7 +60,7 @@ def _is_restored(s: Situation, master: Master) -> bool:
 
 def _can_choose(s: Situation, master: Master) -> bool:
     """Whether the sentinels need no operator."""
-    return (choice.expected(s, master).address if s.confirmations(master) else rank(s, master).best) is not None
+    return select(s, master, Purpose.AUTOMATIC).address is not None
 
 
 def are_all_replicas(s: Situation, master: Master) -> bool:
@@ -95,7 +94,10 @@ def rescue_blockers(s: Situation, master: Master) -> Iterator[Reason]:
     if not master.replicas:
         yield no_replica(master)
     elif best(s, master) is None:
-        yield with_drain(because(Code.NONE_TO_RESCUE, explain=master.name), rank(s, master).refused.values())
+        yield with_drain(
+            because(Code.NONE_TO_RESCUE, explain=master.name),
+            ranking_for(s, master, Purpose.AUTOMATIC).refused.values(),
+        )
     if s.state.disk_failing:
         yield because(Code.CANNOT_SAVE)
     if s.state.current_epoch >= MAX_EPOCH:

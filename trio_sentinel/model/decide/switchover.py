@@ -22,10 +22,10 @@ from trio_sentinel.model.servers.data.ranking import (
     Ranking,
     is_connected_soon,
     is_ready_soon,
-    rank,
     replicates_elsewhere,
 )
 from trio_sentinel.model.servers.overrides import drain_of, end_override, pause_of
+from trio_sentinel.model.servers.selection import Purpose, ranking_for, select
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import FailoverMode, Master, Switchover
 from trio_sentinel.model.values import MAX_EPOCH, Address, Millis, Origin
@@ -149,7 +149,7 @@ def replica_at(s: Situation, master: Master, address: Address) -> Address | None
 def target(s: Situation, master: Master, to: Address | None) -> Address | None:
     """The replica that would take over now; None: there is none."""
     if to is None:
-        return rank(s, master, moved=True).best
+        return select(s, master, Purpose.SWITCHOVER).address
     return replica_at(s, master, to)
 
 
@@ -161,7 +161,7 @@ def in_zone(s: Situation, master: Master, zone: str) -> Address | Reason:
     if not there:
         known = ", ".join(sorted(set(filter(None, placed.values())))) or Phrase.NONE()
         return because(Code.EMPTY_ZONE, master=master.name, zone=zone, known=known)
-    ranking = rank(s, master, moved=True, to=there[0])
+    ranking = ranking_for(s, master, Purpose.SWITCHOVER, to=there[0])
     return next(one for one in (master.address, ranking.best, *ranking.behind, *there) if one in there and one)
 
 
@@ -177,7 +177,9 @@ def switchover_blockers(s: Situation, master: Master, to: Address | None, *, for
     version = comparison.profile_of(s.server(master)).version
     if version is not None and not version.is_redis_family and s.server(master).failover_state is None:
         yield because(Code.NO_HANDOVER, version=version, master=master.name)  # the legacy handover needs Redis itself
-    yield from _about_replicas(s, master, to, rank(s, master, moved=True, to=to and replica_at(s, master, to)))
+    yield from _about_replicas(
+        s, master, to, ranking_for(s, master, Purpose.SWITCHOVER, to=to and replica_at(s, master, to))
+    )
     if not force and master.failover is None and (new := target(s, master, to)) is not None:
         for risk in comparison.risks(s, master, new):
             yield because(Code.UNSAFE_REPLICA, address=new, why=risk.text, remedy=risk.hint, master=master.name)

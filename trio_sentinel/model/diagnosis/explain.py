@@ -16,8 +16,7 @@ from trio_sentinel.model.observations import Observations
 from trio_sentinel.model.peers import candidacy
 from trio_sentinel.model.reasons.reason import NO_VOTES, Code, Reason, can_vote
 from trio_sentinel.model.servers.comparison import replicas as comparison
-from trio_sentinel.model.servers.data.ranking import rank
-from trio_sentinel.model.servers.durable import choice
+from trio_sentinel.model.servers.selection import Purpose, ranking_for, select
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import FailoverMode, Master, SentinelState
 from trio_sentinel.model.values import Address, Millis, RunId
@@ -73,7 +72,7 @@ def outlook(state: SentinelState, observations: Observations, master: Master, no
     if master.o_down:
         s.candidacies = dict.fromkeys(name for name, other in state.masters.items() if candidacy.is_candidate(other))
     moved = master.failover is not None and master.failover.mode is FailoverMode.COORDINATED
-    ranking = rank(s, master, moved=moved)
+    ranking = ranking_for(s, master, Purpose.SWITCHOVER if moved else Purpose.AUTOMATIC)
     missing = sum(votes.is_missing(s, peer) and not peer.s_down for peer in master.peers.values())
     quorum = views.ckquorum(state, master, observations, missing=missing)
     own, leaving = quorum.problems, member_expiry.expected(s, master)
@@ -128,7 +127,7 @@ def _successor(s: Situation, master: Master, best: Address | None) -> Address | 
     if not s.confirmations(master):
         return best
     if master.s_down:
-        return choice.expected(s, master).address
+        return select(s, master, Purpose.AUTOMATIC).address
     return best if durability.refusal(s, master) is None else None
 
 

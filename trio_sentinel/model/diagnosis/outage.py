@@ -20,9 +20,10 @@ from trio_sentinel.model.peers import reach
 from trio_sentinel.model.reasons.reason import LOGIN, Code, Reason, because, length, listed
 from trio_sentinel.model.reasons.wording import Step
 from trio_sentinel.model.records.override_kinds import Drain, Pause
-from trio_sentinel.model.servers.data.ranking import awaited, rank
+from trio_sentinel.model.servers.data.ranking import awaited
 from trio_sentinel.model.servers.durable import choice, detach_address, membership
 from trio_sentinel.model.servers.overrides import active, drain_of
+from trio_sentinel.model.servers.selection import Purpose, ranking_for
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master
 from trio_sentinel.model.values import Address, Role
@@ -196,7 +197,7 @@ def _drain_in_the_way(s: Situation, master: Master) -> Drain | None:
     if len(others) == len(s.state.standing) or s.confirmations(master):  # durable mode promotes a drained one too
         return None
     undrained = replace(s, state=replace(s.state, standing=others))
-    best = rank(undrained, master).best or rescue.best(undrained, master)
+    best = ranking_for(undrained, master, Purpose.AUTOMATIC).best or rescue.best(undrained, master)
     known = None if best is None else drain_of(s, best)
     return known.order.what if known is not None and isinstance(known.order.what, Drain) else None
 

@@ -16,7 +16,7 @@ from trio_sentinel.model.observations import NEVER_MS
 from trio_sentinel.model.observe import links
 from trio_sentinel.model.peers import candidacy
 from trio_sentinel.model.reasons.reason import Code, Reason
-from trio_sentinel.model.servers import identity
+from trio_sentinel.model.servers import identity, selection
 from trio_sentinel.model.servers.data import ranking
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import (
@@ -79,7 +79,7 @@ def _role_ignored(patch: Patch) -> None:
         return replace(found, best=masters[0]) if masters else found
 
     patch.setattr(ranking, "rank", planted)
-    patch.setattr(failover, "rank", planted)
+    patch.setattr(selection, "rank", planted)
 
 
 def _follow_itself(patch: Patch) -> None:

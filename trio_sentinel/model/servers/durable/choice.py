@@ -19,7 +19,7 @@ from trio_sentinel.model.reasons.reason import Code, Reason, because, listed, no
 from trio_sentinel.model.reasons.wording import Note
 from trio_sentinel.model.servers import identity, zones
 from trio_sentinel.model.servers.data import positions, restarts
-from trio_sentinel.model.servers.data.ranking import rank
+from trio_sentinel.model.servers.data.ranking import Ranking, rank
 from trio_sentinel.model.servers.durable import detach_address, fence, markers, membership, rule, streams
 from trio_sentinel.model.servers.durable.rule import Holder
 from trio_sentinel.model.servers.overrides import pause_of
@@ -46,6 +46,8 @@ class Choice(Struct, frozen=True):
     preferred: Address | None = None
     source: Address | None = None
     """A server that must not be promoted, from which the chosen one has to copy confirmed writes first."""
+    ranking: Ranking = Ranking(None, {}, {})
+    """The order of the replicas, where that alone has decided (``servers/selection.py``)."""
 
 
 def reachable(s: Situation, master: Master) -> list[Address]:
