@@ -26,7 +26,7 @@ from trio_sentinel.model.diagnosis.explain import situation_at
 from trio_sentinel.model.diagnosis.location import Location, Outage, locate, outage_of
 from trio_sentinel.model.effects import Answer, AnswerOpinion
 from trio_sentinel.model.inputs import CatchUpAsked, Request
-from trio_sentinel.model.observe.majority import Support, support_of
+from trio_sentinel.model.observe.support import Support, support_of
 from trio_sentinel.model.servers.problems import problems_of
 from trio_sentinel.model.values import Address, Level, RunId
 from trio_sentinel.model.views import MasterView

@@ -12,6 +12,7 @@ from typing import TypeAlias
 
 from msgspec import Struct, field
 
+from trio_sentinel.model.majorities import votes_needed
 from trio_sentinel.model.records.ledger import Ledger
 from trio_sentinel.model.records.override_kinds import Known, What
 from trio_sentinel.model.settings import ExtraSettings, GlobalSettings, MasterSettings, PeerRules, Timing
@@ -206,11 +207,6 @@ class Peer(Struct, kw_only=True):
     address: Address
     s_down: bool = False
     s_down_since_ms: Millis | None = None
-
-
-def votes_needed(voters: int, quorum: int) -> int:
-    """How many votes make a leader."""
-    return max(voters // 2 + 1, quorum)
 
 
 class Master(Struct, kw_only=True):

@@ -11,6 +11,7 @@ from typing import Literal
 
 from msgspec import Struct
 
+from trio_sentinel.model.majorities import is_majority
 from trio_sentinel.model.observations import LinkObservation, Observations, Opinion, ServerObservation
 from trio_sentinel.model.reasons.reason import Reason, can_vote
 from trio_sentinel.model.servers.durable import fence
@@ -162,7 +163,7 @@ def is_withheld(state: SentinelState, observations: Observations, master: Master
 def may_be_withheld(state: SentinelState, master: Master) -> bool:
     """The part of `is_withheld` that changes only with an event."""
     is_durable = bool(state.extras.confirmations(master.name))
-    return is_durable and sum(peer.s_down for peer in master.peers.values()) > master.voters // 2
+    return is_durable and is_majority(sum(peer.s_down for peer in master.peers.values()), master.voters)
 
 
 def view_of_master(state: SentinelState, observations: Observations, master: Master, now_ms: Millis) -> MasterView:
@@ -317,7 +318,7 @@ def ckquorum(
         usable=usable,
         voters=master.voters,
         quorum_reached=usable >= master.settings.quorum,
-        majority_reached=usable >= master.voters // 2 + 1,
+        majority_reached=is_majority(usable, master.voters),
         problems=problems,
     )
 

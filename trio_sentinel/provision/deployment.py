@@ -7,7 +7,7 @@ from collections.abc import Mapping
 from attrs import frozen
 
 from trio_sentinel.errors import SentinelError
-from trio_sentinel.model.diagnosis.quorum import majority
+from trio_sentinel.model.majorities import majority
 from trio_sentinel.model.values import Address
 from trio_sentinel.wire.conf.extras import Notify
 

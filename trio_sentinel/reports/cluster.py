@@ -14,6 +14,7 @@ from msgspec.structs import replace
 
 from trio_sentinel.model.diagnosis import causes, outage, partitions, quorum
 from trio_sentinel.model.diagnosis.steps import NextStep
+from trio_sentinel.model.majorities import is_majority
 from trio_sentinel.model.reasons.reason import Code, Reason, because, can_vote, noted
 from trio_sentinel.model.reasons.wording import Note
 from trio_sentinel.reports.certificates import CertificateReport
@@ -149,7 +150,7 @@ def _with_reports(report: StatusReport, master: MasterReport, answers: Sequence[
         return best
     alive = partitions.alive(views)
     sentinels = tuple(_reached_elsewhere(one) if one.address in alive else one for one in best.sentinels)
-    if best.diagnosis is not None and best.diagnosis.minority and len(reports) > len(best.sentinels) // 2:
+    if best.diagnosis is not None and best.diagnosis.minority and is_majority(len(reports), len(best.sentinels)):
         # A majority has answered, and none of them reaches one. Only their connections need to be repaired.
         best = replace(best, diagnosis=replace(causes.from_hint(found[0]), outage=best.diagnosis.outage, minority=True))
     return replace(best, problems=(*best.problems, *found), degraded=True, sentinels=sentinels)
@@ -167,7 +168,7 @@ def best_informed(reports: Mapping[str, MasterReport]) -> MasterReport:
         reaches = viewpoint(report).reaches
         reached = sum(reaches.values()), len(reaches)  # a new sentinel does not know the members that are down
         at_work = report.state in ("odown", "failover")
-        is_reached = all(missed[one.id] <= len(report.sentinels) // 2 for one in report.sentinels[:1])
+        is_reached = not any(is_majority(missed[one.id], len(report.sentinels)) for one in report.sentinels[:1])
         in_majority = report.reaches_majority, is_reached
         return report.config_epoch, in_majority, stuck, at_work, report.durable > 0, reached, not own
 

@@ -15,6 +15,7 @@ from typing import Final
 
 from attrs import evolve, frozen
 
+from trio_sentinel.model.majorities import majority
 from trio_sentinel.model.records.ledger import Fork, Point, Timeline, note_fork
 from trio_sentinel.model.servers.durable import detach_address
 from trio_sentinel.model.values import Address
@@ -260,7 +261,7 @@ def missing_majority(master: Address, votes: Sequence[Vote]) -> AwaitMajority | 
     higher config epoch. The sentinels of a new deployment do not know each other yet, so one is a majority."""
     if votes and not any(one.durable for one in votes):
         return None
-    needed = max([len(votes), *(one.sentinels for one in votes)]) // 2 + 1
+    needed = majority(max([len(votes), *(one.sentinels for one in votes)]))
     rival_epoch = max((one.config_epoch for one in votes if one.master != master), default=0)
     agreeing = sum(one.master == master and one.config_epoch >= rival_epoch for one in votes)
     return None if agreeing >= needed else AwaitMajority(agreeing=agreeing, needed=needed)

@@ -16,7 +16,7 @@ import trio
 from attrs import define, field, frozen
 from msgspec.structs import replace
 
-from trio_sentinel.model.observe.majority import Support
+from trio_sentinel.model.observe.support import Support
 from trio_sentinel.reports.figures import MasterFigures, ProcessFigures
 from trio_sentinel.reports.history import HistoryReport
 from trio_sentinel.reports.status import MasterReport, StatusReport

@@ -12,7 +12,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from trio_sentinel.model.observe.majority import Support
+from trio_sentinel.model.observe.support import Support
 from trio_sentinel.model.values import Address
 from trio_sentinel.reports.status import MasterReport
 from trio_sentinel.web.access import Refused

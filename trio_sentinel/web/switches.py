@@ -9,7 +9,7 @@ import trio
 from attrs import define, field, frozen
 
 from trio_sentinel.model.diagnosis.steps import shown
-from trio_sentinel.model.observe.majority import Support
+from trio_sentinel.model.observe.support import Support
 from trio_sentinel.model.values import Address
 from trio_sentinel.running import Running
 

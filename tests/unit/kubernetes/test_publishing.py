@@ -20,7 +20,7 @@ from trio_sentinel.kubernetes import publishing
 from trio_sentinel.kubernetes.publishing import lead_clients
 from trio_sentinel.kubernetes.requests import CLOSED, Outvoted, challenge, publish, withdraw
 from trio_sentinel.model.diagnosis.location import Location, Outage
-from trio_sentinel.model.observe.majority import Support
+from trio_sentinel.model.observe.support import Support
 from trio_sentinel.model.values import Address, HostProblemKind
 
 SERVICE = "redis-master"

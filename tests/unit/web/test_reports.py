@@ -10,7 +10,7 @@ import pytest
 import trio
 
 from tests.unit.web.http import NOBODY, open_port
-from trio_sentinel.model.observe.majority import Support
+from trio_sentinel.model.observe.support import Support
 from trio_sentinel.reports.status import MasterReport
 from trio_sentinel.running import Running
 from trio_sentinel.web import reports as module

@@ -22,10 +22,10 @@ from trio_sentinel.cli.client.run import tell, under_way
 from trio_sentinel.cli.screens import page
 from trio_sentinel.client.access import Access, Unusable, Where, parse_where
 from trio_sentinel.client.connection import Connection, NoAnswer, at_once, denial, open_connection
+from trio_sentinel.model.majorities import votes_needed
 from trio_sentinel.model.reasons.reason import Code, Reason, because, noted
 from trio_sentinel.model.reasons.wording import Note
 from trio_sentinel.model.requests import majority_checks
-from trio_sentinel.model.state import votes_needed
 from trio_sentinel.reports.standing import OrderReport, OrdersReport
 from trio_sentinel.reports.status import StatusReport
 from trio_sentinel.wire import documents

@@ -20,6 +20,7 @@ from typing import Final
 
 from trio_sentinel.model.events import ConfigEpochAdopted, EpochRaised, Event, MasterSwitched
 from trio_sentinel.model.inputs import CatchUpAsked
+from trio_sentinel.model.majorities import is_majority
 from trio_sentinel.model.peers.trust import HIGH_EPOCH
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master, Replica
@@ -53,7 +54,7 @@ def settle(s: Situation, hello: Hello, switch: Switch) -> Iterator[Event]:
         return  # the next hello comes in two seconds
     works, other_works = _works(s, master, master.address), _works(s, master, other)
     said = s.named(master)
-    if works is None or other_works is None or 1 + len(said) <= master.voters // 2:
+    if works is None or other_works is None or not is_majority(1 + len(said), master.voters):
         return
     mine = works, 1 + _votes(s, said, master.address), s.state.address_key(master.address)
     theirs = other_works, _votes(s, said, other), s.state.address_key(other)
@@ -61,7 +62,7 @@ def settle(s: Situation, hello: Hello, switch: Switch) -> Iterator[Event]:
     subject = s.state.subject_of_master(master)
     is_its_replica = s.server(master).master_link_up and s.follows(s.server(master), other)
     if mine > theirs:
-        if not is_its_replica and (mine[1] > master.voters // 2 or periods >= SPOKEN_PERIODS):
+        if not is_its_replica and (is_majority(mine[1], master.voters) or periods >= SPOKEN_PERIODS):
             yield EpochRaised(epoch=epoch, subject=subject)
             yield ConfigEpochAdopted(subject=subject, epoch=epoch)
     elif periods >= GIVEN_PERIODS:
@@ -88,7 +89,7 @@ def adopt_majority_master(s: Situation, master: Master, switch: Switch) -> Itera
         and said.config_epoch < master.config_epoch
         and s.state.same_address(said.named, other)
     ]
-    if witnesses and 1 + len(witnesses) > master.voters // 2 and _works(s, master, other):
+    if witnesses and is_majority(1 + len(witnesses), master.voters) and _works(s, master, other):
         yield EpochRaised(epoch=epoch, subject=s.state.subject_of_master(master))
         yield switch(
             s, master, other, epoch, s.state.subject_of_peer(master, witnesses[0].run_id, witnesses[0].address)
@@ -111,7 +112,7 @@ def end_stuck_failover(s: Situation, master: Master, leader: RunId) -> Iterator[
         return  # it may be at work, or have ended since
     if master.leader_epoch == epoch and s.now_ms - (master.attempt_at_ms or 0) <= 2 * s.election_ms(master):
         return
-    if 1 + _votes(s, s.named(master), master.address) > master.voters // 2:
+    if is_majority(1 + _votes(s, s.named(master), master.address), master.voters):
         subject = s.state.subject_of_master(master)
         if epoch > s.state.current_epoch:
             yield EpochRaised(epoch=epoch, subject=subject)
@@ -130,7 +131,7 @@ def catch_up(s: Situation, record: CatchUpAsked) -> Iterator[Event]:
         return
     since_ms = s.now_ms - record.known_ms + SPOKEN_PERIODS * s.state.timing.publish_period_ms
     confirmed = 1 + sum(_has_confirmed(s, master, run_id, since_ms) for run_id in master.peers)
-    if confirmed < max(master.voters // 2 + 1, master.settings.quorum):
+    if confirmed < master.votes_needed:
         return
     epoch = record.epoch
     if not s.state.same_address(record.address, master.address):

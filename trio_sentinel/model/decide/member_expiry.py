@@ -27,6 +27,7 @@ from collections.abc import Iterator, Sequence
 from typing import Final, Generic, NamedTuple, TypeVar
 
 from trio_sentinel.model.events import Event, PeerForgotten, ReplicaForgotten
+from trio_sentinel.model.majorities import is_majority
 from trio_sentinel.model.observations import NEVER_MS, LinkObservation, ServerObservation
 from trio_sentinel.model.records.override_kinds import Forget
 from trio_sentinel.model.servers.durable.membership import may_leave
@@ -223,7 +224,7 @@ def _has_always_had_majority(voters: int, silent_since_ms: Sequence[Millis]) -> 
         if n and since_ms - silent_since_ms[n - 1] > AT_ONCE_MS:
             voters, together = voters - together, 0
         together += 1
-        if 2 * together >= voters:
+        if not is_majority(voters - together, voters):
             return False
     return True
 

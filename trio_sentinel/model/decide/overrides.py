@@ -6,6 +6,7 @@ from collections.abc import Iterator
 
 from trio_sentinel.model.events import Event, StandingOrderEnded, StandingOrderExpired, StandingOrderTaken
 from trio_sentinel.model.inputs import StandingOrderAsked, StandingOrderEndAsked, StandingOrdersHeard
+from trio_sentinel.model.majorities import is_majority
 from trio_sentinel.model.peers import reach
 from trio_sentinel.model.reasons.reason import Code, because, listed, noted
 from trio_sentinel.model.reasons.refusals import Refusal, Refused
@@ -65,7 +66,7 @@ def _refusal(s: Situation, what: What, *, fenced: bool) -> Refusal | Refused | N
         if not member.s_down:
             return Refusal.NOT_DOWN
         up = 1 + len(reach.reachable(s, master))
-        if what.sentinel is not None and up <= master.voters // 2 and not fenced:
+        if what.sentinel is not None and not is_majority(up, master.voters) and not fenced:
             return _may_be_cut_off(master, up)
     return None
 

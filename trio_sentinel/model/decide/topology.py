@@ -28,6 +28,7 @@ from trio_sentinel.model.events import (
     ServerIdentified,
     ServerRebooted,
 )
+from trio_sentinel.model.majorities import is_majority, votes_to_block
 from trio_sentinel.model.observations import ServerObservation
 from trio_sentinel.model.peers import trust
 from trio_sentinel.model.peers.candidacy import is_candidate
@@ -159,7 +160,7 @@ def follow_replica(s: Situation, master: Master, reading: InfoReading, switch: S
     witnesses = sum(s.state.same_address(new, hello.named) for hello in told)
     needed = 0 if master.config_epoch == 0 else 1
     if observed.was_leading:
-        needed = max(needed, master.voters - master.votes_needed + 1)  # after a RESET no peers are known
+        needed = max(needed, votes_to_block(master.voters, master.settings.quorum))  # after a RESET no peers are known
     if witnesses < needed:
         return
     if witnesses or observed.was_master or (known is not None and _is_successor(s, master, known)):
@@ -268,7 +269,7 @@ def _was_replaced(s: Situation, master: Master, replica: Replica, observed: Serv
         s.state.current_epoch > master.config_epoch
     ):
         since_ms = max(since_ms, replica.role_since_ms + period_ms)
-    return _name_it(s, master, since_ms) > master.voters // 2
+    return is_majority(_name_it(s, master, since_ms), master.voters)
 
 
 def _is_claimed(s: Situation, master: Master, replica: Replica) -> bool:

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from trio_sentinel.model.diagnosis.quorum import majority
+from trio_sentinel.model.majorities import is_majority, majority
 from trio_sentinel.model.observations import Unusable
 from trio_sentinel.model.peers import reach
 from trio_sentinel.model.reasons.hosts import NAMES_OFF
@@ -41,7 +41,7 @@ RECONNECTS: Final = frozenset(
 
 def reaches_majority(s: Situation, master: Master) -> bool:
     """Whether more than half of the sentinels answer, this one included."""
-    return 1 + len(reach.reachable(s, master)) >= majority(master.voters)
+    return is_majority(1 + len(reach.reachable(s, master)), master.voters)
 
 
 def withheld(reason: Reason) -> Reason:

@@ -7,7 +7,8 @@ from collections.abc import Callable, Iterator
 from typing import Final
 
 from trio_sentinel.model.decide.topology import MAX_PEERS
-from trio_sentinel.model.diagnosis.quorum import Fit, fit, majority
+from trio_sentinel.model.diagnosis.quorum import Fit, fit
+from trio_sentinel.model.majorities import majority
 from trio_sentinel.model.reasons.hosts import fault_of
 from trio_sentinel.model.reasons.wording import Caution
 from trio_sentinel.model.settings import ExtraSettings, GlobalSettings

@@ -7,10 +7,10 @@ from collections.abc import Iterator
 
 from attrs import frozen
 
-from trio_sentinel.model.diagnosis.quorum import Fit, fit, majority
+from trio_sentinel.model.diagnosis.quorum import Fit, fit
+from trio_sentinel.model.majorities import majority, votes_needed
 from trio_sentinel.model.reasons.wording import Caution, Phrase
 from trio_sentinel.model.settings import MasterSettings
-from trio_sentinel.model.state import votes_needed
 from trio_sentinel.terminal import counted
 
 LONG_DOWN_AFTER_MS = 120_000

@@ -7,8 +7,9 @@ from msgspec import Struct
 from trio_sentinel.model.decide import election, liveness
 from trio_sentinel.model.diagnosis.explain import situation_at
 from trio_sentinel.model.diagnosis.members import master_named_by
+from trio_sentinel.model.majorities import is_majority
 from trio_sentinel.model.observations import Observations, ServerObservation
-from trio_sentinel.model.observe.majority import support_of
+from trio_sentinel.model.observe.support import support_of
 from trio_sentinel.model.reasons.reason import Code
 from trio_sentinel.model.servers.data import restarts
 from trio_sentinel.model.situation import Situation
@@ -80,7 +81,7 @@ def outage_of(s: Situation, master: Master) -> Outage | None:
     """The quorum alone is not enough: a minority must not take a Service down that the majority can use."""
     if not master.o_down or master.current_address != master.address:
         return None
-    is_agreed = election.agreed(s, master) > master.voters // 2
+    is_agreed = is_majority(election.agreed(s, master), master.voters)
     return Outage(address=master.address, config_epoch=master.config_epoch) if is_agreed else None
 
 
@@ -98,4 +99,4 @@ def _is_agreed(s: Situation, master: Master) -> bool:
     for run_id in master.peers:
         named = master_named_by(master, s.opinion(master, run_id))
         count += named is not None and s.state.same_address(named, master.current_address)
-    return count > master.voters // 2
+    return is_majority(count, master.voters)

@@ -5,9 +5,9 @@ from __future__ import annotations
 import enum
 from collections.abc import Mapping, Sequence
 
+from trio_sentinel.model.majorities import majority, votes_needed
 from trio_sentinel.model.reasons.reason import MAX_NAMED, Code, Reason, because
 from trio_sentinel.model.reasons.wording import Phrase
-from trio_sentinel.model.state import votes_needed
 
 
 class Fit(enum.Enum):
@@ -20,11 +20,6 @@ class Fit(enum.Enum):
     SINGLE = enum.auto()
     """One of several can have a healthy master replaced."""
     GOOD = enum.auto()
-
-
-def majority(sentinels: int) -> int:
-    """More than half of them."""
-    return sentinels // 2 + 1
 
 
 def fit(quorum: int, sentinels: int) -> Fit:

@@ -8,8 +8,9 @@ from typing import Final
 from trio_sentinel.model.decide import election
 from trio_sentinel.model.diagnosis import advice
 from trio_sentinel.model.diagnosis.members import is_unproven
-from trio_sentinel.model.diagnosis.quorum import Fit, fit, majority
+from trio_sentinel.model.diagnosis.quorum import Fit, fit
 from trio_sentinel.model.diagnosis.steps import shown
+from trio_sentinel.model.majorities import majority
 from trio_sentinel.model.reasons.reason import (
     Code,
     Reason,

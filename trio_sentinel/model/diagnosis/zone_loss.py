@@ -6,11 +6,12 @@ from collections.abc import Iterator, Mapping, Sequence
 
 from msgspec import Struct
 
+from trio_sentinel.model.majorities import votes_needed
 from trio_sentinel.model.reasons.reason import Code, Reason, because, listed
 from trio_sentinel.model.servers import zones
 from trio_sentinel.model.settings import Zones
 from trio_sentinel.model.situation import Situation
-from trio_sentinel.model.state import Master, votes_needed
+from trio_sentinel.model.state import Master
 from trio_sentinel.model.values import Address
 
 

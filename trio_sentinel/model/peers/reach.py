@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable
 from typing import Final
 
+from trio_sentinel.model.majorities import is_majority
 from trio_sentinel.model.peers import trust
 from trio_sentinel.model.reasons.reason import Code, Reason, because, listed
 from trio_sentinel.model.records.override_kinds import Drain, What
@@ -35,7 +36,7 @@ def _answers(s: Situation, run_id: RunId) -> bool:
 def minority(master: Master, present: Collection[RunId]) -> Reason | None:
     """A reason if the sentinels that are not `present` could elect a leader. Exactly half of them cannot."""
     missing = [str(peer.address) for run_id, peer in master.peers.items() if run_id not in present]
-    if len(missing) <= master.voters // 2:
+    if not is_majority(len(missing), master.voters):
         return None
     usable = master.voters - len(missing)
     return because(Code.IN_MINORITY, usable=usable, voters=master.voters, sentinels=listed(missing))

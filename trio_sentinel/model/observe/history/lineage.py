@@ -20,6 +20,7 @@ no sentinel of others speaks on it.
 from __future__ import annotations
 
 from trio_sentinel.model.inputs import HelloHeard
+from trio_sentinel.model.majorities import is_majority
 from trio_sentinel.model.observations import Claim, Lineage, ServerObservation
 from trio_sentinel.model.reasons.reason import length
 from trio_sentinel.model.servers.data import positions
@@ -372,10 +373,10 @@ def _members_call_it_master(s: Situation, master: Master, reading: InfoReading) 
         detach_address.mark(master.config_epoch),
         detach_address.UNASSIGNED,
     ):
-        return 1 + count > master.voters // 2
+        return is_majority(1 + count, master.voters)
     for replica in (s.server(master, address) for address in master.replicas):
         count += replica.identified and replica.master_link_up and replica.replid == reading.replid
-    return 2 * count > members or not members
+    return is_majority(count, members) or not members
 
 
 def _hears_same_server(observed: ServerObservation) -> bool:

@@ -9,7 +9,7 @@ from trio_sentinel.model import inputs as i
 from trio_sentinel.model import views
 from trio_sentinel.model.effects import DropClients, DropReplicas, Effect, ReadSettings
 from trio_sentinel.model.observations import NEVER_MS, ServerObservation
-from trio_sentinel.model.observe.majority import support_of
+from trio_sentinel.model.observe.support import support_of
 from trio_sentinel.model.servers import identity
 from trio_sentinel.model.servers.durable import fence, originals
 from trio_sentinel.model.situation import Situation

@@ -14,7 +14,7 @@ from trio_sentinel.model.observations import (
     ServerObservation,
     is_login_error,
 )
-from trio_sentinel.model.observe import links, majority, pace
+from trio_sentinel.model.observe import links, pace, support
 from trio_sentinel.model.situation import NO_MASTERS, Situation
 from trio_sentinel.model.values import (
     Millis,
@@ -122,7 +122,7 @@ def note_answer(s: Situation, observed: ServerObservation | PeerObservation, *, 
     observed.last_pong_at_ms = s.now_ms
     if well:
         if isinstance(observed, PeerObservation):
-            majority.note_pong(s, observed)
+            support.note_pong(s, observed)
         observed.last_ok_at_ms = s.now_ms
         observed.ping_since_ms = None
         observed.hello_is_ping = False

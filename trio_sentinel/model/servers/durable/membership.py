@@ -10,6 +10,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from typing import Final
 
+from trio_sentinel.model.majorities import is_majority
 from trio_sentinel.model.observations import Opinion, ServerObservation
 from trio_sentinel.model.records.ledger import Point, Process, ancestry
 from trio_sentinel.model.servers.data import positions
@@ -166,7 +167,7 @@ def strays(s: Situation, master: Master) -> Iterator[ServerObservation]:
 
 def is_confirmed_by_peers(s: Situation, master: Master) -> bool:
     """Whether a majority of the sentinels has recently advertised the same master."""
-    return 1 + sum(s.state.same_address(one, master.address) for one in s.named(master)) > master.voters // 2
+    return is_majority(1 + sum(s.state.same_address(one, master.address) for one in s.named(master)), master.voters)
 
 
 # ---------------------------------------------------------------- leaving

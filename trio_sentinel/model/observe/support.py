@@ -11,6 +11,7 @@ from typing import Final
 from msgspec import Struct
 
 from trio_sentinel.model.decide import conflicts
+from trio_sentinel.model.majorities import is_majority
 from trio_sentinel.model.observations import PeerObservation
 from trio_sentinel.model.peers import trust
 from trio_sentinel.model.situation import MANY_MASTERS, Situation
@@ -38,12 +39,12 @@ class Support(Struct, frozen=True, kw_only=True):
     @property
     def in_minority(self) -> bool:
         """Whether the missing ones could elect a leader. Exactly half of the sentinels cannot."""
-        return self.missing > self.voters // 2
+        return is_majority(self.missing, self.voters)
 
     @property
     def isolated(self) -> bool:
         """Whether that is a partition or an outage, and not just a wrong password or a one-way firewall rule."""
-        return self.unheard > self.voters // 2
+        return is_majority(self.unheard, self.voters)
 
 
 def support_of(s: Situation, master: Master) -> Support:
