@@ -1,10 +1,10 @@
-"""Whose turn it is when there is much to connect to at once, as after a start.
+"""The order of connection attempts when many are due at the same time, as after startup.
 
 1. Each master is connected to first and gets a PING. Then masters are asked for INFO and hellos, which tells of the
    rest, and then come replicas and other sentinels.
 2. Only `AT_ONCE` of them have their turn at the same time. The next one begins when something was heard of another, or
    when nothing comes. So an attempt really begins when the model says so, however little time this process gets.
-3. Nobody is silent before the first attempt (`LinkObservation.had_turn`).
+3. No instance counts as unresponsive before the first attempt (`LinkObservation.had_turn`).
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ from trio_sentinel.model.values import Millis
 AT_ONCE: Final = 64
 """The link reactor begins as many connections in one of its turns."""
 HANGS_MS: Final = 100
-"""An attempt without a result for this long holds up nobody."""
+"""An attempt without a result for this long no longer delays the others."""
 
 Linked = ServerObservation | PeerObservation
 
@@ -42,7 +42,7 @@ class ConnectQueue(Struct, eq=False):
         (self.masters if is_master else self.others)[observed] = None
 
     def is_due(self, now_ms: Millis) -> bool:
-        """Whether somebody may have a turn now."""
+        """Whether a queued connection attempt may start now."""
         if not (self.masters or self.questions or self.others):
             return False
         return len(self.under_way) < AT_ONCE or self.due_ms <= now_ms

@@ -158,7 +158,7 @@ class SaveConfig(Struct, frozen=True):
     audible: ClassVar[bool] = False
     version: int
     urgent: bool
-    """Somebody waits for it. Otherwise it may be joined with later ones."""
+    """Something is waiting for it. Otherwise it may be joined with later ones."""
 
 
 # ---------------------------------------------------------------- audible: to servers and peers
@@ -221,8 +221,8 @@ class Promote(Struct, frozen=True):
     link: ServerLink
     keeps_clients: bool = False
     """Whether the connections of clients stay. The old master connects already where it does not know FAILOVER, and
-    until it has asked for the data, it counts as a client. Cut off then, it forgets its place in the history, and must
-    copy everything."""
+    until it has asked for the data, it counts as a client. If disconnected then, it loses its replication position, and
+    must copy everything."""
     saves_role: bool = True
     """False in durable mode, where a master restarts as a replica, until an election has compared the servers."""
 

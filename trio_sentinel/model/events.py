@@ -158,7 +158,7 @@ class HostProblemOver(Struct, frozen=True, kw_only=True):
     problem: HostProblem
 
 
-# ---------------------------------------------------------------- standing orders
+# ---------------------------------------------------------------- overrides
 
 
 class StandingOrdersRestored(Struct, frozen=True, kw_only=True):

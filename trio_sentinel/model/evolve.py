@@ -171,18 +171,18 @@ def _host_problem_over(state: SentinelState, event: e.HostProblemOver) -> None:
     del state.host_problems[event.problem.key]
 
 
-# ---------------------------------------------------------------- standing orders
+# ---------------------------------------------------------------- overrides
 
 
-def _standing_orders_restored(state: SentinelState, event: e.StandingOrdersRestored) -> None:
+def _overrides_restored(state: SentinelState, event: e.StandingOrdersRestored) -> None:
     state.standing = {known.order.what: known for known in event.known}
 
 
-def _standing_order_known(state: SentinelState, event: e.StandingOrderTaken | e.StandingOrderEnded) -> None:
+def _override_known(state: SentinelState, event: e.StandingOrderTaken | e.StandingOrderEnded) -> None:
     state.standing[event.known.order.what] = event.known
 
 
-def _standing_order_expired(state: SentinelState, event: e.StandingOrderExpired) -> None:
+def _override_expired(state: SentinelState, event: e.StandingOrderExpired) -> None:
     del state.standing[event.order.what]
 
 
@@ -394,7 +394,7 @@ def _failover_aborted(state: SentinelState, event: e.FailoverAborted) -> None:
         master.stand_at_ms = event.retry_at_ms
         master.failed_attempts += 1
     elif master.voted_for == state.my_id:
-        master.attempt_at_ms = None  # what an operator ordered keeps nobody from replacing a dead master
+        master.attempt_at_ms = None  # an operator's request does not delay replacing a dead master
 
 
 def _positions_frozen(state: SentinelState, event: e.PositionsFrozen) -> None:
@@ -487,10 +487,10 @@ EVOLVE: dict[type[e.Event], Callable[[SentinelState, Any], None]] = {
     e.DiskRecovered: _disk_recovered,
     e.HostProblemFound: _host_problem_found,
     e.HostProblemOver: _host_problem_over,
-    e.StandingOrdersRestored: _standing_orders_restored,
-    e.StandingOrderTaken: _standing_order_known,
-    e.StandingOrderEnded: _standing_order_known,
-    e.StandingOrderExpired: _standing_order_expired,
+    e.StandingOrdersRestored: _overrides_restored,
+    e.StandingOrderTaken: _override_known,
+    e.StandingOrderEnded: _override_known,
+    e.StandingOrderExpired: _override_expired,
     e.ReplicaFound: _replica_found,
     e.PeerFound: _peer_found,
     e.PeerMoved: _peer_moved,

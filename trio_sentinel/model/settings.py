@@ -197,11 +197,11 @@ class PeerRules(Struct, frozen=True, kw_only=True):
     """Which other sentinels are believed (``trust.py``). By default all, as in stock."""
 
     proves: bool = False
-    """Whether this sentinel has a secret: it proves itself, and shows which others do not."""
+    """Whether this sentinel has a secret: it authenticates, and shows which others do not."""
     required: bool = False
-    """Whether others must prove themselves."""
+    """Whether others must authenticate."""
     admitted_ids: frozenset[RunId] = frozenset()
-    """Sentinels that cannot prove themselves but are believed ..."""
+    """Sentinels that cannot authenticate but are trusted ..."""
     admitted_addresses: tuple[Address, ...] = ()
     """... and where they are. Passwords are sent only there."""
 

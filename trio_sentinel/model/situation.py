@@ -34,7 +34,7 @@ moment, and all replies are read at the next one."""
 FALLEN_GAP_MS: Final = 20
 """How long it is good enough to know which masters had fallen."""
 LISTENED_PERIODS: Final = 4
-"""After this many hellos from each sentinel I know what was decided while I stood still."""
+"""After this many hellos from each peer, this sentinel knows what was decided while it was stalled."""
 LEAST_ELECTION_MS: Final = 5000
 """An election needs two saves, one after the other, and losers ask again soon. A shorter `failover-timeout` makes
 neither disks nor links faster: with less time, voters would stand while the losers ask them."""
@@ -91,11 +91,11 @@ class Situation(Struct, eq=False):
     due_sooner: list[Timer] = field(default_factory=list)
     """Timers at which something is due sooner than planned, because of what was heard."""
     urgent: set[str] = field(default_factory=set)
-    """The masters whose replies are read at once (``pace.may_wait``)."""
+    """The masters whose replies are read immediately (``pace.may_wait``)."""
     hellos: dict[str, Hello] = field(default_factory=dict)
     """The hello about each master, kept until a decision changes what it says."""
     candidacies: dict[str, None] = field(default_factory=dict)
-    """The masters for which I stand for election now."""
+    """The masters for which this sentinel is currently a candidate."""
     _fallen: tuple[Millis, tuple[str, ...]] = (-NEVER_MS, ())
     """When `fallen` looked last, and what it found."""
 
@@ -111,9 +111,9 @@ class Situation(Struct, eq=False):
         return self.now_ms < self.pace.overloaded_until_ms
 
     def fallen(self, good_for_ms: Millis = FALLEN_GAP_MS) -> tuple[str, ...]:
-        """The masters that have fallen just now: they do not answer. Those that fall at the same moment are found down
-        one after the other, and a candidate that only looks at those already down stands too soon for the first ones.
-        They are found anew only after a moment, because that looks at all servers."""
+        """The masters that have failed just now: they do not answer. Those that fail at the same moment are marked as
+        down one after the other, and a candidate that only looks at those already down starts an election too soon for
+        the first ones. They are found anew only after a moment, because that looks at all servers."""
         found_at_ms, found = self._fallen
         if self.now_ms - found_at_ms > good_for_ms:
             found = tuple(
@@ -196,9 +196,9 @@ class Situation(Struct, eq=False):
         return [one.named for one in said if one is not None and one.config_epoch == master.config_epoch]
 
     def tilt_ms(self) -> Millis:
-        """How long I decide nothing after time jumped (protocol/monitoring.md 8): until I have listened anew for as
-        long as it takes to find out who does not answer, and what others have decided. In stock it is always half a
-        minute, during which a master may die."""
+        """How long this sentinel decides nothing after time jumped (protocol/monitoring.md 8): until it has listened
+        again for as long as it takes to find out who does not answer, and what others have decided. In stock it is
+        always half a minute, during which a master may die."""
         timing = self.state.timing
         silent_ms = max((master.settings.down_after_ms for master in self.state.masters.values()), default=0)
         return min(timing.tilt_period_ms, max(silent_ms, LISTENED_PERIODS * timing.publish_period_ms))

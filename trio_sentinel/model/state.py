@@ -188,7 +188,7 @@ class Replica(Struct, kw_only=True):
     """It is no replica, but the server that the configured master replicates from. It is only asked for INFO, and not
     saved."""
     failed_at_ms: Millis | None = None
-    """When I last gave up to promote it ..."""
+    """When this sentinel last aborted promoting it ..."""
     failures: int = 0
     """... and how often since the last change of master."""
     reconf: Reconf = Reconf.NONE
@@ -217,19 +217,19 @@ class Master(Struct, kw_only=True):
     settings: MasterSettings
     config_epoch: Epoch = 0
     leader_epoch: Epoch = 0
-    """Epoch of my last vote; only rises, survives switch, reset and restart."""
+    """Epoch of this sentinel's last vote; only rises, survives switch, reset and restart."""
     voted_for: RunId | None = None
     attempt_at_ms: Millis | None = None
-    """`failover_start_time`: my last attempt or vote for another; None = never."""
+    """`failover_start_time`: this sentinel's last attempt or vote for another; None = never."""
     failover_epoch: Epoch = 0
     failover: Failover | None = None
     stand_at_ms: Millis | None = None
-    """While the master is O_DOWN: when I stand for election unless somebody else stood first."""
+    """While the master is O_DOWN: when this sentinel starts an election unless another one did so first."""
     changing_since_ms: Millis | None = None
-    """When the newest change of master began: my own failover, or the switch that another sentinel told of. Kept after
-    the switch; None after an aborted failover and after a reset."""
+    """When the newest change of master began: this sentinel's own failover, or the switch that another one announced.
+    Kept after the switch; None after an aborted failover and after a reset."""
     failed_attempts: int = 0
-    """My own attempts that led to nothing, in a row; 0 again after a vote for another, a switch or a reset."""
+    """This sentinel's consecutive failed attempts; 0 again after a vote for another, a switch or a reset."""
     run_id: str | None = None
     role: Role = Role.MASTER
     role_since_ms: Millis = 0
@@ -251,7 +251,7 @@ class Master(Struct, kw_only=True):
 
     @property
     def voters(self) -> int:
-        """Known sentinels of this master, up or down, and myself (protocol/failover.md 2.1)."""
+        """Known sentinels of this master, up or down, including this one (protocol/failover.md 2.1)."""
         return len(self.peers) + 1
 
     @property
@@ -282,13 +282,14 @@ class SentinelState(Struct, kw_only=True):
     own_port: int = 0
     """The port that hellos announce unless `announce-port` says otherwise."""
     own_hosts: tuple[str, ...] = ()
-    """The numeric addresses at which I listen; none means every one."""
+    """The numeric addresses at which this sentinel listens; none means every one."""
     current_epoch: Epoch = 0
     first_epoch: Epoch = 0
-    """No epoch below gets my vote: the current one at the start, or when a master was last reset or removed. Votes of
-    before are known only from the file, which people edit, or not for other names of the same servers any more."""
+    """No epoch below gets this sentinel's vote: the current one at the start, or when a master was last reset or
+    removed. Votes of before are known only from the file, which people edit, or not for other names of the same servers
+    any more."""
     stepped_at_ms: Millis | None = None
-    """When somebody made me raise it by a large step (``trust.py``)."""
+    """When a received message made this sentinel raise its epoch by a large step (``trust.py``)."""
     settings: GlobalSettings = field(default_factory=GlobalSettings)
     peer_rules: PeerRules = field(default_factory=PeerRules)
     timing: Timing = field(default_factory=Timing)
@@ -307,7 +308,7 @@ class SentinelState(Struct, kw_only=True):
     names: dict[str, str] = field(default_factory=dict)
     """Resolved host names: name -> numeric IP."""
     standing: dict[What, Known] = field(default_factory=dict)
-    """The standing orders, with those that are over. Rules ask ``servers/overrides.py``."""
+    """The overrides, including those that have ended. Rules ask ``servers/overrides.py``."""
 
     def ip(self, host: str) -> str:
         """The numeric form of `host`; empty while a name is not resolved."""
@@ -337,14 +338,14 @@ class SentinelState(Struct, kw_only=True):
         return one.port == other.port and self.same_host(one.host, other.host)
 
     def address_keys(self, address: Address) -> tuple[tuple[str, int], ...]:
-        """What two addresses of the same process have in common (`same_address`), to look up many at once."""
+        """What two addresses of the same process have in common (`same_address`), to look up many in one pass."""
         ip = self.ip(address.host)
         name = (address.host.lower(), address.port)
         return (name, (ip, address.port)) if ip else (name,)
 
     def own_host(self, local_host: str) -> str:
-        """What to announce over a connection that I made from `local_host`. A machine may have more addresses than
-        those where I listen, and another sentinel may listen at this one."""
+        """What to announce over a connection that this sentinel made from `local_host`. A machine may have more
+        addresses than those where it listens, and another sentinel may listen at this one."""
         if not self.own_hosts or local_host in self.own_hosts:
             return local_host
         alike = (
@@ -355,15 +356,16 @@ class SentinelState(Struct, kw_only=True):
         return next(alike, local_host)
 
     def is_my_address(self, address: Address, local_host: str | None) -> bool:
-        """Whether `address` is what I announce over a connection made from `local_host` (protocol/monitoring.md 6.1),
-        or where I really am: an operator may let me announce another sentinel's address, and that one mine."""
+        """Whether `address` is what this sentinel announces over a connection made from `local_host`
+        (protocol/monitoring.md 6.1), or where it really is: an operator may configure two sentinels to announce each
+        other's address."""
         settings, port = self.settings, self.own_port
         places = [(settings.announced_ip or local_host, settings.announce_port or port), (local_host, port)]
         return any(host is not None and self.same_address(address, Address(host, at)) for host, at in places)
 
     def names_same_server(self, one: Address, other: Address) -> bool:
         """Whether a configuration that names `other` means the server at `one`. Two names count as two servers even if
-        they resolve to one address now: a name service that is wrong for a moment must not let the epoch of one address
+        they resolve to one address now: a briefly wrong DNS answer must not let the epoch of one address
         be taken for another's (defect Q5)."""
         if not self.same_address(one, other):
             return False

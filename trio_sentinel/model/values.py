@@ -152,12 +152,13 @@ class HostProblem(NamedTuple):
 
     @property
     def key(self) -> tuple[HostProblemKind, str]:
-        """Differs for two problems that exist at the same time: only scripts can be missing several at once."""
+        """Differs for two problems that exist at the same time: only for missing scripts can there be several of one
+        kind."""
         return self.what, self.detail if self.what is HostProblemKind.SCRIPT else ""
 
 
 class Origin(Struct, frozen=True, kw_only=True, omit_defaults=True):
-    """Who gave an order, from where, and why. Each part may be empty."""
+    """Who made a request, from where, and why. Each part may be empty."""
 
     user: str = ""
     """The user of the client port."""
@@ -286,7 +287,7 @@ class InfoReading(Struct, frozen=True, kw_only=True):
     uptime_ms: Millis | None = None
     """For how long the process has run."""
     unusable: tuple[str, ...] = ()
-    """Replicas whose addresses nobody could use, as they are written there."""
+    """Replicas whose addresses were unusable, as they are written there."""
     aof_bytes: int | None = None
     """The length of its append-only file (`aof_current_size`); None without one."""
     aof_pending_bytes: int = 0

@@ -55,8 +55,8 @@ and one back."""
 
 
 def monitor(s: Situation, asked: MonitorAsked) -> Verdict:
-    """Watch another master. Its ``leader_epoch`` starts at the current epoch, so that I cannot vote twice in one epoch
-    for a master that is removed and monitored again (defect Q25)."""
+    """Watch another master. Its ``leader_epoch`` starts at the current epoch, so that this sentinel cannot vote twice
+    in one epoch for a master that is removed and monitored again (defect Q25)."""
     if asked.name in s.state.masters:
         return Refusal.DUPLICATE_MASTER
     timing = s.state.timing
@@ -87,7 +87,7 @@ def subject_of_new(s: Situation, known: MasterSnapshot) -> Subject:
 
 
 def remove(s: Situation, asked: RemoveAsked, transfer_vote: Callable[[Situation, Master], Iterator[Event]]) -> Verdict:
-    """Forget a master, but not my last vote for it: `transfer_vote` is ``agreement.transfer_vote``."""
+    """Forget a master, but keep this sentinel's last vote for it: `transfer_vote` is ``agreement.transfer_vote``."""
     master = s.state.masters.get(asked.name)
     if master is None:
         return Refusal.NO_SUCH_MASTER
@@ -180,7 +180,7 @@ def _has_just_changed(s: Situation, master: Master) -> bool:
 
 
 def failover(s: Situation, asked: FailoverAsked, start: Start) -> Verdict:
-    """SENTINEL FAILOVER: refuse what cannot work, else start at once (protocol/failover.md 5.1, 5.3)."""
+    """SENTINEL FAILOVER: refuse what cannot work, else start immediately (protocol/failover.md 5.1, 5.3)."""
     master = s.state.masters.get(asked.name)
     if master is None:
         return Refusal.NO_SUCH_MASTER

@@ -2,14 +2,16 @@
 
 Elections never lead there. But two operators may force a failover at the same moment, each at another sentinel, and
 before the first failover the address comes from files that people write. Sentinels follow only a higher epoch, so each
-side would go by its own master for ever, order the other one to follow it, and find nobody who agrees that its own is
-down. So those who go by the better one take the next epoch for it, and all others follow. If nobody does so, because
-they are stock sentinels or do not know this one, those who go by the worse one take that epoch for the better one.
+side would keep its own master forever, command the other one to follow it, and find no sentinel that agrees that its
+own is down. So the sentinels that use the better one take the next epoch for it, and all others follow. If none does
+so, because they are stock sentinels or do not know this one, those that use the worse one take that epoch for the
+better one.
 
-Only where a majority is heard: elsewhere that epoch could be higher than one in which the others elect a leader. After
-a cut not all are heard at once, and few must not decide for many. So all are given the time to speak.
+Only where a majority is reachable: elsewhere that epoch could be higher than one in which the others elect a leader.
+After a partition the peers do not all reconnect together, and a few must not decide for many. So all get time to
+report.
 
-Three more conflicts end with an epoch that nobody was elected for: see `adopt_majority_master`, `end_stuck_failover`
+Three more conflicts end with an epoch that no leader was elected for: see `adopt_majority_master`, `end_stuck_failover`
 and `catch_up`.
 """
 
@@ -45,8 +47,8 @@ def contradicts(s: Situation, master: Master, hello: Hello) -> bool:
 
 
 def settle(s: Situation, hello: Hello, switch: Switch) -> Iterator[Event]:
-    """Take the next epoch for the better one of my master and the one that `hello` names: it works, else more sentinels
-    name it, else its address decides. A server that replicates from the other one never wins."""
+    """Take the next epoch for the better of this sentinel's master and the one that `hello` names: it works, else more
+    sentinels name it, else its address decides. A server that replicates from the other one never wins."""
     master, epoch, other = s.state.masters.get(hello.master), s.state.current_epoch + 1, hello.named
     if master is None or hello.run_id not in master.peers or not contradicts(s, master, hello):
         return
@@ -72,9 +74,9 @@ def settle(s: Situation, hello: Hello, switch: Switch) -> Iterator[Event]:
 
 
 def adopt_majority_master(s: Situation, master: Master, switch: Switch) -> Iterator[Event]:
-    """Take the next epoch for the server that my master follows, if a majority goes on naming that one under a lower
-    epoch. They have replaced my master and then lost their files, so they take me for a stranger, and would never agree
-    that it is down."""
+    """Take the next epoch for the server that this sentinel's master follows, if a majority goes on naming that one
+    under a lower epoch. They have replaced that master and then lost their files, so they treat this sentinel as
+    unknown, and would never agree that it is down."""
     observed, since_ms, epoch = s.server(master), master.s_down_since_ms, s.state.current_epoch + 1
     if not (master.s_down and observed.master_link_up) or since_ms is None or observed.foreign_reason:
         return
@@ -97,14 +99,15 @@ def adopt_majority_master(s: Situation, master: Master, switch: Switch) -> Itera
 
 
 def end_stuck_failover(s: Situation, master: Master, leader: RunId) -> Iterator[Event]:
-    """Take the next configuration epoch for my master, so that the stock leader that promoted it ends its failover.
+    """Take the next configuration epoch for this sentinel's master, so that the stock leader that promoted it ends its
+    failover.
 
     If that server goes down before the other replicas follow it, stock never ends that failover (defect Q14). It has
     neither an opinion nor a vote for the new master until a hello has a higher epoch. This shows while the old master
     is down: it still asks for votes to replace that one after `failover-timeout`, when any other leader has ended.
 
-    The epoch is the lowest that does this, so it outranks no later election. A candidate that got my vote under that
-    very epoch is left to finish, because my hello would end its attempt."""
+    The epoch is the lowest that does this, so it outranks no later election. A candidate that got this sentinel's vote
+    under that very epoch is left to finish, because this sentinel's hello would end its attempt."""
     if leader not in master.peers or not _may_take_an_epoch(s, master):
         return
     asked_at_ms, epoch = still_led_at_ms(s, master, leader), master.config_epoch + 1
@@ -124,8 +127,8 @@ def catch_up(s: Situation, record: CatchUpAsked) -> Iterator[Event]:
     """Continue from the epoch of an external record, after the sentinels have lost their state. The master stays.
 
     The record may also be news of a failover that has not reached this sentinel yet. So a majority and the quorum must
-    have confirmed my master well after the record was seen. A record of another server is outranked only if that
-    server is known not to be a working master, and no silent peer can have been elected for its epoch."""
+    have confirmed this sentinel's master well after the record was seen. A record of another server is outranked only
+    if that server is known not to be a working master, and no silent peer can have been elected for its epoch."""
     master = s.state.masters.get(record.name)
     if master is None or not master.config_epoch < record.epoch < HIGH_EPOCH or not _is_calm(s, master):
         return
@@ -146,8 +149,8 @@ def catch_up(s: Situation, record: CatchUpAsked) -> Iterator[Event]:
 
 
 def _is_calm(s: Situation, master: Master) -> bool:
-    """Whether a new epoch for my master would interfere with no election. In durable mode it would also clear a
-    restarted master that no election has compared with the replicas."""
+    """Whether a new epoch for the current master would interfere with no election. In durable mode it would also clear
+    a restarted master that no election has compared with the replicas."""
     if not (_may_take_an_epoch(s, master) and s.is_healthy(master)):
         return False
     if s.confirmations(master) and s.server(master).restart is not None:
@@ -165,7 +168,8 @@ def _has_confirmed(s: Situation, master: Master, run_id: RunId, since_ms: Millis
 
 
 def still_led_at_ms(s: Situation, master: Master, peer: RunId) -> Millis:
-    """When a peer that names my master, which is down, last asked for votes to replace the one before; 0: never."""
+    """When a peer that advertises this sentinel's master, which is down, last asked for votes to replace the one
+    before; 0: never."""
     asked, said = s.observations.asked_in_vain, s.opinion(master, peer).known_hello
     if not (asked and master.s_down) or said is None:
         return 0
@@ -191,7 +195,7 @@ def _votes(s: Situation, said: list[Address], address: Address) -> int:
 
 def _works(s: Situation, master: Master, address: Address) -> bool | None:
     """Whether a server is a master that answers, and ours; None if it is not known here, or has not said what it is, or
-    is my master under another address."""
+    is the current master under another address."""
     servers: tuple[Master | Replica, ...] = (master, *master.replicas.values())
     for server in servers:
         if s.state.same_address(server.address, address):

@@ -35,23 +35,23 @@ from trio_sentinel.model.state import Failover, FailoverMode, Master, Switchover
 from trio_sentinel.model.values import MAX_EPOCH, Address, Epoch, Millis, RunId
 
 CANDIDATE_PAUSE_MS = 1500
-"""After this time without a vote for another candidate I take it for gone, and stand for the masters it left. It asks
-for votes again when those that it asked for are decided, or after BATCH_MS."""
+"""After this time without a vote for another candidate this sentinel considers it gone, and starts elections for the
+masters it left. That candidate asks for votes again when those that it asked for are decided, or after BATCH_MS."""
 MOST_PATIENCE_MS = 5000
-"""I wait for it no longer than this, for each master: it may not see that this one is down."""
+"""The longest wait for that candidate, for each master: it may not see that this master is down."""
 BATCH_MS = 1000
-"""How long elections of mine that are not decided yet keep others from beginning, at most."""
+"""How long this sentinel's undecided elections keep further ones from starting, at most."""
 RIVALS_MS = 300
 """How long a forced failover waits at most to hear of another one that was ordered at the same moment."""
 FOUND_MS = 500
-"""A dead master that a replica has found again is given this long to answer me, too."""
+"""A dead master that a replica has found again is given this long to answer this sentinel, too."""
 REFUSAL_MS = 3000
-"""A sentinel that gives me no vote for this long will not give it. If another candidate had won, I would know its new
-master."""
+"""A peer that withholds its vote for this long will not grant it. If another candidate had won, this sentinel would
+know its new master."""
 
 
 def agreed(s: Situation, master: Master) -> int:
-    """How many sentinels say that the master is down, I included (protocol/monitoring.md 7.2)."""
+    """How many sentinels report that the master is down, including this one (protocol/monitoring.md 7.2)."""
     return 1 + _count_peers(s, master, lambda opinion: opinion.master_down)
 
 
@@ -112,14 +112,14 @@ def election_due_ms(s: Situation, master: Master) -> Millis | None:
     if not master.o_down or master.failover is not None or master.stand_at_ms is None:
         return None
     if (at_work_until_ms := candidacy.least_patience_ms(s, master)) > s.now_ms:
-        return at_work_until_ms  # where many masters die at once, the rest would take most of the time
+        return at_work_until_ms  # where many masters die together, the rest would take most of the time
     at_ms = max(until_ms for _, until_ms in blockers(s, master))
     return at_ms if at_ms < NEVER_MS else None
 
 
 def _turn_at_ms(s: Situation, master: Master) -> Millis:
-    """When my turn comes. Those before me may be as busy as they like: their requests for votes must be read first, and
-    while one of them keeps asking for votes for other masters, it will come to this one."""
+    """When this sentinel's turn comes. Those ahead of it may be arbitrarily busy: their requests for votes must be read
+    first, and while one of them keeps asking for votes for other masters, it will come to this one."""
     stand_at_ms, voted_at_ms = master.stand_at_ms or 0, s.observations.voted_at_ms
     sees_a_successor, place = candidacy.sees_a_successor(s, master), candidacy.place(s, master)
     if sees_a_successor and place > 0:
@@ -138,8 +138,8 @@ def _turn_at_ms(s: Situation, master: Master) -> Millis:
 
 
 def _is_batch_complete(s: Situation) -> bool:
-    """Whether nobody needs to wait for masters that fell at the same moment: all of them are down for all, or elections
-    of mine begin right now and others may still join them."""
+    """Whether there is no need to wait for masters that failed at the same moment: all of them are down for all, or
+    elections of this sentinel begin right now and others may still join them."""
     if s.candidacies and s.observations.unsaved_epoch == s.state.current_epoch:
         return True
     fallen, masters = s.fallen(), s.state.masters
@@ -147,12 +147,12 @@ def _is_batch_complete(s: Situation) -> bool:
 
 
 def blockers(s: Situation, master: Master) -> Iterator[tuple[Code, Millis]]:
-    """What keeps me from an automatic attempt, though the master may be down for all, and until when. NEVER_MS: until
-    something else has changed."""
+    """What keeps this sentinel from an automatic attempt, though the master may be down for all, and until when.
+    NEVER_MS: until something else has changed."""
     if s.state.disk_failing:
         yield Code.DISK, NEVER_MS
     if s.state.current_epoch >= MAX_EPOCH:
-        yield Code.NO_MORE_EPOCHS, NEVER_MS  # somebody sent it (defect Q6): voting and watching go on
+        yield Code.NO_MORE_EPOCHS, NEVER_MS  # received from a peer or client (defect Q6): voting and monitoring go on
     if (paused := pause_of(s, master)) is not None:
         yield Code.PAUSED, paused.ends_at_ms
     if s.confirmations(master):
@@ -161,7 +161,7 @@ def blockers(s: Situation, master: Master) -> Iterator[tuple[Code, Millis]]:
         yield Code.ITS_TURN, membership.informed_at_ms(s, master)
     elif (better := awaited(s, master)) is not None:
         yield Code.AWAITS_DATA, better[1] + candidacy.place(s, master) * candidacy.STAND_STEP_MS
-    yield Code.NOT_AGREED, _cut_off_until_ms(s, master)
+    yield Code.NOT_AGREED, _partitioned_until_ms(s, master)
     yield Code.ITS_TURN, _turn_at_ms(s, master)
     yield Code.OTHER_ELECTIONS, _batch_until_ms(s)
     if (until_ms := candidacy.next_attempt_at_ms(s, master)) > 0:
@@ -169,13 +169,13 @@ def blockers(s: Situation, master: Master) -> Iterator[tuple[Code, Millis]]:
         yield Code.VOTED_FOR_ANOTHER if voted else Code.RECENT_ATTEMPT, until_ms
 
 
-def _cut_off_until_ms(s: Situation, master: Master) -> Millis:
-    """Until when it counts for nothing that I find the master down: while others say that it works, and I have not
-    heard it since it became the master or since I was started. So it has not died. Those who chose it reach it, and I
-    do not.
+def _partitioned_until_ms(s: Situation, master: Master) -> Millis:
+    """Until when this sentinel's view that the master is down is ignored: while others report that it works, and this
+    sentinel has not heard from it since it became the master or since startup. So it has not died. Those who chose it
+    reach it, and this sentinel does not.
 
-    With a quorum below the majority I could have it replaced all the same, by one that somebody else does not reach. So
-    the master would go back and forth for as long as the network is broken, and lose writes each time.
+    With a quorum below the majority this sentinel could still have it replaced, by a server that another sentinel
+    cannot reach. So the master would go back and forth for as long as the network is broken, and lose writes each time.
     """
     if not master.o_down or s.server(master).info_at_ms is not None or agreed(s, master) >= master.votes_needed:
         return 0
@@ -186,8 +186,8 @@ def _cut_off_until_ms(s: Situation, master: Master) -> Millis:
 
 
 def _batch_until_ms(s: Situation) -> Millis:
-    """Until when my elections that are not decided yet keep others from beginning. Usually they are decided long
-    before, and the engine looks at once at those that wait.
+    """Until when this sentinel's undecided elections keep further ones from starting. Usually they are decided long
+    before, and the engine immediately checks those that are waiting.
 
     Where many masters fall at once, all that become ready meanwhile stand together and under one epoch. With an epoch
     for each, candidates overtake each other: stock members that have seen a higher one do not vote under a lower.
@@ -204,7 +204,7 @@ def check_candidacy(s: Situation, master: Master) -> Iterator[Event]:
 
 
 def start_attempt(s: Situation, master: Master, mode: FailoverMode, order: Switchover | None = None) -> Iterator[Event]:
-    """A new epoch, the attempt, and my own vote in it; all on disk before anybody hears of it (defect Q4)."""
+    """A new epoch, the attempt, and this sentinel's own vote in it; all saved before being announced (defect Q4)."""
     subject = s.state.subject_of_master(master)
     epoch = s.state.current_epoch
     if mode is not FailoverMode.AUTOMATIC or not _may_share_epoch(s, master):
@@ -222,8 +222,9 @@ def start_attempt(s: Situation, master: Master, mode: FailoverMode, order: Switc
 
 
 def _may_share_epoch(s: Situation, master: Master) -> bool:
-    """Whether the current epoch is one that I raised for an election of another master just now, and that nobody has
-    heard of yet: votes are kept for each master, so it is as good as a new one, unless it was voted in here."""
+    """Whether the current epoch is one that this sentinel just raised for an election of another master, and that no
+    peer has heard of yet: votes are kept for each master, so it is as good as a new one, unless it was voted in
+    here."""
     epoch = s.state.current_epoch
     return (
         s.observations.unsaved_epoch == epoch
@@ -236,9 +237,9 @@ def vote(s: Situation, master: Master, epoch: Epoch, candidate: RunId) -> Iterat
     """The vote rule (protocol/failover.md 2.2): whoever asks first under a new epoch gets it, whether or not the master
     is down.
 
-    New is what is above the epochs of my last vote for this master and of its configuration. Stock refuses everything
-    below its current epoch, which any election for another master raises: where many masters fall at once, candidates
-    then take the votes from each other although they stand for different masters.
+    An epoch is new if it is above those of this sentinel's last vote for this master and of its configuration. Stock
+    refuses everything below its current epoch, which any election for another master raises: where many masters fail
+    together, candidates then take the votes from each other although they stand for different masters.
 
     A candidate's delay before its own next attempt starts here too, so that a leader at work is not overtaken.
     """
@@ -256,10 +257,11 @@ def vote(s: Situation, master: Master, epoch: Epoch, candidate: RunId) -> Iterat
 
 
 def means_another(s: Situation, master: Master, asked: Address, candidate: RunId) -> bool:
-    """Whether a candidate that asks about `asked` means another master than the one that I know there: see its hellos.
+    """Whether a candidate that asks about `asked` means another master than the one known at that address: see its
+    hellos.
 
     Candidates ask by address (protocol/monitoring.md 7.3). A name that leads to the wrong place for a moment would get
-    a candidate the votes of another deployment, beside those that were given in its own.
+    a candidate the votes of another deployment, in addition to those that were given in its own.
     """
     if s.state.names_same_server(master.address, asked):
         return False
@@ -273,8 +275,8 @@ def _names(opinion: Opinion | None, address: Address) -> bool:
 
 
 def _voted_under_another_name(s: Situation, master: Master, epoch: Epoch, candidate: RunId) -> bool:
-    """Whether the same servers, watched under a second name, had my vote of this epoch for somebody else, or of a later
-    one: what I voted before that is no longer known.
+    """Whether the same servers, monitored under a second name, got this sentinel's vote for another candidate in this
+    epoch, or its vote in a later one: how it voted before that is no longer known.
 
     Candidates ask by address (protocol/monitoring.md 7.3). After a switch of one name the other is still at the old
     address, and would answer for the same deployment with a vote of its own (Q19, property 3).
@@ -308,14 +310,15 @@ def transfer_vote(s: Situation, master: Master) -> Iterator[Event]:
 
 
 def votes_for_me(s: Situation, master: Master, failover: Failover) -> int:
-    """The fresh votes of known peers for me in the epoch of this attempt, and my own if it is mine (property 7)."""
+    """The fresh votes of known peers for this sentinel in the epoch of this attempt, and its own if it voted for itself
+    (property 7)."""
     me = s.state.my_id
     own = int(master.voted_for == me and master.leader_epoch == failover.epoch)
     return own + _count_peers(s, master, lambda said: said.voted_for == me and said.vote_epoch == failover.epoch)
 
 
 def election_deadline_ms(s: Situation, master: Master) -> Millis:
-    """When an attempt that has not won is given up (protocol/failover.md 3.2)."""
+    """When an attempt that has not won is aborted (protocol/failover.md 3.2)."""
     assert master.attempt_at_ms is not None
     deadline_ms = master.attempt_at_ms + s.election_ms(master)
     order = None if master.failover is None else master.failover.order
@@ -348,7 +351,7 @@ def check_election(s: Situation, master: Master) -> Iterator[Event]:
         yield LeaderElected(subject=subject, votes=votes, voters=master.voters, at_ms=s.now_ms)
         yield SelectionBegun(subject=subject)
     elif master.leader_epoch > failover.epoch:
-        yield _not_elected(s, master, failover, s.now_ms)  # I voted for another meanwhile: it must not be overtaken
+        yield _not_elected(s, master, failover, s.now_ms)  # since voted for another: do not overtake that one
     elif votes + _undecided(s, master, failover) < master.votes_needed or s.now_ms > election_deadline_ms(s, master):
         retry_at_ms = candidacy.after_lost_election_ms(s, master, failover, *_most_votes(s, master, failover))
         yield _not_elected(s, master, failover, retry_at_ms)
@@ -382,7 +385,8 @@ def _votes_for_others(s: Situation, master: Master, failover: Failover) -> Itera
 
 
 def _not_elected(s: Situation, master: Master, failover: Failover, retry_at_ms: Millis) -> Event:
-    """An order is tried again only if it met another candidate: two operators may have ordered a move at once."""
+    """A request is retried only if it met another candidate: two operators may have requested a switchover
+    concurrently."""
     met_another = master.leader_epoch > failover.epoch or any(_votes_for_others(s, master, failover))
     tries_again = failover.mode is FailoverMode.AUTOMATIC or (failover.order is not None and met_another)
     return FailoverAborted(
@@ -403,7 +407,7 @@ def _missing_votes(s: Situation, master: Master, failover: Failover) -> str:
 
 
 def _undecided(s: Situation, master: Master, failover: Failover) -> int:
-    """How many peers may still vote for me under this epoch."""
+    """How many peers may still vote for this sentinel under this epoch."""
     return sum(1 for run_id in _unheard(s, master, failover) if not _was_gone(s, run_id, failover))
 
 
@@ -417,7 +421,7 @@ def _was_gone(s: Situation, run_id: RunId, failover: Failover) -> bool:
 
 
 def _unheard(s: Situation, master: Master, failover: Failover) -> Iterator[RunId]:
-    """The peers of whose vote under this epoch I do not know."""
+    """The peers whose vote under this epoch is unknown."""
     for run_id in master.peers:
         opinion = s.opinion(master, run_id)
         if opinion.vote_epoch < failover.epoch and not _refuses(opinion, failover):
@@ -425,19 +429,19 @@ def _unheard(s: Situation, master: Master, failover: Failover) -> Iterator[RunId
 
 
 def _refuses(opinion: Opinion, failover: Failover) -> bool:
-    """Whether a peer that finds the master down still gives no vote after some questions: it cannot save one, or has
-    seen a higher epoch."""
+    """Whether a peer that sees the master as down still gives no vote after several requests: it cannot save one, or
+    has seen a higher epoch."""
     return opinion.master_down and opinion.answered_at_ms - failover.phase_since_ms >= REFUSAL_MS
 
 
 def _most_votes(s: Situation, master: Master, failover: Failover) -> tuple[int, int]:
-    """How many votes another candidate has under this epoch, and how many it may have with those that I do not know."""
+    """How many votes another candidate has under this epoch, and how many it may have with the unknown ones."""
     known = max(Counter(_votes_for_others(s, master, failover)).values(), default=0)
     return known, known + len([*_unheard(s, master, failover)])
 
 
 def due(s: Situation, master: Master) -> Iterator[Millis]:
-    """When an opinion grows too old, when I may stand, when an attempt is given up."""
+    """When an opinion grows too old, when an election may start, when an attempt is aborted."""
     if (at_ms := election_due_ms(s, master)) is not None:
         yield at_ms
     running = master.failover

@@ -90,7 +90,7 @@ SETTLING_MS = 3000
 DEMOTION_MS = 1000
 """How long such a master may take to become a replica, and the candidate to show that it has everything."""
 GAVE_UP_MS = 1000
-"""A master whose INFO shows no handover this long after the order has refused it or given up."""
+"""A master whose INFO shows no handover this long after the command has refused or aborted it."""
 EXCHANGED = "has a new run ID, and may no longer have the data it was chosen for"
 
 
@@ -116,14 +116,14 @@ def _abort(s: Situation, master: Master, reason: Abort, why: str = "") -> Failov
 
 
 def _timeout_ms(master: Master, failover: Failover) -> Millis:
-    """How long a phase may take before the promotion. While the master is dead, nobody waits for one replica."""
+    """How long a phase may take before the promotion. While the master is dead, a single replica is not waited for."""
     timeout_ms = master.settings.failover_timeout_ms
     return min(timeout_ms, PROMOTION_MS) if _is_urgent(master, failover) else timeout_ms
 
 
 def _is_urgent(master: Master, failover: Failover) -> bool:
-    """Whether there is no master meanwhile. One that works when an operator orders a failover may die during it. While
-    only I find it down, it may still be handing over."""
+    """Whether there is no master meanwhile. One that works when an operator requests a failover may die during it.
+    While only this sentinel sees it as down, it may still be handing over."""
     if failover.mode is FailoverMode.COORDINATED:
         return master.o_down or (isinstance(failover.phase, WaitingForPromotion) and failover.phase.demoted)
     return failover.mode is FailoverMode.AUTOMATIC or master.s_down
@@ -145,7 +145,7 @@ def _nothing(s: Situation, master: Master, failover: Failover, phase: Phase) -> 
 
 def wanted_info_since_ms(s: Situation, master: Master, failover: Failover) -> Millis:
     """From when on an INFO is recent enough to choose by: once the master is down, offsets no longer move. One that was
-    started again with older data counts as down, and replicas copy it."""
+    restarted with older data counts as down, and replicas copy it."""
     if master.s_down and master.s_down_since_ms is not None and not restarts.is_back(s, master):
         return min(master.s_down_since_ms, failover.phase_since_ms)
     return failover.phase_since_ms
@@ -217,8 +217,8 @@ def _why_not_yet(s: Situation, master: Master, best: Address) -> str:
 
 
 def _without_replica(s: Situation, master: Master, failover: Failover, ranking: Ranking) -> Iterator[Event]:
-    """Nobody can be promoted. Where only the master has data, and somebody made it a replica, it is made the master
-    again, and under a new epoch: no older configuration that is still unknown here may replace it."""
+    """No replica can be promoted. Where only the master has data, and it was turned into a replica, it is made the
+    master again, and under a new epoch: no older configuration that is still unknown here may replace it."""
     aborted = _abort(s, master, Abort.NO_GOOD_REPLICA, "" if failover.order is None else ranking.told)
     automatic = failover.mode is FailoverMode.AUTOMATIC
     restores = automatic and has_the_only_data(s, master) and identity.is_ours(s.server(master))
@@ -336,7 +336,7 @@ def _hand_over(s: Situation, master: Master, failover: Failover, phase: SendingP
     """Pause the writers, let the replica catch up, then order the handover.
 
     Without the pause, the master would wait for the acknowledgement that its replica sends once a second, and writers
-    would wait with it. While nobody can write, the replica has everything after a millisecond, and its INFO says so.
+    would wait with it. While writes are paused, the replica has everything after a millisecond, and its INFO says so.
     """
     left_ms = _ends_ms(master, failover) - s.now_ms
     observed, linked = s.server(master), s.server(master, phase.candidate).master_link_up
@@ -406,7 +406,7 @@ def _short_pause_ms(master: Master) -> Millis:
 
 
 def _catch_up_ms(master: Master) -> Millis:
-    """How long the candidate may take while nobody gets an answer from the master, other sentinels included."""
+    """How long the candidate may take while the master answers no client, other sentinels included."""
     return min(CATCH_UP_MS, master.settings.down_after_ms // 2)
 
 
@@ -507,7 +507,7 @@ def _reconfigure(s: Situation, master: Master, failover: Failover, phase: Reconf
             busy += 1
             yield _reconf_sent(s, master, replica, best_effort=False)
     if master.replicas[phase.promoted].s_down or master.replicas[phase.promoted].role is Role.REPLICA:
-        # Only after the switch I find it down as the master, like all others, and somebody can replace it.
+        # Only after the switch does this sentinel, like all others, mark it as a down master that can be replaced.
         yield from _end(s, master, phase.promoted, others, timed_out=False)
         return
     if not any(awaited_replicas(s, master, phase.promoted)):
@@ -515,9 +515,9 @@ def _reconfigure(s: Situation, master: Master, failover: Failover, phase: Reconf
 
 
 def _defers_until_ms(s: Situation, master: Master, failover: Failover) -> Millis:
-    """Until when no more replicas are ordered to follow, because I voted for another leader under a higher epoch. It
-    may promote one of those that are left. If that one then got my order, the newest configuration would name a master
-    that is a replica, and no sentinel could replace it."""
+    """Until when no more replicas are reconfigured, because this sentinel voted for another leader under a higher
+    epoch. That leader may promote one of those that are left. If that one then got this sentinel's command, the newest
+    configuration would name a master that is a replica, and no sentinel could replace it."""
     if master.leader_epoch <= failover.epoch or master.attempt_at_ms is None:
         return 0
     return master.attempt_at_ms + s.election_ms(master)
@@ -575,7 +575,7 @@ def _update_config(s: Situation, master: Master, failover: Failover, phase: Upda
 
 def conclude(s: Situation, master: Master) -> Iterator[Event]:
     """Switch to the promoted replica now, because the failover is about to be forgotten. A promotion that was seen is
-    never given up (property 17), and the old address may not be told under its epoch (property 21)."""
+    never abandoned (property 17), and the old address may not be advertised under its epoch (property 21)."""
     running = master.failover
     if running is not None and isinstance(running.phase, ReconfiguringReplicas | UpdatingConfig):
         yield switch(s, master, running.phase.promoted, running.epoch, by=None)

@@ -83,7 +83,8 @@ def _record_replicas(s: Situation, master: Master, head: Point, reading: InfoRea
 
 
 def _record_holders(s: Situation, master: Master, observed: ServerObservation, reading: InfoReading) -> Iterator[Event]:
-    """Whatever the master hears is a holder at once. It stays one until W replicas have passed it."""
+    """Any replica that the master hears from immediately becomes a holder. It stays one until W replicas have passed
+    it."""
     ledger, superseded, readers = master.ledger, list[Address](), list[Address]()
     if s.confirmations(master):
         heard = positions.heard_replicas(s, master, reading)

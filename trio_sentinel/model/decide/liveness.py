@@ -17,12 +17,12 @@ from trio_sentinel.model.state import Master, Peer, Replica
 from trio_sentinel.model.values import Address, Millis, Role, RunId, Subject
 
 RESTARTED_MS = 1000
-"""A master that was started again as a replica is down after this time. A leader that has made it one needs less to
-tell it."""
+"""A master that was restarted as a replica is down after this time. A leader that has made it one needs less to
+announce that."""
 UNTOLD_PERIODS = 4
 """A master that says it is a replica is down after this many periods of hellos, in addition to
 `down-after-milliseconds`: a leader that has made it one would have told of the new master. Stock waits for two INFO
-periods, which is twenty seconds without a master where somebody sent it `REPLICAOF`."""
+periods, which is twenty seconds without a master where a client sent it `REPLICAOF`."""
 HANDED_OVER_PERIODS = 2
 """After a switchover, the leader has this many periods to announce the new master. If it has died, the old master
 counts as down without ``down-after-milliseconds``, and a failover confirms the new one."""
@@ -30,7 +30,7 @@ counts as down without ``down-after-milliseconds``, and a failover confirms the 
 
 ANSWER_MS = 500
 """A process has this long to answer the first PING over a new connection, or a quarter of ``down-after-milliseconds``
-if that is less. Otherwise one would be down that could not be tried again in time."""
+if that is less. Otherwise an instance that could not be retried in time would be marked as down."""
 
 
 def silent_due_ms(observed: LinkObservation, down_after_ms: Millis) -> Millis:
@@ -79,7 +79,7 @@ def down_causes(s: Situation, master: Master) -> Iterator[tuple[Code, Millis, Mi
     if master.role is Role.REPLICA and not positions.copies_outside_server(s, master):
         wrong_role_ms = master.settings.down_after_ms + UNTOLD_PERIODS * s.state.timing.publish_period_ms
         if observed.restarted_at_ms is not None and master.role_since_ms <= observed.restarted_at_ms:
-            wrong_role_ms = RESTARTED_MS  # its first configuration makes it a replica, and nobody is the master
+            wrong_role_ms = RESTARTED_MS  # its first configuration makes it a replica, and there is no master
         elif _has_handed_over(s, master):
             wrong_role_ms = HANDED_OVER_PERIODS * s.state.timing.publish_period_ms
         yield Code.MASTER_IS_REPLICA, master.role_since_ms, wrong_role_ms
@@ -175,8 +175,8 @@ def _may_be_foreign(s: Situation, replica: Replica, observed: ServerObservation)
 
 
 def _is_down(s: Situation, known: Master | Replica | Peer, silent: bool) -> bool:
-    """Nobody falls except by the passing of time: what has come from them is heard before. With any other input it may
-    still lie unread."""
+    """Only the passing of time marks an instance as down: its replies are processed first. With any other input they
+    may still be unread."""
     return silent and (known.s_down or s.time_passed)
 
 

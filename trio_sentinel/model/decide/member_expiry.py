@@ -1,17 +1,17 @@
 """Servers and sentinels that are gone for good are forgotten.
 
 When all machines of a deployment are replaced by others with new addresses, the old ones would stay in all lists, and
-the old sentinels would count as voters for ever. But a machine that is only broken must not be forgotten: people need
-to hear of it, and with fewer known sentinels a majority is smaller. So somebody is forgotten only if
+the old sentinels would count as voters forever. But a machine that is only broken must not be forgotten: people need
+to hear of it, and with fewer known sentinels a majority is smaller. So a member is forgotten only if
 
 1. another one came in its place, after it was last heard or at most a day before, and nothing has come from there for
    an hour (`REPLACED_MS`). Each newcomer takes one place. A sentinel that was started later than the newcomers cannot
    tell them from the others, so without one it takes a week (`LOST_MS`);
-2. it would not come back as a master. Only a server that is known here is ordered to follow the current one, so a
-   server that was the master when it fell silent is kept for a day, and without a newcomer for ever;
-3. the sentinels here are those that count: half of them or more never disappeared at once. These may be alive on the
-   other side of a cut. Where some disappear one after the other, only those that stay have a majority each time, as in
-   dynamic voting;
+2. it would not come back as a master. Only a server that is known here is commanded to follow the current one, so a
+   server that was the master when it fell silent is kept for a day, and without a newcomer forever;
+3. the sentinels here are those that count: half of them or more never disappeared together. These may be alive on the
+   other side of a partition. Where some disappear one after the other, only those that stay have a majority each time,
+   as in dynamic voting;
 4. for a sentinel: no other one was forgotten just now. Majorities of two groups that differ by one member have a member
    in common, so no epoch has two leaders while the other sentinels forget the same one some seconds later.
 
@@ -45,20 +45,20 @@ OVERLAP_MS: Final = 24 * REPLACED_MS
 ACQUAINTED_MS: Final = 60_000
 """Those that are found within this time were there before: they are only new to this sentinel."""
 SETTLED_MS: Final = 60_000
-"""Nobody is forgotten before the others have been connected for this long. After a cut, more of them come back."""
+"""No member is forgotten before the others have been connected for this long. After a partition, more return."""
 AT_ONCE_MS: Final = 20_000
 """A cut is noticed at different moments: those that fall silent within this time may have done so together."""
 LOOK_FOR_ANSWERS_MS: Final = 500
-"""How often it is looked whether somebody answers who should be forgotten."""
+"""How often to check whether a member that should be forgotten responds."""
 LOOK_MS: Final = 60_000
-"""How often it is tried again, and how long after one sentinel the next one may be forgotten."""
+"""How often to retry, and how long after one sentinel the next one may be forgotten."""
 
 
 Key = TypeVar("Key", Address, RunId)
 
 
 class Departure(NamedTuple, Generic[Key]):
-    """Somebody who is gone, and who took the place."""
+    """A member that is gone, and its replacement."""
 
     key: Key
     successor: Key | None
@@ -67,7 +67,7 @@ class Departure(NamedTuple, Generic[Key]):
 
 
 class _Place(NamedTuple, Generic[Key]):
-    """When somebody came. For those that are gone: when they were last heard, since when they are gone, and how long
+    """When a member joined. For those that are gone: when they were last heard, since when they are gone, and how long
     they are kept with and without a successor."""
 
     key: Key
@@ -97,7 +97,7 @@ def check(s: Situation, master: Master) -> Iterator[Event]:
 
 
 def obey(s: Situation, master: Master) -> Iterator[Event]:
-    """Forget whom an operator has named. Somebody who answers one of the sentinels is not gone, and all keep it."""
+    """Forget the members that an operator named. One that answers any sentinel is not gone, and all keep it."""
     if not s.state.standing or master.failover is not None:
         return
     for known, what in [*forgotten(s, master.name)]:

@@ -31,8 +31,8 @@ from trio_sentinel.model.values import Millis, Origin
 
 
 def give(s: Situation, asked: StandingOrderAsked) -> tuple[Event, ...] | Refusal | Refused:
-    """An operator sets an override. It replaces one about the same thing, but never cuts a pause short: somebody else
-    may rely on that."""
+    """An operator sets an override. It replaces one about the same thing, but never cuts a pause short: another
+    operator may rely on that."""
     if (refusal := _refusal(s, asked.what, fenced=asked.fenced)) is not None:
         return refusal
     if not MIN_LENGTH_MS <= asked.length_ms <= MAX_LENGTH_MS:
@@ -49,9 +49,9 @@ def give(s: Situation, asked: StandingOrderAsked) -> tuple[Event, ...] | Refusal
 
 
 def _refusal(s: Situation, what: What, *, fenced: bool) -> Refusal | Refused | None:
-    """Why an order would have no sense."""
+    """Why an override would make no sense."""
     if isinstance(what, Drain) and active(s, what) is None:
-        return _nobody_there(s, what)
+        return _unknown_drain_target(s, what)
     if what.master is None:
         return None
     master = s.state.masters.get(what.master)
@@ -67,16 +67,16 @@ def _refusal(s: Situation, what: What, *, fenced: bool) -> Refusal | Refused | N
             return Refusal.NOT_DOWN
         up = 1 + len(reach.reachable(s, master))
         if what.sentinel is not None and not is_majority(up, master.voters) and not fenced:
-            return _may_be_cut_off(master, up)
+            return _may_be_partitioned(master, up)
     return None
 
 
-def _may_be_cut_off(master: Master, up: int) -> Refused:
-    """With fewer sentinels, fewer must vote: a side that is cut off could replace the master alone."""
+def _may_be_partitioned(master: Master, up: int) -> Refused:
+    """With fewer sentinels, fewer must vote: one side of a partition could replace the master alone."""
     return Refused(because(Code.TOO_FEW_TO_FORGET, usable=up, voters=master.voters))
 
 
-def _nobody_there(s: Situation, what: Drain) -> Refused | None:
+def _unknown_drain_target(s: Situation, what: Drain) -> Refused | None:
     """Why a machine, or one server there, cannot be meant. A misspelt name must not seem to be safe to stop, nor the
     port of a sentinel."""
     masters = s.state.masters.values()
@@ -92,7 +92,7 @@ def _nobody_there(s: Situation, what: Drain) -> Refused | None:
 
 
 def take_back(s: Situation, asked: StandingOrderEndAsked) -> tuple[Event, ...] | Refusal:
-    """An operator takes an order back. That is known until nobody can have the old order any more."""
+    """An operator revokes an override. That is remembered until no sentinel can still have the old override."""
     events: list[Event] = []
     for known in active_as(s, asked.what):
         length_ms = max(REMEMBERED_MS, known.order.until_ms - asked.wall_ms, known.order.length_ms)

@@ -1,7 +1,7 @@
 """Those that an operator had forgotten are known again if the master cannot name them any more.
 
 After RESET, or REMOVE and MONITOR, the master tells its replicas, and through all of them the sentinels find each
-other. People also type this when the master has just died, or was made a replica by hand. Then nobody could be
+other. People also type this when the master has just died, or was made a replica by hand. Then no replica could be
 promoted, and no sentinel would find another one.
 """
 

@@ -29,8 +29,8 @@ WITHIN_MS: Final = 30_000
 def begin(
     s: Situation, asked: SwitchoverAsked, start: Start, before: Switchover | None = None
 ) -> tuple[Event, ...] | Refusal | Refused:
-    """SENTINEL RESCUE: refuse what is not needed or cannot work, else ask the others for their votes at once. `before`:
-    the order that is tried again."""
+    """SENTINEL RESCUE: refuse what is not needed or cannot work, else ask the others for their votes immediately.
+    `before`: the request that is being retried."""
     master = s.state.masters.get(asked.name)
     if master is None:
         return Refusal.NO_SUCH_MASTER
@@ -70,7 +70,7 @@ def are_all_replicas(s: Situation, master: Master) -> bool:
 
 
 def no_replica(master: Master) -> Reason:
-    """Sentinels find replicas through the master. After its death, one without its file finds nobody any more."""
+    """Sentinels find replicas through the master. After its death, one without its file can no longer discover any."""
     reason = because(Code.NO_REPLICA)
     return noted(reason, Note.MONITOR_ANEW, master=master.name) if master.s_down else reason
 

@@ -1,7 +1,7 @@
 """What an operator orders with SWITCHOVER: a coordinated failover to a chosen replica, or the reasons against it.
 
-`switchover_blockers` asks for what the failover itself needs, so that an order which cannot succeed changes nothing,
-and ``--plan`` tells the same reasons.
+`switchover_blockers` asks for what the failover itself needs, so that a request that cannot succeed changes nothing,
+and ``--plan`` reports the same reasons.
 """
 
 from __future__ import annotations
@@ -35,7 +35,7 @@ Start = Callable[[Situation, Master, FailoverMode, Switchover], Iterator[Event]]
 LEAVE_MS = 10_000
 """How long each attempt to move a master away from its machine may take ..."""
 LEAVE_AGAIN_MS = 5000
-"""... and after one that was given up, the next one does not begin sooner after its start."""
+"""... and after one that was aborted, the next one does not begin sooner after its start."""
 LEAVE_LOOK_MS = 200
 UPTIME_MARGIN_MS = 2000
 """INFO has the uptime in whole seconds."""
@@ -47,7 +47,7 @@ moment want one move, not one there and one back. A master whose machine is abou
 def begin(
     s: Situation, asked: SwitchoverAsked, start: Start, before: Switchover | None = None
 ) -> tuple[Event, ...] | Refusal | Refused:
-    """SENTINEL SWITCHOVER: refuse what cannot work, else start at once. `before`: the order that is tried again."""
+    """SENTINEL SWITCHOVER: refuse what cannot work, else start immediately. `before`: the request being retried."""
     master = s.state.masters.get(asked.name)
     if master is None:
         return Refusal.NO_SUCH_MASTER
@@ -64,7 +64,7 @@ def begin(
 def evacuate(s: Situation, master: Master, start: Start) -> Iterator[Event]:
     """Hand over a master whose machine is about to stop."""
     drained = drain_of(s, master.address)
-    if drained is None or not _is_mine(s, master, drained.order):
+    if drained is None or not _is_responsible(s, master, drained.order):
         return
     begun_at_ms = s.observations.masters[master.name].attempted_at_ms
     given_up = master.changing_since_ms is None
@@ -103,8 +103,9 @@ def _preferred(s: Situation, master: Master) -> Address | None:
     return preferred if promoted == master.address and preferred in master.replicas else None
 
 
-def _is_mine(s: Situation, master: Master, order: StandingOrder) -> bool:
-    """Whether this sentinel carries out an order: the one that got it does, or else the first of those that know it."""
+def _is_responsible(s: Situation, master: Master, order: StandingOrder) -> bool:
+    """Whether this sentinel executes an override: the one that received it does, or else the first of those that know
+    it."""
     peers = s.observations.peers
     others = [one for one, peer in master.peers.items() if not peer.s_down and order in (peers[one].knows or ())]
     up = {s.state.my_id, *others}
@@ -112,7 +113,7 @@ def _is_mine(s: Situation, master: Master, order: StandingOrder) -> bool:
 
 
 def return_when_back(s: Situation, master: Master) -> Iterator[Event]:
-    """A machine that was about to stop has been started again."""
+    """A machine that was about to stop has been restarted."""
     for address in (master.address, *master.replicas) if s.state.standing else ():
         drained = drain_of(s, address)
         if drained is not None and _has_restarted(s.server(master, address), drained):
@@ -195,7 +196,7 @@ def switchover_blockers(s: Situation, master: Master, to: Address | None, *, for
 
 
 def _about_replicas(s: Situation, master: Master, to: Address | None, ranking: Ranking) -> Iterator[Reason]:
-    """A leader waits for a replica that is ready soon, so that is in nobody's way."""
+    """A leader waits for a replica that is ready soon, so that is not a blocker."""
     if to is None:
         if ranking.best is None and not any(is_ready_soon(s, master, *one) for one in ranking.refused.items()):
             row = Code.NONE_TAKES_OVER if ranking.refused else Code.NONE_TO_TAKE_OVER

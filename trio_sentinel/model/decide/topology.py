@@ -125,7 +125,7 @@ def _new_replicas(s: Situation, master: Master, reading: InfoReading) -> Iterato
 
 
 def follow_replica(s: Situation, master: Master, reading: InfoReading, switch: Switch) -> Iterator[Event]:
-    """The configured master has been a replica for as long as it is watched: somebody wrote an old file back, or the
+    """The configured master has been a replica for as long as it has been monitored: an old file was restored, or the
     address of a replica, or it is the target of a migration. The replication link alone does not make the other server
     ours: a file, the journal or a peer must name it, or it must have been promoted over a server that has no replicas
     of its own. One that was the master before is left only where so many sentinels have done so that the others cannot
@@ -137,7 +137,7 @@ def follow_replica(s: Situation, master: Master, reading: InfoReading, switch: S
     observed = s.server(master)
     at_work = master.failover is not None and not is_candidate(
         master
-    )  # an election that nobody joins begins again and again
+    )  # an election that no peer joins restarts over and over
     if reading.role is not Role.REPLICA or at_work or not observed.identified:
         return
     listened_ms = s.now_ms - (observed.pubsub.opened_at_ms or s.now_ms)
@@ -154,7 +154,7 @@ def follow_replica(s: Situation, master: Master, reading: InfoReading, switch: S
     known = next((one for one in master.replicas.values() if s.state.same_address(one.address, new)), None)
     heard = known is not None and not known.upstream and s.server(master, known.address).info_at_ms is not None
     if known is not None and heard and known.role is Role.REPLICA:
-        return  # nobody is the master: all sentinels must call the same server down, so that one is promoted
+        return  # there is no master: all sentinels must mark the same server as down, so that one is promoted
     opinions = (s.opinion(master, run_id).known_hello for run_id in master.peers)
     told = (hello for hello in opinions if hello is not None and hello.config_epoch == master.config_epoch)
     witnesses = sum(s.state.same_address(new, hello.named) for hello in told)
@@ -187,7 +187,8 @@ def check_upstream(s: Situation, master: Master) -> Iterator[Event]:
 
 
 def _has_other_data(s: Situation, master: Master, reading: InfoReading) -> bool:
-    """Whether a known replica has other data than the server with this INFO: one of them belongs to somebody else."""
+    """Whether a known replica has other data than the server with this INFO: one of them belongs to another
+    deployment."""
     known = {s.server(master, address).replid for address in master.replicas} - {None}
     return reading.replid is not None and bool(known) and reading.replid not in known
 
@@ -197,8 +198,8 @@ def correct(s: Situation, master: Master, replica: Replica, reading: InfoReading
     (protocol/monitoring.md 5.3 C, D, E; property 18).
 
     INFO comes every ten seconds, so a replica that was a master in two replies may have been a replica in between and
-    have just been promoted. So the wait begins anew with each attempt that I make or am asked to vote for: the leader's
-    hello comes within it.
+    have just been promoted. So the wait begins anew with each attempt that this sentinel makes or is asked to vote for:
+    the leader's hello comes within it.
     """
     observed, failover = s.server(master, replica.address), master.failover
     is_elsewhere = positions.follows_another(s, master, observed)
@@ -219,7 +220,7 @@ def correct(s: Situation, master: Master, replica: Replica, reading: InfoReading
         refused_at_ms = s.observations.masters[master.name].vote_refused_at_ms
         since_ms = max(replica.role_since_ms, master.attempt_at_ms or 0, refused_at_ms)
         settled = s.up_for(replica, wait_ms) and s.now_ms - since_ms > wait_ms
-        was_master = replica.was_master or observed.was_master  # else somebody may be filling a server of their own
+        was_master = replica.was_master or observed.was_master  # else an operator may be filling a separate server
         replaced = settled or (was_master and _was_replaced(s, master, replica, observed))
         loading = observed.loading or s.server(master).loading  # it would refuse, or the master may have lost all
         if replaced and not (loading or _may_be_replaced(s, master) or _is_claimed(s, master, replica)):
@@ -239,7 +240,7 @@ def correct(s: Situation, master: Master, replica: Replica, reading: InfoReading
 
 
 def _follows_a_replica(s: Situation, master: Master, observed: ServerObservation) -> bool:
-    """Whether a replica follows another one, which has said since then that it is one: so nobody has promoted that.
+    """Whether a replica follows another one, which has since reported that it is a replica, so was not promoted.
     Replicas that follow each other in a ring get no data at all."""
     leader = observed.replicates_from
     return any(
@@ -252,8 +253,8 @@ def _follows_a_replica(s: Situation, master: Master, observed: ServerObservation
 
 def _was_replaced(s: Situation, master: Master, replica: Replica, observed: ServerObservation) -> bool:
     """Whether a server that says it is a master is one that was replaced, and takes writes that will be lost: it froze
-    or was cut off, or was started again. Then it writes an older entry of the ledger, or its process is a new one;
-    and a majority of sentinels still names the current master, so nobody has just promoted this one.
+    or was partitioned, or was restarted. Then it writes an older entry of the ledger, or its process is a new one;
+    and a majority of sentinels still advertises the current master, so no leader has just promoted this one.
 
     It may have been promoted again if there is an epoch above that of the configuration, or if its data go on from
     those of the current master. Then the majority must have said so two seconds after it was seen as a master, since
@@ -273,13 +274,14 @@ def _was_replaced(s: Situation, master: Master, replica: Replica, observed: Serv
 
 
 def _is_claimed(s: Situation, master: Master, replica: Replica) -> bool:
-    """Whether somebody goes by this server as the master, under the same epoch. An order to follow mine would decide
-    which writes are lost, before it is decided which master counts (``conflicts.py``)."""
+    """Whether a peer uses this server as the master, under the same epoch. A command to follow this sentinel's master
+    would decide which writes are lost, before it is decided which master counts (``conflicts.py``)."""
     return any(s.state.same_address(one, replica.address) for one in s.named(master))
 
 
 def _name_it(s: Situation, master: Master, since_ms: Millis) -> int:
-    """How many sentinels have said since then that `master` is where I know it, under the same epoch, I included."""
+    """How many sentinels (this one included) have since reported `master` at the known address, under the same
+    epoch."""
     count = 1
     for run_id in master.peers:
         opinion = s.opinion(master, run_id)
@@ -291,7 +293,7 @@ def _name_it(s: Situation, master: Master, since_ms: Millis) -> int:
 
 
 def _may_be_replaced(s: Situation, master: Master) -> bool:
-    """Whether the master leaves a PING unanswered for so long that others may have called it down."""
+    """Whether the master leaves a PING unanswered for so long that others may have marked it as down."""
     since_ms = s.server(master).ping_since_ms
     return since_ms is not None and s.now_ms - since_ms > master.settings.down_after_ms // 2
 
@@ -314,7 +316,7 @@ def hear_hello(s: Situation, hello: Hello, proof: Proof, switch: Switch) -> Iter
     known = master.peers.get(hello.run_id)
     if is_mine(s, master, address):
         if known is None:
-            return  # a peer that announces my address by mistake stays where it is known, and still tells the master
+            return  # a peer wrongly announcing this sentinel's address keeps its known one and still reports the master
     elif not trust.may_join(s.state, hello.run_id, address, proof):
         pass  # it may be a recording: it says what was decided, and not who is there now
     elif known is None:
@@ -334,9 +336,9 @@ def hear_hello(s: Situation, hello: Hello, proof: Proof, switch: Switch) -> Iter
 
 
 def meet_peer(s: Situation, run_id: RunId, local_host: str) -> Iterator[Event]:
-    """A connection to a peer was made from `local_host`. If it leads to my own address, I am connected to myself: the
-    peer is gone and its address was given to me. The others learn that from my hello (protocol/monitoring.md 6.2, 3b).
-    Here the record must go, because I would count my own vote twice."""
+    """A connection to a peer was made from `local_host`. If it leads to this sentinel's own address, it is connected to
+    itself: the peer is gone and its address was given to this sentinel. The others learn that from its hello
+    (protocol/monitoring.md 6.2, 3b). Here the record must go, because this sentinel would count its own vote twice."""
     for master in s.state.masters.values():
         peer = master.peers.get(run_id)
         if peer is not None and s.state.is_my_address(peer.address, local_host):
@@ -345,10 +347,11 @@ def meet_peer(s: Situation, run_id: RunId, local_host: str) -> Iterator[Event]:
 
 
 def is_mine(s: Situation, master: Master, address: Address) -> bool:
-    """Whether a hello names the address where I listen.
+    """Whether a hello advertises the address where this sentinel listens.
 
-    A server may deliver late what an earlier identity of mine said there, before my file was lost or written anew.
-    Taken for a peer it would be asked for its vote, at my own port, and I would count my vote twice (property 7).
+    A server may deliver late what an earlier identity of this sentinel published there, before its file was lost or
+    rewritten. Treated as a peer, it would be asked for its vote at this sentinel's own port, and that vote would count
+    twice (property 7).
     """
     servers = (s.server(master, at) for at in (master.address, *master.replicas))
     return any(s.state.is_my_address(address, observed.local_host) for observed in servers)
@@ -387,9 +390,9 @@ def _peer_moves(s: Situation, master: Master, run_id: RunId, address: Address) -
 def _newer_configuration(s: Situation, master: Master, hello: Hello, switch: Switch) -> Iterator[Event]:
     """Address and epoch change together or not at all (defect Q5, property 21).
 
-    Once a promotion of my own is published, only a higher epoch than its own overtakes it (property 17), and then even
-    a hello with the old address ends it. Before that moment a configuration under my own epoch ends the attempt as
-    well: another address must not be told under an epoch that is used already.
+    Once a promotion by this sentinel is published, only a higher epoch than its own overtakes it (property 17), and
+    then even a hello with the old address ends it. Before that moment a configuration under the attempt's own epoch
+    ends the attempt as well: another address must not be advertised under an epoch that is used already.
     """
     new = hello.named
     running = master.failover
@@ -405,7 +408,7 @@ def _newer_configuration(s: Situation, master: Master, hello: Hello, switch: Swi
         if running is not None and hello.config_epoch >= running.epoch:  # equal: operators forced both failovers
             yield FailoverAborted(
                 subject=s.state.subject_of_master(master),
-                reason=_given_up(running),
+                reason=_abort_reason(running),
                 unpause=s.unpause(master),
                 at_ms=s.now_ms,
             )
@@ -423,7 +426,7 @@ def _has_named(s: Situation, master: Master, run_id: RunId) -> bool:
     return said is not None and s.state.same_address(said.named, master.address)
 
 
-def _given_up(failover: Failover) -> Abort:
+def _abort_reason(failover: Failover) -> Abort:
     return Abort.NOT_ELECTED if isinstance(failover.phase, WaitingForVotes) else Abort.REPLICA_TIMEOUT
 
 

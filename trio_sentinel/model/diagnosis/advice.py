@@ -1,7 +1,7 @@
 """Advice that cannot hurt: a command that changes something is named only where it was checked that it helps.
 
-A sentinel that is cut off sees the same as one whose master and colleagues are dead. What repairs the second case makes
-a second master in the first one. So orders are advised only where a majority of the sentinels is here.
+A partitioned sentinel sees the same as one whose master and peers are dead. What repairs the second case makes
+a second master in the first one. So commands are advised only where a majority of the sentinels is here.
 Without one, `explain.outlook` passes every hint about a server through `withheld`, so a new hint is safe by default.
 """
 
@@ -65,7 +65,7 @@ def correct_address(reason: Reason, one: Unusable) -> Reason:
 
 def lower_quorum(reason: Reason, note: Note, s: Situation, master: Master, found: QuorumView) -> Reason:
     """`reason` with `note`, except while sentinels are known to run that cannot be used, or too few are known: one that
-    is cut off could replace the master alone then."""
+    is partitioned could replace the master alone then."""
     unused = any(one.run_id is not None for one in announced_badly(s, master))
     if master.voters < 3 or not (found.majority_reached and reaches_majority(s, master)) or unused:
         return reason
@@ -79,7 +79,7 @@ def is_heard(s: Situation, master: Master, run_id: RunId) -> bool:
 
 
 def forget(reason: Reason, s: Situation, master: Master, run_id: RunId, found: QuorumView) -> Reason:
-    """The other sentinels suffice without it, so those that are left cannot be the ones that are cut off."""
+    """The other sentinels suffice without it, so those that are left cannot be the ones that are partitioned."""
     suffice = found.majority_reached and reaches_majority(s, master)
     return noted(reason, Note.FORGET, master=master.name, id=run_id) if suffice else reason
 

@@ -109,7 +109,7 @@ def _about_zones(plan: Layout) -> Iterator[str]:
 
 
 def _about_replicas_in_zones(plan: Layout) -> Iterator[str]:
-    """What ``min-replicas-to-write`` means when a zone is lost or cut off."""
+    """What ``min-replicas-to-write`` means when a zone is lost or partitioned."""
     wanted, servers, master_zone = plan.min_replicas, Counter(plan.servers), plan.servers[0]
     replicas = len(plan.servers) - 1
     if not wanted or wanted >= replicas:

@@ -17,7 +17,7 @@ from trio_sentinel.model.state import Master, SentinelState
 from trio_sentinel.model.values import Address, Epoch, Millis, Role
 
 COMPARED_MS = 3000
-"""How long a master that was started again waits for the INFO of its replicas, which may have writes that it lost."""
+"""How long a restarted master waits for the INFO of its replicas, which may have writes that it lost."""
 
 
 class Location(Struct, frozen=True, kw_only=True):
@@ -42,7 +42,7 @@ class Location(Struct, frozen=True, kw_only=True):
 def locate(state: SentinelState, observations: Observations, master: Master, now_ms: Millis) -> Location | None:
     """Where clients of `master` may write; None while this sentinel is not sure.
 
-    The address alone does not suffice. A server that was started again has the name that it had before, and it may be
+    The address alone does not suffice. A server that was restarted has the name that it had before, and it may be
     empty: what clients write there is lost when a replica takes its place. So the process must have said over the
     present connection that it is the master, and nothing may speak against it. A sentinel in a minority is never sure.
     """

@@ -49,7 +49,7 @@ def cuts(views: Mapping[str, Viewpoint]) -> Iterator[Reason]:
                 yield noted(reason, Note.AT, address=sentinel)
                 missing.discard(view.master)
         if len(missing) > 1 and not any(others.values()):
-            yield _reaches_nobody(sentinel, view)
+            yield _isolated(sentinel, view)
             continue
         here = _host(sentinel)
         whole = {host for host in map(_host, missing) if host != here and not _reaches_any(view, host)}
@@ -88,7 +88,7 @@ def _reaches_any(view: Viewpoint, host: str) -> bool:
     return any(answers for place, answers in view.reaches.items() if _host(place) == host)
 
 
-def _reaches_nobody(sentinel: str, view: Viewpoint) -> Reason:
+def _isolated(sentinel: str, view: Viewpoint) -> Reason:
     reason = because(Code.REACHES_NOBODY, sentinel=sentinel)
     errors = (one.fields.get("error", "") for of in (*view.replicas.values(), *view.peers.values()) for one in of)
     error = next((one for one in errors if one.startswith(OF_TLS)), None)

@@ -92,8 +92,8 @@ def about_server(
     master_version: Version | None = None,
     has_login: bool = False,
 ) -> Iterator[Finding]:
-    """Login, rights and CONFIG at one server. `is_spare`: a failover would work without it. `has_login`: the master is
-    known to accept its ``masterauth``."""
+    """Authentication, permissions and CONFIG at one server. `is_spare`: a failover would work without it. `has_login`:
+    the master is known to accept its ``masterauth``."""
     about = server.address
     if server.unreachable is not None:
         yield finding("warning" if is_spare else "problem", about, _unreachable(master, about, server.unreachable))
@@ -136,7 +136,7 @@ def about_features(master: MasterSnapshot, servers: Sequence[Server], *, salvage
     for server in servers:
         for level, row, needed in features:
             if missing := [one for one in needed if server.denied.get(one, "").startswith("NOPERM")]:
-                reason = because(row, commands=", ".join(missing), user=user, rights=" ".join(_rights(missing)))
+                reason = because(row, commands=", ".join(missing), user=user, rights=" ".join(_acl_rules(missing)))
                 yield finding(level, server.address, reason)
 
 
@@ -159,7 +159,7 @@ def about_differences(master: MasterSnapshot, servers: Sequence[Server]) -> Iter
         yield finding("ok", master.name, unreported)
 
 
-def _rights(commands: Sequence[str]) -> list[str]:
+def _acl_rules(commands: Sequence[str]) -> list[str]:
     return [f"+{command.lower().replace(' ', '|')}" for command in commands]
 
 
@@ -176,7 +176,7 @@ def _unreachable(master: MasterSnapshot, address: Address, reason: Reason) -> Re
 
 def _refused(master: MasterSnapshot, errors: Mapping[str, str]) -> Iterator[Reason]:
     if forbidden := [command for command, error in errors.items() if "NOPERM" in error]:
-        rights = _rights(forbidden)
+        rights = _acl_rules(forbidden)
         rights += ["&__sentinel__:hello"] if {"PUBLISH", "SUBSCRIBE"} & set(forbidden) else []
         user = master.settings.auth_user or "default"
         yield because(Code.RIGHTS_MISSING, commands=", ".join(forbidden), user=user, rights=" ".join(rights))

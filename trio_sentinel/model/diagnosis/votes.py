@@ -28,7 +28,7 @@ from trio_sentinel.model.state import (
 from trio_sentinel.model.views import QuorumView
 
 UNCONNECTED_MS: Final = 3000
-"""A sentinel that is started again is connected sooner."""
+"""A restarted sentinel reconnects sooner."""
 
 
 def is_missing(s: Situation, peer: Peer) -> bool:
@@ -39,7 +39,7 @@ def is_missing(s: Situation, peer: Peer) -> bool:
 
 
 def not_agreed(s: Situation, master: Master) -> Reason:
-    """Too few sentinels find the master down, and what the others report."""
+    """Too few sentinels see the master as down, and what the others report."""
     opinions = []
     for run_id, peer in master.peers.items():
         if not (down := election.finds_down(s, master, run_id)):
@@ -62,7 +62,7 @@ def too_few(s: Situation, master: Master, found: QuorumView) -> Iterator[Reason]
     too_high = fit(quorum, voters) is Fit.TOO_HIGH
     if too_high:
         reason = because(Code.ALONE if voters == 1 else Code.QUORUM_TOO_HIGH, quorum=quorum, voters=voters)
-        if unproven := _strangers(s, master):  # with a lower quorum, each could order a failover without the others
+        if unproven := _unauthenticated_peers(s, master):  # with a lower quorum, each could start a failover on its own
             yield noted(noted(reason, Note.UNPROVEN, unproven=listed(unproven)), Note.COMPARE_SECRETS)
         else:
             yield advice.lower_quorum(reason, Note.ELSE_LOWER_QUORUM, s, master, found)
@@ -93,8 +93,8 @@ def no_spare(s: Situation, master: Master, found: QuorumView) -> Iterator[Reason
         yield reason
 
 
-def _strangers(s: Situation, master: Master) -> list[str]:
-    """Who says that it is a sentinel of `master`, and would count if it proved it."""
+def _unauthenticated_peers(s: Situation, master: Master) -> list[str]:
+    """The peers that claim to be sentinels of `master`, and would count if they authenticated."""
     strangers = [one for one in s.observations.strangers.values() if one.master == master.name]
     return [str(one.address) for one in strangers if one.run_id not in master.peers]
 

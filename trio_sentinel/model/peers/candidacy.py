@@ -3,9 +3,9 @@
 How long to wait follows from what is known, and not from `failover-timeout` as in stock:
 
 1. Candidates stand one after the other, in an order that all of them know. Those who do not answer are passed over,
-   and those who still find the master up get less time.
-2. After an election that nobody can have won, the losers stand again in that order. If somebody may have won it, they
-   first give that one the time to tell of the new master.
+   and those who still see the master as up get less time.
+2. After an election that no candidate can have won, the losers retry in that order. If a candidate may have won it,
+   they first give that one the time to announce the new master.
 3. A sentinel that got votes is left to work for as long as an election may take, or until it no longer answers.
 4. An attempt without anybody to promote, or without enough voters, leads to nothing but events. So it comes last, and
    as rarely as in stock. As soon as one could succeed, it is made.
@@ -28,16 +28,16 @@ STAND_STEP_MS: Final = 100
 """Candidates stand one after the other, each at least this much later than the one before, and as much as a vote takes.
 So the later ones vote instead of splitting the votes."""
 SHORT_STEP_MS: Final = 30
-"""The least step where all before me have just said that the master is up. A master that hangs is found down by one
-sentinel after the other, so they may not stand for a whole period of PINGs."""
+"""The minimum step when all ahead of this sentinel have just reported that the master is up. A master that hangs is
+marked as down by one sentinel after the other, so they may not start an election for a whole period of PINGs."""
 STAND_JITTER_MS: Final = 10
 """Added by chance, because two candidates that reach different sentinels may take the same turn. The first one does not
 wait: a tie costs it RETRY_MS now and then, and this would be added to every failover."""
 MOST_STAND_STEP_MS: Final = 1000
 """The step does not grow beyond this, because the first candidate may have died just now."""
 VOTE_ROUND_TRIPS: Final = 3
-"""A vote takes this many times what the slowest answer to my question took, and a save on either side. With a fixed
-step, all candidates would stand before a vote arrives where machines or disks are slow."""
+"""A vote takes this many times what the slowest answer to this sentinel's query took, and a save on either side. With a
+fixed step, all candidates would start an election before a vote arrives where machines or disks are slow."""
 CROWD_STEP_MS: Final = 20
 """The step grows by this much for each other master that is down: the first candidate has that many elections to
 win."""
@@ -53,32 +53,32 @@ SILENT_MS: Final = 1000
 """A sentinel that has left a PING unanswered for longer is not waited for."""
 
 RETRY_MS: Final = 50
-"""After an election that nobody can have won, the first loser stands again this soon."""
+"""After an election that no candidate can have won, the first loser retries this soon."""
 MOST_RETRY_STEP_MS: Final = 2000
 """The others follow at the distance of a vote, twice as much with each further loss, and this at most."""
 TELLING_MS: Final = 500
-"""A sentinel that may have won an election without my knowledge has told of its new master after the time of a vote and
-this ..."""
+"""A sentinel that may have won an election unnoticed by this one has announced its new master after the time of a vote
+and this ..."""
 MOST_TELLING_MS: Final = 3000
 """... or at the latest after this."""
 GONE_MS: Final = 3000
-"""A sentinel that got my vote and no longer answers is given this long: perhaps only I cannot reach it."""
+"""A peer that got this sentinel's vote and no longer answers gets this long: others may still reach it."""
 PROMOTION_RETRY_MS: Final = (0, 1000, 15_000)
-"""When I stand again after an attempt in which nobody was promoted: at once, for the next replica; then a little later;
-and then so late that the others come first, who may reach what I do not."""
+"""When to start another election after an attempt that promoted no replica: immediately, for the next replica; then a
+little later; and then so late that the others come first, who may reach what this sentinel cannot."""
 
 
 # ---------------------------------------------------------------- whose turn it is
 
 
 def is_candidate(master: Master) -> bool:
-    """Whether I am a candidate for `master` and it is not decided yet."""
+    """Whether this sentinel is a candidate for `master` and the election is not decided yet."""
     running = master.failover
     return running is not None and running.mode is FailoverMode.AUTOMATIC and isinstance(running.phase, WaitingForVotes)
 
 
 def stand_delay_ms(s: Situation, master: Master) -> Millis:
-    """How long I wait for those before me, when a master has been found down for all.
+    """How long this sentinel waits for those ahead of it, once a master is objectively down.
 
     It is the same for all masters, and the steps are longer where many are down: one sentinel then takes one epoch
     after the other. Several would take epochs from each other, and stock members that have seen a higher one do not
@@ -95,31 +95,32 @@ def stand_delay_ms(s: Situation, master: Master) -> Millis:
 
 
 def passes_over_at_ms(s: Situation, master: Master) -> Millis:
-    """When I stand before my turn, because all before me have just said that the master is up; NEVER_MS if I do not.
-    Only for the first attempt, and not where several masters fall: one sentinel takes all of those."""
+    """When this sentinel starts an election before its turn, because all ahead of it have just reported that the master
+    is up; NEVER_MS if it does not. Only for the first attempt, and not where several masters fall: one sentinel takes
+    all of those."""
     since_ms = master.o_down_since_ms
     if since_ms is None or (master.attempt_at_ms or 0) >= (master.s_down_since_ms or 0) or len(s.fallen()) > 1:
         return NEVER_MS
-    before = _before_me(s, master)
+    before = _peers_ahead(s, master)
     if not all(_says_up(s, master, run_id) for run_id in before):
         return NEVER_MS
     return since_ms + len(before) * max(SHORT_STEP_MS, _vote_ms(s, master))
 
 
 def turn(s: Situation, master: Master) -> int:
-    """How many candidates stand before me. A candidate that sees nobody to promote comes last."""
+    """How many candidates are ahead of this sentinel. A candidate that sees no replica to promote comes last."""
     last = 0 if sees_a_successor(s, master) else 1 + len(master.peers)
     return last + place(s, master)
 
 
 def place(s: Situation, master: Master) -> int:
-    """How many sentinels that answer come before me."""
-    return len(_before_me(s, master))
+    """How many sentinels that answer come before this one."""
+    return len(_peers_ahead(s, master))
 
 
-def _before_me(s: Situation, master: Master) -> list[RunId]:
-    """The sentinels that answer and come before me, by id. The order moves with each election of this master that led
-    to nothing, so that a slow first one does not stay first."""
+def _peers_ahead(s: Situation, master: Master) -> list[RunId]:
+    """The sentinels that answer and come before this one, by id. The order moves with each election of this master that
+    led to nothing, so that a slow first one does not stay first."""
     ids = sorted([s.state.my_id, *master.peers])
     moved = master.leader_epoch if master.leader_epoch > master.config_epoch else 0
     first = -moved % len(ids)
@@ -128,13 +129,13 @@ def _before_me(s: Situation, master: Master) -> list[RunId]:
 
 
 def _says_up(s: Situation, master: Master, run_id: RunId) -> bool:
-    """Whether a peer has answered that the master is up, since I have found it down."""
+    """Whether a peer has answered that the master is up, since this sentinel marked it as down."""
     opinion = s.opinion(master, run_id)
     return not opinion.master_down and opinion.answered_at_ms >= (master.s_down_since_ms or s.now_ms)
 
 
 def answers(s: Situation, run_id: RunId) -> bool:
-    """Whether another sentinel answers at this moment, as far as I can see."""
+    """Whether another sentinel answers at this moment, as far as this one can tell."""
     observed = s.observations.peers.get(run_id)
     since_ms = None if observed is None else observed.silent_since_ms
     return observed is not None and (since_ms is None or s.now_ms - since_ms <= SILENT_MS)
@@ -149,8 +150,8 @@ def silence_due(s: Situation, master: Master) -> Iterator[Millis]:
 
 
 def sees_a_successor(s: Situation, master: Master) -> bool:
-    """Whether there is a replica that I could promote, or a master that must be one again. How fresh an INFO is does
-    not matter at first: a leader asks for the newest one."""
+    """Whether there is a replica that this sentinel could promote, or a master that must be one again. How fresh an
+    INFO is does not matter at first: a leader asks for the newest one."""
     if s.confirmations(master):
         return choice.blocker(s, master) is None
     just_fell = s.now_ms - (master.s_down_since_ms or s.now_ms) <= INFO_MS
@@ -163,7 +164,7 @@ def sees_a_successor(s: Situation, master: Master) -> bool:
 
 def _vote_ms(s: Situation, master: Master) -> Millis:
     """How long it takes to get a vote. A peer that agrees took some time to say so: its machine and the way there are
-    as busy for votes, and its disk may be as slow as mine."""
+    as busy for votes, and its disk may be as slow as this sentinel's."""
     opinions = [s.opinion(master, run_id) for run_id in master.peers]
     answer_ms = max(
         (
@@ -180,8 +181,8 @@ def _vote_ms(s: Situation, master: Master) -> Millis:
 
 
 def next_attempt_at_ms(s: Situation, master: Master) -> Millis:
-    """From when on the last attempt, mine or that of the sentinel that got my vote, keeps me from another one no
-    more. After an attempt of my own, ``stand_at_ms`` says when it is my turn again."""
+    """From when on the last attempt, by this sentinel or by the one that got its vote, no longer blocks
+    another one. After this sentinel's own attempt, ``stand_at_ms`` says when it is its turn again."""
     attempt_at_ms = master.attempt_at_ms
     if attempt_at_ms is None:
         return 0
@@ -193,40 +194,41 @@ def next_attempt_at_ms(s: Situation, master: Master) -> Millis:
 
 
 def least_patience_ms(s: Situation, master: Master) -> Millis:
-    """Until when the sentinel that got my vote is left to work in any case; 0 if none did."""
+    """Until when the peer that got this sentinel's vote is left to work in any case; 0 if none did."""
     if master.attempt_at_ms is None or master.voted_for in (None, s.state.my_id):
         return 0
     return master.attempt_at_ms + min(s.election_ms(master), GONE_MS)
 
 
 def could_succeed(s: Situation, master: Master) -> bool:
-    """Whether I could be elected now, and promote somebody."""
+    """Whether this sentinel could be elected now, and promote a replica."""
     up = 1 + sum(1 for peer in master.peers.values() if not peer.s_down)
     return up >= master.votes_needed and sees_a_successor(s, master)
 
 
 def _after(s: Situation, master: Master, candidate: RunId) -> int:
-    """My place in the order of those who voted for a candidate: if nothing comes of it, they do not all stand at
-    once."""
+    """This sentinel's position in the order of those who voted for a candidate: if nothing comes of it, they do not all
+    start an election at the same time."""
     ids = sorted([s.state.my_id, *master.peers])
     first = ids.index(candidate) + 1 if candidate in ids else 0
     return (ids.index(s.state.my_id) - first) % len(ids)
 
 
 def after_lost_election_ms(s: Situation, master: Master, failover: Failover, votes: int, most_votes: int) -> Millis:
-    """When I stand again after my own lost election, in which another candidate got `votes`, and at most `most_votes`
-    with those that I do not know."""
+    """When this sentinel retries after losing an election, in which another candidate got `votes`, and at most
+    `most_votes` with the unknown ones."""
     vote_ms = _vote_ms(s, master)
     step_ms = min(max(RETRY_MS, vote_ms) << min(master.failed_attempts, 5), MOST_RETRY_STEP_MS)
     known_at_ms = s.now_ms
     if votes >= master.votes_needed:
-        known_at_ms += s.election_ms(master)  # it leads: as if it had my vote
+        known_at_ms += s.election_ms(master)  # it leads: as if it had this sentinel's vote
     elif most_votes >= master.votes_needed:
         known_at_ms += min(TELLING_MS + vote_ms, MOST_TELLING_MS)
     return known_at_ms + RETRY_MS + turn(s, master) * step_ms + s.rng.below(STAND_JITTER_MS)
 
 
 def after_failed_promotion_ms(s: Situation, master: Master, *, tried: bool) -> Millis:
-    """When I stand again after I was elected and could promote nobody. `tried`: a replica had its order."""
+    """When this sentinel starts another election after it won one and could promote no replica. `tried`: a replica was
+    sent the command."""
     failures = sum(replica.failures for replica in master.replicas.values()) if tried else 1 + master.failed_attempts
     return s.now_ms + PROMOTION_RETRY_MS[min(failures, len(PROMOTION_RETRY_MS) - 1)]

@@ -15,13 +15,13 @@ from trio_sentinel.model.values import Address, Epoch, Millis, Proof, RunId, Sub
 HIGH_EPOCH: Final = 2**62
 """No deployment gets here by itself, so an epoch above was made up, or follows one that was."""
 EPOCH_STEP: Final = 2**32
-"""Above HIGH_EPOCH, others raise my epoch by at most this at once. Otherwise one message with the highest number there
-is would prevent every later failover."""
+"""Above HIGH_EPOCH, others raise this sentinel's epoch by at most this in one step. Otherwise one message with the
+highest number there is would prevent every later failover."""
 NEAR_EPOCH: Final = 2**16
 """Above HIGH_EPOCH, epochs so far away come from failovers."""
 STEP_GAP_MS: Final = 1000
-"""Others can make me take larger steps at most this often. So a flood of made-up epochs separates one sentinel from the
-others only by as many steps as the flood has seconds, and these catch up with each hello."""
+"""Others can make this sentinel take larger steps at most this often. So a flood of made-up epochs separates one
+sentinel from the others only by as many steps as the flood has seconds, and these catch up with each hello."""
 
 
 def credible_epoch(state: SentinelState, told: Epoch, now_ms: Millis) -> Epoch:
@@ -35,7 +35,7 @@ def credible_epoch(state: SentinelState, told: Epoch, now_ms: Millis) -> Epoch:
 
 
 def raised(state: SentinelState, told: Epoch, subject: Subject, now_ms: Millis) -> Iterator[EpochRaised]:
-    """What follows for my epoch from one that others tell."""
+    """How an epoch that others report changes this sentinel's epoch."""
     epoch = credible_epoch(state, told, now_ms)
     if epoch > state.current_epoch:
         is_step = epoch > max(state.current_epoch, HIGH_EPOCH) + NEAR_EPOCH
@@ -56,7 +56,7 @@ def _is_admitted(state: SentinelState, run_id: RunId, address: Address | None = 
 
 
 def may_have_password(state: SentinelState, address: Address) -> bool:
-    """Whether a password may be sent to `address`, where nobody has proven who is there."""
+    """Whether a password may be sent to `address`, where the other end has not authenticated."""
     rules = state.peer_rules
     return not rules.required or any(state.same_address(address, one) for one in rules.admitted_addresses)
 
@@ -75,8 +75,8 @@ def is_heard(state: SentinelState, run_id: RunId, address: Address, proof: Proof
 
 def may_be_old(state: SentinelState, master: Master, epoch: Epoch, proof: Proof) -> bool:
     """Whether a signed hello may tell a configuration from before `master` was removed and monitored again. Its epochs
-    begin at 0 again then, so they do not show what is older; my last vote does, which is never forgotten. Peers tell me
-    the current configuration themselves."""
+    begin at 0 again then, so they do not show what is older; this sentinel's last vote does, which is never forgotten.
+    Peers report the current configuration themselves."""
     if not state.peer_rules.required or proof is not Proof.SIGNED or master.config_epoch > 0:
         return False
     return epoch < master.leader_epoch or (epoch == master.leader_epoch and master.voted_for is None)
@@ -88,12 +88,12 @@ def may_join(state: SentinelState, run_id: RunId, address: Address, proof: Proof
 
 
 def may_ask(state: SentinelState, candidate: RunId | None, sender: RunId | None) -> bool:
-    """Whether a question may change anything here: get a vote, raise the epoch, or make me ask others."""
+    """Whether a query may change anything here: get a vote, raise the epoch, or make this sentinel query others."""
     if not state.peer_rules.required or sender is not None:
         return candidate is None or sender is None or candidate == sender
     return candidate is not None and _is_admitted(state, candidate)
 
 
 def may_answer(state: SentinelState, run_id: RunId, address: Address, *, proven: bool) -> bool:
-    """Whether the opinion and the vote of a sentinel count that I connected to."""
+    """Whether the opinion and the vote of a peer that this sentinel connected to count."""
     return proven or not state.peer_rules.required or _is_admitted(state, run_id, address)

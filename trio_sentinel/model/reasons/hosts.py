@@ -1,4 +1,4 @@
-"""What is wrong with an address that somebody announces, told so that the line can be found that must change."""
+"""What is wrong with an announced address, worded so that the line that must change can be found."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ _WITH_PORT: Final = re.compile(r"([^:]+|\[.*\]):[0-9]+")
 
 
 def fault_of(host: str, *, names: bool = True) -> str | None:
-    """Why nobody can be reached at `host`, or None. `names`: whether host names are resolved."""
+    """Why nothing can be reached at `host`, or None. `names`: whether host names are resolved."""
     ip = canonical_ip(host)
     if ip:
         return Phrase.NO_MACHINE() if ip in _NO_MACHINE else None
@@ -37,7 +37,7 @@ def fault_of(host: str, *, names: bool = True) -> str | None:
 
 @lru_cache(maxsize=64)
 def usable_host(host: str) -> str | None:
-    """`host` without white space around it; None if nobody can be reached there."""
+    """`host` without white space around it; None if nothing can be reached there."""
     return None if fault_of(host.strip()) is not None else host.strip()
 
 

@@ -15,7 +15,7 @@ _AUTH_PASS: Final = "SENTINEL SET {master} auth-pass PASSWORD"
 _SENTINEL_PASS: Final = "SENTINEL CONFIG SET sentinel-pass PASSWORD (and sentinel-user, with ACL users)"
 _CANNOT_LOG_IN: Final = "The sentinel {sentinel} cannot authenticate to {places}. Others can"
 _ACL: Final = "On that server: ACL SETUSER {user} {rights}, then ACL SAVE or CONFIG REWRITE"
-_RIGHTS: Final = ". docs/security.md lists the required permissions"
+_PERMISSIONS: Final = ". docs/security.md lists the required permissions"
 _EXPLAIN: Final = ". For details: SENTINEL EXPLAIN {explain}"
 _REPAIR: Final = "Repair one of the replicas"
 _NETWORK: Final = "Check the server and the network path to it"
@@ -26,7 +26,7 @@ _THEY_RUN: Final = "The process is running: check the network and firewalls betw
 _ANNOUNCE: Final = "Use an address that all hosts can reach: "
 _LOOPBACK: Final = "It is announced as {address}, a loopback address that other hosts cannot reach"
 _LOWER: Final = " on all sentinels: SENTINEL SET {master} quorum {majority}"
-_FIND_DOWN: Final = "{agreed} of {voters} sentinels see the master as down"
+_SEE_AS_DOWN: Final = "{agreed} of {voters} sentinels see the master as down"
 _COPIED: Final = (
     "A sentinel.conf was copied after its first start. Stop one sentinel, remove its sentinel myid line, and restart "
     "it")
@@ -90,10 +90,10 @@ class Code(enum.Enum):
     PASSWORD_MISSING = ("password-missing", "{who} rejects this sentinel's credentials: {error}", "Set the password")
     NOT_PERMITTED = ("not-permitted",
         "{who} denies this sentinel a command: {error}",
-        "Grant the permission with ACL SETUSER on that server" + _RIGHTS)
-    RIGHT_MISSING = ("not-permitted/known", "{who} denies this sentinel a command: {error}", _ACL + _RIGHTS)
+        "Grant the permission with ACL SETUSER on that server" + _PERMISSIONS)
+    RIGHT_MISSING = ("not-permitted/known", "{who} denies this sentinel a command: {error}", _ACL + _PERMISSIONS)
     FAILOVER_NOT_PERMITTED = ("not-permitted/failover",
-        "{who} would reject the failover commands: the user {user} may not run {commands}", _ACL + _RIGHTS)
+        "{who} would reject the failover commands: the user {user} may not run {commands}", _ACL + _PERMISSIONS)
     COMMAND_MISSING = ("command-missing",
         "{who} does not know a command that a failover needs: {error}",
         "If the command was renamed, configure its new name: SENTINEL SET {master} rename-command CONFIG newname")
@@ -189,11 +189,11 @@ class Code(enum.Enum):
         "A different server has been at the master's address for {since}",
         "Find out which server took over the address. Meanwhile, a replica replaces the master")
     NOT_AGREED = ("not-agreed",
-        _FIND_DOWN + ", and the quorum is {quorum}",
+        _SEE_AS_DOWN + ", and the quorum is {quorum}",
         "If the other sentinels can reach the master, check this host's network")
     NEVER_REACHED = ("not-agreed/unreached",
-        _FIND_DOWN + ", and {needed} must agree, because this one has never reached it")
-    TOO_FEW_TO_RESCUE = ("not-agreed/rescue", _FIND_DOWN + ", and {needed} must agree")
+        _SEE_AS_DOWN + ", and {needed} must agree, because this one has never reached it")
+    TOO_FEW_TO_RESCUE = ("not-agreed/rescue", _SEE_AS_DOWN + ", and {needed} must agree")
 
     # ---- When a failover may begin
     PAUSED = ("paused",
