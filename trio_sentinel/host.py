@@ -88,7 +88,7 @@ class FileStore:
 
 
 async def name_service(snapshot: Snapshot, kubernetes: Kubernetes | None) -> Ask:
-    """What looks names up: the API server knows where pods are before the name service of the cluster does."""
+    """The resolver: the API server knows where pods are before the DNS of the cluster does."""
     if kubernetes is None or not snapshot.settings.resolve_hostnames:
         return ask_system_for_all
     pods = await trio.to_thread.run_sync(importlib.import_module, "trio_sentinel.adapters.pods")

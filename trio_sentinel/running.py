@@ -131,7 +131,7 @@ class Running:
         self._version = AsyncValue(parts.bridge.version)
         """Changes with each decision."""
         self._addresses: dict[str, AddressValue] = {}
-        """Only for the masters whose address somebody has asked for."""
+        """Only for the masters whose address a caller has asked for."""
 
     # ------------------------------------------------------------ reading
 
@@ -392,8 +392,8 @@ async def run_sentinel(
 
 @frozen(eq=False, repr=False, kw_only=True)
 class _Start:
-    """What is read and opened before a sentinel runs. As a block: the sockets are closed at its end, even if nobody has
-    listened on them."""
+    """What is read and opened before a sentinel runs. As a block: the sockets are closed at its end, even if nothing
+    has listened on them."""
 
     acl: AclUsers
     contexts: tls.TlsContexts | None

@@ -1,6 +1,6 @@
 """Reads files, and saves the configuration as a whole or not at all.
 
-A save writes a temporary file beside the target, brings it to the disk, and renames it over the target, so that a
+A save writes a temporary file next to the target, brings it to the disk, and renames it over the target, so that a
 crash at any point leaves the old file or the new one (protocol/configuration.md 2.4). Unlike
 redis-sentinel, this keeps the mode of the file (which may protect passwords), follows a symbolic link instead of
 replacing it, and keeps the owner where it may write the file.
@@ -34,12 +34,12 @@ from trio_sentinel.wire.conf.in_place import Step, Write, content_of, steps_to_w
 from trio_sentinel.wire.signs import is_utf_16, without_mark
 
 NEW_FILE_MODE: Final = 0o600
-"""There may be passwords in it, and nobody knows the mode of a file that was deleted."""
+"""There may be passwords in it, and the mode of a deleted file is unknown."""
 ATTEMPTS: Final = 100
 """How many random names of a temporary file are tried before giving up."""
 MOUNTS: Final = Path("/proc/self/mountinfo")
 NAMES_S: Final = 2.0
-"""How long loading a configuration may wait for a slow name service."""
+"""How long loading a configuration may wait for a slow DNS server."""
 NOTHING_TO_SYNC: Final = frozenset({errno.EINVAL, errno.EBADF, errno.EROFS})
 """Errors of fsync on file systems that cannot sync a directory, or are read-only. Then there is nothing more to do."""
 NO_RENAME: Final = frozenset({errno.EBUSY, errno.EXDEV, errno.EACCES, errno.EPERM, errno.EROFS})
@@ -97,7 +97,7 @@ def save_file(path: str, content: bytes) -> SaveMethod:
 
     An existing file keeps its permission bits, and its owner if we may write it; only its owner can read a new one.
     A temporary file ``<path>.XXXXXXXXXXXX`` (12 random characters; stock uses 6) is removed on failure, and left
-    behind by a crash. Nobody else can read such a file, and it is not removed later, because another process may be
+    behind by a crash. No other user can read such a file, and it is not removed later, because another process may be
     writing it.
 
     Raises:
@@ -112,7 +112,7 @@ def save_file(path: str, content: bytes) -> SaveMethod:
 
 
 def try_save(path: str) -> SaveMethod:
-    """See how `path` would be saved: as a save does, a file is created beside it, with as many bytes, and removed
+    """See how `path` would be saved: as a save does, a file is created next to it, with as many bytes, and removed
     again. Where `path` would be written in place, only the free space is looked at.
 
     Where the system can, that file has no name: it does not appear in the directory, which others may watch. `path`
@@ -122,7 +122,7 @@ def try_save(path: str) -> SaveMethod:
         SaveError: it could not be saved.
     """
     target, before = _target(path)
-    if _by_rename(target, before, lambda: _try_beside(target, before)):
+    if _by_rename(target, before, lambda: _try_sibling(target, before)):
         return SaveMethod.RENAME
     with _opened_in_place(target) as descriptor:
         _refuse_full_disk(descriptor)
@@ -130,7 +130,7 @@ def try_save(path: str) -> SaveMethod:
 
 
 def _by_rename(target: Path, before: os.stat_result | None, attempt: Callable[[], None]) -> bool:
-    """Make `attempt`, which creates a file beside `target`. False where `target` must be written in place instead."""
+    """Make `attempt`, which creates a file next to `target`. False where `target` must be written in place instead."""
     if before is not None and _mounted_at(target) is not None:  # no other file can be renamed to it
         return False
     try:
@@ -164,12 +164,12 @@ def _refuse_full_disk(descriptor: int) -> None:
         raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
 
 
-def _try_beside(target: Path, before: os.stat_result | None) -> None:
+def _try_sibling(target: Path, before: os.stat_result | None) -> None:
     """Create a file in the directory of `target` and write as many bytes; nothing stays behind."""
     with _step("Could not create tmp config file", _NoRenameError):
         descriptor = _create_nameless(target.parent)
         if descriptor is None:
-            descriptor, temporary = _create_beside(target)
+            descriptor, temporary = _create_sibling(target)
             temporary.unlink()
     try:
         _keep_owner(descriptor, target, before)
@@ -232,7 +232,7 @@ def _mounted_at(target: Path) -> bytes | None:
 
 def _replace(target: Path, content: bytes, before: os.stat_result | None) -> None:
     """Save by a rename."""
-    temporary = _write_beside(target, content, before)
+    temporary = _write_sibling(target, content, before)
     try:
         with _step("Could not rename tmp config file", _NoRenameError):
             temporary.rename(target)
@@ -248,10 +248,10 @@ def _replace(target: Path, content: bytes, before: os.stat_result | None) -> Non
                 raise
 
 
-def _write_beside(target: Path, content: bytes, before: os.stat_result | None) -> Path:
+def _write_sibling(target: Path, content: bytes, before: os.stat_result | None) -> Path:
     """A temporary file with `content`, synced, with the owner and mode of `before`."""
     with _step("Could not create tmp config file", _NoRenameError):
-        descriptor, temporary = _create_beside(target)
+        descriptor, temporary = _create_sibling(target)
     try:
         try:
             _keep_owner(descriptor, target, before)
@@ -343,7 +343,7 @@ def _stat_or_none(path: Path) -> os.stat_result | None:
         return None
 
 
-def _create_beside(target: Path) -> tuple[int, Path]:
+def _create_sibling(target: Path) -> tuple[int, Path]:
     flags = os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_CLOEXEC
     for _ in range(ATTEMPTS):
         temporary = target.with_name(f"{target.name}.{secrets.token_hex(6)}")
@@ -368,7 +368,7 @@ def _keep_owner(descriptor: int, target: Path, before: os.stat_result | None) ->
 
 
 def _copy_mode(descriptor: int, before: os.stat_result | None) -> None:
-    """Give the new file the mode of the old one, without rights for a group that the old one did not have."""
+    """Give the new file the mode of the old one, without permissions for a group that the old one did not have."""
     mode = NEW_FILE_MODE if before is None else stat.S_IMODE(before.st_mode) & 0o777
     if before is not None and os.fstat(descriptor).st_gid != before.st_gid:
         mode &= ~0o070

@@ -26,7 +26,7 @@ PATHS: Final = {
 
 
 def load_extras(configuration: str | None, path: str | None = None) -> extras.Extras:
-    """The settings in the file at `path`, or in EXTRAS beside the `configuration` if it is there. Paths in the file
+    """The settings in the file at `path`, or in EXTRAS next to the `configuration` if it is there. Paths in the file
     begin where it is. Raises ConfigError or StartupError."""
     if path is None and configuration is not None:
         beside = posixpath.join(posixpath.dirname(configuration), EXTRAS)
@@ -45,7 +45,7 @@ def load_extras(configuration: str | None, path: str | None = None) -> extras.Ex
 
 
 def load_proofs(peers: extras.Peers | None) -> PeerProofs | None:
-    """How sentinels prove themselves; None when they do not. Raises ConfigError or StartupError."""
+    """How sentinels authenticate; None when they do not. Raises ConfigError or StartupError."""
     if peers is None:
         return None
     from trio_sentinel.wire.conf.peers import peer_proofs  # imported only when needed, for a quick start

@@ -48,7 +48,8 @@ _SIZE: Final = (
     "SELECT (page_count - freelist_count) * page_size FROM pragma_page_count, pragma_freelist_count, pragma_page_size"
 )
 _MORE_FAILOVERS: Final = "SELECT (SELECT count(*) FROM failovers) > (SELECT count(*) FROM entries)"
-"""If so, failovers are removed from a file that is too large; else entries, of which strangers can cause any number."""
+"""If so, failovers are removed from a file that is too large; else entries, of which unauthenticated clients can cause
+any number."""
 _IS_LOSS: Final = f"""instr(body, '"event":"{DATA_LOSS}"') > 0"""
 _TABLES: Final = """
 CREATE TABLE entries(id INTEGER PRIMARY KEY, at_ms INTEGER, master TEXT, version INTEGER, body TEXT);

@@ -107,7 +107,7 @@ class Log(Struct, eq=False):
 
     @property
     def level(self) -> str:
-        """The word of `loglevel` in force."""
+        """The active value of `loglevel`."""
         return next(word for word, level in LOGLEVELS.items() if level is self._level)
 
     def set_level(self, word: str) -> None:

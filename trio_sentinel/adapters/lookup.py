@@ -23,7 +23,7 @@ def ask_system(host: str) -> str | None:
 
 def asking_until(deadline_s: float) -> Callable[[str], str | None]:
     """An `ask_system` that gives up `deadline_s` seconds from now: the deadline is for all names together. Then the
-    answer is None, and the thread that waits for the name service goes on alone."""
+    answer is None, and the thread that waits for DNS goes on alone."""
     until = time.monotonic() + deadline_s
 
     def ask(host: str) -> str | None:

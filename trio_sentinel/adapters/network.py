@@ -27,10 +27,10 @@ from trio_sentinel.wire.conf.directives import Directives
 SOMAXCONN: Final = Path("/proc/sys/net/core/somaxconn")
 USUAL_BACKLOG: Final = 511
 LONG_BACKLOG: Final = 4096
-"""Used instead of USUAL_BACKLOG, the default of redis-sentinel. When thousands of clients reconnect at once and the
-process is busy for 20 ms, a queue of 511 overflows, and the dropped clients try again only a second later."""
+"""Used instead of USUAL_BACKLOG, the default of redis-sentinel. When thousands of clients reconnect concurrently and
+the process is busy for 20 ms, a queue of 511 overflows, and the dropped clients try again only a second later."""
 ATTEMPTS: Final = 20
-"""How often another free port is tried when somebody else has taken the last one first."""
+"""How often another free port is tried when another process has taken the last one first."""
 MAX_UNIX_PATH: Final = 108  # sun_path with its final zero
 
 _UNSUPPORTED: Final = frozenset(

@@ -1,5 +1,5 @@
-"""Where pods are. A pod keeps its name and gets another address whenever it starts, and the name service of a cluster
-may give the old one for half a minute. The API server knows the new one at once.
+"""Where pods are. A pod keeps its name and gets another address whenever it starts, and the cluster DNS
+may give the old one for half a minute. The API server knows the new one immediately.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ from trio_sentinel.wire.conf.extras import DNS_LABEL, Kubernetes
 
 ANSWER_S: Final = 1.0
 SKIPPED_S: Final = 10.0
-"""How long the name service is asked instead after the API server has not answered."""
+"""How long DNS is asked instead after the API server has not answered."""
 
 
 class PodName(NamedTuple):
@@ -60,7 +60,7 @@ def find_pod(session: Session, name: PodName) -> Pod | None:
 
 @define(eq=False, repr=False)
 class PodNames:
-    """Looks names up: those of pods in our namespace at the API server, all others at the name service."""
+    """Looks names up: those of pods in our namespace at the API server, all others in DNS."""
 
     _settings: Kubernetes
     _skipped_until_s: float = 0.0

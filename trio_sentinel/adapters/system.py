@@ -34,7 +34,7 @@ LEAST_CLIENTS: Final = 16  # may always connect, however few descriptors there a
 RESERVED_DESCRIPTORS: Final = 32  # on top of maxclients and of the links: listeners, scripts, files, the journal
 
 EXTRAS: Final = "sentinel.toml"
-"""The file beside sentinel.conf with settings that redis-sentinel would refuse."""
+"""The file next to sentinel.conf with settings that redis-sentinel would refuse."""
 STATE_DIR_HINT: Final = (
     "Votes and epochs must survive a restart: make the file writable and free space on its disk, or set a state "
     "directory with --state-dir (in the library: state_dir)."
@@ -105,7 +105,7 @@ def fit_descriptors(maxclients: int, links: int = 0) -> tuple[Line, ...]:
 
 
 def client_limit(maxclients: int, links: int = 0) -> int:
-    """How many clients the descriptors of this process allow beside `links` links, at most `maxclients`.
+    """How many clients the descriptors of this process allow in addition to `links` links, at most `maxclients`.
 
     Connections to servers and peers come first: without them a sentinel cannot monitor anything.
     """
@@ -174,7 +174,7 @@ def _raise_limit(needed: int, hard: int) -> str | None:
 
 
 def daemonize() -> None:
-    """Go to the background: the parent exits 0 at once, the child has its own session and no terminal
+    """Go to the background: the parent exits 0 immediately, the child has its own session and no terminal
     (protocol/process.md 6)."""
     if os.fork() != 0:
         os._exit(0)
@@ -242,8 +242,8 @@ def set_title(title: str) -> None:
 
 
 def hide_passwords(words: Sequence[str]) -> None:
-    """Remove the options from the process list at once when there may be a password in them: until the start has come
-    to `set_title`, every user of the machine could read it, and with ``set-proc-title no`` also later."""
+    """Remove the options from the process list immediately when there may be a password in them: until the start has
+    come to `set_title`, every user of the machine could read it, and with ``set-proc-title no`` also later."""
     if any("pass" in word or "auth" in word or word.startswith("--user") for word in map(str.lower, words)):
         set_title(" ".join([NAME, *takewhile(lambda word: not word.startswith("-"), words)]))
 

@@ -90,7 +90,7 @@ def _loading_authorities() -> Iterator[None]:
 
 
 def renew_contexts(directives: Directives) -> TlsContexts:
-    """The contexts for a sentinel that runs. Unlike at a start, a certificate that nobody would accept now is refused:
+    """The contexts for a sentinel that runs. Unlike at a start, a certificate that no peer would accept now is refused:
     the one in use may be better."""
     contexts = make_contexts(directives)
     assert contexts is not None

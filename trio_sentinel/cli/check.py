@@ -174,7 +174,7 @@ def read(words: Sequence[str], command: str) -> Checked | None:
         warnings=(
             *_wrong_file(line.path),
             *warnings_of(configuration, asking_until(NAMES_S)),
-            *_services_of_nobody(configuration, extras),
+            *_services_without_master(configuration, extras),
             *about_durable_mode(configuration.snapshot, extras),
             *_doubts_about_tls(configuration.directives),
             *(
@@ -204,7 +204,7 @@ def _doubts_about_tls(directives: Directives) -> tuple[str, ...]:
     return ()
 
 
-def _services_of_nobody(configuration: Configuration, extras: Extras) -> Iterator[str]:
+def _services_without_master(configuration: Configuration, extras: Extras) -> Iterator[str]:
     known = {master.name for master in configuration.snapshot.masters}
     for master, service in () if extras.kubernetes is None else extras.kubernetes.services.items():
         if master not in known:

@@ -52,8 +52,8 @@ async def drain(given: argparse.Namespace, wheres: Sequence[Where], login: Acces
 
 
 async def _order(connection: Connection, given: argparse.Namespace) -> OrderReport | None:
-    """Give the order, and wait until the machine may stop, or the time is over. The order, unless it is over already.
-    Raises NoAnswer."""
+    """Request the drain, and wait until the machine may stop or time runs out. Returns the override, unless it has
+    ended. Raises NoAnswer."""
     try:
         await overrides.send(connection, given, wait_s=given.timeout_ms / 1000)
     except NoAnswer as error:

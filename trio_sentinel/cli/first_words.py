@@ -68,7 +68,7 @@ def parser_of(name: str) -> argparse.ArgumentParser | None:
 
 
 def hint_for(first: str, *, alone: bool = True) -> str | None:
-    """What to tell somebody who typed `first`, `alone` or with more words; None if it may be the name of a file or the
+    """What to tell a user who typed `first`, `alone` or with more words; None if it may be the name of a file or the
     option of a sentinel."""
     if first.startswith("-"):
         meant = _alike(first, OPTIONS)
@@ -83,7 +83,7 @@ def hint_for(first: str, *, alone: bool = True) -> str | None:
 
 
 def misplaced_password(words: Sequence[str]) -> str | None:
-    """What to tell somebody who passes a password as to ``redis-cli``. Any other error would quote it."""
+    """What to tell a user who passes a password as to ``redis-cli``. Any other error would quote it."""
     for before, word in pairwise(["", *takewhile(lambda word: word != "--", words)]):
         has_login = re.search(r"://.*(@|password=)|:.*@", word) and "--reason" not in (before, word.partition("=")[0])
         if has_login or word.partition("=")[0] in ("-a", "--pass", "--password"):

@@ -55,7 +55,7 @@ class _View:
 
 
 async def _watch(given: argparse.Namespace, targets: Sequence[Target]) -> int:
-    """Never ends by itself, except when nobody answers the first time."""
+    """Never ends by itself, except when no sentinel answers the first time."""
     import trio
 
     from trio_sentinel.cli.client.run import print_json

@@ -38,7 +38,7 @@ PATIENCE: Final = 10
 
 
 class NoAnswer(SentinelError):
-    """Why somebody cannot be asked."""
+    """Why a sentinel or server cannot be queried."""
 
     def __init__(self, where: Where, reason: Reason) -> None:
         self.where = where

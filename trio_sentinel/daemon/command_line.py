@@ -125,7 +125,7 @@ def state_dir_of(command: CommandLine) -> str | None:
 
 
 def load_extras(command: CommandLine) -> Extras:
-    """The settings of `--extras`, or of sentinel.toml beside the configuration if it is there. Raises ConfigError or
+    """The settings of `--extras`, or of sentinel.toml next to the configuration if it is there. Raises ConfigError or
     StartupError."""
     from trio_sentinel.adapters import extras_file
 

@@ -215,7 +215,7 @@ class _Shutdown(Struct, frozen=True, eq=False):
     def _limit(self) -> None:
         """End the process if it does not end by itself. In a thread: the log may be on the disk that hangs, too.
 
-        No promise is lost: nobody is told of a vote before it is saved."""
+        No promise is lost: no vote is announced before it is saved."""
         if self._over.wait(END_LIMIT_S):
             return
         last_words = threading.Thread(target=self._say_why, daemon=True)
@@ -232,7 +232,7 @@ class _Shutdown(Struct, frozen=True, eq=False):
         self.job.log(Level.WARNING, f"{text} All announced state is already on disk")
 
     async def handle_signals(self, task_status: trio.TaskStatus[None]) -> None:
-        """SIGTERM and SIGINT stop the service; SIGINT while it stops ends the process at once
+        """SIGTERM and SIGINT stop the service; SIGINT while it stops ends the process immediately
         (protocol/process.md 4)."""
         import signal
 

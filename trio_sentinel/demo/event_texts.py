@@ -37,7 +37,8 @@ class EventText:
 
 @define
 class EventDescriber:
-    """Finds the text for events. It remembers which sentinels find the master down, to compare them with the quorum."""
+    """Finds the text for events. It remembers which sentinels mark the master as down, to compare them with the
+    quorum."""
 
     servers: dict[int, str]
     """Names of the servers by port."""
@@ -45,7 +46,7 @@ class EventDescriber:
     """Names of the sentinels by run id."""
     quorum: int
     suspects: set[str]
-    """The sentinels that find the master down."""
+    """The sentinels that mark the master as down."""
 
     def describe(self, event: PublishedEvent) -> EventText:
         """The text for `event`. Unknown events are shown as they are."""

@@ -114,7 +114,7 @@ class Feed:
         self._timer = None if due_at == float("inf") else self._hub.loop.call_at(due_at, self.step)
 
     def end(self) -> None:
-        """Nobody needs it any more."""
+        """It is no longer needed."""
         self._ended = True
         if self._timer is not None:
             self._timer.cancel()

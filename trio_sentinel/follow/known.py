@@ -117,7 +117,7 @@ class Known:
 
     def _start_anew(self) -> None:
         self.connections = Connections()
-        """Those that are closed at once when the master moves."""
+        """Those that are closed immediately when the master moves."""
         self.told = Told()
         self._doubts: list[Address] = []
         """Servers to which connections failed, as long as the thread that tells has not heard of it."""
@@ -143,8 +143,8 @@ class Known:
         return kept
 
     def tell(self, told: Told) -> None:
-        """Nobody may connect to the old master after its connections were closed. So its address is withdrawn before,
-        and the new one is shown after that."""
+        """No client may connect to the old master after its connections were closed. So its address is withdrawn
+        before, and the new one is shown after that."""
         with self.changed:
             if told.address in self._doubts:
                 told = evolve(told, address=None)

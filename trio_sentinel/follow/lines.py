@@ -34,7 +34,7 @@ class Listener(Protocol):
 
 
 class Line:
-    """Questions and answers. It ends when the sentinel does, or when nobody needs it, and calls `ended`."""
+    """Questions and answers. It ends when the sentinel does, or when it is no longer needed, and calls `ended`."""
 
     def __init__(
         self,
@@ -67,7 +67,7 @@ class Line:
 
     def leave(self, listener: Listener) -> None:
         """It needs this connection no more, or its question was not answered in time. Where nothing else came in that
-        time, either, the sentinel answers nobody."""
+        time, either, the sentinel answers no client."""
         self._listeners.discard(listener)
         timeout = listener.settings.answer_timeout
         if listener in self._asked and asyncio.get_running_loop().time() - self._heard_at >= timeout:

@@ -1,4 +1,4 @@
-"""Measures the replication lag of a master's replicas, while somebody wants to read from them.
+"""Measures the replication lag of a master's replicas, while a client wants to read from them.
 
 A replica reports how many bytes of the master's writes it has. Its lag is the time since the master had that many.
 """
@@ -61,7 +61,7 @@ class Lags:
 
     def master_told(self, offset: int, now: float) -> None:
         """The master has written this many bytes."""
-        if self._written and self._written[-1][1] > offset:  # it has started again
+        if self._written and self._written[-1][1] > offset:  # it has restarted
             self._written.clear()
         if not self._written or self._written[-1][1] < offset:
             self._written.append((now, offset))

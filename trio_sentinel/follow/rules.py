@@ -92,7 +92,7 @@ class _Sentinel:
     problem: str = "no answer yet"
 
     def is_gone(self, now: float) -> bool:
-        """Whether nobody has heard of it for a long time."""
+        """Whether there has been no news of it for a long time."""
         return self.settled and self.answer is None and now - self.known_at > FORGET_S
 
 
@@ -123,7 +123,7 @@ class Follower:
 
     @property
     def address(self) -> Address | None:
-        """The master, for new connections; None while nobody names one."""
+        """The master, for new connections; None while no sentinel reports one."""
         return self.named if self._is_named and self._is_master else None
 
     @property
@@ -132,7 +132,8 @@ class Follower:
         return self._epoch
 
     def replicas(self) -> tuple[frozenset[Address], str] | None:
-        """The replicas of the master that is named, and why a sentinel withholds them. None while nobody answers."""
+        """The replicas of the master that is named, and why a sentinel withholds them. None while no sentinel
+        answers."""
         answers = [one.answer for one in self._sentinels.values() if one.answer and one.answer.address == self.named]
         if not answers:
             return None
@@ -162,8 +163,8 @@ class Follower:
         self._choose(now)
 
     def switched(self, sentinel: Address, old: Address) -> None:
-        """A sentinel published ``+switch-master``. It is asked at once for what it knows now. Until it answers, nothing
-        may be written to the `old` master."""
+        """A sentinel published ``+switch-master``. It is queried immediately for its current state. Until it answers,
+        nothing may be written to the `old` master."""
         if sentinel in self._sentinels:
             self._sentinels[sentinel].ask_now = True
             if old == self.named:
@@ -282,7 +283,7 @@ class Follower:
         answers = {one.answer.sentinel_id: one.answer for one in self._sentinels.values() if one.answer is not None}
         said = [(answer.address, answer) for answer in answers.values() if answer.address is not None]
         if not said:
-            self._is_named = False  # nobody can tell, so connections stay as they are, and there are no new ones
+            self._is_named = False  # the master is unknown, so connections stay as they are, and there are no new ones
             return
         newest = max(answer.epoch for _, answer in said)
         votes = Counter(address for address, answer in said if answer.epoch == newest)

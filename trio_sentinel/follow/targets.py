@@ -28,7 +28,7 @@ class MasterTarget:
 
     @property
     def connections(self) -> Connections:
-        """Those that are closed at once when they lead to the wrong server."""
+        """Those that are closed immediately when they lead to the wrong server."""
         return self.known.connections
 
     def check_open(self) -> None:
@@ -55,7 +55,7 @@ class MasterTarget:
         return address
 
     def keeps(self, address: Address) -> bool:
-        """Whether a connection that nobody uses at the moment is used again."""
+        """Whether a currently idle connection is reused."""
         return True
 
     def failed(self, address: Address) -> None:

@@ -26,7 +26,7 @@ ATTEMPT_S: Final = 10.0
 FIRST_DELAY_S: Final = 0.25
 MAX_DELAY_S: Final = 15.0
 LOOK_S: Final = 60.0
-"""How often an unchanged Service is checked: somebody may have deleted its slice."""
+"""How often an unchanged Service is checked: its slice may have been deleted."""
 WATCH_S: Final = 2.0
 WATCH_EACH_S: Final = 0.05
 """How often a Service is checked while a peer is missing: every two seconds, but at most 20 Services a second."""

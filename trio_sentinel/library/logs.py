@@ -18,8 +18,8 @@ LEVELS: Final = {
     Level.WARNING: logging.WARNING,
 }
 TROUBLE: Final = frozenset({"+sdown", "+odown", "+tilt", "+failover-end-for-timeout"})
-"""Events that are a warning to a program, beside those that a failover was given up. redis-sentinel calls nearly all
-of them so, also that a master is watched."""
+"""Events that are a warning to an application, in addition to those of an aborted failover. redis-sentinel calls nearly
+all of them so, also that a master is watched."""
 
 
 @define

@@ -101,7 +101,7 @@ async def open_sentinel(
 
 @frozen(kw_only=True)
 class _Loaded:
-    """All that a start needs. As a block: nobody else can use the state directory until its end."""
+    """All that a start needs. As a block: no other sentinel can use the state directory until its end."""
 
     configuration: Configuration
     extras: Extras
@@ -121,7 +121,7 @@ class _Loaded:
 
 
 def _load_file(path: str, options: tuple[str, ...], state_dir: str | os.PathLike[str] | None) -> _Loaded:
-    """What the file at `path` says, and the ``sentinel.toml`` beside it. Blocks."""
+    """What the file at `path` says, and the ``sentinel.toml`` next to it. Blocks."""
     extras = extras_file.load_extras(path)
     proofs = extras_file.load_proofs(extras.peers)
     state = extras.state_dir if state_dir is None else disk.absolute(state_dir)

@@ -1,4 +1,4 @@
-"""Brings messages to their receivers. Each receiver has its own queue and its own task, so a dead one holds up nobody.
+"""Brings messages to their receivers. Each receiver has its own queue and its own task, so a dead one delays no other.
 
 A child process sends each message (`send.py`): it can be killed when a receiver is slow, and the libraries for all
 these services take neither time nor memory from the sentinel.
@@ -48,7 +48,7 @@ class Receiver:
     url: str | None = None
 
     async def send(self, message: Message) -> tuple[bool, str | None]:
-        """Try once. Returns whether it may be tried again, and why it failed; None for success."""
+        """Try once. Returns whether it may be retried, and why it failed; None for success."""
         order = {
             "webhook": self.webhook,
             "secret_file": self.secret_file,

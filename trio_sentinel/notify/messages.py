@@ -132,7 +132,7 @@ def told_down(name: str, since: datetime, report: MasterReport) -> Notice:
 
 
 def told_loading(name: str, since: datetime, report: MasterReport) -> Iterator[Notice]:
-    """A master that was started again, if it still loads its data: it counts as up, and serves nobody."""
+    """A master that was restarted, if it still loads its data: it counts as up, and serves no client."""
     for reason in report.problems:
         if reason.code == Code.LOADING.value:
             title = f"{name}: the master {report.address} is loading its data, so reads and writes fail"

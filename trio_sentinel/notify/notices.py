@@ -3,7 +3,7 @@
 1. The leader of a failover tells it. If the leader is down a minute later, its deputy does.
 2. A master that stays down without being replaced is told by the deputy: of the sentinels that are up, the one with the
    lowest id. Each sentinel finds it alone, so when the network is cut, there may be one on each side. Where a pause is
-   the reason, this is told at once.
+   the reason, this is reported immediately.
 3. What only this sentinel knows, such as a full disk, it tells itself.
 4. Data loss is reported by the sentinel that demoted the server, which knows the exact amount, and by the deputy,
    because a server may also resynchronise by itself.
@@ -35,7 +35,7 @@ from trio_sentinel.reports.status import MasterReport
 DOWN_S: Final = 30.0
 """How long a master may be down before people get a message that nothing replaces it."""
 LEADER_S: Final = 60.0
-"""How long another leader has to tell its failover before somebody looks whether it is still there."""
+"""How long another leader has to report its failover before this sentinel checks whether it is still there."""
 PROBLEMS: Final = {
     "disk-failed": "failure",
     "problem-found": "failure",
@@ -45,7 +45,7 @@ PROBLEMS: Final = {
 
 
 CHANGES: Final = frozenset({"+monitor", "-monitor", "+set", "+reset-master", "globals-changed", "command-run"})
-"""What people order of one sentinel. People who give an order to all of them are named when it matters."""
+"""What operators request of one sentinel. Operators who send a request to all of them are named when it matters."""
 DEMOTIONS: Final = frozenset({"+convert-to-slave", "+fix-slave-config", "+slave-reconf-sent"})
 T = TypeVar("T")
 _Waiting: TypeAlias = dict[str, tuple[float, T]]
@@ -124,7 +124,7 @@ class Notices:
         elif record.result == "switched" or record.mode != "automatic":
             now = None if record.result == "switched" else self.look(record.master)
             self._ready.append(told_failover(record, self.where() or self.my_id, now))
-        # An automatic failover that was given up begins again, here or elsewhere: told as a master that stays down.
+        # An automatic failover that was aborted begins again, here or elsewhere: reported as a master that stays down.
 
     def _master(self, entry: JournalEntry, name: str, now_s: float) -> None:
         is_master = entry.fields.get("instance_type") == "master"
@@ -134,7 +134,7 @@ class Notices:
             self._down[name] = now_s, self._down[name][1]  # nothing will replace it soon
         elif entry.event in ("+switch-master", "-monitor") or (entry.event == "-sdown" and is_master):
             if not (entry.event == "-sdown" and name in self._down and self._down[name][1].event == "+reboot"):
-                self._down.pop(name, None)  # one that was started again may still load its data
+                self._down.pop(name, None)  # one that was restarted may still load its data
             if name in self._told_down:
                 self._told_down.discard(name)
                 if entry.event == "-sdown":

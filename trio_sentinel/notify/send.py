@@ -1,6 +1,6 @@
 """The child process that brings one message to one receiver.
 
-It reads an order as JSON from its standard input, so that no address and no secret is in the list of processes, and
+It reads a request as JSON from its standard input, so that no address and no secret is in the list of processes, and
 prints why it failed. It imports nothing of this package, so that it starts quickly.
 Exit status 1: try again; 2: that would not help.
 """

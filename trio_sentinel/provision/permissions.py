@@ -42,7 +42,7 @@ ON_SERVERS: Final = {
     MONITORING: f"{_CONNECT} " + _allow("info role client|list slowlog|len latency|latest latency|histogram"),
 }
 DEFAULT_ON_SERVERS: Final = "user default off resetpass ~* &* +@all"
-"""Nobody can log in as this user. It keeps its permissions because servers check them when they replay a transaction
+"""No client can log in as this user. It keeps its permissions because servers check them when they replay a transaction
 from the append-only file, and skip it otherwise."""
 
 _DISCOVER: Final = f"{_CONNECT} +client|setinfo +role " + _allow(

@@ -65,7 +65,7 @@ def locate(argument: str) -> tuple[Path, Path]:
 
 @contextmanager
 def locked(folder: Path) -> Iterator[None]:
-    """Two runs at once would each generate their own secrets, so one waits for the other."""
+    """Two concurrent runs would each generate their own secrets, so one waits for the other."""
     descriptor = os.open(folder.parent, os.O_RDONLY)
     try:
         with suppress(OSError):  # some network file systems have no locks

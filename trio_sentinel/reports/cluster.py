@@ -182,7 +182,7 @@ def _knowledge(failover: FailoverRecord) -> tuple[int, int, float]:
 
 
 def _reached_elsewhere(sentinel: SentinelReport) -> SentinelReport:
-    """Nobody needs to start it, and nobody may forget it."""
+    """It does not need to be started, and must not be forgotten."""
     reasons = (
         noted(reason, Note.REACHED_ELSEWHERE) if reason.code == Code.SENTINEL_DOWN.value else reason
         for reason in sentinel.reasons

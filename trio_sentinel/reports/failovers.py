@@ -148,7 +148,7 @@ def _came_back(progress: _Progress, entry: JournalEntry, my_id: RunId) -> None:
 
 def _reset(progress: _Progress, entry: JournalEntry, my_id: RunId) -> FailoverRecord | None:
     _came_back(progress, entry, my_id)
-    return _given_up(progress, entry, my_id)
+    return _aborted(progress, entry, my_id)
 
 
 def _agreed_down(progress: _Progress, entry: JournalEntry, my_id: RunId) -> None:
@@ -173,7 +173,7 @@ def _started(progress: _Progress, entry: JournalEntry, my_id: RunId) -> Failover
     cause = CAUSES.get(mode, "the master is down")
     if mode == "automatic" and agreed is not None:
         phases = (PhaseTime(name="agreement", ms=_ms(down or agreed, agreed)),)
-        cause = _found_down(agreed, down)
+        cause = _down_cause(agreed, down)
         progress.phase_began = agreed
         if (released := progress.released) is not None:
             phases = (*phases, PhaseTime(name="pause", ms=_ms(agreed, released)))
@@ -215,7 +215,7 @@ def _failing(down: JournalEntry | None) -> dict[str, Any]:
     return {"failing_ms": fields.get("failing_ms"), "began_earlier": fields.get("never_worked", False)}
 
 
-def _found_down(agreed: JournalEntry, down: JournalEntry | None) -> str:
+def _down_cause(agreed: JournalEntry, down: JournalEntry | None) -> str:
     count, why = agreed.fields["sentinels_down"], "" if down is None else down.fields.get("why", "")
     text = f"{count} sentinel{'' if count == 1 else 's'} marked the master as down, quorum {agreed.fields['quorum']}"
     return f"{text}: {why}" if why else text
@@ -239,7 +239,7 @@ def _selected(entry: JournalEntry) -> dict[str, Any]:
     return {"not_chosen": entry.fields.get("not_chosen", {}), "lag_bytes": entry.fields.get("lag_bytes")}
 
 
-def _given_up(progress: _Progress, entry: JournalEntry, my_id: RunId) -> FailoverRecord | None:
+def _aborted(progress: _Progress, entry: JournalEntry, my_id: RunId) -> FailoverRecord | None:
     record, progress.running = progress.running, None
     why = f": {entry.fields['why']}" if "why" in entry.fields else ""
     if record is None:
@@ -289,7 +289,7 @@ def _switched(progress: _Progress, entry: JournalEntry, my_id: RunId) -> Failove
     record, progress.running = progress.running, None
     data_run_id = entry.fields.get("reported_by")
     if record is None and data_run_id is None:
-        return None  # nobody was promoted: the file named a replica of the master
+        return None  # no replica was promoted: the file named a replica of the master
     if record is None or data_run_id is not None:
         record = _led_elsewhere(progress, entry, record, my_id)
     progress.down = progress.agreed = progress.lost = progress.recovered = progress.reinstated_at = None
@@ -319,7 +319,7 @@ def _led_elsewhere(
         started_at=first.at,
         epoch=epoch,
         mode="unknown" if first is entry else "automatic",
-        cause="reported by another sentinel" if agreed is None else _found_down(agreed, progress.down),
+        cause="reported by another sentinel" if agreed is None else _down_cause(agreed, progress.down),
         **_failing(progress.down),
         leader=leader,
         result="switched",
@@ -345,6 +345,6 @@ _RULES: Final[dict[str, _Rule]] = {
     "+switch-master": _switched,
     "+reinstate-master": _reinstated,
     "config-epoch-adopted": _reinstated_elsewhere,
-    **dict.fromkeys(ABORTS, _given_up),
+    **dict.fromkeys(ABORTS, _aborted),
     "+reset-master": _reset,
 }

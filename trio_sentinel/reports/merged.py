@@ -19,7 +19,7 @@ from trio_sentinel.reports.losses import best_losses, located
 SAME: Final = timedelta(seconds=30)
 """Two sentinels may notice the same thing this far apart; their clocks are usually closer."""
 DIFFERS: Final = re.compile(r" #.*|(?<=[\d\]]):\d+(?=\))")
-"""What differs where several sentinels saw the same: the votes so far, and the port from which an order came."""
+"""What differs where several sentinels saw the same: the votes so far, and the port from which a request came."""
 _BEST: Final = ("switched", "given-up", "running", "unknown")
 
 

@@ -19,7 +19,7 @@ from trio_sentinel.terminal import counted
 def plan_of_rescue(
     state: SentinelState, observations: Observations, master: Master, now_ms: Millis
 ) -> SwitchoverReport:
-    """What an order would do now, from the rules that decide about it."""
+    """What a request would do now, from the rules that decide about it."""
     s = situation_at(state, observations, now_ms)
     reasons, best = tuple(rescue.rescue_blockers(s, master)), rescue.best(s, master)
     possible = not reasons and best is not None

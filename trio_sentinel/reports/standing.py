@@ -1,4 +1,4 @@
-"""The standing orders as a document: who gave them, until when they hold, and which sentinels know them."""
+"""The overrides as a document: who set them, until when they hold, and which sentinels know them."""
 
 from __future__ import annotations
 
@@ -73,7 +73,7 @@ class OrdersReport(Struct, frozen=True, kw_only=True):
 def orders_of(
     state: SentinelState, observations: Observations, now_ms: Millis, masters: Iterable[Master] | None = None
 ) -> tuple[OrderReport, ...]:
-    """The orders in force; with `masters`, only those that concern one of them."""
+    """The active overrides; with `masters`, only those that concern one of them."""
     if not state.standing:
         return ()
     wanted = None if masters is None else {master.name for master in masters}
@@ -141,7 +141,7 @@ class DrainPlan(Struct, frozen=True, kw_only=True):
 def plan_of_drain(
     state: SentinelState, observations: Observations, now_ms: Millis, what: Drain
 ) -> DrainPlan | Refusal | Refused:
-    """What the rules say if this order were in force."""
+    """What the rules say if this override were active."""
     asked = StandingOrderAsked(request=0, what=what, length_ms=MAX_LENGTH_MS, origin=Origin(), wall_ms=0)
     given = give(situation_at(state, observations, now_ms), asked)
     if isinstance(given, Refusal | Refused):

@@ -181,7 +181,7 @@ def _no_losses(name: str) -> tuple[DataLoss, ...]:
 
 
 def _none(name: str) -> None:
-    """Nobody remembers any."""
+    """No failover is recorded."""
 
 
 def status(
@@ -271,7 +271,7 @@ def report_of_master(
 ) -> MasterReport:
     """The report on one master, as it is now."""
     outlook = explain.outlook(state, observations, master, now_ms)
-    myself = _myself(state, observations, master, outlook.own)
+    myself = _own_report(state, observations, master, outlook.own)
     placed = zone_loss.placement(
         explain.situation_at(state, observations, now_ms), master, Address.read(myself.address)
     )
@@ -381,7 +381,7 @@ def _replica(
     )
 
 
-def _myself(
+def _own_report(
     state: SentinelState, observations: Observations, master: Master, reasons: tuple[Reason, ...]
 ) -> SentinelReport:
     observed = observations.servers.get((master.name, master.address))

@@ -74,7 +74,7 @@ def plan_of(
     *,
     force: bool = False,
 ) -> SwitchoverReport:
-    """What an order would do now, from the rules that decide about it."""
+    """What a request would do now, from the rules that decide about it."""
     s = explain.situation_at(state, observations, now_ms)
     old = shown(state, master.current_address)
     if zone is not None:

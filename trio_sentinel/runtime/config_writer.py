@@ -87,7 +87,7 @@ class ConfigWriter:
             patience_s = HANGS_S * (BUSY_FACTOR if self._engine.is_overloaded else 1)
             return HostProblemKind.DISK if trio.current_time() - self._saving_since_s >= patience_s else None
         if self._wanted > self._saved:
-            return None  # a save is on its way, or fails and is tried again every second
+            return None  # a save is on its way, or fails and is retried every second
         try:
             return await self._store.check()
         except (OSError, RuntimeError):

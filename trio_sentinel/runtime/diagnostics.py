@@ -105,7 +105,7 @@ class Diagnostics:
         """Without ``resolve-hostnames`` the hello of a sentinel that announces a host name is ignored; this line says
         why."""
         hello, state = heard.hello, self._state
-        if state.peer_rules.required and self._is_new_stranger(heard):
+        if state.peer_rules.required and self._is_new_unauthenticated_peer(heard):
             where = Address(hello.host, hello.port)
             text = f"Ignoring unauthenticated peer {where}, which claims to be a sentinel of {hello.master}"
             self._log(Level.WARNING, text)
@@ -129,7 +129,7 @@ class Diagnostics:
             self._unusable.add(address)
             self._log(Level.WARNING, f"{who} {address}, which cannot be used. SENTINEL EXPLAIN shows what to change")
 
-    def _is_new_stranger(self, heard: HelloHeard) -> bool:
+    def _is_new_unauthenticated_peer(self, heard: HelloHeard) -> bool:
         hello, strangers = heard.hello, self._observations.strangers
         if hello.master not in self._state.masters or hello.run_id in (self._state.my_id, *strangers):
             return False

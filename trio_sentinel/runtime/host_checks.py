@@ -40,7 +40,7 @@ class HostChecks:
     """Some optional services start before the model, and stop after it."""
 
     async def serve(self) -> None:
-        """Check at once and then every `CHECK_S`, until cancelled."""
+        """Check immediately and then every `CHECK_S`, until cancelled."""
         self._is_serving = True
         try:
             await self._check_forever()
@@ -61,7 +61,7 @@ class HostChecks:
             await trio.sleep(CHECK_S)
 
     def report(self, what: HostProblemKind, detail: str | None) -> None:
-        """Somebody else has found a problem; None: it is over."""
+        """Another component has found a problem; None: it is over."""
         if self._reported.get(what) == detail:
             return
         if detail is None:

@@ -96,7 +96,7 @@ class Service:
 
     async def _sweep(self) -> None:
         """Where few clients are connected, one look a second is enough. The timer of the model does that on the way,
-        so that nobody wakes up for it."""
+        so that it causes no extra wakeup."""
         self._bridge.on_alarm = self._clients.sweep_seldom
         while True:
             await self._clients.busy.wait_value(True)

@@ -48,7 +48,7 @@ class _Damaged(Exception):
     """These bytes are not what a server writes."""
 
 
-class _CutOff(Exception):
+class _Truncated(Exception):
     """The file ends inside a command."""
 
 
@@ -135,7 +135,7 @@ def _commands(
                 words, after = _arguments(file, _length(line, b"*"), at + len(line), end)
                 yield words, after - at
                 at = after
-        except _CutOff:
+        except _Truncated:
             if not may_be_cut:
                 raise _Damaged from None
 
@@ -148,7 +148,7 @@ def _arguments(file: BinaryIO, count: int, at: int, end: int) -> tuple[Words, in
         length = _length(line, b"$")
         at += len(line) + length + 2
         if at > end:
-            raise _CutOff
+            raise _Truncated
         if length > MAX_WORD:
             file.seek(at - 2)
             length = 0
@@ -166,4 +166,4 @@ def _length(line: bytes, kind: bytes) -> int:
     digits = line[1:-2]
     if line[:1] == kind and line[-2:] == b"\r\n" and digits.isdigit():
         return int(digits)
-    raise _CutOff if not line or (line[:1] == kind and _CUT_LENGTH.fullmatch(line, 1)) else _Damaged
+    raise _Truncated if not line or (line[:1] == kind and _CUT_LENGTH.fullmatch(line, 1)) else _Damaged

@@ -31,7 +31,7 @@ CAUGHT_UP_S: Final = 1.0
 ACKNOWLEDGED_S: Final = 0.01
 """The time between two checks of their offsets."""
 LED_S: Final = 3.0
-"""Other sentinels hear of a switch at once, or within two seconds from a stock sentinel."""
+"""Other sentinels hear of a switch immediately, or within two seconds from a stock sentinel."""
 
 
 async def hand_over(sentinels: Sentinels, conf: ServerConf, log: Log) -> None:

@@ -56,7 +56,7 @@ def is_local(host: str) -> bool:
 
 
 async def is_taken(address: Address) -> bool:
-    """Whether somebody listens there already."""
+    """Whether a process listens there already."""
     with trio.move_on_after(CONNECT_S), suppress(OSError):
         async with await trio.open_tcp_stream(address.host, address.port):
             return True

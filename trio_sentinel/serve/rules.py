@@ -151,7 +151,8 @@ def lead_of(standing: Standing, replica: Replica, saved: Saved) -> Lead:
     if replica.is_master:
         return Lead.POSSIBLE  # it is being promoted
     if replica.priority == 0 or (saved.is_log and standing.paused):
-        return Lead.NONE  # nobody would replace the master. An append-only file lacks writes only after a power failure
+        # No sentinel would replace the master. An append-only file lacks writes only after a power failure.
+        return Lead.NONE
     if replica.point is not None and not replica.loading and not saved.is_log:
         forks: dict[str, Fork] = {}
         if replica.replid2 is not None:

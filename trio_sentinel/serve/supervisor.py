@@ -166,7 +166,7 @@ class Supervisor:
                     self._server.send_signal(number)
 
     async def _correct(self, sentinels: Sentinels) -> None:
-        """The sentinels may have replaced this master while it started. Then nobody may write to it."""
+        """The sentinels may have replaced this master while it started. Then no client may write to it."""
         here = self._plan.conf.here
         with trio.move_on_after(CORRECT_S):
             while True:

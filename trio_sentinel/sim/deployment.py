@@ -41,7 +41,7 @@ WARM_UP_S = 15.0
 STEP_MS = 10
 LONGEST_S = 1e9
 """The longest time that a method accepts."""
-# Addresses that are reserved for documents (RFC 5737): a test that connects to one by mistake reaches nobody.
+# Addresses that are reserved for documents (RFC 5737): a test that connects to one by mistake reaches no host.
 SERVER_HOST = "192.0.2.{}"
 SENTINEL_HOST = "198.51.100.{}"
 CLIENT_HOST = "203.0.113.1"

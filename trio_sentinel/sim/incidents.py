@@ -76,7 +76,7 @@ class Trial:
     writers: dict[int, Writer] = Factory(dict)
     """The client of each zone."""
     out: set[int] = Factory(set)
-    """Zones whose clients are cut off by the incident."""
+    """Zones whose clients are partitioned by the incident."""
     branch: int = 0
     """The replication history of the first master when the incident began."""
     split_brain_ms: int = 0
@@ -92,7 +92,7 @@ class Trial:
 
     @property
     def outside(self) -> list[Writer]:
-        """The clients that the incident has not cut off."""
+        """The clients that the incident has not partitioned."""
         return [writer for zone, writer in self.writers.items() if zone not in self.out]
 
     def count_masters(self) -> None:
@@ -191,7 +191,7 @@ def _hangs(trial: Trial) -> None:
     trial.master.frozen = True
 
 
-def _cut_off(trial: Trial) -> None:
+def _partitioned(trial: Trial) -> None:
     trial.cut_off([trial.master.address.host])
 
 
@@ -206,7 +206,7 @@ def _zone_loses_power(trial: Trial) -> None:
     trial.power_off(trial.zones[trial.master.address.host])
 
 
-def _zone_cut_off(trial: Trial) -> None:
+def _zone_partitioned(trial: Trial) -> None:
     zone = trial.zones[trial.master.address.host]
     trial.cut_off(trial.hosts(zone))
     trial.out.add(zone)
@@ -218,7 +218,7 @@ def _short_pause(trial: Trial) -> None:
     trial.cluster.world.after(length_ms, trial.master.thaw)
 
 
-def _sentinel_cut_off(trial: Trial) -> None:
+def _sentinel_partitioned(trial: Trial) -> None:
     trial.cut_off([trial.cluster.world.random.choice(trial.sentinels).address.host])
 
 
@@ -236,12 +236,12 @@ INCIDENTS: dict[str, Incident] = {
     "dies": Incident(title="the master crashes", begin=_process_dies),
     "power": Incident(title="the master's host loses power", begin=_power_fails),
     "hangs": Incident(title="the master hangs", begin=_hangs),
-    "cut off": Incident(title="the master's host is partitioned", begin=_cut_off),
+    "cut off": Incident(title="the master's host is partitioned", begin=_partitioned),
     "degraded": Incident(title="a sentinel fails, then the master", begin=_degraded),
     "zone power": Incident(title="the master's zone loses power", begin=_zone_loses_power, many_zones=True),
-    "zone cut off": Incident(title="the master's zone is partitioned", begin=_zone_cut_off, many_zones=True),
+    "zone cut off": Incident(title="the master's zone is partitioned", begin=_zone_partitioned, many_zones=True),
     "pause": Incident(title="the master stalls briefly", begin=_short_pause, harmless=True),
-    "sentinel cut off": Incident(title="a sentinel's host is partitioned", begin=_sentinel_cut_off, harmless=True),
+    "sentinel cut off": Incident(title="a sentinel's host is partitioned", begin=_sentinel_partitioned, harmless=True),
     "half blind": Incident(title="a sentinel cannot reach the master", begin=_sentinel_half_blind, harmless=True),
     "planned": Incident(title="an operator requests a failover", begin=_planned, planned=True),
 }
@@ -338,8 +338,8 @@ def _await_writes(trial: Trial, incident: Incident, began_ms: int) -> int | None
 
 
 def failover_limit_ms(plan: Plan, incident: Incident) -> int:
-    """How long a run waits for a failover. Where nobody could be elected or promoted at first, the next attempt may
-    begin after twice the failover timeout."""
+    """How long a run waits for a failover. Where no candidate could be elected or promoted at first, the next attempt
+    may begin after twice the failover timeout."""
     again_ms = 0 if incident.harmless else 2 * plan.settings.failover_timeout_ms
     return plan.settings.down_after_ms + again_ms + SLACK_MS
 

@@ -45,7 +45,7 @@ LOGGER.addHandler(logging.NullHandler())  # it is silent, unless the tests ask f
 START_LIMIT_S: Final = 60.0
 POLL_S: Final = 0.005
 STARTING_S: Final = 5.0
-"""By then the sentinels have noticed a server that was started again, also on a busy machine."""
+"""By then the sentinels have noticed a server that was restarted, also on a busy machine."""
 PATIENT_MS: Final = 10_000
 """How long the master may be silent while nothing is broken: a busy machine alone must not lead to a failover."""
 FAILOVER_TIMEOUT_MS: Final = 5000
@@ -72,7 +72,7 @@ class SentinelTask:
     scope: trio.CancelScope | None = None
 
     def configure(self, name: str, master: Address, quorum: int, source: str, durable: int) -> None:
-        """Write its configuration, which it keeps when it is killed and started again."""
+        """Write its configuration, which it keeps when it is killed and restarted."""
         self.directory.mkdir()
         lines = [
             "port 0",
@@ -387,7 +387,7 @@ class LocalDeployment:
     # ------------------------------------------------------------ how long the master may be silent
 
     async def _expect_failover(self, address: Address) -> None:
-        """Let the sentinels find the master down quickly, until they name another, if `address` is the master."""
+        """Let the sentinels mark the master as down quickly, until they report another, if `address` is the master."""
         if address != self._named_master():
             return
         await self._wait_quiet()

@@ -85,7 +85,7 @@ class Entrance:
     _listening: trio.CancelScope | None = None
 
     def __attrs_post_init__(self) -> None:
-        # Bound, but never listening: connections are refused, and nobody else gets the port.
+        # Bound, but never listening: connections are refused, and no other socket gets the port.
         self._reserved = self._bind(0)
         self.address = Address(LOOPBACK, self._reserved.getsockname()[1])
 

@@ -134,7 +134,7 @@ class Server:
             self.process.send_signal(number)
 
     def kill(self) -> None:
-        """End the process at once, and wait for its end."""
+        """End the process immediately, and wait for its end."""
         if self.process is not None:
             self.process.kill()
             self.process.wait()

@@ -43,7 +43,7 @@ class Turns:
 
     @contextmanager
     def asking(self, *, urgent: bool) -> Iterator[None]:
-        """Inside the block somebody waits."""
+        """Inside the block a caller waits."""
         with self._lock:
             self._urgent += urgent
         try:
@@ -71,7 +71,7 @@ async def turn(*, urgent: bool) -> AsyncIterator[None]:
 
 
 def _start_anew() -> None:
-    """In a forked process, where nobody gives a turn back."""
+    """In a forked process, where nothing releases a turn."""
     global _turns
     _turns = Turns()
 

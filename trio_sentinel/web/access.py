@@ -1,7 +1,7 @@
-"""Access rights: the users and rights of the sentinel's port hold for HTTP, too.
+"""Access control: the users and permissions of the sentinel's port apply to HTTP, too.
 
-1. Without a login a request has the rights of the user ``default``, if that one needs no password, and only when it
-   comes from this machine.
+1. Without authentication a request has the permissions of the user ``default``, if that one needs no password, and only
+   when it comes from this machine.
 2. A route names the commands whose replies would tell the same. Users who may not run them may not read it.
 3. A foreign web page must not read anything through the browser of an operator. So ``Origin`` must be this
    port, and without a password, ``Host`` must be a name of ours: others can make any other name lead here (DNS
@@ -57,7 +57,7 @@ class Access:
             raise Refused(403, "Cross-origin requests are not allowed")
 
     def _check_host(self, headers: Mapping[str, str]) -> None:
-        """Raises Refused for a name that may be somebody else's. Addresses are not."""
+        """Raises Refused for a name that may belong to a third party. Addresses are not."""
         name = _name(headers.get("host", "")).lower()
         if name and name not in LOCAL_NAMES and name not in self.hosts and _ip(name) is None:
             raise Refused(421, f"Unknown host {name!r}. Add it to http.hosts in sentinel.toml, or use a password")

@@ -139,7 +139,7 @@ class Counters:
     """What is counted since the start. Lives on the loop of the HTTP server."""
 
     def __init__(self, my_id: RunId) -> None:
-        self._my_id = my_id
+        self._own_id = my_id
         self._registry = CollectorRegistry()
         self.loop_lag = self._histogram(
             "trio_sentinel_loop_lag_seconds", (0.001, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5)
@@ -162,7 +162,7 @@ class Counters:
         for entry in entries:
             if (loss := loss_in(entry)) is not None:
                 self.losses.setdefault(loss.master, LossCounts()).add(loss)
-            for record in self._reader.read(entry, self._my_id):
+            for record in self._reader.read(entry, self._own_id):
                 if record.result in RESULTS:
                     self._count(record)
 
@@ -173,7 +173,7 @@ class Counters:
             self._phases.labels(phase.name).observe(phase.ms / 1000)
 
     def collect(self) -> Iterator[Metric]:
-        """The histograms for `generate_latest`, without the time at which each was made: nobody asks for it."""
+        """The histograms for `generate_latest`, without the time at which each was made: it is not needed."""
         for metric in self._registry.collect():
             metric.samples = [sample for sample in metric.samples if not sample.name.endswith("_created")]
             yield metric

@@ -1,7 +1,7 @@
 """The connections of the HTTP port: anycorn speaks HTTP on each of them, this module accepts, counts and ends them.
 
 anycorn shields what it sends from cancellation, so a client that stops reading would hold up the end of the program.
-Here each connection can be shut down from outside, which ends such a send at once.
+Here each connection can be shut down from outside, which ends such a send immediately.
 """
 
 from __future__ import annotations
@@ -37,7 +37,7 @@ CERTIFICATE: Final = "trio_sentinel.certificate"
 MAX_CONNECTIONS: Final = 512
 """File descriptors are for servers and peers first. When all are taken, a newcomer gets the place of another one."""
 CHUNK: Final = 4096
-"""This many bytes are read at once. Their cost is counted before more are read."""
+"""This many bytes are read at a time. Their cost is counted before more are read."""
 MAX_HEADERS: Final = 16 * 1024
 HEADERS_S: Final = 5.0
 """How long a connection may be without a complete request."""
@@ -100,7 +100,7 @@ class Budget:
 
 
 class _Tls(TLSStream):
-    """A connection with TLS that does not show its client's chain of certificates. anycorn asks for it although nobody
+    """A connection with TLS that does not show its client's chain of certificates. anycorn asks for it although nothing
     needs it, and Python 3.13.0 cannot answer where the client has none."""
 
     @property

@@ -13,7 +13,7 @@ from typing import Final
 from trio_sentinel.wire.resp import encode, split_words
 
 TRIMMED: Final = b" \t\r\n"
-"""What is cut off both ends of a line."""
+"""What is stripped from both ends of a line."""
 
 _ESCAPED: Final = {10: b"\\n", 13: b"\\r", 9: b"\\t", 8: b"\\b", 7: b"\\a", 0x22: b'\\"', 0x5C: b"\\\\"}
 _BARE: Final = re.compile(rb"[!-~]+")

@@ -53,7 +53,7 @@ def _by(event: e.Ordered) -> dict[str, str] | None:
 
 
 def origin(origin: Origin) -> dict[str, str]:
-    """Who gave an order. Empty parts are left out."""
+    """Who sent a request. Empty parts are left out."""
     known = {name: getattr(origin, name) for name in ("user", "name", "address", "reason")}
     return {name: text for name, text in known.items() if text}
 
@@ -66,7 +66,7 @@ def _host_problem(event: e.HostProblemFound | e.HostProblemOver) -> dict[str, An
     return {"problem": event.problem.what.value, "detail": event.problem.detail}
 
 
-def _standing_order(order: StandingOrder) -> dict[str, Any]:
+def _override_fields(order: StandingOrder) -> dict[str, Any]:
     about = {} if order.what.master is None else {"master": order.what.master}
     return {**about, "order": str(order.what), "until_ms": order.until_ms, "origin": origin(order.origin)}
 
@@ -137,9 +137,9 @@ FIELDS: Final[dict[type[e.Event], Callable[[Any], dict[str, Any]]]] = {
     e.DiskRecovered: lambda event: {},
     e.HostProblemFound: _host_problem,
     e.HostProblemOver: _host_problem,
-    e.StandingOrderTaken: lambda event: _standing_order(event.known.order),
-    e.StandingOrderEnded: lambda event: _standing_order(event.known.order),
-    e.StandingOrderExpired: lambda event: _standing_order(event.order),
+    e.StandingOrderTaken: lambda event: _override_fields(event.known.order),
+    e.StandingOrderEnded: lambda event: _override_fields(event.known.order),
+    e.StandingOrderExpired: lambda event: _override_fields(event.order),
     e.ReplicaFound: _about,
     e.PeerFound: _about,
     e.PeerMoved: lambda event: _about(
@@ -173,7 +173,7 @@ FIELDS: Final[dict[type[e.Event], Callable[[Any], dict[str, Any]]]] = {
         event, sentinels_down=event.agreed, quorum=event.quorum, election_in_ms=event.stand_at_ms - event.at_ms
     ),
     e.NoLongerAgreed: _about,
-    e.FailoverHeld: lambda event: _about(event, **_standing_order(event.order)),
+    e.FailoverHeld: lambda event: _about(event, **_override_fields(event.order)),
     e.FailoverReleased: _about,
     e.TiltEntered: lambda event: {},
     e.TiltExited: lambda event: {},

@@ -23,7 +23,7 @@ from trio_sentinel.model.servers.problems import disk_problem, host_problem
 from trio_sentinel.model.state import FailoverMode
 from trio_sentinel.model.values import Address, HostProblemKind, Kind, Level, Subject
 
-MAX_TEXT: Final = 1023  # bytes of a payload, instance text included; the rest is cut off
+MAX_TEXT: Final = 1023  # bytes of a payload, instance text included; the rest is truncated
 
 DEBUG, VERBOSE, NOTICE, WARNING = Level.DEBUG, Level.VERBOSE, Level.NOTICE, Level.WARNING
 
@@ -168,7 +168,7 @@ def _host_problem_over(event: e.HostProblemOver) -> Notifications:
     return (log_line(NOTICE, text),)
 
 
-# ---------------------------------------------------------------- rows: standing orders
+# ---------------------------------------------------------------- rows: overrides
 
 
 def _order_taken(event: e.StandingOrderTaken) -> Notifications:

@@ -40,7 +40,7 @@ class PeerOverrides(NamedTuple):
 
 def write(order: StandingOrder) -> bytes:
     """One order, as JSON without line ends. Names of masters may be any bytes."""
-    import json  # imported only where there is an order, for a quick start
+    import json  # imported only where there is an override, for a quick start
 
     return encode(json.dumps(msgspec.to_builtins(order), separators=(",", ":"), ensure_ascii=False))
 

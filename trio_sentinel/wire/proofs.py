@@ -1,10 +1,10 @@
-"""Proofs between sentinels that share a secret: who speaks, and that nobody changed or repeated what was said.
+"""Proofs between sentinels that share a secret: who speaks, and that no message was altered or replayed.
 
 1. The secret never leaves this module. What is sent are HMACs, over texts that name their purpose.
 2. A connection has a key of its own, made from the secret and two random numbers, one from each side. Every message has
    a number. So nothing that was recorded is of use on another connection, or a second time on this one.
-3. The side that connects says where it wants to be connected, and the other side answers only if it is there. So nobody
-   in between can pass the answers of a real sentinel off as its own.
+3. The side that connects says where it wants to be connected, and the other side answers only if it is there. So no man
+   in the middle can pass the answers of a real sentinel off as its own.
 4. A signed hello may be repeated by anybody, and be old. What may follow from it is the model's matter
    (``model/peers/trust.py``).
 """
@@ -28,9 +28,9 @@ from trio_sentinel.wire.signs import is_utf_16, odd_sign, without_mark
 MIN_SECRET: Final = 32
 """Characters. Secrets can be tried offline on a recorded proof, so a password that people remember is too short."""
 UNPROVEN: Final = "it did not authenticate with the shared secret"
-"""Why a connection to a sentinel was given up."""
+"""Why a connection to a sentinel was abandoned."""
 REFUSED: Final = NO_PROOF
-"""How a sentinel begins to say why it does not prove itself."""
+"""How a sentinel begins to say why it does not authenticate."""
 MAX_SECRETS: Final = 2
 NONCE: Final = 16  # bytes
 _PROOF: Final = 32  # hexadecimal characters

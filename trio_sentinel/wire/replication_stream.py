@@ -162,7 +162,7 @@ def _heads(stream: BinaryIO, until: int) -> Iterator[list[bytes]]:
 
 @cache
 def _short_pieces() -> re.Pattern[bytes]:
-    """Matches a head that cannot be cut off, if there is one, and words below 1,000 bytes; otherwise all the rest."""
+    """Matches a head that cannot be truncated, if there is one, and words below 1,000 bytes; otherwise all the rest."""
 
     def sized(size: int) -> bytes:
         """What follows the digits of `size`: that many bytes, or one more digit."""

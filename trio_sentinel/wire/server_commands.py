@@ -74,7 +74,7 @@ class Sequel(NamedTuple):
 Expected: TypeAlias = Awaited | Sequel | SayHello | AskPeer | SendOverrides | SendMembers
 """The reply to a hello or a question is expected as that effect, because the model needs its values."""
 PROVEN: Final = (SayHello, AskPeer, SendOverrides, SendMembers)
-"""What has a proof, and gets one with the reply, where sentinels prove themselves."""
+"""What has a proof, and gets one with the reply, where sentinels authenticate."""
 
 
 class Order(NamedTuple):
@@ -167,7 +167,7 @@ def signed_hello(effect: SayHello, local_host: str, renamed: Renamed | None, key
 
 
 def prove(call: Call) -> Order:
-    """Ask a sentinel to prove itself, and prove ourselves."""
+    """Ask a sentinel to authenticate, and authenticate to it."""
     return Order(resp.bulks([b"SENTINEL", b"PROVE", *call.words, *call.tags]), (Awaited.PROOF,))
 
 
@@ -186,7 +186,7 @@ def ask(effect: AskPeer) -> Order:
 
 
 def tell_orders(effect: SendOverrides) -> Order:
-    """PUBLISH our standing orders to another sentinel, where hellos go."""
+    """PUBLISH this sentinel's overrides to another sentinel, where hellos go."""
     return Order(_publish(overrides.message(effect.sender, effect.orders, effect.left_ms)), (effect,))
 
 
@@ -197,7 +197,7 @@ def tell_members(effect: SendMembers) -> Order:
 
 def promote(renamed: Renamed | None, *, keeps_clients: bool = False, saves_role: bool = True) -> Order:
     """Make the server a master, save that, and close the connections of its clients. INFO follows, to see the new role
-    at once. With `keeps_clients`, `kill_clients` saves it later."""
+    immediately. With `keeps_clients`, `kill_clients` saves it later."""
     if keeps_clients:
         return _followed_by_info(renamed, (("SLAVEOF", "NO", "ONE"), ("INFO",)))
     lines = (("MULTI",), ("SLAVEOF", "NO", "ONE"), *_saved(saves_role), *_KILL_CLIENTS, ("EXEC",), ("INFO",))
@@ -270,11 +270,11 @@ def unpause_writers(effect: UnpauseWriters, renamed: Renamed | None) -> Order:
 
 
 FORCED_AFTER_MS: Final = 10
-"""How long a master that is ordered to hand over at once still waits for its replica."""
+"""How long a master that is told to hand over immediately still waits for its replica."""
 
 
 LONGEST_PAUSE_MS: Final = 6000
-"""If this sentinel dies now, nobody else ends the pause of the clients that are connected there."""
+"""If this sentinel dies now, nothing else ends the pause of the clients that are connected there."""
 
 
 def hand_over(effect: HandOver, renamed: Renamed | None) -> Order:

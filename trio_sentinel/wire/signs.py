@@ -1,5 +1,5 @@
 """What people did not mean to write in a file, and do not see there: marks of editors, odd blanks and quotes,
-placeholders that nobody filled in."""
+placeholders that were never filled in."""
 
 from __future__ import annotations
 

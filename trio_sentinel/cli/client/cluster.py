@@ -44,7 +44,7 @@ async def look(
     wheres: Sequence[Where], access: Access, *, master: str | None = None, others: bool = True
 ) -> ClusterReport:
     """Ask the first of `wheres` that answers for everything, and all others for the addresses of the masters. Raises
-    NoAnswer when nobody answers."""
+    NoAnswer when no sentinel answers."""
     refused: list[Answer] = []
     for place, where in enumerate(wheres):
         try:
@@ -183,7 +183,7 @@ def _others(report: StatusReport, known: Sequence[Where]) -> dict[str, Where]:
 
 
 def _unproven(report: StatusReport) -> frozenset[str]:
-    """The ids of those with which the first one does not speak, because they do not prove themselves: somebody else may
+    """The ids of those with which the first one does not speak, because they do not authenticate: other processes may
     have their addresses."""
     known = (sentinel for master in report.masters for sentinel in master.sentinels)
     return frozenset(one.id for one in known if one.proven is False and one.state != "ok")

@@ -117,7 +117,7 @@ async def _addresses(connection: Connection, master: str | None) -> dict[str, st
 
 async def _find_others(where: Where, access: Access, master: str | None) -> dict[str, bool]:
     """The addresses of the other sentinels that this one knows, and whether it speaks with them. One that does not
-    prove itself may be another process by now, which would get the password."""
+    authenticate may be another process by now, which would get the password."""
     async with open_connection(where, access) as connection:
         names = [one.get("name", "") for one in await ask_masters(connection)]
         wanted = [name for name in names if master in (None, name)]

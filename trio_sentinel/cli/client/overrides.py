@@ -37,20 +37,20 @@ NOT_BINDING: Final = Code.NOT_BINDING.value
 NO_MAJORITY: Final = Code.NO_MAJORITY.value
 """The codes of problems."""
 SPREAD_S = 3.0
-"""The other sentinels usually know an order after some milliseconds. One that does not after this time may be a stock
-one."""
+"""The other sentinels usually learn of an override after some milliseconds. One that does not after this time may be a
+stock one."""
 LOOK_AGAIN_S = 0.05
 
 
 class Ordered(Struct, frozen=True, kw_only=True):
-    """What came of an order, or what would come of it."""
+    """The result of a request, or the result that it would have."""
 
     plan: bool = False
     """Whether nothing was done."""
     text: str
     """The result, for people."""
     orders: tuple[OrderReport, ...] = ()
-    """The standing orders concerned."""
+    """The overrides concerned."""
     problems: tuple[Reason, ...] = ()
     """What keeps it from having its full effect."""
 
@@ -141,7 +141,7 @@ async def require_majority(connection: Connection, given: argparse.Namespace) ->
 
 
 async def reach(wheres: Sequence[Where], login: Access) -> Where:
-    """The first sentinel that answers and knows what a standing order is. Raises NoAnswer for the last one."""
+    """The first sentinel that answers and supports overrides. Raises NoAnswer for the last one."""
     for where in wheres[:-1]:
         try:
             async with open_connection(where, login) as connection:
@@ -194,7 +194,7 @@ async def ask(connection: Connection, *words: str, wait_s: float = 0) -> Any:
 
 
 def refusal_of(error: ErrorText) -> Reason:
-    """Why a sentinel does not take an order."""
+    """Why a sentinel rejects a request."""
     known = denial(error)
     if known is not None:
         return known
@@ -235,7 +235,7 @@ async def wait_until_known(connection: Connection, text: str) -> OrderReport | N
 
 
 async def problems_of(known: OrderReport, login: Access, stock: str) -> tuple[Reason, ...]:
-    """The sentinels that do not know an order. `stock` says what that means of a stock sentinel."""
+    """The sentinels that do not know an override. `stock` says what that means of a stock sentinel."""
     ignorant = [other.address for other in known.others if not (other.knows or other.down)]
     away = [other.address for other in known.others if other.down and not other.knows]
     ours = {place for place in ignorant if (why := await _no_orders_of(place, login)) is None or why.code != STOCK}
@@ -243,7 +243,7 @@ async def problems_of(known: OrderReport, login: Access, stock: str) -> tuple[Re
 
 
 async def _no_orders_of(place: str, login: Access) -> Reason | None:
-    """Why a sentinel tells no standing orders; None: it does."""
+    """Why a sentinel reports no overrides; None: it does."""
     try:
         async with open_connection(parse_where(place), login) as connection:
             await ask_orders(connection)

@@ -24,7 +24,7 @@ if TYPE_CHECKING:
     from rich.console import RenderableType
 
 LOST = Code.LOST.value
-"""The code of the reason when a sentinel got an order and did not answer."""
+"""The code of the reason when a sentinel received a request and did not answer."""
 
 
 class Output(NamedTuple):
@@ -50,7 +50,7 @@ def run(command: Callable[[], Awaitable[int]], *, endless: bool) -> int:
 
 @contextmanager
 def under_way(where: Where, hint: str) -> Iterator[None]:
-    """Run a block in which a sentinel carries out an order. If that is cut short, `hint` says what holds."""
+    """Run a block in which a sentinel executes a request. If that is interrupted, `hint` says what holds."""
     try:
         yield
     except KeyboardInterrupt:
@@ -63,7 +63,7 @@ def under_way(where: Where, hint: str) -> Iterator[None]:
 
 
 def refuse(error: NoAnswer, *, as_json: bool) -> None:
-    """Tell why nobody could be asked."""
+    """Report why no sentinel could be asked."""
     reason = error.reason
     if as_json:
         print_json({"error": error_document(error)})

@@ -96,7 +96,7 @@ def _about_file(checked: Checked) -> Iterator[Finding]:
 
 
 def _save(checked: Checked) -> Iterator[Finding]:
-    """Save a copy beside the file as a sentinel would, and remove it. The file itself may be in use."""
+    """Save a copy next to the file as a sentinel would, and remove it. The file itself may be in use."""
     from trio_sentinel.adapters import disk
 
     path = checked.configuration.path

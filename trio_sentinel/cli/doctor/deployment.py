@@ -121,7 +121,7 @@ async def _about_master(
     found += preflight.about_durable_mode(master, known, durable) if durable else ()
     found += preflight.about_ids(master, snapshot.my_id, hellos, running=bool(answer))  # also if it does not let us in
     others = _peers(master, snapshot.my_id, hellos)
-    hangs = isinstance(answer, Reason) and answer.code == SILENT  # then nobody reaches it
+    hangs = isinstance(answer, Reason) and answer.code == SILENT  # then it is unreachable for all
     running = bool(answer) and not hangs
     asked = await at_once(
         lambda peer: ask_peer(master.name, peer, snapshot.my_id, peers, trust, running=running, durable=durable),

@@ -1,7 +1,7 @@
 """Asks the servers of a master whether a sentinel could do its work there. Nothing is changed on them.
 
-Orders are only queued: after MULTI a server checks names and rights of commands, and carries out none until EXEC. That
-never comes: the connection ends.
+Commands are only queued: after MULTI a server checks names and permissions of commands, and executes none until EXEC.
+That never comes: the connection ends.
 """
 
 from __future__ import annotations
@@ -162,7 +162,7 @@ async def _try_orders(
     if begun != "OK":
         return {"MULTI": _text(begun)}
     if await connection.ask(renamed("PING")) != "QUEUED":
-        return {}  # whatever this is, it gets no orders from us
+        return {}  # whatever this is, it is sent no commands
     refused = {}
     for words in orders:
         reply = await connection.ask(renamed(words[0]), *words[1:])

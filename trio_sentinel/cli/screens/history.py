@@ -127,7 +127,7 @@ def failover_lines(
     elections: Sequence[FailoverRecord] = (),
     losses: Sequence[DataLoss] = (),
 ) -> Iterator[RenderableType]:
-    """One failover. `addresses` are those of the sentinels, by id; `elections` those that nobody won before it."""
+    """One failover. `addresses` are those of the sentinels, by id; `elections` those that no sentinel won before it."""
     began = moment(_began(record, elections))
     yield Text.assemble(f"  {began}  ", (safe(record.master), "bold"), "  ", _result(record))
     grid = page.columns(gap=2, style=QUIET, no_wrap=True)
@@ -177,7 +177,7 @@ def _data_loss(record: FailoverRecord, losses: Sequence[DataLoss]) -> Iterator[t
 
 
 def _times(record: FailoverRecord) -> Iterator[tuple[str, str]]:
-    """How long nobody took writes, and then until all was in order again."""
+    """How long no server accepted writes, and then until full recovery."""
     if parts := record.gap():
         whole = page.length(sum(part.ms for part in parts))
         name = "no master" if parts[0].name == "detection" else "took"

@@ -47,7 +47,7 @@ def is_locked_out(master: MasterReport) -> bool:
 
 
 def _is_loading(master: MasterReport) -> bool:
-    """Whether the master answers, and serves nobody before it has its data again."""
+    """Whether the master answers, and serves no client before it has its data again."""
     return master.state == "ok" and any(problem.code == Code.LOADING.value for problem in master.problems)
 
 

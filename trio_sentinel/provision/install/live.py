@@ -204,8 +204,8 @@ class Live:
         return left
 
     async def reload_server(self, port: int, acl: str) -> None:
-        """Apply the installed certificate and users. Unlike ACL LOAD, this disconnects nobody whose user still exists.
-        Raises NoAnswer."""
+        """Apply the installed certificate and users. Unlike ACL LOAD, this disconnects no client whose user still
+        exists. Raises NoAnswer."""
         users = {name: rules for _, name, *rules in map(str.split, acl.splitlines())}
         async with open_connection(Address(self.host, port), self.access, resp3=False) as connection:
             present = await connection.ask("ACL", "USERS")

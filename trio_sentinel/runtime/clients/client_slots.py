@@ -1,11 +1,11 @@
 """Who gets a place when there are as many clients as may be connected.
 
 1. A client that must log in has `LOGIN_MS` for it. When too many clients have not logged in, or all places are taken,
-   the one that has waited longest is closed for the next newcomer. So strangers never keep out clients that know a
-   password.
-2. Where nobody must log in, or all places belong to clients that did, newcomers are refused as by redis-sentinel,
-   except those from this host and from the hosts of known peers: an idle client is closed for them. So peers can vote,
-   and an operator can look for the reason, no matter who else is connected.
+   the one that has waited longest is closed for the next newcomer. So unauthenticated clients never lock out clients
+   that know a password.
+2. Where no authentication is required, or all places belong to authenticated clients, newcomers are refused as by
+   redis-sentinel, except those from this host and from the hosts of known peers: an idle client is closed for them. So
+   peers can vote, and an operator can look for the reason, no matter who else is connected.
 3. Such a host takes at most `FEW` places from others: anybody may claim to be a peer. Then its own clients are closed.
 4. When new links to servers and peers leave fewer places than there are clients, idle clients are closed.
 """

@@ -53,7 +53,7 @@ def client_summary(session: Session) -> str:
 
 
 def origin_of(session: Session, reason: str = "") -> Origin:
-    """Who gives an order over this connection."""
+    """Who sends a request over this connection."""
     return Origin(user=session.user_name, name=decode(session.name), address=session.transport.remote, reason=reason)
 
 

@@ -38,7 +38,7 @@ def run(command: OperatorCommand, session: Session, argv: Argv) -> Reply:
     values, model, proto = command.parse(argv), session.context.model, session.proto
     asked = command.action.request(model.state, values, origin_of(session, values.get("reason", "")), model.wall_ms())
     if values.get("plan"):
-        return _plan_after_roll_call(session, asked)
+        return _plan_after_majority_check(session, asked)
 
     def encode(answer: Answer | AnswerOpinion) -> bytes:
         if isinstance(answer, Answer) and answer.error is None and not isinstance(asked, SwitchoverAsked):
@@ -59,7 +59,7 @@ def _log_warnings(session: Session, asked: _Asked) -> None:
             session.context.warn(f"{reason.text}. {reason.hint}")
 
 
-def _plan_after_roll_call(session: Session, asked: _Asked) -> Reply:
+def _plan_after_majority_check(session: Session, asked: _Asked) -> Reply:
     """A sentinel in a minority refuses a plan as it refuses the command."""
     model = session.context.model
     if isinstance(asked, SwitchoverAsked):
@@ -90,7 +90,7 @@ def _plan(session: Session, asked: _Asked) -> object:
     state, observations, now_ms = model.state, model.observations, model.now_ms()
     if isinstance(asked, SwitchoverAsked):
         if (master := state.masters.get(asked.name)) is None:
-            return Refusal.NO_SUCH_MASTER  # it was removed during the roll call
+            return Refusal.NO_SUCH_MASTER  # it was removed during the majority check
         if asked.rescue:
             return plan_of_rescue(state, observations, master, now_ms)
         return plan_of(state, observations, master, now_ms, asked.to, asked.zone, force=asked.force)

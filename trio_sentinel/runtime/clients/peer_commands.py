@@ -24,7 +24,7 @@ NOT_HERE: Final = "it was contacted at an address that it does not announce"
 
 def prove(session: Session, argv: Argv) -> Reply:
     """PROVE id number host ip port tag [tag]. The address is where the other sentinel believes to be connected to: if
-    that is not here, somebody in between wants to show our answer as its own."""
+    that is not here, a man in the middle wants to show our answer as its own."""
     context = session.context
     words, state = argv[2:7], context.model.state
     caller, port = readings.run_id(words[0]), resp.strict_int(words[4])
@@ -45,7 +45,7 @@ def _refused(reason: str) -> CommandRefused:
 
 
 def signed(session: Session, argv: Argv) -> Reply:
-    """SIGNED proof word ...: a hello, standing orders or a question."""
+    """SIGNED proof word ...: a hello, overrides or a question."""
     signer, words = session.signer, argv[3:]
     number = None if signer is None else signer.check_request(argv[2], b"".join(map(resp.bulk, words)))
     if signer is None or number is None:

@@ -5,8 +5,8 @@ saves most of the work for them.
 
 1. Nothing about a master in trouble waits, and nothing while few are watched: then connections are read as usual.
 2. Nothing new waits: the hellos of a master are gathered only while every sentinel says the same directly to us, and
-   at once when it changes. Only two kinds may wait for four seconds: the first hello of a new sentinel, and one whose
-   sender has lost its connection to us.
+   immediately when it changes. Only two kinds may wait for four seconds: the first hello of a new sentinel, and one
+   whose sender has lost its connection to us.
 3. The model takes a connection for dead after six seconds without a hello, but never because hellos were not read: a
    connection that brings nothing for four seconds is read as usual again, and each is read before the model judges it.
 4. When time becomes short, the reading pauses once for one and a half seconds, so that others are served first.
@@ -54,7 +54,7 @@ class Subscription(Protocol):
 @define(eq=False, repr=False)
 class HelloBatcher:
     """The connections that are gathered now. `may_gather` says whether the hellos of a master may wait, `is_overloaded`
-    whether there is too little time; `call_later` is that of the bridge: nobody wakes up for this."""
+    whether the sentinel is overloaded; `call_later` is that of the bridge: this causes no extra wakeup."""
 
     may_gather: Callable[[str], bool]
     call_later: Callable[[Callable[[], None], float], None]

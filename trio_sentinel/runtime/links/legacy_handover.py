@@ -1,8 +1,8 @@
 """Stops the writers of a master that does not know FAILOVER, and makes it a replica before anybody can write again.
 
 Redis before 6.2 can only pause all clients. What they send meanwhile is carried out when the pause ends, in an order
-that nobody can choose: a write could come before the order to become a replica, and would be lost. So two connections
-are needed:
+that cannot be controlled: a write could come before the command to become a replica, and would be lost. So two
+connections are needed:
 
 1. The *waiter* waits in WAIT, with the order behind it.
 2. The *pauser* monitors the server. Servers take such a client for a replica and never pause it. It pauses all others,

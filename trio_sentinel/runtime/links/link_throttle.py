@@ -13,7 +13,7 @@ from typing import Final
 from attrs import define
 
 SLICE_S: Final = 0.001
-"""A connection that takes longer for what was received at once must wait before it goes on."""
+"""A connection that takes longer for one batch of received data must wait before it goes on."""
 WAIT_FACTOR: Final = 9
 MAX_COST_S: Final = 0.1  # what seems to take longer was a pause of the machine
 

@@ -1,4 +1,4 @@
-"""Connections to sentinels that may prove themselves (docs/decisions/0008-proven-peers.md).
+"""Connections to sentinels that may authenticate (docs/decisions/0008-proven-peers.md).
 
 1. The first request asks for the proof. Nothing else is sent before the answer is there, and no password after it.
 2. Then every hello and question carries a proof, and so does every reply to one. A wrong reply closes the connection.
@@ -35,7 +35,7 @@ Answered: TypeAlias = Callable[["PeerConnection"], None]
 
 @frozen(eq=False, repr=False)
 class Prover:
-    """What a sentinel needs to prove itself."""
+    """What a sentinel needs to authenticate."""
 
     keys: Keys
     random_bytes: Callable[[int], bytes]

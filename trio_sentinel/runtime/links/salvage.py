@@ -8,7 +8,7 @@
    none before it sends REPLICAOF.
 4. Whatever fails, the server is demoted by the deadline, unless the model's decision no longer stands.
 5. A demotion closes the other sentinels' connections, so that no outdated command arrives. This task reconnects, so it
-   checks on each connection that nobody has detached or promoted the server.
+   checks on each connection that the server has not been detached or promoted.
 """
 
 from __future__ import annotations
@@ -179,7 +179,7 @@ class Salvaging:
                 removed_keys=reading.removed_keys,
             )
             await self._copy(server, record, fork)
-            self._report(self._result)  # while we still count as a reader, so that nobody has demoted it yet
+            self._report(self._result)  # while we still count as a reader, so that it has not been demoted yet
 
     async def _fence(self, server: Conversation) -> tuple[InfoReading, bytes]:
         """Pause the server's writes, and disconnect its clients so that they look for the master. Returns its INFO."""

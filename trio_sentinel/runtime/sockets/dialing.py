@@ -64,7 +64,7 @@ class Dialing:
         self._attempts = 0
         self.closed = False
         self.refused = False
-        """Whether the attempt has failed because nobody listens there."""
+        """Whether the attempt has failed because nothing listens there."""
 
     @property
     def fd(self) -> int:
@@ -104,8 +104,8 @@ class Dialing:
         self._reactor.call_later(lambda: self._renew(sock, address, source_address), wait_s)
 
     def _renew(self, sock: Socket, address: tuple[str, int], source_address: str | None) -> None:
-        """Try again with another socket, if this one has had no answer. On a busy machine there may be one that nobody
-        has seen yet: connections would be made again and again."""
+        """Try again with another socket, if this one has had no answer. On a busy machine there may be an answer that
+        was not noticed yet: connections would be made again and again."""
         if self._sock is sock:
             self.read_now()
         if self._sock is sock:

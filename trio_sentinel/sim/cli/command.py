@@ -33,7 +33,7 @@ def main(argv: Sequence[str] | None = None) -> int:
     """Do what the arguments after ``simulate`` say and return the exit status.
 
     0: nothing was found; 1: a property is broken; 2: the arguments or the configuration cannot be used; 130:
-    interrupted; 141: nobody reads the output. Raises SystemExit for ``--help`` and for unknown arguments.
+    interrupted; 141: the output pipe is closed. Raises SystemExit for ``--help`` and for unknown arguments.
     """
     args = _parsed(sys.argv[1:] if argv is None else argv)
     return carried_out(partial(_run, args), name=NAME)
@@ -80,7 +80,7 @@ NOT_WITH: dict[str, tuple[str, ...]] = {
 
 
 def _parsed(argv: Sequence[str]) -> argparse.Namespace:
-    """The arguments. One that would have no effect is refused: somebody who forgets --config does not want a search."""
+    """The arguments. One that would have no effect is refused: a user who forgets --config does not want a search."""
     parser = make_parser()
     args = parser.parse_args(argv)
     given = {name for name, value in vars(args).items() if value is not None and value is not False}  # 0 is a value

@@ -33,7 +33,7 @@ DEFAULT_LATENCY_MS = 0, 2
 LONGEST_MS = 6 * 3_600_000
 """The longest virtual time of a run. It takes some ten minutes."""
 OWN_SETTINGS = "sentinel.toml"
-"""Beside the configuration."""
+"""Next to the configuration."""
 COMPARED = ("dies", "power", "cut off", "zone power", "zone cut off")
 MODES_HEADER = ("", "downtime", "split brain", "lost", "confirmed")
 NEVER = "never"
@@ -45,7 +45,7 @@ def try_deployment(args: argparse.Namespace, screen: Screen) -> int:
     """Show the deployment, warnings about it, and what each incident does to it. Returns the exit status."""
     masters = _configured(args.config)
     master = _chosen(masters, args)
-    plan = _plan(master, args, _extras_beside(args.config))
+    plan = _plan(master, args, _extras_next_to(args.config))
     screen.title(f"Master {plan.name} in {args.config}")
     _show_plan(plan, screen)
     others = [other.name for other in masters if other.name != plan.name]
@@ -198,8 +198,8 @@ def _configured(path: str) -> tuple[MasterSnapshot, ...]:
     return loaded.snapshot.masters
 
 
-def _extras_beside(path: str) -> Extras:
-    """What the file of our own settings beside a configuration says. Raises ConfigError or StartupError."""
+def _extras_next_to(path: str) -> Extras:
+    """What the file of our own settings next to a configuration says. Raises ConfigError or StartupError."""
     beside = Path(path).with_name(OWN_SETTINGS)
     try:
         return load_extras(read_small(beside), path=str(beside))

@@ -17,7 +17,8 @@ if TYPE_CHECKING:
 PROGRESS_S = 10.0
 """How often a line shows the progress where there is no progress bar."""
 WORSE = {r"(?<= )never(?= |$)": "bold red", r"\S+ / (?!0$)[\d,]+$": "yellow"}
-"""What a reader looks for in a table of incidents: no writes until somebody came, and writes that were lost."""
+"""What a reader looks for in a table of incidents: no writes until an operator intervened, and writes that were
+lost."""
 
 
 def listed(header: Sequence[str], rows: Sequence[Sequence[str]], width: int) -> Iterator[str]:

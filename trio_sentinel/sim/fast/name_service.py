@@ -1,7 +1,7 @@
-"""A name service whose answers may be late, wrong or missing.
+"""A DNS server whose answers may be late, wrong or missing.
 
 In runs with host names, the network knows a server by its name, and the server announces this name. The answer of the
-name service is a numeric address that leads to a name. Replicas always find their master, because how they resolve
+DNS server is a numeric address that leads to a name. Replicas always find their master, because how they resolve
 names does not concern sentinels.
 """
 
@@ -18,7 +18,7 @@ SOON_MS = (0, 3)
 
 @define(eq=False)
 class Names:
-    """The names, and the current faults of the name service."""
+    """The names, and the current faults of DNS."""
 
     addresses: dict[str, str] = Factory(dict)
     """Host name -> its real numeric address. Empty in a run without names."""
@@ -41,7 +41,7 @@ class Names:
         return min(rng.randint(*self.delay_ms), DEADLINE_MS)
 
     def answer(self, host: str) -> str | None:
-        """The address that the name service answers now, or None."""
+        """The address that DNS returns now, or None."""
         return next(iter(self.answers(host)), None)
 
     def answers(self, host: str) -> tuple[str, ...]:

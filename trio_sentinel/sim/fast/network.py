@@ -4,8 +4,8 @@
    or a blocked command waits, and so does everything behind it. A lost packet is sent again.
 2. What was sent arrives, even when the sender dies or closes the connection then. Its host still tries to deliver it
    for a while. Replies to a closed connection are dropped.
-3. When a process dies, its host resets the connections to it. When the host has no power or is cut off, the connections
-   stay half open until the other side sends something and the host answers again.
+3. When a process dies, its host resets the connections to it. When the host has no power or is partitioned, the
+   connections stay half open until the other side sends something and the host answers again.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ from trio_sentinel.sim.fast.world import World
 from trio_sentinel.sim.meter.recorder import Meter
 
 RETRY_MS = (20, 640)
-"""The first and the longest pause before a blocked direction is tried again."""
+"""The first and the longest pause before a blocked direction is retried."""
 SYN_RETRIES_MS = (1000, 3000, 7000, 15_000, 31_000, 63_000, 127_000)
 """When a connection attempt without an answer is repeated, as in Linux. After the last one it fails."""
 RENEWED_MS = (1000, 1000, 2000)
@@ -133,7 +133,7 @@ class Network:
         self.processes: dict[Address, Process] = {}
         self.names = Names()
         self.proven = False
-        """Whether sentinels prove to each other that they have a common secret, and believe nobody else."""
+        """Whether sentinels authenticate to each other with a shared secret, and trust no other peer."""
         self.recorded: deque[Any] = deque(maxlen=RECORDED)
         """The last signed hellos that servers have published: everybody can repeat them."""
         self.connections_made = 0
@@ -179,7 +179,7 @@ class Network:
         )
 
     def heal(self) -> None:
-        """Connect everything again at full speed. Packets under way arrive now."""
+        """Connect everything again at full speed. Packets in flight arrive now."""
         self.cut.clear()
         self.slow.clear()
         self.lossy.clear()
@@ -356,7 +356,7 @@ class Network:
         return fate
 
     def deliver_waiting(self, process: Process) -> None:
-        """Deliver at once what waited for a frozen process."""
+        """Deliver immediately what waited for a frozen process."""
         for connection in tuple(process.connections.values()):
             if connection.out.waiting and not self._is_over(connection):
                 self._empty(connection, connection.out)

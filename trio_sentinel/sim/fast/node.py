@@ -337,7 +337,7 @@ class Node:
 
     @metered(Change.REPLICAOF)
     def follow(self, master: Address | None) -> None:
-        """SLAVEOF, or SLAVEOF NO ONE for None. Data that is under way from the old master is lost."""
+        """SLAVEOF, or SLAVEOF NO ONE for None. Data that is in flight from the old master is lost."""
         if self.rewrites_config:
             self.configured_master = master
         if master == self.master:

@@ -85,7 +85,7 @@ class Feed:
             self._plan(arrives_ms)
 
     def close(self) -> None:
-        """Close the connection at the replica. Data under way is lost."""
+        """Close the connection at the replica. Data in flight is lost."""
         self.open = False
         self._on_its_way.clear()
         if self.source.feeds.get(self.replica.address) is self:
@@ -117,7 +117,7 @@ class Feed:
             self._free_at_ms = 0
 
     def bring_forward(self, at_ms: int) -> None:
-        """Deliver everything under way at `at_ms` at the latest."""
+        """Deliver everything in flight at `at_ms` at the latest."""
         self._on_its_way = deque((min(due_ms, at_ms), data) for due_ms, data in self._on_its_way)
         self._free_at_ms = min(self._free_at_ms, at_ms)
         if self._on_its_way and self._planned_ms > at_ms:

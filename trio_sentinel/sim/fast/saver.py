@@ -59,7 +59,7 @@ class Saver:
     def __init__(self, process: SimSentinel) -> None:
         self.process = process
         self.writing: Snapshot | None = None
-        """The new content while a save is under way."""
+        """The new content while a save is in progress."""
         self._life = process.life
         self._to_save: tuple[int, Snapshot, bool] | None = None
         self._lazy_until_ms: int | None = None

@@ -183,7 +183,7 @@ class SimSentinel:
         return self.engine.start(self.disk, self.clock_ms(), own_port=own_port)
 
     def first_names(self) -> dict[str, str]:
-        """The addresses of the names in the file, as far as the name service answers before the start."""
+        """The addresses of the names in the file, as far as DNS answers before the start."""
         names = self.network.names
         hosts = {address.host for line in self.disk.masters for address in (line.address, *line.replicas)}
         asked = sorted(hosts & names.addresses.keys())
@@ -231,7 +231,7 @@ class SimSentinel:
             self.world.after(length_ms, self.thaw, self.life)
 
     def thaw(self, life: int | None = None) -> None:
-        """SIGCONT. What waited is handled at once, before or after the timers."""
+        """SIGCONT. What waited is handled immediately, before or after the timers."""
         if not self.up or not self.frozen or life not in (None, self.life):
             return
         self.frozen = False
@@ -424,7 +424,7 @@ class SimSentinel:
         elif kind is fx.AskPeer:
             self._take_question(connection, slot, item)
         elif kind is fx.SendOverrides:
-            connection.slots.pop()  # nobody needs the reply
+            connection.slots.pop()  # the reply is not needed
             if isinstance(self.engine, Engine):  # stock ignores it
                 self.feed(i.StandingOrdersHeard(item.sender, item.orders, item.left_ms, self.wall_ms(), proof))
         elif kind is fx.SendMembers:
@@ -500,7 +500,7 @@ class SimSentinel:
         return Address(names.place(self.engine.state.ip(address.host)), address.port)
 
     def _resolve_name(self, effect: fx.ResolveName) -> None:
-        """Ask the name service, unless an answer for this name is under way."""
+        """Query DNS, unless an answer for this name is in flight."""
         host = effect.host
         if host not in self._asked:
             self._asked.add(host)
@@ -594,7 +594,8 @@ class SimSentinel:
         self._send_item(effect.link, fx.PollInfo(effect.link))
 
     def _send_apart(self, effect: fx.PauseWriters | fx.Repoint) -> None:
-        """An order to a master without FAILOVER, over connections of its own. What a cut takes is not repeated."""
+        """A command to a master without FAILOVER, over connections of its own. What a partition drops is not
+        repeated."""
         here, there = self.address.host, effect.link.address.host
         server, life = self.network.processes.get(effect.link.address), self.life
 
@@ -673,7 +674,7 @@ class SimSentinel:
         self._saver.save(effect)
 
     def _leave_file(self, *, with_host: bool) -> None:
-        """The process ends. A save that was under way has replaced the file, or has not. A power failure may undo a
+        """The process ends. A save that was in progress has replaced the file, or has not. A power failure may undo a
         rename that is not synced."""
         rng = self.world.random
         if self._saver.writing is not None and rng.random() < 0.5:

@@ -65,7 +65,7 @@ class FakeServer(Node):
     saved_settings: dict[str, str] | None = None
     """The `settings` in its configuration file, if CONFIG SET has changed any."""
     guests: tuple[Address, ...] = ()
-    """Replicas that strangers have announced: a master lists them like its own."""
+    """Replicas that unauthenticated peers have announced: a master lists them like its own."""
     refuses_orders: bool = False
     """An ACL or a renamed command: the commands of a failover are refused in MULTI, and EXEC discards the
     transaction."""
@@ -292,7 +292,7 @@ class FakeServer(Node):
         return self.stream.offset
 
     def exchange(self, to: Address, then: Callable[[int | None], None], life: int) -> None:
-        """Follow `to` as soon as the pause is over; `then` hears how far this master had written. Usually nobody can
+        """Follow `to` as soon as the pause is over; `then` hears how far this master had written. Usually no client can
         write before that."""
         if self.paused and life == self.life and self.up:
             late_ms = self.world.random.randint(*LATE_MS) if self.world.random.random() < LATE_SHARE else 0
@@ -393,7 +393,7 @@ class FakeServer(Node):
         super().restart(run_id, empty=empty, loading_ms=loading_ms, unsaved=unsaved)
 
     def thaw(self) -> None:
-        """SIGCONT. What waited is handled at once."""
+        """SIGCONT. What waited is handled immediately."""
         self.frozen = False
         self.network.deliver_waiting(self)
 

@@ -44,7 +44,7 @@ class ClientProcess:
     connections: dict[int, Any] = Factory(dict)
 
     def take(self, wire: Any, item: Any) -> Any:
-        """Never called, because nobody connects to it."""
+        """Never called, because nothing connects to it."""
         raise AssertionError
 
 

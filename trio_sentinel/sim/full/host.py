@@ -56,7 +56,7 @@ class Stopwatch:
 
 
 class VirtualResolver:
-    """Resolves names with the simulated name service, whose answers may be late, wrong or missing."""
+    """Resolves names with the simulated DNS, whose answers may be late, wrong or missing."""
 
     def __init__(
         self, sentinel: DaemonSentinel, nursery: trio.Nursery, on_result: Callable[[str, str | None], None]
@@ -68,7 +68,7 @@ class VirtualResolver:
         self._asked: set[str] = set()
 
     def resolve(self, host: str) -> None:
-        """Ask the name service, unless a question for this name is under way."""
+        """Query DNS, unless a query for this name is in flight."""
         if host not in self._asked:
             self._asked.add(host)
             self._nursery.start_soon(self._answer, host, name=f"resolve {host}")

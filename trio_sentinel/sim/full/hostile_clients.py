@@ -85,7 +85,7 @@ class Attacker:
         return whole[: 1 + self._cluster.world.random.randrange(len(whole) - 1)]
 
     def flood(self) -> bytes:
-        """Many questions at once."""
+        """Many queries in one burst."""
         return command("SENTINEL", "MASTERS") * FLOOD
 
     def never_reads(self) -> bytes:

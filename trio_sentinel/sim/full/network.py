@@ -61,7 +61,7 @@ class Flow:
 
     free_at_ms: int = 0
     packets: deque[list[Item]] = Factory(deque)
-    """Packets under way, in order. The last one arrives at ``free_at_ms``. Bytes that are sent at the same moment join
+    """Packets in flight, in order. The last one arrives at ``free_at_ms``. Bytes that are sent at the same moment join
     it."""
     waiting: deque[Item] = Factory(deque)
     retry_ms: int = 0
@@ -276,7 +276,7 @@ class StreamNetwork(Network):
         self.world.at(flow.free_at_ms, self._come, end, packet)
 
     def heal(self) -> None:
-        """See `Network`. Packets under way on slow links arrive at once."""
+        """See `Network`. Packets in flight on slow links arrive immediately."""
         super().heal()
         for ends in self.ends.values():
             for end in ends.values():

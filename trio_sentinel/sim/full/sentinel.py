@@ -52,7 +52,7 @@ FIRST_LINES: Final = "port {port}\ndir /\nprotected-mode no\n"
 UNREAD_MS: Final = 500
 """What came within this time may still be unread."""
 MUCH_UNREAD: Final = 4096
-"""If this much was unread, strangers send more than the share of one connection, and it waits its turn."""
+"""If this much was unread, unauthenticated peers send more than the share of one connection, and it waits its turn."""
 
 
 async def _none(scripts: Collection[str]) -> Collection[str]:

@@ -1,6 +1,6 @@
 """Sorts each lost write into one class, from the record of a run.
 
-A write is given up when another master's data wins over it. That master is the one whose data overwrote the last
+A write is discarded when another master's data wins over it. That master is the one whose data overwrote the last
 reachable copy, or the final master. If its data goes back to a promotion of a server that lacked the write, the
 promotion is the moment that counts. Otherwise the moment is the overwrite itself, or the end of the run.
 """
@@ -33,7 +33,7 @@ class LossClass(enum.Enum):
 
 @frozen(kw_only=True)
 class Verdict:
-    """The class of a lost write, and when and how it was given up."""
+    """The class of a lost write, and when and how it was discarded."""
 
     kind: LossClass
     at_ms: int
@@ -155,7 +155,7 @@ def _keepers(record: Record, write: Accepted) -> list[ServerState]:
 
 
 def classify(record: Record, write: Accepted, final: Tenure) -> Verdict:
-    """The verdict on one lost write. Where it was given up more than once, an avoidable occasion counts."""
+    """The verdict on one lost write. Where it was discarded more than once, an avoidable occasion counts."""
     verdicts = [
         _by_promotion(record, write, overwrite.source) or _by_overwrite(record, write, overwrite)
         for overwrite in _fatal_overwrites(record, write)

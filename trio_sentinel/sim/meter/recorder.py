@@ -143,7 +143,7 @@ class Meter:
         return next((server for server in latest_first if server.master is None), latest_first[0])
 
     def given_up(self, name: str, server: Address | None, replid: str, *, by_ms: int) -> list[Accepted]:
-        """The lost writes that `server`, or with None any server, accepted under `replid`, and that had been given up
+        """The lost writes that `server`, or with None any server, accepted under `replid`, and that had been discarded
         by that time. Without a `replid`: those that the server's previous process accepted."""
         record, final = self._records[name], self.final_master(name)
         self._look(record)
@@ -226,7 +226,7 @@ class Meter:
     # ------------------------------------------------------------ tenures
 
     def _promoted_by_sentinel(self, server: Server, *, was_master: bool) -> None:
-        """A server that is a master already is chosen anew. An earlier promotion that nobody used does not count."""
+        """A server that is a master already is chosen anew. An earlier promotion that was never used does not count."""
         earlier = self._tenures[server]
         if was_master and earlier.origin.is_promotion and not earlier.used and earlier.parent is not None:
             self._tenures[server] = earlier.parent

@@ -140,7 +140,7 @@ class Availability:
             if (not addresses or address in addresses)
             and server.runs
             and server.obeys
-            and not (server.old and server.paused)  # it answers nobody then
+            and not (server.old and server.paused)  # it answers no client then
             and server.priority != 0
             and server.offset > 0
             and (server.data.keys > 0 or not any(one.data.keys for one in self.cluster.servers.values()))

@@ -112,7 +112,7 @@ class Deadlines:
     # ------------------------------------------------------------ replicas
 
     def _held_up(self, sentinel: SimSentinel) -> Iterator[Wait]:
-        """Masters with a replica that died during its synchronisation. The others wait until it is called down."""
+        """Masters with a replica that died during its synchronisation. The others wait until it is marked as down."""
         for master in sentinel.engine.state.masters.values():
             dead = self._dead_in_synchronisation(master)
             if dead and self.cluster.network.names.addresses:

@@ -1,4 +1,4 @@
-"""Durable mode: no confirmed write is lost (property 46), and two masters never accept writes at once (47)."""
+"""Durable mode: no confirmed write is lost (property 46), and two masters never accept writes concurrently (47)."""
 
 from __future__ import annotations
 

@@ -159,7 +159,7 @@ def _epoch_adopted(
 
 
 def _note_settled(history: History, sentinel: SimSentinel, master: Master, epoch: int) -> None:
-    """A sentinel may take an epoch to settle a conflict. Nobody is asked for votes, so there may be a leader, too."""
+    """A sentinel may take an epoch to settle a conflict. No votes are requested, so there may be a leader, too."""
     heard = sentinel.current_input
     first = heard is None and (master.name, epoch) not in history.configurations  # where the input is not known
     own = isinstance(heard, HelloHeard) and heard.hello.config_epoch < epoch
@@ -222,7 +222,7 @@ def _is_named(history: History, master: Master, address: Address, known_epoch: i
 
 def _was_chosen(history: History, master: Master) -> bool:
     """Whether a configuration comes from a promotion or a settled conflict of this deployment. One that a sentinel has
-    from others, or that a stock sentinel has saved without its address, makes nobody the master."""
+    from others, or that a stock sentinel has saved without its address, makes no server the master."""
     seen = (one.event for one in history.cluster.event_log if isinstance(one.event, e.PromotionSeen))
     promoted = any((event.address, event.epoch) == (master.current_address, master.config_epoch) for event in seen)
     settled = (master.name, master.config_epoch) in history.contested and not history.cluster.has_stock

@@ -16,7 +16,7 @@ PROPERTY: Final = "loss reports"
 
 
 def end(cluster: Cluster) -> None:
-    """Compare each such report with the writes of its replication ID that had been given up by then, whichever server
+    """Compare each such report with the writes of its replication ID that had been discarded by then, whichever server
     accepted them. Only a measured ``none`` is about one server: a replica can lose nothing while its master does."""
     meter = cluster.network.meter
     for recorded in cluster.event_log if meter is not None else ():

@@ -35,7 +35,7 @@ class Found:
     replicas: set[Address] = Factory(set)
     peers: set[RunId] = Factory(set)
     keeps_peers: bool = False
-    """Where sentinels prove themselves, RESET keeps them."""
+    """Where sentinels authenticate, RESET keeps them."""
 
 
 @define(eq=False)

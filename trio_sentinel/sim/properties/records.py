@@ -97,11 +97,12 @@ class History:
         """Masters with an epoch that has two addresses because of a stock sentinel. Sentinels may never agree about
         them."""
         self.forgotten_by_stock: set[str] = set()
-        """Masters whose handover a stock sentinel was told to forget. The servers may complete it, and nobody knows."""
+        """Masters whose handover a stock sentinel was told to forget. The servers may complete it, and no sentinel
+        knows."""
         self.repeated: Counter[MasterEpoch] = Counter()
         """How many times a stock sentinel voted a second time."""
         self.duplicate_ids: set[RunId] = set()
-        """Identities that two processes had at once, because an operator copied a file. Their votes are not checked."""
+        """Identities that two processes had concurrently because an operator copied a file. Their votes are unchecked."""
         self.duplicate_votes: dict[MasterEpoch, set[tuple[str, RunId]]] = {}
         """Their votes, by process. Each process may vote, and peers may know it by its former identity."""
 

@@ -1,4 +1,4 @@
-"""All sentinels obey the standing orders of operators: properties 39 to 41.
+"""All sentinels obey the overrides of operators: properties 39 to 41.
 
 It is read from the orders that a sentinel has taken, and not from the rules that obey them.
 """
@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 
 
 class Orders:
-    """The standing orders of one cluster."""
+    """The overrides of one cluster."""
 
     def __init__(self, cluster: Cluster) -> None:
         self.cluster = cluster
@@ -69,7 +69,7 @@ class Orders:
                 pass
 
     def _is_needed(self, leader: SimSentinel, event: e.ReplicaSelected) -> bool:
-        """Whether durable mode has no other replica with as much data that it could promote. Nobody can tell whether
+        """Whether durable mode has no other replica with as much data that it could promote. It is unknown whether
         the missing end of a stream has writes."""
         cluster, name = self.cluster, event.subject.master
         chosen, state = cluster.servers.get(event.address), leader.engine.state
@@ -104,14 +104,14 @@ class Orders:
 
 
 def _is_told(heard: Any, ended: StandingOrder) -> bool:
-    """Whether an operator or another sentinel says that an order is over. A sentinel may also find that by itself, even
-    at the moment when it hears of the order."""
+    """Whether an operator or another sentinel reports that an override has ended. A sentinel may also detect that by
+    itself, even at the moment when it hears of the override."""
     if isinstance(heard, i.StandingOrdersHeard):
         return ended in heard.orders
     return isinstance(heard, i.StandingOrderEndAsked)
 
 
-def _in_force(state: SentinelState, now_ms: int) -> dict[What, StandingOrder]:
+def _active_overrides(state: SentinelState, now_ms: int) -> dict[What, StandingOrder]:
     return {what: one.order for what, one in state.standing.items() if not one.order.over and one.ends_at_ms > now_ms}
 
 
@@ -121,18 +121,18 @@ def _pause_of(state: SentinelState, master: str, now_ms: int) -> StandingOrder |
 
 def _pauses_of(state: SentinelState, master: str, now_ms: int) -> list[StandingOrder]:
     """Those for this master, and those for all."""
-    orders = _in_force(state, now_ms)
+    orders = _active_overrides(state, now_ms)
     return [order for what, order in orders.items() if isinstance(what, Pause) and what.master in (None, master)]
 
 
 def is_drained(state: SentinelState, address: Address, now_ms: int) -> bool:
     """Whether a sentinel knows that a server is about to stop."""
-    drains = (what for what in _in_force(state, now_ms) if isinstance(what, Drain))
+    drains = (what for what in _active_overrides(state, now_ms) if isinstance(what, Drain))
     return any(what.port in (0, address.port) and what.host == address.host for what in drains)
 
 
 def _forgotten(state: SentinelState, master: str, now_ms: int) -> list[Forget]:
-    return [what for what in _in_force(state, now_ms) if isinstance(what, Forget) and what.master == master]
+    return [what for what in _active_overrides(state, now_ms) if isinstance(what, Forget) and what.master == master]
 
 
 def is_paused(sentinel: SimSentinel, master: str) -> bool:

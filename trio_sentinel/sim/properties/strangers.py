@@ -1,6 +1,6 @@
-"""Strangers. Where sentinels prove themselves, nothing that one says is the reason of a decision (property 33). And an
-address is no identity: a server of another deployment never gets an order, whatever its address was before (37), and a
-healthy master stays the master, whatever names and files say (42)."""
+"""Unauthenticated peers. Where sentinels authenticate, nothing that such a peer says is the reason of a decision
+(property 33). And an address is no identity: a server of another deployment never receives a command, whatever its
+address was before (37), and a healthy master stays the master, whatever names and files say (42)."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from trio_sentinel.sim.properties.broken import require, require_unless
 from trio_sentinel.sim.properties.single_events import MEANWHILE
 
 HOST: Final = "10.66.6.6"
-"""Where strangers say that they and their servers are."""
+"""Where unauthenticated peers claim that they and their servers are."""
 MADE_UP_EPOCH: Final = 2**40
 """No run gets this far by itself."""
 CHOSEN: Final = frozenset({e.ReplicaSelected, e.PromotionSent, e.PromotionSeen})
@@ -39,7 +39,7 @@ def changes_nothing(who: str, heard: Any, events: tuple[e.Event, ...]) -> None:
 
 
 def is_not_made_up(who: str, event: e.Event) -> None:
-    """Check one event for what only strangers say, in whichever way it got there."""
+    """Check one event for what only unauthenticated peers claim, in whichever way it got there."""
     epochs = (getattr(event, "epoch", 0), getattr(event, "config_epoch", 0))
     require(max(epochs) < MADE_UP_EPOCH, 33, f"{who} accepts a forged epoch: {event}")
     address: Address | None = None

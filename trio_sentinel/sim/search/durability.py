@@ -12,7 +12,7 @@ from trio_sentinel.sim.search.faults.hosts import POWER_FAILURE
 
 
 def judge_writes(cluster: Cluster, *, recovered: bool) -> None:
-    """A confirmed write may be given up only if no reachable server has it, and only a power failure can cause that.
+    """A confirmed write may be discarded only if no reachable server has it, and only a power failure can cause that.
     Runs without ``serve`` have the exemptions of ``properties/durable.py``."""
     if not cluster.is_recommended:
         if recovered:
@@ -25,10 +25,10 @@ def judge_writes(cluster: Cluster, *, recovered: bool) -> None:
 
 def overwritten(losses: Iterable[Loss], undecided_at_ms: int | None) -> list[Loss]:
     """The losses with confirmed writes that a server had kept. `undecided_at_ms` is the end of a run without a master:
-    a write that no promotion or resync has given up by then is not lost."""
+    a write that no promotion or resync has discarded by then is not lost."""
     return [one for one in losses if one.confirmed and one.verdict is not None and one.verdict.at_ms != undecided_at_ms]
 
 
 def was_reachable(loss: Loss) -> bool:
-    """Whether a reachable server had these writes when they were given up, or a replaced master confirmed them."""
+    """Whether a reachable server had these writes when they were discarded, or a replaced master confirmed them."""
     return loss.verdict is not None and loss.verdict.kind in (LossClass.AVOIDABLE, LossClass.REPLACED_MASTER)

@@ -14,7 +14,7 @@ from trio_sentinel.sim.search.report import NEEDS_OPERATOR, Report
 
 @define(eq=False)
 class LossTotals:
-    """Runs and writes by the class of the loss, with the seeds that somebody may want to examine."""
+    """Runs and writes by the class of the loss, with the seeds that a developer may want to examine."""
 
     runs: int = 0
     acknowledged: int = 0
@@ -33,7 +33,7 @@ class LossTotals:
     longest_split_brain: tuple[int, int] = (0, 0)
     """In ms, with the seed."""
     overwritten_seeds: list[int] = Factory(list)
-    """The seeds in which a confirmed write was given up while a reachable server had it ..."""
+    """The seeds in which a confirmed write was discarded while a reachable server had it ..."""
     overwritten_later_seeds: list[int] = Factory(list)
     """... and those in which only dead or unreachable servers had one."""
     operator_seeds: list[int] = Factory(list)

@@ -39,7 +39,7 @@ MANY_MASTERS_SHARE = 0.3
 SLOW_COPIES_SHARE = 0.08
 """In how many of the runs a copy of all data takes up to a minute."""
 ZONE_RUN_MS, ZONE_PAUSE_MS = 240_000, 30_000
-"""The length of runs in which zones are cut off, and the mean time between two faults in them."""
+"""The length of runs in which zones are partitioned, and the mean time between two faults in them."""
 CRASH_SHARE = 0.3
 """In how many of the runs a master that refuses connections is down sooner than one that is silent."""
 QUIET_MS = 60_000
@@ -240,7 +240,8 @@ class Options:
 
     @property
     def proven(self) -> bool:
-        """Whether sentinels must prove themselves: in runs with strangers, except those with stock sentinels."""
+        """Whether sentinels must authenticate: in runs with unauthenticated peers, except those with stock
+        sentinels."""
         return not self.mixed and any(name == "stranger" for name, _ in self.weights)
 
     @property
@@ -427,7 +428,7 @@ def _with_data(options: Options) -> Options:
 
 
 def _with_long_faults(options: Options) -> Options:
-    """Zones are cut off for minutes, while less happens. In some runs a copy of all data takes up to a minute."""
+    """Zones are partitioned for minutes, while less happens. In some runs a copy of all data takes up to a minute."""
     rng, faults = random.Random(f"long {options.seed}"), dict(options.weights)
     if "zone cut off" in faults:
         options = evolve(options, faults_ms=ZONE_RUN_MS, pause_ms=ZONE_PAUSE_MS, write_ms=1000)
@@ -437,7 +438,7 @@ def _with_long_faults(options: Options) -> Options:
 
 
 def _with_quiet_time(options: Options) -> Options:
-    """In some runs faults last, and nobody repairs anything for a while. Nothing may wait for the long
+    """In some runs faults last, and nothing is repaired for a while. Nothing may wait for the long
     `failover-timeout` that most deployments have."""
     rng = random.Random(f"quiet {options.seed}")
     quiet_ms, lasting = rng.choice(((0, 0.1), (QUIET_MS, 0.1), (QUIET_MS, 0.5)))

@@ -1,4 +1,4 @@
-"""Ends all faults at once, and some single faults."""
+"""Ends all faults simultaneously, and some single faults."""
 
 from __future__ import annotations
 
@@ -146,7 +146,7 @@ def restore_settings(cluster: Cluster, sentinel: SimSentinel, name: str) -> None
 
 
 def give_back(cluster: Cluster, address: Address) -> None:
-    """The machine of somebody else leaves the address."""
+    """The machine of another deployment leaves the address."""
     tenant = cluster.tenants.pop(address, None)
     if tenant is not None:
         tenant.kill()

@@ -140,7 +140,7 @@ STEPS: tuple[Callable[[Options], Options | None], ...] = (
     _fewer_sentinels,
     _one_less("replicas"),
     _with("members", ()),
-    _with("named", False),  # faults of the name service stay, without an effect: the others would change without them
+    _with("named", False),  # DNS faults stay, without an effect: the others would change without them
     _with("cutover_ms", 0),
     _with("persistence", ("rdb",)),
     _with("dump_ms", 0),

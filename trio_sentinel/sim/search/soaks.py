@@ -68,8 +68,8 @@ SURE_FULL_COVERAGE: tuple[str, ...] = (
     "a clean shutdown",
     "a subscriber receives a switch",
 )
-"""States that LONG_FULL_RUN seeds of the full simulation must reach, beside each attack. One seed in eighteen or more
-reached them."""
+"""States that LONG_FULL_RUN seeds of the full simulation must reach, in addition to each attack. One seed in eighteen
+or more reached them."""
 LONG_RUN = 2000
 LONG_FULL_RUN = 500
 SHRUNK = 3
@@ -142,7 +142,7 @@ class Totals(OldFields):
 
     @property
     def progress(self) -> str:
-        """Some words about the search so far, short enough to stand beside a progress bar."""
+        """Some words about the search so far, short enough to fit next to a progress bar."""
         speed = self.virtual_ms / 1000 / max(self.real_s, 0.001)
         findings = counted(len(self.findings), "finding")
         return f"{speed:,.0f} virtual s per s, {findings}"
@@ -244,7 +244,7 @@ def soak(
 
 
 def _printer() -> OnReport:
-    """Prints each finding at once, and the progress now and then."""
+    """Prints each finding immediately, and the progress now and then."""
     printed_s = 0.0
 
     def show(totals: Totals, report: Report) -> None:

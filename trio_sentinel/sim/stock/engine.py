@@ -375,8 +375,8 @@ class StockEngine:
         self._answer(heard.request)
 
     def _unheard(self, heard: i.Input) -> None:
-        """Inputs that never come: the file is written inside a turn, there are no names, and only ours know standing
-        orders, FORGET and SWITCHOVER."""
+        """Inputs that never come: the file is written inside a turn, there are no names, and only ours know
+        overrides, FORGET and SWITCHOVER."""
 
 
 HANDLERS: Final[dict[type[i.Input], Callable[[StockEngine, Any], None]]] = {

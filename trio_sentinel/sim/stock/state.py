@@ -54,7 +54,7 @@ class LinkState:
 
     @property
     def is_full(self) -> bool:
-        """Whether the limit of commands under way is reached."""
+        """Whether the limit of commands in flight is reached."""
         return self.pending >= 100 * self.refcount
 
     def restart_clocks(self, now_ms: Millis) -> None:

@@ -2,8 +2,8 @@
 
 1. A category or subcommand that is unknown here has none of our commands, so the rule has no effect. One that is like a
    known one is probably misspelt, and stays an error.
-2. A role of Valkey 9.2 is a named set of rules; a user with ``role=NAME`` has it beside its own. Here it becomes
-   selectors of the user, which mean the same.
+2. A role of Valkey 9.2 is a named set of rules; a user with ``role=NAME`` has it in addition to its own. Here it
+   becomes selectors of the user, which mean the same.
 """
 
 from __future__ import annotations

@@ -2,7 +2,7 @@
 
 1. Selectors are values: a rule makes a new `Selector`, or raises `BadRule` with the text of redis-sentinel.
 2. Rules use the names of commands before ``rename-command``, as in redis-sentinel: renaming a command changes no
-   rights.
+   permissions.
 3. Rules about keys and databases are only kept and shown; no command of this port uses keys.
 4. `allowing` can read every printed rule, with the same meaning. So words with white space or quotes are refused.
 

@@ -1,4 +1,4 @@
-"""Settings that redis-sentinel would refuse in sentinel.conf: the optional file ``sentinel.toml`` beside it.
+"""Settings that redis-sentinel would refuse in sentinel.conf: the optional file ``sentinel.toml`` next to it.
 
 `Extras` is the file: a field is a key, and a field that is such a class itself is a table. The limits of a value are
 in its type and its `__post_init__`. The tables that rules read are in ``model/settings.py``.

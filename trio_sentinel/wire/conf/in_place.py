@@ -92,7 +92,7 @@ def _sectors(text: bytes) -> list[bytes]:
 def _saved(present: bytes, header: re.Match[bytes]) -> bytes | None:
     """The content in the journal that begins with `header`, if it is whole and still counts.
 
-    It does not count when somebody else has changed the file since: an operator, or a stock sentinel that ran on the
+    It does not count when another writer has changed the file since: an operator, or a stock sentinel that ran on the
     file and kept the comments. Its old votes must not come back then. So each sector above must be as it was before
     step 2, or as step 2 writes it, and nothing may follow the journal.
     """

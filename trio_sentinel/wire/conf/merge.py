@@ -46,7 +46,7 @@ def _fields(before: A, now: A, state: A) -> A:
 def _items(
     before: Mapping[str, T], now: Mapping[str, T], state: Mapping[str, T], both: Callable[[T | None, T, T], T]
 ) -> tuple[T, ...]:
-    """The items by name, in the operator's order; `both` merges one that is in the file and in the state.
+    """The items by name, in the order that the operator chose; `both` merges one that is in the file and in the state.
 
     One that only the file has is new, or a command has removed it: then it comes back only if the operator has changed
     it since. One that only the state has was added by a command, or the operator has removed it from the file.

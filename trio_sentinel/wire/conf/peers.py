@@ -1,4 +1,4 @@
-"""How sentinels prove themselves to each other: the table ``[peers]`` of sentinel.toml, and the file that it names."""
+"""How sentinels authenticate to each other: the table ``[peers]`` of sentinel.toml, and the file that it names."""
 
 from __future__ import annotations
 

@@ -128,7 +128,7 @@ def rewrite_configuration(
 
     Args:
         old: what is on disk now, so that comments edited meanwhile are kept; empty for a deleted file.
-        configuration: the general directives in force and what is known of included files.
+        configuration: the active general directives and what is known of included files.
         resolved: the numeric address last seen for a host name. Used only while ``resolve-hostnames`` is no, when
             names left in the state could not be loaded again. A replica or peer whose address is unknown is then
             left out; for a master ``resolve-hostnames yes`` is written, because the next start must succeed.

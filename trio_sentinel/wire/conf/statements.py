@@ -108,7 +108,7 @@ class _Master(Struct, eq=False):
         self.settings = replace(self.settings, **changes)
 
     def snapshot(self, current_epoch: Epoch) -> MasterSnapshot:
-        """Without a line about my last vote, that may have been in the current epoch."""
+        """Without a line about this sentinel's last vote, that may have been in the current epoch."""
         return MasterSnapshot(
             name=self.name,
             address=self.address,
@@ -239,7 +239,7 @@ class Statements(Struct, eq=False, kw_only=True):
         elif text:
             self._set(**{option.field: text})
 
-    def _my_id(self, value: str) -> None:
+    def _own_id(self, value: str) -> None:
         if len(value) != RUN_ID_LENGTH:
             raise BadValue("Malformed Sentinel id in myid option.")
         self.my_id = RunId(value)
@@ -356,7 +356,7 @@ _GLOBAL: Final[dict[str, _ReadGlobal]] = {
     "announce-ip": Statements._announce_ip,  # these two warn about a value that no other sentinel could use
     "announce-port": Statements._announce_port,
     "current-epoch": Statements._current_epoch,
-    "myid": Statements._my_id,
+    "myid": Statements._own_id,
 }
 
 _OF_MASTER: Final[dict[str, tuple[int, _ReadOfMaster]]] = {

@@ -16,7 +16,7 @@ TENANT_LIFE = 1_000_000
 """So that a connection to the former process is never taken for one to the new one."""
 THEIR_REPLICA = Address("10.77.0.2", 6379)
 """It shows whose the server is at the address of a former master. Without it, that could be the former master itself,
-started again from an append-only file."""
+restarted from an append-only file."""
 THEIR_MASTER = Address("10.77.0.1", 6379)
 THEIR_SENTINEL = Address("10.77.0.3", 26379)
 THEIR_ID = RunId("77" * 20)
@@ -27,7 +27,7 @@ LOOK_MS, LOOKS = 500, 60
 
 
 def lend_address(faults: Faults) -> str:
-    """The machine of a replica is switched off, and a master of somebody else gets its address until that one has
+    """The machine of a replica is powered off, and a master of another deployment gets its address until that one has
     gone."""
     cluster, rng = faults.cluster, faults.rng
     replicas = [server for server in cluster.servers.values() if server.up and server.master is not None]
@@ -81,7 +81,7 @@ def lend_address_unseen(faults: Faults) -> str:
 def _move_in_unseen(
     cluster: Cluster, server: FakeServer, life: int, sentinel: SimSentinel, tenancy: Tenancy, looks: int
 ) -> None:
-    """Wait until nobody needs the address any more."""
+    """Wait until the address is no longer needed."""
     free = not _is_followed(cluster, server) and not _is_named(cluster, server)
     if not free and looks and not server.up and not cluster.is_repaired:
         cluster.world.after(LOOK_MS, _move_in_unseen, cluster, server, life, sentinel, tenancy, looks - 1)

@@ -28,7 +28,7 @@ class Faults:
         self.options = options
         self.rng = random.Random(f"{options.seed} fault")
         self.is_zone_out = False
-        """Whether a zone is cut off now. There is one at a time."""
+        """Whether a zone is partitioned now. There is one at a time."""
         self.hosts_off: set[str] = set()
         """The hosts that are shut down or without power. Nothing restarts on them."""
 

@@ -62,7 +62,7 @@ def _take_down(faults: Faults, stop: Callable[[Faults, FakeServer, Callable[[], 
 
 def _shut_down(faults: Faults, server: FakeServer, boot: Callable[[], None]) -> None:
     def stop() -> None:
-        if _switch_off(faults, server):
+        if _try_power_off(faults, server):
             server.shut_down()
             server.host_up = False
             if (sentinel := _sentinel_of(faults, server)) is not None:
@@ -77,7 +77,7 @@ def _shut_down(faults: Faults, server: FakeServer, boot: Callable[[], None]) -> 
 
 
 def _power_off(faults: Faults, server: FakeServer, boot: Callable[[], None]) -> None:
-    if _switch_off(faults, server):
+    if _try_power_off(faults, server):
         faults.cluster.coverage[POWER_FAILURE] += 1
         server.kill(with_host=True)
         if (sentinel := _sentinel_of(faults, server)) is not None:
@@ -86,7 +86,7 @@ def _power_off(faults: Faults, server: FakeServer, boot: Callable[[], None]) -> 
         boot()
 
 
-def _switch_off(faults: Faults, server: FakeServer) -> bool:
+def _try_power_off(faults: Faults, server: FakeServer) -> bool:
     """Returns False if the host is off already, or the time of faults is over."""
     if faults.cluster.is_repaired or server.address.host in faults.hosts_off:
         return False

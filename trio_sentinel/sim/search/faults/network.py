@@ -1,4 +1,4 @@
-"""Faults of the network and of the name service."""
+"""Faults of the network and of DNS."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from trio_sentinel.sim.search.faults.context import Faults
 from trio_sentinel.sim.search.repair import correct_name
 
 ZONE_WRITE_MS = 100
-"""How often a client in a zone that is cut off writes."""
+"""How often a client in a partitioned zone writes."""
 
 
 def cut(faults: Faults, *, both_ways: bool) -> str:
@@ -60,8 +60,8 @@ def partition(faults: Faults) -> str:
 
 
 def cut_off_zone(faults: Faults) -> str:
-    """A zone with a master, half of its replicas and few sentinels is cut off for minutes. Clients in it go on writing.
-    Often the new master dies soon after the zone is back."""
+    """A zone with a master, half of its replicas and few sentinels is partitioned for minutes. Clients in it go on
+    writing. Often the new master dies soon after the zone is back."""
     cluster, name = faults.cluster, faults.master_name()
     servers = [server for address, server in cluster.servers.items() if cluster.master_names[address] == name]
     master = next((server for server in servers if server.up and server.master is None), None)
@@ -84,7 +84,7 @@ def cut_off_zone(faults: Faults) -> str:
 
 
 def _write_inside(faults: Faults, master: FakeServer) -> None:
-    """These clients reach no other master, and their writes count for nobody else."""
+    """These clients reach no other master, and their writes count for no other client."""
     if faults.is_zone_out and not faults.cluster.is_repaired:
         master.write()
         faults.world.after(ZONE_WRITE_MS, _write_inside, faults, master)
@@ -170,14 +170,14 @@ def fill_listen_queue(faults: Faults) -> str:
 
 
 def slow_names(faults: Faults) -> str:
-    """The name service answers late."""
+    """DNS answers late."""
     names = faults.cluster.network.names
     names.delay_ms = low, high = faults.rng.choice(((50, 300), (500, 3000), (3000, 9000)))
     return f"DNS lookups take {low} to {high} ms, {faults.undo_later(setattr, names, 'delay_ms', SOON_MS)}"
 
 
 def fail_names(faults: Faults) -> str:
-    """The name service has no answer for one name, or for all."""
+    """DNS has no answer for one name, or for all."""
     names = faults.cluster.network.names
     known = list(names.addresses)
     failing = set(known if faults.rng.random() < 0.3 else faults.rng.sample(known, min(1, len(known))))

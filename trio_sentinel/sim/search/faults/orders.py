@@ -1,4 +1,4 @@
-"""Standing orders that operators give at a bad moment (``model/records/override_kinds.py``)."""
+"""Overrides that operators set at a bad moment (``model/records/override_kinds.py``)."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ def pause(faults: Faults) -> str:
 
 
 def forget(faults: Faults) -> str:
-    """SENTINEL FORGET ... EVERYWHERE, of somebody who seems to be down."""
+    """SENTINEL FORGET ... EVERYWHERE, of an instance that seems to be down."""
     sentinel, name = faults.one_of_ours(), faults.master_name()
     master = None if sentinel is None else sentinel.master(name)
     if sentinel is None or master is None:
@@ -53,7 +53,7 @@ def forget(faults: Faults) -> str:
 
 
 def drain(faults: Faults) -> str:
-    """SENTINEL DRAIN of a machine, usually of a master. Then it is started again, or does not stop after all."""
+    """SENTINEL DRAIN of a machine, usually of a master. Then it is restarted, or does not stop after all."""
     sentinel, server = faults.one_of_ours(), faults.server()
     if sentinel is None:
         return ""
@@ -68,8 +68,8 @@ def drain(faults: Faults) -> str:
 
 
 def stop(faults: Faults) -> str:
-    """One machine is stopped, or two at once as when a node of Kubernetes is emptied. Each asks a sentinel whether it
-    may, and stops at that very moment."""
+    """One machine is stopped, or two concurrently as when a node of Kubernetes is emptied. Each asks a sentinel whether
+    it may, and stops at that very moment."""
     chosen = [faults.server() for _ in range(faults.rng.choice((1, 2)))]
     told = []
     for server in dict.fromkeys(chosen):
@@ -111,7 +111,8 @@ def _reboot(faults: Faults, server: FakeServer, life: int, off_ms: int) -> None:
 
 
 def interfere(faults: Faults) -> str:
-    """An order about a failover that runs: its master is paused, its replica drained, or its old master forgotten."""
+    """An override about a failover that runs: its master is paused, its replica drained, or its old master
+    forgotten."""
     sentinel, kind, length_ms = faults.one_of_ours(), faults.rng.choice((Pause, Drain, Forget)), faults.length_ms()
     if sentinel is None:
         return ""

@@ -116,7 +116,7 @@ def write_first_file(faults: Faults) -> str:
     cluster, rng = faults.cluster, faults.rng
     sentinels = cluster.each_up()
     if not sentinels or faults.options.mixed:
-        return ""  # a stock sentinel names the replica there for ever
+        return ""  # a stock sentinel reports the replica there forever
     chosen = sentinels if rng.random() < 0.5 else [rng.choice(sentinels)]
     pause_ms = rng.choice((0, 0, 5000, 15_000))
     first = {name: address for address, name in reversed(cluster.master_names.items())}

@@ -10,7 +10,7 @@ from trio_sentinel.terminal import counted
 
 
 def kill_server(faults: Faults, *, with_host: bool = False, empty: bool = False) -> str:
-    """A server dies, and is started again after a while. It may need time to load its data."""
+    """A server dies, and is restarted after a while. It may need time to load its data."""
     server = faults.server()
     server.kill(with_host=with_host)
     loading_ms = faults.rng.choice((0, 0, 500, 3000, 10_000))
@@ -22,7 +22,7 @@ def kill_server(faults: Faults, *, with_host: bool = False, empty: bool = False)
 
 
 def lose_last_writes(faults: Faults) -> str:
-    """A server dies, and is started again at once, as a container is. Its file is some time old."""
+    """A server dies, and is restarted immediately, as a container is. Its file is some time old."""
     server = faults.server()
     server.kill()
     unsaved, length_ms = faults.rng.choice((1, 5, 50)), faults.rng.randrange(10, 2000)
@@ -31,7 +31,7 @@ def lose_last_writes(faults: Faults) -> str:
 
 
 def restart_soon(faults: Faults) -> str:
-    """The process of a server ends, several times in a row, and its supervisor starts it again at once."""
+    """The process of a server ends, several times in a row, and its supervisor restarts it immediately."""
     server, times = faults.server(), faults.rng.choice((1, 1, 3, 10))
     limit_ms, pause_ms = faults.options.crash_after_ms or 250, faults.rng.choice((100, 1000))
     faults.world.after(0, _die_again, faults, server, server.life, times, limit_ms, pause_ms)

@@ -1,7 +1,7 @@
-"""Strangers: processes that can write to a server or reach the port of a sentinel, and do not know the secret.
+"""Unauthenticated peers: processes that can write to a server or reach a sentinel's port, and do not know the secret.
 
 Once there is one, it speaks until the end of the run. So the bounds for the recovery and for the last failover hold
-with it, too. Everything that it makes up can be recognised (``properties/strangers.py``).
+with it, too. Everything that it makes up can be recognised (`properties/strangers.py`).
 """
 
 from __future__ import annotations
@@ -73,7 +73,7 @@ class Stranger:
             self._rng.choice(servers).repeat_for_client(self._rng.choice(recorded))
 
     def announce_replicas(self, name: str) -> None:
-        """REPLCONF and PSYNC: a master lists replicas at addresses where nobody answers."""
+        """REPLCONF and PSYNC: a master lists replicas at addresses where nothing answers."""
         masters = [server for server in self._cluster.servers.values() if server.master is None]
         if masters:
             guests = [Address(HOST, 7000 + self._rng.randrange(ANNOUNCED)) for _ in range(2)]
@@ -91,7 +91,7 @@ DEEDS: Final[tuple[Callable[[Stranger, str], None], ...]] = (
 
 
 def arrive(faults: Faults) -> str:
-    """One more stranger. Only where all sentinels prove themselves: others would believe it."""
+    """One more unauthenticated peer. Only where all sentinels authenticate: others would believe it."""
     if not faults.cluster.network.proven:
         return ""
     Stranger(faults.cluster, random.Random(faults.rng.random())).speak()
