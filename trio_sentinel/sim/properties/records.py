@@ -102,7 +102,8 @@ class History:
         self.repeated: Counter[MasterEpoch] = Counter()
         """How many times a stock sentinel voted a second time."""
         self.duplicate_ids: set[RunId] = set()
-        """Identities that two processes had concurrently because an operator copied a file. Their votes are unchecked."""
+        """Identities that two processes had concurrently, because an operator copied a file. Their votes are not
+        checked."""
         self.duplicate_votes: dict[MasterEpoch, set[tuple[str, RunId]]] = {}
         """Their votes, by process. Each process may vote, and peers may know it by its former identity."""
 
