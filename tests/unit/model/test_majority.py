@@ -9,7 +9,6 @@ import pytest
 from tests.unit.model.given import DOWN_AFTER_MS, MASTER, NAME, P1, P2, R1, Given, PeerScript, given, master_info
 from trio_sentinel.model import inputs as i
 from trio_sentinel.model.diagnosis.explain import situation_at
-from trio_sentinel.model.observe import support
 from trio_sentinel.model.observe.support import Support, support_of
 from trio_sentinel.model.values import Address, Channel, PeerLink
 
@@ -87,7 +86,7 @@ def test_peers_that_answer_are_never_missing_however_rare_their_hellos(masters: 
 
 
 def test_with_many_masters_a_peer_is_missing_only_when_it_is_down(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(support, "MANY_MASTERS", 2)
+    monkeypatch.setattr("trio_sentinel.model.observe.support.MANY_MASTERS", 2)
     kit = acquainted(names=(NAME, "other"))
     partition(kit)
     assert DOWN_AFTER_MS <= ms_until(kit, lambda found: found.in_minority) <= DOWN_AFTER_MS + 2050
@@ -97,7 +96,7 @@ def test_with_many_masters_a_peer_is_missing_only_when_it_is_down(monkeypatch: p
 
 
 def test_with_many_masters_unread_replies_close_nothing_but_a_freeze_does(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(support, "MANY_MASTERS", 2)
+    monkeypatch.setattr("trio_sentinel.model.observe.support.MANY_MASTERS", 2)
     kit = acquainted(names=(NAME, "other"))
     for _ in range(20):  # overloaded: inputs are processed, but the timer does not run
         kit.now_ms += 1000

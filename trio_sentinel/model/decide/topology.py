@@ -125,48 +125,67 @@ def _new_replicas(s: Situation, master: Master, reading: InfoReading) -> Iterato
 
 
 def follow_replica(s: Situation, master: Master, reading: InfoReading, switch: Switch) -> Iterator[Event]:
-    """The configured master has been a replica for as long as it has been monitored: an old file was restored, or the
-    address of a replica, or it is the target of a migration. The replication link alone does not make the other server
-    ours: a file, the journal or a peer must name it, or it must have been promoted over a server that has no replicas
-    of its own. One that was the master before is left only where so many sentinels have done so that the others cannot
-    elect a leader: they were started later, and would not agree that the master is down.
+    """The configured master is a replica, so its own master may be the real one. That happens when an old file is
+    restored, when a replica's address is configured, and in a migration.
 
-    The epoch stays, so one under which another address may have been told needs a witness: a sentinel that names this
-    master under the same epoch. Any higher one comes with a hello, or with the next election.
-    """
-    observed = s.server(master)
-    at_work = master.failover is not None and not is_candidate(
-        master
-    )  # an election that no peer joins restarts over and over
-    if reading.role is not Role.REPLICA or at_work or not observed.identified:
-        return
-    listened_ms = s.now_ms - (observed.pubsub.opened_at_ms or s.now_ms)
-    if listened_ms < 2 * s.state.timing.publish_period_ms or identity.claim_on(s, observed) is not None:
-        return  # the sentinels of others would have said by now that the server belongs to them
-    timer = s.observations.masters[master.name]
-    if timer.followed >= MAX_STEPS or (timer.followed and s.now_ms - timer.followed_at_ms < FOLLOW_GAP_MS):
-        return  # replicas may follow each other in a ring
-    new = Address(reading.master_host or "", reading.master_port or 0)
-    if not (reading.master_link_up and usable(s, new) and new.port) or s.state.ip(new.host) == "":
-        return
-    if s.state.same_address(new, master.address) or _has_other_data(s, master, reading):
+    The replication link alone does not make the other server ours: a file, the journal or a peer must name it, or it
+    must have been promoted over a server that has no replicas of its own. Any other server is only observed."""
+    if not _may_follow_now(s, master, reading) or (new := _upstream_of(s, master, reading)) is None:
         return
     known = next((one for one in master.replicas.values() if s.state.same_address(one.address, new)), None)
-    heard = known is not None and not known.upstream and s.server(master, known.address).info_at_ms is not None
-    if known is not None and heard and known.role is Role.REPLICA:
-        return  # there is no master: all sentinels must mark the same server as down, so that one is promoted
-    opinions = (s.opinion(master, run_id).known_hello for run_id in master.peers)
-    told = (hello for hello in opinions if hello is not None and hello.config_epoch == master.config_epoch)
-    witnesses = sum(s.state.same_address(new, hello.named) for hello in told)
-    needed = 0 if master.config_epoch == 0 else 1
-    if observed.was_leading:
-        needed = max(needed, votes_to_block(master.voters, master.settings.quorum))  # after a RESET no peers are known
-    if witnesses < needed:
+    if known is not None and _is_a_replica_too(s, master, known):
         return
-    if witnesses or observed.was_master or (known is not None and _is_successor(s, master, known)):
+    witnesses = _witnesses(s, master, new)
+    if witnesses < _witnesses_needed(s, master):
+        return
+    if witnesses or s.server(master).was_master or (known is not None and _is_successor(s, master, known)):
         yield replace(switch(s, master, new, master.config_epoch, None), follows=True)
-    elif known is None and not master.replicas and timer.outside != new:
+    elif known is None and not master.replicas and s.observations.masters[master.name].outside != new:
         yield ReplicaFound(subject=s.state.subject_of_replica(master, new), address=new, at_ms=s.now_ms, upstream=True)
+
+
+def _may_follow_now(s: Situation, master: Master, reading: InfoReading) -> bool:
+    """Whether the configured master is identified as a replica, and no failover is about to replace it. An election
+    does not count: without voters it is repeated forever."""
+    observed, history = s.server(master), s.observations.masters[master.name]
+    is_failing_over = master.failover is not None and not is_candidate(master)
+    if reading.role is not Role.REPLICA or is_failing_over or not observed.identified:
+        return False
+    listened_ms = s.now_ms - (observed.pubsub.opened_at_ms or s.now_ms)
+    if listened_ms < 2 * s.state.timing.publish_period_ms or identity.claim_on(s, observed) is not None:
+        return False  # within two periods, the sentinels of another deployment claim their server
+    is_too_soon = history.followed > 0 and s.now_ms - history.followed_at_ms < FOLLOW_GAP_MS
+    return history.followed < MAX_STEPS and not is_too_soon  # replicas may follow each other in a ring
+
+
+def _upstream_of(s: Situation, master: Master, reading: InfoReading) -> Address | None:
+    """The server that the configured master replicates from, if its link is up and it has this master's data."""
+    new = Address(reading.master_host or "", reading.master_port or 0)
+    if not (reading.master_link_up and usable(s, new) and new.port) or s.state.ip(new.host) == "":
+        return None
+    return None if s.state.same_address(new, master.address) or _has_other_data(s, master, reading) else new
+
+
+def _is_a_replica_too(s: Situation, master: Master, known: Replica) -> bool:
+    """Then there is no master. All sentinels must keep the same address, to agree that it is down and fail over."""
+    has_answered = not known.upstream and s.server(master, known.address).info_at_ms is not None
+    return has_answered and known.role is Role.REPLICA
+
+
+def _witnesses(s: Situation, master: Master, new: Address) -> int:
+    """How many peers advertise `new` under this sentinel's configuration epoch."""
+    hellos = (s.opinion(master, run_id).known_hello for run_id in master.peers)
+    current = (hello for hello in hellos if hello is not None and hello.config_epoch == master.config_epoch)
+    return sum(s.state.same_address(new, hello.named) for hello in current)
+
+
+def _witnesses_needed(s: Situation, master: Master) -> int:
+    """The epoch stays, and must not get two masters: after any failover, that takes one witness. A server that was seen
+    as the master is left only when the peers that have left it block every election. After a RESET none are known."""
+    needed = 0 if master.config_epoch == 0 else 1
+    if s.server(master).was_leading:
+        return max(needed, votes_to_block(master.voters, master.settings.quorum))
+    return needed
 
 
 def _is_successor(s: Situation, master: Master, known: Replica) -> bool:
@@ -194,49 +213,66 @@ def _has_other_data(s: Situation, master: Master, reading: InfoReading) -> bool:
 
 
 def correct(s: Situation, master: Master, replica: Replica, reading: InfoReading) -> Iterator[Event]:
-    """Order a replica that says it is a master, or follows another one, to follow its master
-    (protocol/monitoring.md 5.3 C, D, E; property 18).
-
-    INFO comes every ten seconds, so a replica that was a master in two replies may have been a replica in between and
-    have just been promoted. So the wait begins anew with each attempt that this sentinel makes or is asked to vote for:
-    the leader's hello comes within it.
-    """
-    observed, failover = s.server(master, replica.address), master.failover
+    """Reconfigure a replica that reports the master role, or replicates from another server
+    (protocol/monitoring.md 5.3 C, D, E; property 18)."""
+    observed = s.server(master, replica.address)
     is_elsewhere = positions.follows_another(s, master, observed)
     if reading.role is not Role.MASTER and not (is_elsewhere or observed.handing_over):
         return  # nearly always
-    if (failover is not None and failover.promoted == replica.address) or not s.is_healthy(master):
-        return
-    if not identity.may_follow(s, master, replica.address, master.address):
-        return
-    if restarts.restart_is_unverified(s, master) and evidence.is_ahead(s, master, replica):
-        return  # it may have the only copy of what the master has lost
-    if s.same_server(replica, master):
-        return  # the master under another name: it must not be ordered to follow itself
-    if observed.corrected_at_ms is not None and s.now_ms - observed.corrected_at_ms < observed.correction_gap_ms:
+    if not _may_overwrite(s, master, replica) or _was_just_corrected(s, observed):
         return
     if reading.role is Role.MASTER:
-        wait_ms = 4 * s.state.timing.publish_period_ms
-        refused_at_ms = s.observations.masters[master.name].vote_refused_at_ms
-        since_ms = max(replica.role_since_ms, master.attempt_at_ms or 0, refused_at_ms)
-        settled = s.up_for(replica, wait_ms) and s.now_ms - since_ms > wait_ms
-        was_master = replica.was_master or observed.was_master  # else an operator may be filling a separate server
-        replaced = settled or (was_master and _was_replaced(s, master, replica, observed))
-        loading = observed.loading or s.server(master).loading  # it would refuse, or the master may have lost all
-        if replaced and not (loading or _may_be_replaced(s, master) or _is_claimed(s, master, replica)):
+        if _is_stale_master(s, master, replica, observed):
             yield ReplicaConverted(subject=subject_of(s, master, replica), address=replica.address)
-        return
+    elif _is_stuck(s, master, replica, observed, is_elsewhere=is_elsewhere):
+        yield ReplicaRepointed(subject=subject_of(s, master, replica), address=replica.address)
+
+
+def _may_overwrite(s: Situation, master: Master, replica: Replica) -> bool:
+    """REPLICAOF can delete a server's data, so it needs a healthy master, and two different servers that are ours."""
+    is_promoted = master.failover is not None and master.failover.promoted == replica.address
+    if is_promoted or not s.is_healthy(master) or not identity.may_follow(s, master, replica.address, master.address):
+        return False
+    if restarts.restart_is_unverified(s, master) and evidence.is_ahead(s, master, replica):
+        return False  # it may have the only copy of what the master has lost
+    return not s.same_server(replica, master)
+
+
+def _was_just_corrected(s: Situation, observed: ServerObservation) -> bool:
+    """Each command is sent with an INFO, whose reply must not cause the next command immediately."""
+    return observed.corrected_at_ms is not None and s.now_ms - observed.corrected_at_ms < observed.correction_gap_ms
+
+
+def _is_stale_master(s: Situation, master: Master, replica: Replica, observed: ServerObservation) -> bool:
+    """Whether a second master is certainly not the result of a newer failover.
+
+    INFO comes every ten seconds, so a server that was a master in two replies may have been promoted in between. So the
+    wait restarts with each election that this sentinel knows of: the leader's hello arrives within it."""
+    wait_ms = 4 * s.state.timing.publish_period_ms
+    refused_at_ms = s.observations.masters[master.name].vote_refused_at_ms
+    since_ms = max(replica.role_since_ms, master.attempt_at_ms or 0, refused_at_ms)
+    has_waited = s.up_for(replica, wait_ms) and s.now_ms - since_ms > wait_ms
+    was_master = replica.was_master or observed.was_master  # else an operator may be filling it for another use
+    if not (has_waited or (was_master and _was_replaced(s, master, replica, observed))):
+        return False
+    is_loading = observed.loading or s.server(master).loading  # it would refuse, or the master may be empty
+    return not (is_loading or _may_be_replaced(s, master) or _is_claimed(s, master, replica))
+
+
+def _is_stuck(
+    s: Situation, master: Master, replica: Replica, observed: ServerObservation, *, is_elsewhere: bool
+) -> bool:
+    """Whether a replica has had the wrong master, or an unfinished FAILOVER, for longer than a leader would take to
+    reconfigure it. In durable mode, ``durable.py`` attaches replicas without a wait."""
     wait_ms = master.settings.failover_timeout_ms
-    changed_at_ms = master.changing_since_ms
-    settled = changed_at_ms is None or s.now_ms - changed_at_ms > wait_ms  # else its leader may still come to this one
-    if settled and not observed.handing_over and _follows_a_replica(s, master, observed):
+    is_settled = master.changing_since_ms is None or s.now_ms - master.changing_since_ms > wait_ms
+    if is_settled and not observed.handing_over and _follows_a_replica(s, master, observed):
         wait_ms = min(wait_ms, 4 * s.state.timing.publish_period_ms)
     if not s.up_for(replica, wait_ms):
-        return
+        return False
     hangs = observed.handing_over and s.now_ms - observed.failover_state_since_ms > wait_ms
-    wrong_master = is_elsewhere and s.now_ms - observed.conf_changed_at_ms > wait_ms
-    if hangs or (wrong_master and not s.confirmations(master)):  # ``durable.py`` attaches those without a wait
-        yield ReplicaRepointed(subject=subject_of(s, master, replica), address=replica.address)
+    has_wrong_master = is_elsewhere and s.now_ms - observed.conf_changed_at_ms > wait_ms
+    return hangs or (has_wrong_master and not s.confirmations(master))
 
 
 def _follows_a_replica(s: Situation, master: Master, observed: ServerObservation) -> bool:

@@ -188,62 +188,70 @@ def _eager_since_ms(s: Situation, master: Master, observed: ServerObservation) -
 
 
 def answered(s: Situation, heard: i.InfoHeard) -> tuple[str, ...] | None:
-    """An INFO has come, or an error in its place."""
+    """Record an INFO reply, or the error in its place. Each step relies on those before it."""
     observed = s.observations.servers.get(heard.link)
     if observed is None:
         return None
+    master, reading = s.state.masters[observed.master], heard.reading
+    _note_reply(s, observed, heard.size)
+    if reading is None or reading.role is None:  # defect Q24: an INFO without a role says nothing
+        return (master.name,) if pace.is_urgent(master) else NO_MASTERS
+    is_durable, observed.info_at_ms = s.confirmations(master) > 0, s.now_ms
+    # 1. What has changed. These steps compare the reading with the previous one, which `observed` still has.
+    _note_link(s, master, observed, reading)
+    _note_restart(s, master, observed, reading)
+    if is_durable:
+        durability.note_process(s, master, observed, reading)
+        durability.note_fence(s, master, observed, reading)
+    if reading.loading is not None:
+        observed.set_loading(reading.loading, s.now_ms)
+    lineage.note_info(s, master, observed, reading)
+    # 2. The reading replaces the previous one.
+    _note_reading(s, master, observed, reading, heard.text)
+    _note_replication(s, observed, reading)
+    # 3. What follows for its data. A server that is loading has no replication ID yet.
+    if not observed.loading:
+        _note_data(s, master, observed, reading)
+    if is_durable:
+        durability.note_intact(s, master, observed)
+        durability.note_readers(master, observed, reading)
+    return (master.name,) if is_durable or _concerns_the_rules(s, master, observed) else NO_MASTERS
+
+
+def _note_reply(s: Situation, observed: ServerObservation, size: int) -> None:
+    """The request is no longer in flight."""
     links.note_reply(s, observed)
     s.due_sooner.append(observed)
     s.connect_queue.end(observed)
     asked_at_ms = observed.polling.sent_at_ms if observed.polling.in_flight else None
     observed.info_asked_at_ms = s.now_ms if asked_at_ms is None else asked_at_ms
     observed.polling.end()
-    _charge(s, observed, heard.size)
-    master = s.state.masters[observed.master]
-    waiting = (master.name,) if pace.is_urgent(master) else NO_MASTERS
-    reading = heard.reading
-    if reading is None or reading.role is None:  # defect Q24: an INFO without a role says nothing
-        return waiting
-    observed.info_at_ms = s.now_ms
-    _note_link(s, master, observed, reading)
-    _note_restart(s, master, observed, reading)
-    durable = s.confirmations(master) > 0
-    if durable:
-        durability.note_process(s, master, observed, reading)
-        durability.note_fence(s, master, observed, reading)
-    if reading.loading is not None:
-        observed.set_loading(reading.loading, s.now_ms)
-    lineage.note_info(s, master, observed, reading)
+    _charge(s, observed, size)
+
+
+def _note_reading(s: Situation, master: Master, observed: ServerObservation, reading: InfoReading, text: bytes) -> None:
+    """The fields that are neither about its own master nor about its data."""
     observed.started_at_ms = None if reading.uptime_ms is None else s.now_ms - reading.uptime_ms
-    if observed.is_configured_master and (
-        reading.unusable or any(one not in master.replicas for one in reading.replicas)
-    ):
-        _note_unusable_replicas(s, master, reading)
+    observed.info_text, observed.profile = text, None
+    observed.listed, observed.zone = reading.replicas, reading.zone
     if observed.denied:
         links.allow(observed, "info")
-    observed.info_text, observed.profile = heard.text, None
-    observed.listed, observed.zone = reading.replicas, reading.zone
     if observed.is_configured_master:
+        if reading.unusable or any(one not in master.replicas for one in reading.replicas):
+            _note_unusable_replicas(s, master, reading)
         resyncs.note_full_syncs(s, master, observed, reading)
-    _note_replication(s, observed, reading)
-    if not observed.loading:  # a server that loads its file has no replication ID yet
-        _note_data(s, master, observed, reading)
-    if durable:
-        durability.note_intact(s, master, observed)
-        durability.note_readers(master, observed, reading)
-        return (master.name,)  # a server may have to be attached, or an election be needed
+
+
+def _concerns_the_rules(s: Situation, master: Master, observed: ServerObservation) -> bool:
+    """Whether this INFO can change a decision in the default mode. In durable mode any INFO can."""
     at_master = s.server(master)
-    if at_master.restart is not None or at_master.loading:
-        return (master.name,)  # this server may have to replace it
-    if at_master.refused_since_ms is not None:
-        return (master.name,)  # this server may have lost its link to it, too
-    if master.role is Role.REPLICA:
-        return (master.name,)  # this server may have taken over
-    if observed.is_configured_master and observed.foreign_reason:
-        return (master.name,)  # from now on its time runs, or goes on over a new connection
-    if not observed.is_configured_master and master.replicas[observed.address].s_down != bool(observed.foreign_reason):
-        return (master.name,)  # a foreign server counts as down
-    return waiting
+    if at_master.restart is not None or at_master.loading or pace.is_urgent(master):
+        return True  # this server may have to replace the master
+    if at_master.refused_since_ms is not None or master.role is Role.REPLICA:
+        return True  # this server may have lost its link to the master, or have taken over
+    if observed.is_configured_master:
+        return bool(observed.foreign_reason)
+    return master.replicas[observed.address].s_down != bool(observed.foreign_reason)  # a foreign server counts as down
 
 
 def _note_replication(s: Situation, observed: ServerObservation, reading: InfoReading) -> None:

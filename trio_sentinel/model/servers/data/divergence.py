@@ -9,12 +9,16 @@ from __future__ import annotations
 
 from typing import Final
 
+from msgspec import Struct
+from msgspec.structs import replace
+
 from trio_sentinel.model.observations import ServerObservation
 from trio_sentinel.model.records.ledger import Point, ancestry
 from trio_sentinel.model.records.loss import Holding, Loss, Mark, Rescue, SalvageResult, Verdict
 from trio_sentinel.model.servers.data import file_starts, writes
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master
+from trio_sentinel.model.values import Millis
 
 NO_STREAM: Final = 1
 """The offset of a replica that has started from an append-only file."""
@@ -133,6 +137,25 @@ def diverged(
     }
 
 
+class _Tail(Struct, frozen=True, kw_only=True):
+    """The older holdings of one server, measured against the master's timeline."""
+
+    holdings: dict[str, Holding]
+    size: int | None
+    """The bytes beyond the timeline; None if no holding has anything in common with it."""
+    is_placed: bool
+    """Whether each holding has something in common with the timeline."""
+    has_restarted: bool
+    is_same_process: bool
+    is_exact: bool
+    """Whether `size` is all that the server had. Otherwise it is a lower bound."""
+    mark: Mark | None
+    """The last known place of the old master before the fork."""
+    until_ms: Millis | None
+    """When the server had stopped writing, if that is known for each holding."""
+    salvage: SalvageResult
+
+
 def loss_of(
     s: Situation,
     master: Master,
@@ -142,39 +165,73 @@ def loss_of(
     *,
     pending: bool,
 ) -> Loss | None:
-    """What these holdings of a server have beyond the timeline."""
-    size = diverged_bytes(s, master, kept, [Point(replid, one.offset) for replid, one in old.items()])
-    restarted = any(one.restarted or one.run_id != observed.data_run_id for one in old.values())
-    if not (size or restarted) and is_writer(observed, newest_replid(s, master) or ""):
+    """What these holdings of a server have beyond the timeline. The report claims no more than was observed."""
+    tail = _measure(s, master, observed, old, kept)
+    if not (tail.size or tail.has_restarted) and is_writer(observed, newest_replid(s, master) or ""):
         return None  # it has only changed its ID
-    replid, first = next(iter(old.items()))
-    placed = all(diverged_bytes(s, master, kept, [Point(one, 0)]) is not None for one in old)
-    salvage = observed.salvage or SalvageResult()
-    final = {
-        replid for replid, one in old.items() if one.final or (salvage.fenced and one.run_id == observed.data_run_id)
-    }
-    exact = placed and len(final) == len(old) and all(one.counted for one in old.values())
-    marks = s.lineage(master).marks.get(replid, ()) if replid in kept else ()
-    mark = max((one for one in marks if one.offset <= kept[replid]), default=None)
-    verdict = _verdict(s, master, old, kept, size, mark, salvage, observed.data_run_id, exact=exact)
-    why = IS_DOWN if pending else UNPLACED if not placed else RESTARTED if restarted else UNSEEN
-    if size is None and restarted and first.had_keys and _started_empty(observed):
-        verdict, why = "lost", RESTARTED_EMPTY
+    if _has_lost_everything(observed, tail):
+        return _described(s, master, tail, "lost", RESTARTED_EMPTY, pending=pending)
+    return _described(s, master, tail, _verdict(s, master, tail, kept), _why_inexact(tail, pending), pending=pending)
+
+
+def _measure(
+    s: Situation, master: Master, observed: ServerObservation, old: dict[str, Holding], kept: dict[str, int]
+) -> _Tail:
+    """A holding is final if the server had stopped writing when it last reported it, or was fenced by a salvage."""
+    salvage, run_id, first = observed.salvage or SalvageResult(), observed.data_run_id, next(iter(old))
+    final = {replid for replid, one in old.items() if one.final or (salvage.fenced and one.run_id == run_id)}
+    is_placed = all(diverged_bytes(s, master, kept, [Point(replid, 0)]) is not None for replid in old)
+    is_same_process = all(one.run_id == run_id for one in old.values())
+    marks = s.lineage(master).marks.get(first, ()) if first in kept else ()
     ends = [one.reached_at_ms if replid in final else one.left_at_ms for replid, one in old.items()]
-    return Loss(
+    return _Tail(
+        holdings=old,
+        size=diverged_bytes(s, master, kept, [Point(replid, one.offset) for replid, one in old.items()]),
+        is_placed=is_placed,
+        has_restarted=not is_same_process or any(one.restarted for one in old.values()),
+        is_same_process=is_same_process,
+        is_exact=is_placed and len(final) == len(old) and all(one.counted for one in old.values()),
+        mark=max((one for one in marks if one.offset <= kept[first]), default=None),
+        until_ms=None if None in ends else max(filter(None, ends), default=None),
+        salvage=salvage,
+    )
+
+
+def _has_lost_everything(observed: ServerObservation, tail: _Tail) -> bool:
+    """A master that had keys and restarts without data has lost writes, although no offsets can be compared."""
+    data, had_keys = observed.data, next(iter(tail.holdings.values())).had_keys
+    started_empty = observed.is_configured_master and data is not None and (data.empty or data.had_no_file)
+    return tail.size is None and tail.has_restarted and had_keys and started_empty
+
+
+def _why_inexact(tail: _Tail, is_down: bool) -> str:
+    if is_down:
+        return IS_DOWN
+    return UNPLACED if not tail.is_placed else RESTARTED if tail.has_restarted else UNSEEN
+
+
+def _described(s: Situation, master: Master, tail: _Tail, verdict: Verdict, why: str, *, pending: bool) -> Loss:
+    """The report has only the fields that its verdict supports: no amount if it is unknown, no times without a loss."""
+    replid, salvage = next(iter(tail.holdings)), tail.salvage
+    loss = Loss(
         verdict=verdict,
         replid=replid,
         epoch=next((entry.epoch for entry in master.ledger.entries if entry.replid == replid), None),
-        bytes=None if verdict == "unknown" else size,
-        exact=exact,
+        bytes=None if verdict == "unknown" else tail.size,
+        exact=tail.is_exact,
         commands=salvage.commands,
-        since_ms=None if verdict == "none" or mark is None else mark.at_ms,
-        until_ms=None if verdict in ("none", "unknown") or None in ends else max(filter(None, ends), default=None),
         pending=pending,
-        why="" if exact and verdict != "unknown" else why,
+        why="" if tail.is_exact and verdict != "unknown" else why,
         salvaged=salvage.path,
-        not_salvaged="" if verdict == "none" else salvage.problem,
-        where="" if verdict == "none" or salvage.path or salvage.problem else _where(s, pending, restarted),
+    )
+    if verdict == "none":
+        return loss
+    return replace(
+        loss,
+        since_ms=None if tail.mark is None else tail.mark.at_ms,
+        until_ms=None if verdict == "unknown" else tail.until_ms,
+        not_salvaged=salvage.problem,
+        where="" if salvage.path or salvage.problem else _where(s, pending, tail.has_restarted),
     )
 
 
@@ -184,34 +241,20 @@ def _where(s: Situation, is_down: bool, has_restarted: bool) -> str:
     return NO_SALVAGE if s.state.extras.salvage is None else OVERWRITTEN
 
 
-def _started_empty(observed: ServerObservation) -> bool:
-    data = observed.data
-    return observed.is_configured_master and data is not None and (data.empty or data.had_no_file)
-
-
-def _verdict(
-    s: Situation,
-    master: Master,
-    old: dict[str, Holding],
-    kept: dict[str, int],
-    size: int | None,
-    mark: Mark | None,
-    salvage: SalvageResult,
-    process: str | None,
-    *,
-    exact: bool,
-) -> Verdict:
-    """A salvage has counted the writes, but cannot tell a client's deletion from expiry."""
+def _verdict(s: Situation, master: Master, tail: _Tail, kept: dict[str, int]) -> Verdict:
+    """A salvage has counted the writes, but cannot tell a client's deletion from expiry. Without one, the counters of
+    INFO give bounds."""
+    old, mark, salvage = tail.holdings, tail.mark, tail.salvage
     removed_keys = sum(one.removed_keys for one in old.values()) - (0 if mark is None else mark.removed_keys)
     if (salvage.commands or 0) > (salvage.deletions if removed_keys else 0):
         return "lost"
-    if salvage.commands == 0 and exact:
+    if salvage.commands == 0 and tail.is_exact:
         return "none"
-    if size is None or (salvage.commands == 0 and all(one.run_id == process for one in old.values())):
+    if tail.size is None or (salvage.commands == 0 and tail.is_same_process):
         return "unknown"  # whatever it was seen to have, the salvage has found no write in it
     began_ms = min(one.started_at_ms for one in old.values()) if mark is None else mark.at_ms
     length_ms = max(one.reached_at_ms for one in old.values()) - began_ms + s.state.timing.publish_period_ms
-    found = writes.beyond(s, master, old, kept, size=size, length_ms=length_ms, removed_keys=max(0, removed_keys))
+    found = writes.beyond(s, master, old, kept, size=tail.size, length_ms=length_ms, removed_keys=max(0, removed_keys))
     if found.at_least and not salvage.commands:
         return "lost"
-    return "unknown" if not exact else "possible" if found.at_most else "none"
+    return "unknown" if not tail.is_exact else "possible" if found.at_most else "none"

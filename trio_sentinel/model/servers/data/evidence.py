@@ -21,21 +21,39 @@ def is_ahead(s: Situation, master: Master, replica: Replica) -> bool:
     if mine is None or its is None or restart is None or observed.foreign_reason or (mine.empty and its.empty):
         return False
     timeline = positions.timeline_of(s, master)
-    if timeline.missing(mine.point, its.point) is None:
-        is_further = timeline.position(its.point) > timeline.position(mine.point)
+    is_further = timeline.position(its.point) > timeline.position(mine.point)
+    if timeline.missing(mine.point, its.point) is None:  # no common replication ID, so nothing can be measured
         return mine.empty or (is_further and not its.empty and _shows_a_loss(s, master, replica, mine, its))
-    had, timing, serving_ms = restart.had, s.state.timing, mine.at_ms - restart.serves_since_ms
-    lost = _writes(s, master, observed, at_master, timing.info_period_ms)  # earlier INFOs show if it was idle
-    if timeline.position(its.point) > timeline.position(mine.point):
-        if not mine.empty and positions.has_all_writes(had, mine, its):
-            return False
-        is_evident = lost.at_least > 0 or mine.empty or _has_more_keys(its, mine)
-        return is_evident and lost.at_most > _writes(s, master, at_master, observed, serving_ms).at_least
-    # Writes off the timeline count only if nothing is given up for them, as after a promotion by hand.
+    lost = _writes(s, master, observed, at_master, s.state.timing.info_period_ms)  # earlier INFOs show if it was idle
+    if is_further:
+        return _outweighs_new_writes(s, master, observed, lost)
+    return _has_the_only_new_writes(s, master, observed, lost)
+
+
+def _outweighs_new_writes(s: Situation, master: Master, observed: ServerObservation, lost: writes.Writes) -> bool:
+    """For a replica that is further on the timeline. Hellos move an offset too, so its lead must be shown to contain
+    writes, and may be more than the master has certainly accepted since its restart."""
+    at_master = s.server(master)
+    mine, its, restart = at_master.data, observed.data, at_master.restart
+    assert mine is not None and its is not None and restart is not None
+    if not mine.empty and positions.has_all_writes(restart.had, mine, its):
+        return False
+    is_evident = lost.at_least > 0 or mine.empty or _has_more_keys(its, mine)
+    serving_ms = mine.at_ms - restart.serves_since_ms
+    return is_evident and lost.at_most > _writes(s, master, at_master, observed, serving_ms).at_least
+
+
+def _has_the_only_new_writes(s: Situation, master: Master, observed: ServerObservation, lost: writes.Writes) -> bool:
+    """For a server that has written off the timeline, as after a manual promotion. Its writes count only if none of the
+    master's are known to be discarded for them."""
+    at_master = s.server(master)
+    mine, its, restart = at_master.data, observed.data, at_master.restart
+    assert mine is not None and its is not None and restart is not None
     if not its.as_master or not (lost.at_most if its.is_promoted else lost.at_least):
         return False
-    unseen_ms = 0 if had is None else max(0, (at_master.command.lost_at_ms or 0) - had.at_ms)
-    return not _writes(s, master, at_master, observed, serving_ms + unseen_ms + timing.publish_period_ms).at_least
+    unseen_ms = 0 if restart.had is None else max(0, (at_master.command.lost_at_ms or 0) - restart.had.at_ms)
+    length_ms = mine.at_ms - restart.serves_since_ms + unseen_ms + s.state.timing.publish_period_ms
+    return not _writes(s, master, at_master, observed, length_ms).at_least
 
 
 def has_lost_writes(s: Situation, master: Master, size: int) -> bool:

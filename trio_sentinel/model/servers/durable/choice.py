@@ -14,7 +14,7 @@ from typing import Final
 
 from msgspec import Struct
 
-from trio_sentinel.model.observations import NEVER_MS
+from trio_sentinel.model.observations import NEVER_MS, ServerObservation
 from trio_sentinel.model.reasons.reason import Code, Reason, because, listed, noted
 from trio_sentinel.model.reasons.wording import Note
 from trio_sentinel.model.servers import identity, zones
@@ -130,27 +130,37 @@ def _too_few(s: Situation, master: Master, holders: Mapping[Address, Holder]) ->
 
 def _complete(s: Situation, master: Master, detached: Collection[Address]) -> list[Address]:
     """The servers that have every confirmed write which any of these has."""
-    servers = [s.server(master, one) for one in detached]
-    files = [one for one in servers if markers.is_from_file(master, one)]
-    running = [one for one in servers if one not in files]
+    servers, replicas = [s.server(master, one) for one in detached], s.confirmations(master)
+    running = [one for one in servers if not markers.is_from_file(master, one)]
     intact = [one for one in running if one.durability.intact]
-    replicas = s.confirmations(master)
     unknown = sum(membership.weight(one, replicas) for one in membership.everyone(s, master)) - len(intact)
-    if unknown <= replicas:  # what only the others have was not confirmed
+    if unknown <= replicas:  # a confirmed write is on W + 1 servers, so an intact one has it
         witnesses = [one for one in intact if not membership.is_blank(s, master, one)]
         return streams.covering(s, master, running, witnesses, unknown)
-    holders = _holders(s, master, detached)
-    with_data = [one for one in servers if one.keys != 0]
-    compared = [one for one in with_data if one.address in holders] or with_data  # a rescue may have no holder
-    if any(one in files for one in compared):
-        if not all(map(markers.is_read, compared)):
-            return []
-        if (highest := markers.highest(s, master, compared, unknown)) is not None:
-            return highest
-        if not rule.has_a_witness(_counted(holders, replicas), replicas):
-            # Without markers files cannot be compared. The replicas' files were copied from the master's.
-            return [master.address] if s.server(master) in compared and set(compared) <= set(files) else []
+    with_data = [one for one in servers if one.keys != 0]  # any of them may have the only copy of a confirmed write
+    if (found := _by_files(s, master, detached, with_data, unknown)) is not None:
+        return found
     return streams.covering(s, master, running, [one for one in with_data if one in running], unknown)
+
+
+def _by_files(
+    s: Situation, master: Master, detached: Collection[Address], with_data: list[ServerObservation], unknown: int
+) -> list[Address] | None:
+    """The complete servers where a holder has only its append-only file, which has no replication offset. None if the
+    offsets of the running servers decide: there is no such file, or it has no marker and an intact holder suffices."""
+    holders, replicas = _holders(s, master, detached), s.confirmations(master)
+    compared = [one for one in with_data if one.address in holders] or with_data  # a rescue may have no holder
+    files = [one for one in compared if markers.is_from_file(master, one)]
+    if not files:
+        return None
+    if not all(map(markers.is_read, compared)):
+        return []
+    if (highest := markers.highest(s, master, compared, unknown)) is not None:
+        return highest
+    if rule.has_a_witness(_counted(holders, replicas), replicas):
+        return None
+    # Without markers, only this is known: the replicas' files were copied from the master's.
+    return [master.address] if s.server(master) in compared and files == compared else []
 
 
 def _best(s: Situation, master: Master, detached: Collection[Address], complete: list[Address]) -> Choice:
