@@ -103,7 +103,9 @@ def _get_replicas(s: Situation, master: Master) -> NextStep:
     if len(coming) >= s.confirmations(master):
         return step(Step.WAIT_FOR_REPLICA, servers=_listed(s, coming))
     unlinked = [one for one in answering if one not in coming]
-    work = [step(Step.RECONNECT, servers=_listed(s, unlinked), master=shown(s.state, master.address))] * bool(unlinked)
+    work = []
+    if unlinked:
+        work.append(step(Step.RECONNECT, servers=_listed(s, unlinked), master=shown(s.state, master.address)))
     if away := [one for one in membership.members(master) if one != master.address and one not in answering]:
         work.append(bring_back(s, master, away))
     return joined(work) if work else step(Step.ADD_REPLICA, master=shown(s.state, master.address))

@@ -68,8 +68,9 @@ def _between(pairs: Sequence[tuple[str, ...]]) -> Reason:
     return because(Code.MANY_PARTITIONED, pairs=listed([Phrase.PAIR(one=a, other=b) for a, b in pairs], "; "))
 
 
-def _hidden(sentinel: str, view: Viewpoint, places: set[str]) -> Iterator[Reason]:
+def _hidden(sentinel: str, view: Viewpoint, missing: set[str]) -> Iterator[Reason]:
     """Processes that a sentinel misses although it reaches their machines."""
+    places = set(missing)
     for address, reasons in view.replicas.items():
         for reason in reasons if address in places else ():
             if reason.code in UNREACHED and "error" in reason.fields and reason.hint:

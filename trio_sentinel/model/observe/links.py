@@ -362,6 +362,6 @@ def note_not_sent(s: Situation, link: LinkId, about: Timer | None, probe: Probe 
     """`probe` was counted as sent over `link` and is not sent. It is due again, unless what it is about is gone."""
     observed = s.observations.of(link)
     if observed is not None:
-        observed.take_back(probe or Probe())
+        observed.unsend(probe or Probe())
     if about is not None:
         s.due_sooner.append(about)

@@ -111,7 +111,7 @@ def watch_peer(s: Situation, master: Master, run_id: RunId) -> Iterator[Effect]:
         # Until now it was the old address that did not answer.
         observed.last_ok_at_ms = observed.last_pong_at_ms = observed.ping_since_ms = s.now_ms
         for name in observed.known_to:
-            s.observations.opinions[name, run_id].forget()
+            s.observations.opinions[name, run_id].forget_answers()
         yield from links.close_link(s, observed, "moved to another address")
 
 

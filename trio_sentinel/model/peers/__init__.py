@@ -1,4 +1,4 @@
-"""Read-only questions about the other sentinels: authentication, majorities, and whose turn it is to lead.
+"""Read-only questions about the other sentinels: authentication, reachability, and whose turn it is to lead.
 
 May import ``servers`` and the layers below it.
 """

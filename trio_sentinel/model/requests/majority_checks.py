@@ -32,7 +32,7 @@ that has just come back."""
 
 class _RollCall(Struct, eq=False):
     answer: Answer
-    masters: list[str]
+    unconfirmed: list[str]
     """Those for which too few sentinels have answered yet."""
     since_ms: Millis
     applied: StandingOrderAsked | StandingOrderEndAsked | None
@@ -57,7 +57,8 @@ class MajorityChecks:
         call = _RollCall(answer, [master.name for master in masters], s.now_ms, applied)
         self._calls.append(call)
         yield from self._check(call)
-        for run_id in dict.fromkeys(run_id for master in masters for run_id in master.peers) if call.masters else ():
+        asked = masters if call.unconfirmed else []
+        for run_id in dict.fromkeys(run_id for master in asked for run_id in master.peers):
             ping.begin_majority_check(s, s.peer(run_id))
 
     def check(self) -> Iterator[Answer]:
@@ -78,9 +79,9 @@ class MajorityChecks:
 
     def _check(self, call: _RollCall) -> Iterator[Answer]:
         s = self._s
-        masters = [s.state.masters[name] for name in call.masters if name in s.state.masters]
+        masters = [s.state.masters[name] for name in call.unconfirmed if name in s.state.masters]
         lacking = {one.name: why for one in masters if (why := reach.minority(one, self._answered(one, call)))}
-        call.masters = list(lacking)
+        call.unconfirmed = list(lacking)
         failed = reach.in_minority(s, (s.state.masters[name] for name in lacking))
         if failed is None and lacking and s.now_ms - call.since_ms < LONGEST_MS:
             return

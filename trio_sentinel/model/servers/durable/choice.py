@@ -1,5 +1,9 @@
 """Which server has every confirmed write, or why that cannot be known (docs/durability.md, "The rule").
 
+With W as the number of replicas that must confirm a write, a confirmed write is on W + 1 servers (``membership.py``).
+A leader first detaches all but at most W servers from replication (``decide/durable.py``, ``detach_address.py``). The
+rest can confirm nothing more, and at least one detached server has each confirmed write. Only then does it choose:
+
 1. ``rule.py`` decides whether enough servers answer, and ``fence.py`` whether the old master can be fenced.
 2. The highest position among them wins: by replication ID and offset (``streams.py``), or by the marker in the data
    where a restart has lost those (``markers.py``).
