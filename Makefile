@@ -1,6 +1,7 @@
 # Everything here sets itself up: it needs make, and a Python >= 3.11 that can create virtual environments.
 #   make demo    watch three sentinels fail over a killed master
-#   make test    lint, types, import contracts, then every test
+#   make test    lint, types, import contracts, then all tests but the long ones
+#   make long    the long tests: injected bugs, searches, and whole scenarios (.ci/run runs both)
 #   make quick   the quick tests only, without real servers
 #   make servers the tests that depend on the server's behaviour, on another version (SERVER=/path/to/redis-server)
 #   make check   lint, types and import contracts only
@@ -26,7 +27,7 @@ BIN := $(VENV)/bin
 PIP := $(BIN)/python -m pip --disable-pip-version-check --quiet
 SHELL := /bin/sh
 
-.PHONY: help demo test quick servers check bench soak scopes lab cluster tool lowest lock clean
+.PHONY: help demo test long quick servers check bench soak scopes lab cluster tool lowest lock clean
 .DEFAULT_GOAL := help
 
 help:
@@ -36,10 +37,13 @@ demo: $(VENV)/.demo-ready
 	@$(BIN)/trio-sentinel demo $(ARGS)
 
 test: check
-	$(BIN)/python -m pytest -n $(TEST_JOBS) --maxschedchunk 2 $(ARGS)
+	$(BIN)/python -m pytest -n $(TEST_JOBS) --maxschedchunk 2 -m 'not long' $(ARGS)
+
+long: $(VENV)/.dev-ready
+	$(BIN)/python -m pytest -n $(TEST_JOBS) --maxschedchunk 2 -m long $(ARGS)
 
 quick: $(VENV)/.dev-ready
-	$(BIN)/python -m pytest -n $(JOBS) -m 'not real and not slow' --hypothesis-profile quick $(ARGS)
+	$(BIN)/python -m pytest -n $(JOBS) -m 'not real and not slow and not long' --hypothesis-profile quick $(ARGS)
 
 servers: $(VENV)/.dev-ready
 	TEST_SERVER='$(SERVER)' $(BIN)/python -m pytest -n $(TEST_JOBS) --maxschedchunk 2 -m any_server tests/real $(ARGS)

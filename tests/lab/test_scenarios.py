@@ -31,6 +31,7 @@ def test_each_scenario_has_help(name: str, capsys: pytest.CaptureFixture[str]) -
 
 @pytest.mark.real
 @pytest.mark.slow
+@pytest.mark.long
 def test_all_agree_after_random_faults_and_no_write_is_lost_that_a_replica_had(tmp_path: Path) -> None:
     """The first host is lost for a moment, two operators request a failover, and the master restarts with an old file.
     The copy delay gives a busy machine more time to promote a replica before that copies the old data."""
@@ -41,6 +42,7 @@ def test_all_agree_after_random_faults_and_no_write_is_lost_that_a_replica_had(t
 
 @pytest.mark.real
 @pytest.mark.slow
+@pytest.mark.long
 def test_durable_mode_loses_no_confirmed_write_and_has_one_writable_master(tmp_path: Path) -> None:
     """The master is partitioned while the only replica with the latest writes is frozen. Its successor restarts without
     data. With ``--sides default``, the same faults cause data loss and a split brain."""
@@ -50,24 +52,28 @@ def test_durable_mode_loses_no_confirmed_write_and_has_one_writable_master(tmp_p
 
 @pytest.mark.real
 @pytest.mark.slow
+@pytest.mark.long
 def test_two_deployments_that_swap_addresses_never_get_data_or_orders_of_each_other() -> None:
     run("swap --seed 1 --seconds 25")
 
 
 @pytest.mark.real
 @pytest.mark.slow
+@pytest.mark.long
 def test_machines_are_replaced_while_their_names_stay_and_nobody_who_is_gone_is_listed() -> None:
     run("replace --by name --pause 0")
 
 
 @pytest.mark.real
 @pytest.mark.slow
+@pytest.mark.long
 def test_a_cut_line_is_told_in_the_same_words_on_three_hosts(tmp_path: Path) -> None:
     run("situations line-of-master-cut --limit 240", "--pages", str(tmp_path), limit_s=400)
 
 
 @pytest.mark.real
 @pytest.mark.slow
+@pytest.mark.long
 def test_switchovers_leave_busy_confirmed_writers_in_no_doubt() -> None:
     """If the sentinel disconnects paused writers without a reply, about half of the 27 outcomes are unknown."""
     assert main(["confirmed", "--switchovers", "3", "--unknown", "2"]) == 0
@@ -75,5 +81,6 @@ def test_switchovers_leave_busy_confirmed_writers_in_no_doubt() -> None:
 
 @pytest.mark.real
 @pytest.mark.slow
+@pytest.mark.long
 def test_a_reboot_and_a_power_cut_of_all_hosts_are_told_apart() -> None:
     assert main(["restarts", "reboot-all", "power-cut", "--mode", "durable"]) == 0

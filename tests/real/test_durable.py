@@ -108,6 +108,7 @@ def test_status_and_doctor_say_where_the_promise_does_not_hold(lab: Lab) -> None
 
 
 @BOTH
+@pytest.mark.long
 def test_a_file_that_cannot_be_rewritten_is_reported_by_every_sentinel(lab: Lab, flavour: Flavour) -> None:
     servers = lab.trio_of_servers(flavour)
     servers[0].conf_path.unlink()

@@ -341,6 +341,7 @@ def test_keys_that_expire_in_a_dump_without_a_position_leave_the_same_info(both:
     both.both_report_and_have_the_same()
 
 
+@pytest.mark.long
 def test_the_same_operations_leave_the_same_data_and_info(flavour: Flavour, tmp_path: Path) -> None:
     limits = settings(
         max_examples=int(os.environ.get("FAKE_DATA_RUNS", VALKEY_RUNS if flavour.is_valkey else REDIS_RUNS)),

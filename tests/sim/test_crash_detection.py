@@ -61,6 +61,7 @@ def failovers(seed: int) -> tuple[int, int]:
 
 
 @pytest.mark.parametrize("seed", [0, *(pytest.param(seed, marks=pytest.mark.slow) for seed in range(1, 10))])
+@pytest.mark.long
 def test_a_master_that_is_back_soon_or_refused_to_few_is_not_replaced(seed: int) -> None:
     assert failovers(seed) == (0, 0)
 

@@ -23,6 +23,7 @@ def finds(beginning: str, options=options_of) -> bool:
 
 
 @pytest.mark.parametrize("options", [options_of, partitions])
+@pytest.mark.long
 def test_the_next_steps_are_safe_and_end_the_outage(options) -> None:
     assert [one for seed in range(10) for one in work(options(seed)).findings] == []
 
@@ -43,11 +44,13 @@ def test_the_advice_to_lift_the_fence_causes_a_split_brain(monkeypatch) -> None:
     assert finds("property 47", partitions)
 
 
+@pytest.mark.long
 def test_a_rescue_must_announce_its_loss(monkeypatch) -> None:
     monkeypatch.setattr(Step.ELSE_RESCUE, "text", "Otherwise promote a server")
     assert finds("unannounced loss")
 
 
+@pytest.mark.long
 def test_without_the_fallback_a_lost_host_leaves_no_master(monkeypatch) -> None:
     monkeypatch.setattr(Step.ELSE_RESCUE, "command", "")
     assert finds("no master")

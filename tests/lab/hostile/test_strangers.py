@@ -14,6 +14,7 @@ pytestmark = [pytest.mark.real, pytest.mark.slow]
 
 
 @pytest.mark.parametrize("name", ROWS)
+@pytest.mark.long
 def test_a_master_is_replaced_as_soon_as_without_the_attack(name: str) -> None:
     row = ROWS[name]
     found = compare(OURS, row.attack, lines=row.lines, extras=row.extras)

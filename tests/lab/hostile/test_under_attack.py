@@ -10,6 +10,7 @@ from tests.tools.bench.harness import sides
 pytestmark = pytest.mark.real
 
 
+@pytest.mark.long
 def test_clients_are_answered_and_a_failover_happens_while_hostile_connections_are_at_work() -> None:
     figures = measure_under_attack(sides((), ("valkey", "redis7"))[0], connections=120, seconds=4)
     assert figures.connected > 60, "this was no attack"

@@ -139,6 +139,7 @@ def open_host(sentinel: Sentinel, place: Place, user: int) -> Iterator[Host]:
 
 
 @pytest.mark.parametrize("name", PLACES)
+@pytest.mark.long
 def test_a_place_takes_votes_a_failover_and_a_restart(lab: Lab, name: str) -> None:
     place = PLACES[name]
     servers = lab.trio_of_servers()

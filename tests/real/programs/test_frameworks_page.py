@@ -81,6 +81,7 @@ PROGRAMS = {"celery": CELERY, "django": DJANGO, "rq": RQ, "fastapi": FASTAPI}
 
 
 @pytest.mark.parametrize("name", PROGRAMS)
+@pytest.mark.long
 def test_it_goes_on_at_the_new_master(name: str, local_deployment: LocalDeployment, tmp_path: Path) -> None:
     assert READ_URL in PAGE
     write_programs(tmp_path)

@@ -227,6 +227,7 @@ SILENT: Final = 20
 
 
 @pytest.mark.slow
+@pytest.mark.long
 def test_many_readers_of_events_do_not_disturb_the_monitoring(lab: Lab) -> None:
     """Some never read. No PING comes late enough for the master to seem down, and the process ends with them."""
     server = lab.server()

@@ -144,6 +144,7 @@ def site(lab: Lab) -> Deployment:
     return Deployment(lab.add_machines("1234"))
 
 
+@pytest.mark.long
 def test_the_servers_get_another_password(site: Deployment) -> None:
     site.start("requirepass OLD", "masterauth OLD", sentinels=("sentinel auth-pass mymaster OLD",))
     site.wait_well()
@@ -172,6 +173,7 @@ def test_the_sentinels_get_another_password(site: Deployment) -> None:
     site.wait_well(TRIO_SENTINEL_PASSWORD="NEW")
 
 
+@pytest.mark.long
 def test_a_machine_is_replaced(site: Deployment) -> None:
     site.start()
     site.wait_well()
@@ -208,6 +210,7 @@ def test_the_servers_get_another_version(site: Deployment) -> None:
     assert site.type("redis-cli -h 10.0.0.2 get key") == "value\n"
 
 
+@pytest.mark.long
 def test_the_sentinels_get_another_version(site: Deployment) -> None:
     site.start()
     site.wait_well()
@@ -220,6 +223,7 @@ def test_the_sentinels_get_another_version(site: Deployment) -> None:
         site.type(ask, at=number)
 
 
+@pytest.mark.long
 def test_the_tasks_of_the_table(site: Deployment) -> None:
     """A pause, moves, and a machine that stops; each command is enough for all sentinels."""
     site.start()
@@ -264,6 +268,7 @@ def test_there_is_a_master_again_where_none_may_be_promoted(site: Deployment) ->
     assert site.type(f"redis-cli -h {address} get key") == "value\n"
 
 
+@pytest.mark.long
 def test_the_sentinels_have_lost_their_files_with_the_master(site: Deployment) -> None:
     """The server at 10.0.0.1 is gone, and nobody knows the others."""
     for number in (2, 3):

@@ -48,6 +48,7 @@ def look(sentinel: Sentinel) -> tuple[int, Any]:
     return status, json.loads(out)
 
 
+@pytest.mark.long
 def test_an_operator_sees_the_state_and_a_failover(lab: Lab) -> None:
     master, one, other = lab.trio_of_servers()
     kinds = Kind.OURS, Kind.OURS, Kind.VALKEY

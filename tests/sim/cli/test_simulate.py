@@ -312,6 +312,7 @@ def test_what_min_replicas_to_write_does_to_zones_is_as_the_warnings_say() -> No
     assert not _sample(_placed("ms,rs,rs"), "zone power").needs_operator
 
 
+@pytest.mark.long
 def test_a_short_failover_timeout_costs_attempts_as_the_warning_says() -> None:
     servers, sentinels = parse_zones("ms,rs,rs")
     times = {}
@@ -377,6 +378,7 @@ def test_the_same_task_gives_the_same_sample() -> None:
     assert _sample(_plan(zones=3), "zone power", 5) == _sample(_plan(zones=3), "zone power", 5)
 
 
+@pytest.mark.long
 def test_a_configuration_is_simulated(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     conf = tmp_path / "sentinel.conf"
     conf.write_text(

@@ -73,6 +73,7 @@ def is_in_order(cluster: Cluster) -> bool:
     return complete and what_is_wrong(cluster) is None
 
 
+@pytest.mark.long
 def test_two_hundred_cold_starts_end_in_order_without_an_operator() -> None:
     took_ms = []
     for seed in range(STARTS):

@@ -84,6 +84,7 @@ def attempts(cluster: Cluster) -> int:
     [(3, {}, 500), (3, SLOW, SLOW_LIMIT_MS), (5, SLOW, SLOW_LIMIT_MS)],
     ids=["3 at once", "3 slow ones", "5 slow ones"],
 )
+@pytest.mark.long
 def test_a_hundred_masters_that_die_at_once_are_replaced_quickly(
     sentinels: int, speed: dict[str, Any], limit_ms: int
 ) -> None:

@@ -12,6 +12,7 @@ HOUR_MS = 3_600_000
 
 
 @pytest.mark.parametrize("before", [False, True], ids=["the old one goes first", "the new one comes first"])
+@pytest.mark.long
 def test_nothing_is_left_of_the_old_machines(before: bool, monkeypatch: pytest.MonkeyPatch) -> None:
     """A new sentinel that finds old and new servers at once cannot tell them apart, and keeps the old ones for longer;
     a week would take too long here."""

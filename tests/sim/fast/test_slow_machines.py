@@ -47,6 +47,7 @@ def start_again(cluster: Cluster, share: float) -> None:
         pytest.param(1000, 0.05, marks=pytest.mark.slow),
     ],
 )
+@pytest.mark.long
 def test_no_server_that_answers_is_called_down_however_little_time_there_is(masters: int, share: float) -> None:
     cluster = watched(masters)
     start_again(cluster, share)

@@ -45,6 +45,7 @@ def _in_another_process(seed: int, hash_seed: str) -> str:
 
 
 @pytest.mark.parametrize("seed", REPEATED)
+@pytest.mark.long
 def test_the_same_seed_gives_the_same_events_in_another_process(seed: int) -> None:
     """The order of tasks does not depend on the order of sets and on other effects of hashes."""
     assert _in_another_process(seed, "1") == _in_another_process(seed, "2")
@@ -63,6 +64,7 @@ def test_the_hash_covers_bytes_that_change_no_event(monkeypatch: pytest.MonkeyPa
 
 
 @pytest.mark.parametrize("name", RUNTIME_DEFECTS)
+@pytest.mark.long
 def test_a_planted_mistake_is_found(name: str, monkeypatch: pytest.MonkeyPatch) -> None:
     defect = RUNTIME_DEFECTS[name]
     defect.plant(monkeypatch)
@@ -78,6 +80,7 @@ def test_a_planted_mistake_is_found(name: str, monkeypatch: pytest.MonkeyPatch) 
     pytest.fail(f"not found in {defect.seeds} seeds")
 
 
+@pytest.mark.long
 def test_without_a_planted_mistake_nothing_is_found() -> None:
     for weights, extra, many in {(one.weights, one.extra, one.many_masters) for one in RUNTIME_DEFECTS.values()}:
         _check(run_full_options(small(FIRST, weights, many_masters=many), extra))

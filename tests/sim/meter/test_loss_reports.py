@@ -50,6 +50,7 @@ def compare(monkeypatch: pytest.MonkeyPatch, seeds: range) -> Counter[str]:
 
 
 @pytest.mark.slow
+@pytest.mark.long
 def test_exact_reports_agree_with_the_ground_truth(monkeypatch: pytest.MonkeyPatch) -> None:
     compared = compare(monkeypatch, range(1, 41))
     assert compared["lost"] and compared["none"]

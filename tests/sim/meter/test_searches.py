@@ -23,6 +23,7 @@ RESTARTS = Options(seed=1, weights=(("server loses data", 1),), pause_ms=2000, f
 
 
 @pytest.mark.slow
+@pytest.mark.long
 def test_avoidable_loss_stays_within_its_budget() -> None:
     totals = soak(BUDGET_SEEDS, simulation=FAST_SIMULATION.with_profile("servers"), on_report=lambda *_: None)
     measured = totals.losses["servers"]

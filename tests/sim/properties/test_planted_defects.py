@@ -35,6 +35,7 @@ def found_by(broken: str) -> str:
 
 
 @pytest.mark.parametrize("name", [name for name in DEFECTS if name not in MEASURED])
+@pytest.mark.long
 def test_a_planted_mistake_is_found(name: str, monkeypatch: pytest.MonkeyPatch) -> None:
     defect = DEFECTS[name]
     defect.plant(monkeypatch)
@@ -54,6 +55,7 @@ def measured(defect: Defect, seed: int) -> int:
 
 
 @pytest.mark.parametrize("name", MEASURED)
+@pytest.mark.long
 def test_an_injected_bug_raises_the_figure_of_the_meter(name: str) -> None:
     """On the same seeds, the sum with the bug is at least half as much again as the sum without it."""
     defect, without, with_bug = DEFECTS[name], 0, 0

@@ -15,12 +15,14 @@ from trio_sentinel.model.servers.durable import choice, membership
 
 @pytest.mark.parametrize("fate", Fate)
 @pytest.mark.parametrize("situation", SITUATIONS)
+@pytest.mark.long
 def test_one_step_that_goes_wrong_breaks_nothing(situation: str, fate: Fate) -> None:
     findings = search(situation, 1, count=16, kinds=(fate,))
     assert not findings.wrong, text(situation, findings)
 
 
 @pytest.mark.parametrize("wait", WAITS)
+@pytest.mark.long
 def test_a_long_wait_of_stock_is_found(wait: str, monkeypatch: pytest.MonkeyPatch) -> None:
     plant, situation = WAITS[wait]
     plant(monkeypatch)

@@ -69,10 +69,12 @@ def found_by_pyright(project: Path) -> dict[str, set[int]]:
     return found
 
 
+@pytest.mark.long
 def test_mypy_finds_every_mistake_and_no_other(project: Path) -> None:
     assert found_by_mypy(project) == {"right.py": set(), "wrong.py": MISTAKES}
 
 
 @pytest.mark.skipif(importlib.util.find_spec("basedpyright") is None, reason="basedpyright is not installed")
+@pytest.mark.long
 def test_pyright_finds_every_mistake_and_no_other(project: Path) -> None:
     assert found_by_pyright(project) == {"right.py": set(), "wrong.py": MISTAKES}

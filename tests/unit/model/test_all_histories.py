@@ -120,6 +120,7 @@ def position_in(ledger: Ledger, forks: tuple[tuple[str, Fork], ...]) -> Callable
 
 
 @pytest.mark.slow
+@pytest.mark.long
 def test_a_server_with_more_of_the_writes_that_count_has_the_higher_position() -> None:
     counts = judged(3, by_position)
     print(counts)

@@ -136,6 +136,7 @@ def violations(size):
 
 
 @pytest.mark.parametrize("size", [THREE, FIVE])
+@pytest.mark.long
 def test_no_confirmed_write_is_overwritten_but_the_last_second_before_a_power_failure(size) -> None:
     assert list(violations(size)) == []
 

@@ -160,6 +160,7 @@ def test_a_cold_start_is_one_finished_entry_with_its_downtime(seed: int, with_se
 
 @pytest.mark.slow
 @pytest.mark.parametrize("profile", ["init", "durable", "default"])
+@pytest.mark.long
 def test_in_simulated_runs_only_a_sentinels_last_attempt_is_running(profile: str) -> None:
     for seed in range(12):
         log = run_options(draw(seed) if profile == "default" else draw(seed, profile)).event_log

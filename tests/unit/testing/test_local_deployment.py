@@ -77,6 +77,7 @@ def test_a_frozen_master_is_replaced_and_answers_when_it_is_thawed(deployment: L
     assert role(old)
 
 
+@pytest.mark.long
 def test_a_cut_connection_is_silent_and_goes_on_when_it_is_healed(deployment: LocalDeployment) -> None:
     master = deployment.master
     replica = next(server for server in deployment.servers if server != master)

@@ -183,6 +183,7 @@ def test_it_fails_over_for_real() -> None:
 
 
 @pytest.mark.real
+@pytest.mark.long
 def test_the_program_of_the_page_shows_a_failover() -> None:
     page = EXAMPLE.parent.parent / "other-systems.md"
     (program,) = re.findall(r"^```python\n(.*?)^```$", page.read_text(), re.DOTALL | re.MULTILINE)

@@ -14,6 +14,7 @@ pytestmark = pytest.mark.real
 PAGE = Path(__file__).resolve().parents[3] / "docs/testing.md"
 
 
+@pytest.mark.long
 def test_the_tests_of_the_page_pass(tmp_path: Path) -> None:
     shown = re.findall(r"^```python\n(.*?)^```$", PAGE.read_text(), re.DOTALL | re.MULTILINE)
     for number, program in enumerate(shown):
