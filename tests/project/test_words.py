@@ -2,8 +2,13 @@
 
 from __future__ import annotations
 
+import ast
+import io
 import re
 import subprocess
+import textwrap
+import tokenize
+from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
@@ -95,3 +100,87 @@ def test_a_paraphrase_is_found_in_prose_only() -> None:
 def test_a_heading_has_the_term_that_operators_search_for(term: str) -> None:
     pages = "".join(page.read_text() for page in ROOT.glob("docs/*.md"))
     assert re.search(rf"^#+ .*{term}", pages, re.IGNORECASE | re.MULTILINE)
+
+
+SOURCE_PARAPHRASES = PARAPHRASES | {
+    r"(?<![-/])(?-i:I)(?![-/])|my|me|mine|myself": "this sentinel",
+    r"(?<!all )at once": "immediately, concurrently",
+    r"roll calls?": "majority check",
+    r"(?:an|operator's|operators') orders?(?! of| that| in which)": "command, request, override",
+    r"(?:sends?|sent|refuses?|refused|obeys?|obeyed) (?:no |the |its )?orders?": "command",
+    r"somebody|nobody": "the client, no sentinel, or whichever is meant",
+    r"cut lines?": "network partition",
+}
+"""Docstrings, comments and private names follow the manual, and are not written in the first person."""
+SOURCE_PATTERNS = {
+    re.compile(rf"\b(?:{words})\b".replace(" ", r"\s"), re.IGNORECASE): term
+    for words, term in SOURCE_PARAPHRASES.items()
+}
+PACKAGE = ROOT / "trio_sentinel"
+SOURCES = sorted(path for path in PACKAGE.iterdir() if path.suffix == ".py" or (path / "__init__.py").exists())
+
+
+def _prose(source: str) -> Iterator[tuple[int, str]]:
+    """Docstrings, blocks of comments and the words of private names, each with the number of its first line."""
+    for node in ast.walk(ast.parse(source)):
+        if isinstance(node, ast.Expr) and isinstance(node.value, ast.Constant) and isinstance(node.value.value, str):
+            yield node.lineno, node.value.value
+    comments: list[str] = []
+    first = 0
+    for token in tokenize.generate_tokens(io.StringIO(source).readline):
+        line = token.start[0]
+        if token.type == tokenize.NAME and token.string.startswith("_"):
+            yield line, re.sub(r"_|(?<=[a-z])(?=[A-Z])", " ", token.string)
+        elif token.type == tokenize.COMMENT:
+            if line != first + len(comments):
+                yield first, "\n".join(comments)
+                first, comments = line, []
+            comments.append(token.string.lstrip("# "))
+    yield first, "\n".join(comments)
+
+
+def source_paraphrases(source: str) -> list[tuple[int, str]]:
+    lines: list[int] = []
+    texts: list[str] = []
+    for first, text in _prose(source):
+        prose = re.sub(r"`[^`]*`", lambda quoted: "|" + "\n" * quoted[0].count("\n"), text) + " |"
+        for line, part in enumerate(prose.split("\n"), first):
+            lines.append(line)
+            texts.append(" ".join(part.split()))
+    whole = "\n".join(texts)
+    return sorted(
+        (lines[whole.count("\n", 0, found.start())], f"'{' '.join(found[0].split())}': write {term}")
+        for pattern, term in SOURCE_PATTERNS.items()
+        for found in pattern.finditer(whole)
+    )
+
+
+@pytest.mark.parametrize("part", SOURCES, ids=lambda part: part.name)
+def test_the_source_uses_the_usual_terms(part: Path) -> None:
+    found = [
+        f"{path.relative_to(ROOT)}:{line}: {advice}"
+        for path in (sorted(part.rglob("*.py")) if part.is_dir() else [part])
+        for line, advice in source_paraphrases(path.read_text())
+    ]
+    if found:
+        pytest.fail("\n".join(found), pytrace=False)
+
+
+def test_a_paraphrase_is_found_in_docstrings_comments_and_private_names_only() -> None:
+    source = """
+        '''The master is
+        cut off.'''
+        LIMIT = 1
+        '''Of my peers.'''
+        # The failover is under
+        # way.
+        def _is_in_force(in_force): return "a stranger"
+        class _RollCall: ...  # no I/O for a `stranger`
+    """
+    assert source_paraphrases(textwrap.dedent(source)) == [
+        (3, "'cut off': write partitioned"),
+        (5, "'my': write this sentinel"),
+        (6, "'under way': write in flight"),
+        (8, "'in force': write active"),
+        (9, "'Roll Call': write majority check"),
+    ]
