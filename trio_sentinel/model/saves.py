@@ -69,9 +69,9 @@ class Saves:
         """Announcements of votes and epochs that could not be saved yet."""
         self._promises: list[_Promise] = []
         self._raised: tuple[Epoch, int] = 0, 0
-        """The epoch of my last attempt, and the first save that contained it."""
+        """The epoch of this sentinel's last attempt, and the first save that contained it."""
         self._orders: list[tuple[int, StandingOrder]] = []
-        """The standing orders that a client gave here, with the first save that contains each, until that is over."""
+        """The overrides that a client set here, with the first save that contains each, until that is over."""
         self._retry_at_ms: Millis | None = None
 
     # ------------------------------------------------------------ before a save
@@ -110,11 +110,11 @@ class Saves:
                 self._promises.append(_Promise(self.version, event.subject.master, event.epoch))
 
     def note_order(self, order: StandingOrder) -> None:
-        """A client has given a standing order. Its event is about to ask for a save."""
+        """A client has set an override. Its event is about to ask for a save."""
         self._orders.append((self.version + 1, order))
 
     def lost_orders(self, version: int) -> Iterator[StandingOrder]:
-        """The standing orders that the save `version`, which failed, should have contained. Their clients get an error,
+        """The overrides that the save `version`, which failed, should have contained. Their clients get an error,
         so they must not hold later."""
         lost = [order for since, order in self._orders if since <= version]
         self._orders = [(since, order) for since, order in self._orders if since > version]
@@ -123,7 +123,7 @@ class Saves:
         )
 
     def _drop_waiting_pause(self, link: ServerLink, released: list[Effect]) -> None:
-        """UnpauseWriters does not wait for the disk. An order to pause the writers that waits there, or did until now,
+        """UnpauseWriters does not wait for the disk. A command to pause the writers that waits there, or did until now,
         would be sent after it, and nothing would end that pause. So it is dropped."""
         for effects in (released, *(effects for _, effects in self.held)):
             dropped = [x for x in effects if isinstance(x, PauseWriters | HandOver | Repoint) and x.link == link]

@@ -43,13 +43,13 @@ from trio_sentinel.model.values import (
 PUBSUB_SILENT = "no Pub/Sub messages received"
 """The reason for closing a Pub/Sub connection that has stopped delivering hellos."""
 MIN_REDIAL_MS = 100
-"""A lost connection is tried again after this long, then ever more slowly up to the PING period, so that a server
-that restarts is seen as back before it is called down."""
+"""A lost connection is retried after this long, then ever more slowly up to the PING period, so that a server
+that restarts is seen as back before it is marked as down."""
 MASTER_REDIAL_MS = 20
 """The same for a master, where few are watched: if it restarts with older data, its replicas may copy that within a
 second."""
 REDIAL_GRID_MS = 50
-"""Lost connections are tried again at multiples of this."""
+"""Lost connections are retried at multiples of this."""
 PENDING_LIMIT = 100
 """No more probes are sent over a link with this many unanswered commands, for each master that shares it
 (protocol/monitoring.md 2.5)."""
@@ -61,7 +61,7 @@ MAX_DENIED = 16
 
 
 def _redial_due_ms(s: Situation, observed: LinkObservation, connection: ChannelObservation) -> Millis:
-    """When a connection that is not open is tried again: immediately the first time, then at growing intervals,
+    """When a connection that is not open is retried: immediately the first time, then at growing intervals,
     rounded up so that many lost connections are tried at the same moment. Where time is short, a server that has been
     gone for a long time is tried half as often; one that was lost just now may be the only one to promote."""
     if connection.wanted_at_ms is None:
@@ -90,13 +90,13 @@ def dial(
 ) -> Millis:
     """Open a connection if it is not open and it is time to try again; returns when to look again.
 
-    An attempt may hang, because where packets are dropped nobody refuses it. So after an attempt this is the first
+    An attempt may hang, because no refusal arrives where packets are dropped. So after an attempt this is the first
     moment at which ``close_silent_command`` or ``close_silent_pubsub`` may give it up.
     """
     if connection.open or connection.opening:
         return NEVER_MS
     if observed.address.port == 0:
-        observed.had_turn = True  # nobody can reach it
+        observed.had_turn = True  # it is unreachable
         return NEVER_MS
     if not observed.had_turn:
         s.connect_queue.wait(observed)
@@ -216,7 +216,7 @@ def forget_questions(s: Situation, observed: PeerObservation) -> None:
     for opinion in _opinions_of(s, observed):
         opinion.asking.end()
         opinion.greeting.end()
-        opinion.asked_about = opinion.said = None  # it may have been started again without its file
+        opinion.asked_about = opinion.said = None  # it may have been restarted without its file
     observed.sent_overrides = ()
 
 
@@ -239,7 +239,7 @@ def close_silent_command(
 
 def close_blocked_command(s: Situation, master: Master, observed: ServerObservation, effects: list[Effect]) -> Millis:
     """Close a command connection on which a PING waits behind a hello of ours. A server whose writes are paused does
-    not answer a PUBLISH, nor anything sent after it, but it answers a PING over a new connection. If it were called
+    not answer a PUBLISH, nor anything sent after it, but it answers a PING over a new connection. If it were marked as
     down, there would be a needless failover (rule R3)."""
     sent_at_ms, ping_ms = observed.greeting.sent_at_ms, observed.ping_since_ms
     if not (observed.greeting.in_flight and observed.command.open) or sent_at_ms is None or ping_ms is None:
@@ -275,7 +275,7 @@ def close_silent_pubsub(s: Situation, observed: ServerObservation, effects: list
 
 
 def close_link(s: Situation, observed: ServerObservation | PeerObservation, reason: str) -> Iterator[Effect]:
-    """Close all connections of a link; they are opened again at once."""
+    """Close all connections of a link; they are reopened immediately."""
     observed.lose(Channel.COMMAND, s.now_ms)
     observed.command.wanted_at_ms = None
     if isinstance(observed, ServerObservation):

@@ -54,7 +54,7 @@ def _is_right(s: Situation, observed: ServerObservation) -> bool:
 
 
 def next_address(s: Situation, host: str) -> str | None:
-    """Where `host` leads if nobody is found at its current address; None without another one, or while it still leads
+    """Where `host` leads if nothing answers at its current address; None without another one, or while it still leads
     somewhere."""
     addresses = s.observations.addresses.get(host, ())
     if len(addresses) < 2 or _leads_somewhere(s, host):
@@ -82,7 +82,8 @@ def begin_trial(s: Situation, observed: ServerObservation) -> None:
 
 
 def find_master(s: Situation, observed: ServerObservation, reading: InfoReading) -> Iterator[Effect]:
-    """See whether the name of a master has led to a master. If not, the connection is given up for the next address."""
+    """See whether the name of a master has led to a master. If not, the connection is closed to try the next
+    address."""
     host = observed.address.host
     others = len(s.observations.addresses.get(host, ()))
     # In durable mode a master restarts detached. So does any server in an election: the name must be unambiguous.
@@ -98,14 +99,14 @@ def find_master(s: Situation, observed: ServerObservation, reading: InfoReading)
     observed.lose(Channel.PUBSUB, s.now_ms)
     if since_ms is not None:
         observed.ping_since_ms = since_ms
-    if others and observed.refusals % others:  # each address is tried at once, and after all of them there is a pause
+    if others and observed.refusals % others:  # each address is tried immediately, with a pause after each round
         observed.command.wanted_at_ms = None
         observed.polling.make_due()
     yield CloseLink(observed.link, None, "its hostname resolved to a server that is not a master")
 
 
 def note_unusable(s: Situation, name: str, host: str, shown: str, run_id: RunId | None = None) -> None:
-    """A replica or sentinel announces an address where nobody can be reached: it is missing, and this is why."""
+    """A replica or sentinel announces an unreachable address: it is missing, and this is why."""
     fault = fault_of(host, names=s.state.settings.resolve_hostnames) or "it is not a valid address"
     noted, key = s.observations.masters[name].unusable, run_id or shown
     if key in noted or len(noted) < MAX_UNUSABLE:

@@ -38,8 +38,9 @@ from trio_sentinel.model.values import (
 )
 
 CORRECTION_GAP_MS = (1000, 10_000)
-"""A replica that does not obey gets the order again no sooner than this, and ever less often. The order is sent with an
-INFO, whose reply would cause the next order at once: one that cannot obey would get orders without end."""
+"""A replica that does not obey is sent the command again no sooner than this, and ever less often. The command is sent
+with an INFO, whose reply would cause the next command immediately: one that cannot obey would be sent commands
+forever."""
 MAX_REMOVED = 1024
 """The members of at most this many removed masters are remembered ..."""
 MONITORED_AGAIN_MS = 60_000
@@ -170,7 +171,8 @@ def restart_clocks(s: Situation, name: str, but: Address | None) -> None:
     """After a switch or a reset, what was heard before no longer counts
     (protocol/failover.md 4, defect Q7, Q15). Connections stay: they lead to the same servers.
 
-    The server `but` keeps its time without a reply: I promoted it and have watched it since, and it may have died."""
+    The server `but` keeps its time without a reply: this sentinel promoted it and has monitored it since, and it may
+    have died."""
     timer = s.observations.masters[name]
     for observed in timer.servers.values():
         if observed.address != but:
@@ -244,7 +246,7 @@ def _master_moved(s: Situation, event: e.MasterSwitched | e.MasterReset) -> Iter
         observed = s.server(s.state.masters[event.subject.master])
         if timer.lineage.in_doubt and observed.command.open:
             timer.lineage = Lineage()  # whoever answers is believed
-        # The next INFO comes a second later and not at once: scripts that ask right after RESET expect no replicas.
+        # The next INFO comes a second later and not immediately: scripts that ask right after RESET expect no replicas.
         # But where another server has answered, the master would count as down before that.
         if observed.dns_changed_at_ms is None and not observed.foreign_reason:
             observed.polling.put_off(s.now_ms)

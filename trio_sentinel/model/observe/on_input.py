@@ -40,9 +40,9 @@ from trio_sentinel.model.values import (
 MAX_UNRESOLVABLE = 10_000
 """At most this many names without an address are remembered, because others choose these names."""
 MAX_STRANGERS = 32
-"""At most this many sentinels that do not prove themselves are remembered, to be shown."""
+"""At most this many unauthenticated peers are remembered, to be shown."""
 MAX_COPIES = 8
-"""At most this many sentinels with my id are remembered."""
+"""At most this many sentinels with this sentinel's id are remembered."""
 HELLOS_OF_A_LIVING_ONE = 3
 MOST_SILENT_PERIODS = 5
 """A forgotten sentinel counts as alive after this many hellos, with no gap longer than this many periods."""
@@ -62,7 +62,7 @@ def _hello_heard(s: Situation, heard: i.HelloHeard) -> tuple[str, ...] | None:
         if (speaks_for_itself and heard.proof is Proof.NONE) or not trust.is_heard(
             s.state, hello.run_id, address, heard.proof
         ):
-            _note_stranger(s, Stranger(hello.run_id, address, hello.master))
+            _note_unauthenticated_peer(s, Stranger(hello.run_id, address, hello.master))
             return None
         if not trust.may_join(s.state, hello.run_id, address, heard.proof):
             return (hello.master,) if _says_more(s, hello) else None
@@ -91,7 +91,7 @@ def _hello_heard(s: Situation, heard: i.HelloHeard) -> tuple[str, ...] | None:
     if same and hello.config_epoch <= master.config_epoch and hello.current_epoch <= s.state.current_epoch:
         if disputed:
             opinion.known_hello = replace(hello)  # a copy, so that the next one is looked at as well
-            return NO_MASTERS  # two addresses of one server may contradict each other for ever
+            return NO_MASTERS  # two addresses of one server may contradict each other forever
         opinion.known_hello = hello
         return None
     if not same and (peer := s.observations.peers.get(hello.run_id)) is not None:
@@ -121,7 +121,7 @@ def _bad_hello_heard(s: Situation, heard: i.BadHelloHeard) -> None:
         names.note_unusable(s, heard.master, heard.host, heard.host, heard.run_id)
 
 
-def _note_stranger(s: Situation, stranger: Stranger) -> None:
+def _note_unauthenticated_peer(s: Situation, stranger: Stranger) -> None:
     known = stranger.master in s.state.masters and stranger.run_id != s.state.my_id
     if known and len(s.observations.strangers) < MAX_STRANGERS:
         s.observations.strangers.setdefault(stranger.run_id, stranger)
@@ -146,7 +146,7 @@ def _says_more(s: Situation, hello: Hello) -> bool:
 
 
 def _note_copy(s: Situation, hello: Hello) -> None:
-    """Somebody says hello under my id. Usually it is myself: servers send my hellos back to me."""
+    """A hello carries this sentinel's id. Usually it is its own: servers echo its hellos back to it."""
     master, address = s.state.masters.get(hello.master), Address(hello.host, hello.port)
     copies = s.observations.copies
     if master is None or topology.is_mine(s, master, address):

@@ -69,6 +69,6 @@ def note_overload(s: Situation) -> None:
 
 
 def is_crowd_down(s: Situation, good_for_ms: Millis = FALLEN_GAP_MS) -> bool:
-    """Whether ten masters stopped answering just now, so that for some seconds nobody else matters. Where fewer are
+    """Whether ten masters stopped answering just now, so that for some seconds no other master matters. Where fewer are
     many, as in simulations, fewer are a crowd."""
     return len(s.fallen(good_for_ms)) >= min(CROWD, s.pace.many_masters)

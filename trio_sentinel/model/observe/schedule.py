@@ -85,7 +85,7 @@ def is_idle(timer: Timer) -> bool:
 def judged_links(s: Situation, timers: Iterable[Timer], now_ms: Millis) -> list[LinkId]:
     """The links that must be read before these timers judge their silence."""
     found: dict[LinkId, None] = {}
-    quiet_since_ms = now_ms - 3 * s.state.timing.publish_period_ms  # now the pub/sub connection is given up
+    quiet_since_ms = now_ms - 3 * s.state.timing.publish_period_ms  # now the pub/sub connection is closed
     for timer in timers:
         if timer.gone:
             continue

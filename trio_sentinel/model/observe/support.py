@@ -84,8 +84,8 @@ def note_pong(s: Situation, peer: PeerObservation) -> None:
 
 
 def _is_silent(s: Situation, master: Master, peer: PeerObservation) -> bool:
-    """With many masters, replies can lie unread for seconds when several fail over at once. So the failure detector
-    decides then, which reads them first. Only in TILT does the time count, because this process was frozen."""
+    """With many masters, replies can lie unread for seconds when several fail over concurrently. So the failure
+    detector decides then, which reads them first. Only in TILT does the time count, because this process was frozen."""
     down_after_ms = master.settings.down_after_ms
     if len(s.state.masters) >= MANY_MASTERS:
         was_frozen = s.state.tilt_since_ms is not None and _silent_ms(s, peer) > down_after_ms

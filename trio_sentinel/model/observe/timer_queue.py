@@ -15,7 +15,7 @@ from trio_sentinel.model.observe import schedule
 from trio_sentinel.model.values import Millis
 
 LOOKS_AT_ONCE: Final = 256
-"""At most this many timers are taken at once, so that other tasks can run before the rest."""
+"""At most this many timers are taken in one batch, so that other tasks can run before the rest."""
 
 
 class TimerQueue:

@@ -113,7 +113,7 @@ def ancestry(forks: Mapping[str, Fork], point: Point) -> dict[str, int]:
 class Timeline:
     """Orders datasets. `replids` are those of the ledger, and `forks` all that are known.
 
-    The path of the newest entry comes first. Writes that a failover or restart cut off come after it, so they only
+    The path of the newest entry comes first. Writes that a failover or restart discarded come after it, so they only
     decide between servers that have the same part of that path."""
 
     def __init__(self, replids: Iterable[str], forks: Mapping[str, Fork]) -> None:

@@ -1,4 +1,4 @@
-"""Standing orders: what an operator wants of all sentinels together, until when.
+"""Overrides: what an operator wants of all sentinels together, until when.
 
 A kind of order is a class here, and a rule that asks ``overrides.py`` for it. All else is common to all kinds:
 `decide/overrides.py` takes, ends and merges them, `observe/probes/overrides.py` tells them to the other sentinels, and
@@ -6,7 +6,7 @@ the file of each sentinel keeps them.
 
 1. There is one order for each `what`. Of two, the later one holds (`StandingOrder.rank`): so sentinels that heard the
    same orders end with the same ones, in whatever sequence they came.
-2. Every order has an end. An order that was taken back stays known, as one that is `over`, until nobody can have the
+2. Every override expires. One that was revoked stays known, as one that is `over`, until no sentinel can have the
    old one any more.
 """
 
@@ -24,7 +24,7 @@ MIN_LENGTH_MS: Final = 1000
 MAX_LENGTH_MS: Final = 30 * 86_400_000
 """No order holds for longer, whatever clocks say."""
 REMEMBERED_MS: Final = 86_400_000
-"""How long it is remembered, at least, that an order was taken back."""
+"""How long it is remembered, at least, that an override was revoked."""
 MOST_AHEAD_MS: Final = 2**41
 """An order that seems to be given later than this from now, 70 years, was made up. Clocks without a battery begin in
 1970."""
@@ -41,7 +41,7 @@ class Pause(Struct, frozen=True, kw_only=True, tag="pause"):
 
 
 class Forget(Struct, frozen=True, kw_only=True, tag="forget"):
-    """One replica or sentinel of a master is gone for good. Nobody watches it until it is really back."""
+    """One replica or sentinel of a master is gone for good. No sentinel monitors it until it is really back."""
 
     master: str
     replica: Address | None = None
@@ -52,7 +52,7 @@ class Forget(Struct, frozen=True, kw_only=True, tag="forget"):
 
 
 class Drain(Struct, frozen=True, kw_only=True, tag="drain"):
-    """A machine is about to stop: masters leave it, and nobody there is promoted until it has been started again."""
+    """A machine is about to stop: masters leave it, and no server there is promoted until it has been restarted."""
 
     master: ClassVar[None] = None
     host: str
@@ -94,7 +94,7 @@ class StandingOrder(Struct, frozen=True, kw_only=True):
 
 
 class Known(Struct, frozen=True):
-    """An order as this sentinel has it."""
+    """An override as this sentinel has it."""
 
     order: StandingOrder
     since_ms: Millis

@@ -1,7 +1,7 @@
 """The facts by which servers are compared.
 
 They are in the INFO text that a sentinel keeps anyway. It is parsed here on demand, and not by ``wire/readings.py`` on
-arrival, so monitoring costs nothing extra until somebody asks.
+arrival, so monitoring costs nothing extra until a profile is requested.
 """
 
 from __future__ import annotations
@@ -131,7 +131,7 @@ def _version(info: bytes) -> Version | None:
 
 
 def _modules(info: bytes) -> dict[str, int] | None:
-    """None if the section is missing, as in Redis 5, or was cut off."""
+    """None if the section is missing, as in Redis 5, or was truncated."""
     begin = info.rfind(b"\n# Modules\r")
     end = -1 if begin < 0 else info.find(b"\r\n\r\n", begin, begin + _MODULES_SECTION)
     if end < 0:

@@ -26,11 +26,11 @@ from trio_sentinel.model.state import Master
 from trio_sentinel.model.values import Millis, RunId
 
 LONGEST_MS: Final = 8000
-"""A roll call fails after `reach.SILENT_MS` of silence. It takes longer only while it waits for the hello of a sentinel
-that has just come back."""
+"""A majority check fails after `reach.SILENT_MS` of silence. It takes longer only while it waits for the hello of a
+sentinel that has just come back."""
 
 
-class _RollCall(Struct, eq=False):
+class _MajorityCheck(Struct, eq=False):
     answer: Answer
     unconfirmed: list[str]
     """Those for which too few sentinels have answered yet."""
@@ -39,11 +39,11 @@ class _RollCall(Struct, eq=False):
 
 
 class MajorityChecks:
-    """The roll calls of one engine."""
+    """The majority checks of one engine."""
 
     def __init__(self, s: Situation, drains: Drains) -> None:
         self._s, self._drains = s, drains
-        self._calls: list[_RollCall] = []
+        self._calls: list[_MajorityCheck] = []
 
     def begin(
         self,
@@ -54,7 +54,7 @@ class MajorityChecks:
         """Give `answer` unless this sentinel is in a minority for one of `masters`. `applied`: the request, if it has
         changed an override here."""
         s, masters = self._s, list(masters)
-        call = _RollCall(answer, [master.name for master in masters], s.now_ms, applied)
+        call = _MajorityCheck(answer, [master.name for master in masters], s.now_ms, applied)
         self._calls.append(call)
         yield from self._check(call)
         asked = masters if call.unconfirmed else []
@@ -62,7 +62,7 @@ class MajorityChecks:
             ping.begin_majority_check(s, s.peer(run_id))
 
     def check(self) -> Iterator[Answer]:
-        """Answer the roll calls that are decided."""
+        """Answer the majority checks that are decided."""
         for call in tuple(self._calls):
             yield from self._check(call)
 
@@ -77,7 +77,7 @@ class MajorityChecks:
         """When to check again."""
         return self._s.now_ms + LOOK_MS if self._calls else NEVER_MS
 
-    def _check(self, call: _RollCall) -> Iterator[Answer]:
+    def _check(self, call: _MajorityCheck) -> Iterator[Answer]:
         s = self._s
         masters = [s.state.masters[name] for name in call.unconfirmed if name in s.state.masters]
         lacking = {one.name: why for one in masters if (why := reach.minority(one, self._answered(one, call)))}
@@ -93,7 +93,7 @@ class MajorityChecks:
         else:
             yield call.answer
 
-    def _answered(self, master: Master, call: _RollCall) -> list[RunId]:
+    def _answered(self, master: Master, call: _MajorityCheck) -> list[RunId]:
         """After a long silence, a sentinel must also have said again where the master is."""
         s = self._s
         return [
@@ -105,5 +105,5 @@ class MajorityChecks:
         ]
 
 
-def _refusal(call: _RollCall, reason: Reason) -> Answer:
+def _refusal(call: _MajorityCheck, reason: Reason) -> Answer:
     return Answer(call.answer.request, Refused(reason if call.applied is None else noted(reason, Note.RECORDED)).value)

@@ -1,4 +1,4 @@
-"""The switchovers that somebody waits for. Each is answered once, when it is over: the state needs nothing of this."""
+"""The switchovers that a client waits for. Each is answered once, when it is over: the state needs nothing of this."""
 
 from __future__ import annotations
 
@@ -26,18 +26,18 @@ GIVEN_UP: dict[e.Abort, str] = {
     e.Abort.MASTER_TIMEOUT: "the master did not hand over in time",
     e.Abort.BY_OPERATOR: "it was cancelled by SENTINEL RESET or REMOVE",
 }
-"""Why a move was given up."""
+"""Why a switchover was aborted."""
 FOLLOWING_MS = 5000
 """The other replicas usually follow within a second. The answer waits for them no longer than this."""
 
 AGAIN_MS = 500
-"""A move is tried again after this time: the replicas must connect to the old master again."""
+"""A switchover is retried after this time: the replicas must connect to the old master again."""
 LEAST_MS = 2000
 """With less time left it is not."""
 
 
 class _Move(Struct, eq=False):
-    """One move that is under way."""
+    """One switchover in flight."""
 
     asked: SwitchoverAsked
     old: Address
@@ -52,7 +52,7 @@ class _Move(Struct, eq=False):
     released_at_ms: Millis = 0
     order: Switchover | None = None
     again_at_ms: Millis | None = None
-    """When it is tried again, because something was late."""
+    """When it is retried, because something was late."""
 
 
 class Switchovers:
@@ -81,7 +81,7 @@ class Switchovers:
                 move.order = self._order(name) if name in self._s.state.masters else None
 
     def _again_at_ms(self, name: str, move: _Move) -> Millis:
-        """When a move is tried again. One that another sentinel leads is left time to succeed, and to be heard of."""
+        """When a switchover is retried. One that another sentinel leads is left time to succeed, and to be heard of."""
         assert move.again_at_ms is not None and move.order is not None
         master = self._s.state.masters[name]
         at_ms = max(move.again_at_ms, candidacy.next_attempt_at_ms(self._s, master))
@@ -95,7 +95,7 @@ class Switchovers:
         return min((self._again_at_ms(name, move) for name, move in waiting), default=NEVER_MS)
 
     def refused(self, name: str, why: str) -> Iterator[Answer]:
-        """It cannot be tried again."""
+        """It cannot be retried."""
         yield self._fail(name, self._moves[name], f"{why}. {self._what_holds(name)}")
 
     def hear(self, name: str | None, event: Any) -> Iterator[Answer]:
@@ -172,7 +172,7 @@ class Switchovers:
         return Answer(move.asked.request, None, moved=moved)
 
     def _fulfilled(self, name: str, move: _Move, at: Address) -> Answer:
-        """Somebody else ordered the same elsewhere and it is done, or a rescue has kept the master."""
+        """The same switchover was requested elsewhere and is done, or a rescue has kept the master."""
         del self._moves[name]
         return Answer(move.asked.request, None, moved=Moved(old=at, new=at, paused_ms=0, took_ms=0, follow=True))
 

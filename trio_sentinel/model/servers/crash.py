@@ -4,7 +4,7 @@ When a process ends, its machine ends the connections to it and refuses new ones
 as ``crash_after`` says counts as down. Without that setting nothing here has an effect. Some things look alike:
 
 - The process restarted sooner: a connection is accepted meanwhile.
-- The listen queue is full, the machine is gone, or the network drops packets: nobody answers, and nobody refuses.
+- The listen queue is full, the machine is gone, or the network drops packets: there is no reply and no refusal.
 - A firewall, a load balancer or another port keeps only new connections out: one that was open before stays open, or a
   replica still has its link to the master.
 """
@@ -37,7 +37,7 @@ def has_worked(s: Situation, observed: ServerObservation) -> bool:
 
 
 def is_certain(s: Situation, observed: ServerObservation) -> bool:
-    """Whether connections were refused for long enough. The last attempt must have begun that late: if nobody answers
+    """Whether connections were refused for long enough. The last attempt must have begun that late: if nothing answers
     any more, time alone proves nothing."""
     since_ms, crash_after_ms = observed.refused_since_ms, s.state.extras.detect.crash_after_ms
     return since_ms is not None and crash_after_ms is not None and observed.refused_at_ms - since_ms >= crash_after_ms
@@ -54,9 +54,9 @@ def gone_since_ms(s: Situation, master: Master) -> Millis | None:
 
 
 def _may_live(s: Situation, master: Master, observed: ServerObservation) -> bool:
-    """Whether somebody may still be connected to the master: I, or a replica that says so, or has not been heard since
-    while no other was. A replica that has never had its link cannot have lost it: it was just told to follow this
-    master, and may be copying its data. One that follows another server has nothing to say."""
+    """Whether the master may still have a connection: from this sentinel, or a replica that says so, or has not been
+    heard since while no other was. A replica that has never had its link cannot have lost it: it was just told to
+    follow this master, and may be copying its data. One that follows another server has nothing to say."""
     if observed.pubsub.open:
         return True
     servers = [s.server(master, address) for address in master.replicas]

@@ -1,4 +1,4 @@
-"""Which standing orders hold now, and for whom. Each rule that obeys one asks here, and may end it."""
+"""Which overrides are active, and for which targets. Each rule that obeys one asks here, and may end it."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ def active_as(s: Situation, what: What) -> list[Known]:
 
 
 def end_override(s: Situation, known: Known, why: str) -> StandingOrderEnded:
-    """What an order was for has come: it is over for all sentinels."""
+    """The purpose of an override is fulfilled: it is over for all sentinels."""
     order, left_ms = known.order, known.ends_at_ms - s.now_ms
     ended = replace(
         order,
@@ -86,7 +86,7 @@ def is_moving_to(s: Situation, master: Master, what: Drain) -> bool:
 
 
 def forgotten(s: Situation, master: str) -> Iterator[tuple[Known, Forget]]:
-    """The orders to forget somebody who belongs to a master."""
+    """The overrides that forget a replica or sentinel of a master."""
     for what, known in s.state.standing.items():
         if isinstance(what, Forget) and what.master == master and active(s, what) is not None:
             yield known, what

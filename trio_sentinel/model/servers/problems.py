@@ -87,8 +87,8 @@ RIGHTS: Final = ("multi", "exec", "slaveof", "config|rewrite", "client|kill")
 
 
 def denied_commands(errors: Sequence[str], master: Master, who: str = IT) -> Iterator[Reason]:
-    """What would keep a server from being promoted, or from following another one, by its own word. Rights that are
-    missing are told together, with the command that gives all."""
+    """What would keep a server from being promoted, or from following another one, by its own report. Permissions that
+    are missing are reported together, with the command that gives all."""
     rights = [right for error in errors if (right := _missing_right(error))]
     if rights:
         user = master.settings.auth_user or "default"

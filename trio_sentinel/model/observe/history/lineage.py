@@ -5,14 +5,14 @@ a master before its INFO came over the same connection, and shows nothing that s
 
 - by its data (replication ids), or by its process (run id), which have been seen with this master;
 - by what it does: it follows this master or one of its replicas;
-- by having nothing to lose: it is empty, and nobody else uses it.
+- by having nothing to lose: it is empty, and no other deployment uses it.
 
-It is a stranger if it has data of another history, replicas that nobody here knows, or a sentinel that does not belong
-to us and calls it its master. So is a server of another master that this sentinel watches. A master that is started
-again from an append-only file has a new history, too. So one more thing counts: whether it may be the master of before,
-started after that one was last heard.
+It is a foreign server if it has data of another history, replicas that are unknown here, or a sentinel that does not
+belong to us and calls it its master. So is a server of another master that this sentinel watches. A master that is
+restarted from an append-only file has a new history, too. So one more thing counts: whether it may be the master of
+before, started after that one was last heard.
 
-What a sentinel knows of the data survives its own restart (`Master.ledger`). Somebody else may have the address of
+What a sentinel knows of the data survives its own restart (`Master.ledger`). Another server may have the address of
 the master since, so a server there with other data is believed only when the members say that it is the master, or when
 no sentinel of others speaks on it.
 """
@@ -33,8 +33,8 @@ from trio_sentinel.model.values import Address, InfoReading, Proof, Role
 MAX_KNOWN = 4096
 """At most this many histories and processes of one master are remembered."""
 ACQUAINTED_MS = 10_000
-"""By then, the known sentinels have told a sentinel that was started again what they know, and those of others have
-spoken."""
+"""By then, the known sentinels have updated a restarted sentinel, and those of other deployments have
+sent hellos."""
 STARTED_TOGETHER_MS = 60_000
 """Processes of one machine are started within this time."""
 MARGIN_MS = 5000
@@ -87,7 +87,7 @@ def _is_copy(reading: InfoReading, lineage: Lineage) -> bool:
 
 
 def adopt(s: Situation, master: Master, address: Address) -> None:
-    """Remember a server that was promoted by us: it is ours by that. A sentinel that was started again may know no
+    """Remember a server that was promoted by us: it is ours by that. A sentinel that was restarted may know no
     other history yet."""
     observed, lineage = s.server(master, address), s.lineage(master)
     for history in filter(None, (observed.replid, observed.replid2)):
@@ -98,8 +98,9 @@ def adopt(s: Situation, master: Master, address: Address) -> None:
 
 
 def follow_hello(s: Situation, master: Master) -> None:
-    """A newer configuration names the master. It may be old news from a sentinel that was off as well, and somebody
-    else may have that address by now. So data that have nothing in common with ours are in doubt, as after a start."""
+    """A newer configuration names the master. It may be old news from a sentinel that was off as well, and another
+    server may have that address by now. So data that have nothing in common with ours are in doubt, as after a
+    start."""
     observed, lineage = s.server(master), s.lineage(master)
     known = (
         observed.run_id in lineage.processes
@@ -151,7 +152,7 @@ def _servers(master: Master) -> set[Address]:
 def _why_no_master_of_ours(
     s: Situation, observed: ServerObservation, reading: InfoReading, unknown: list[Address], lineage: Lineage
 ) -> str:
-    """Where the master is, operators have said. So a master that was started again is believed, whatever its data are,
+    """Operators configured the master's address. So a restarted master is trusted, whatever data it has,
     and so is one that our replicas follow."""
     if not lineage.histories or not _ran_before(s, observed, reading) or len(unknown) < len(reading.replicas):
         return ""
@@ -181,7 +182,7 @@ def _why_no_replica_of_ours(
     data = "data" if reading.keys is None else "1 key" if reading.keys == 1 else f"{reading.keys} keys"
     if reading.role is Role.REPLICA:
         leader, ours = _leader(reading), _follows_ours(s, master, reading)
-        if ours and not _is_new_to_me(s, master, observed, reading) and not _ran_before(s, observed, reading):
+        if ours and not _is_unknown_process(s, master, observed, reading) and not _ran_before(s, observed, reading):
             return ""
         if not ours and reading.keys == 0 and not reading.master_link_up:
             return ""
@@ -194,7 +195,7 @@ def _why_no_replica_of_ours(
         return ""
     replica = master.replicas.get(observed.address)
     was_master = observed.was_master or (replica is not None and replica.was_master)
-    if was_master and not (_ran_before(s, observed, reading) or _is_new_to_me(s, master, observed, reading)):
+    if was_master and not (_ran_before(s, observed, reading) or _is_unknown_process(s, master, observed, reading)):
         return ""
     return f"it is a master with {data} that did not come from this one"
 
@@ -237,14 +238,14 @@ def _unknown_replicas(s: Situation, master: Master, reading: InfoReading) -> lis
 
 
 def _ran_before(s: Situation, observed: ServerObservation, reading: InfoReading) -> bool:
-    """Whether this process ran while another one answered at its address: then it is not that one, started again."""
+    """Whether this process ran while another one answered at its address: then it is not that one, restarted."""
     if reading.uptime_ms is None or observed.run_id in (None, reading.run_id):
         return False
     return s.now_ms - reading.uptime_ms < observed.run_id_at_ms - MARGIN_MS
 
 
-def _is_new_to_me(s: Situation, master: Master, observed: ServerObservation, reading: InfoReading) -> bool:
-    """Whether this sentinel was started again, and has found this process running. It remembers no other one there, so
+def _is_unknown_process(s: Situation, master: Master, observed: ServerObservation, reading: InfoReading) -> bool:
+    """Whether this sentinel was restarted, and has found this process running. It remembers no other one there, so
     only data that came from the master show that it is ours."""
     if reading.uptime_ms is None or observed.run_id not in (None, reading.run_id):
         return False
@@ -256,7 +257,7 @@ def note_hello(s: Situation, heard: HelloHeard) -> bool:
     comes from a sentinel of others, so that nothing else in it matters here.
 
     Sentinels of two deployments whose masters have the same name would take each other for peers otherwise, and the
-    higher epoch would decide whose data are left.
+    higher epoch would decide whose data survives.
     """
     hello, server = heard.hello, heard.server
     named = hello.named
@@ -296,8 +297,8 @@ def note_hello(s: Situation, heard: HelloHeard) -> bool:
 
 
 def _names_our_master(s: Situation, heard: HelloHeard, named: Address) -> bool:
-    """Whether a stranger says on one of our servers that another one of them is the master, and that one says so, too.
-    Then it has promoted that server, and those whom we know may have lost the file in which it was."""
+    """Whether a foreign sentinel announces on one of our servers that another one of them is the master, and that one
+    says so, too. Then it has promoted that server, and those whom we know may have lost the file in which it was."""
     master, server = s.state.masters.get(heard.hello.master), heard.server
     if master is None or server is None or server.master != master.name or s.state.same_address(named, server.address):
         return False
@@ -308,8 +309,8 @@ def _names_our_master(s: Situation, heard: HelloHeard, named: Address) -> bool:
 
 
 def _members_know_better(s: Situation, name: str, named: Address, *, direct: bool) -> bool:
-    """Whether a stranger names another master, which the sentinels that we know would have told of if it were ours; or
-    the same address, where somebody else may be since this sentinel was started again."""
+    """Whether a foreign sentinel advertises another master, which the sentinels that we know would have reported if it
+    were ours; or the same address, where another server may be since this sentinel was restarted."""
     master = s.state.masters.get(name)
     if master is None:
         return False
@@ -326,7 +327,7 @@ def _members_know_better(s: Situation, name: str, named: Address, *, direct: boo
     member = any(s.state.same_address(named, address) for address in master.replicas)
     if not is_ours(s.server(master)):
         return not (member or direct or s.server(master).foreign_reason)  # it comes again when the master has answered
-    # Those who have fallen silent may have lost their files, and be the strangers that our replica follows by now.
+    # Silent sentinels may have lost their files, and be the foreign ones that our replica follows by now.
     followed = any(_is_linked_to(s, s.server(master, address), named) for address in master.replicas)
     if not (member or followed):
         return True  # a hello alone does not replace a master that works: tools that copy data copy hellos too

@@ -61,7 +61,7 @@ def keep_closed(s: Situation, master: Master, observed: ServerObservation, effec
 
 def drop_writers(s: Situation, master: Master, observed: ServerObservation, effects: list[Effect]) -> None:
     """Clients ask a sentinel only when they connect. So while the master's address is withheld, they are disconnected
-    whenever it has refused another write. Readers stay for as long as nobody writes."""
+    whenever it has refused another write. Readers stay for as long as no client writes."""
     if (
         observed.is_configured_master
         and identity.is_ours(observed)

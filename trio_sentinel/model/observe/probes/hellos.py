@@ -1,7 +1,7 @@
 """Hellos: what this sentinel says of itself and of each master, to whom, and when (protocol/monitoring.md 6).
 
 They go to all servers, on which other sentinels read them, and directly to each other sentinel. The hellos of others
-are noted in ``heard.py``.
+are noted in ``on_input.py``.
 """
 
 from __future__ import annotations
@@ -39,7 +39,7 @@ from trio_sentinel.model.values import (
 )
 
 RETRY_MS = 1000
-"""A hello that was refused, or could not be made yet, is tried again after this long."""
+"""A hello that was refused, or could not be made yet, is retried after this long."""
 GATHERED_MS = 4000
 """Hellos on a server may wait this long to be read together (``runtime/links/hello_batcher.py``)."""
 REMINDER_PERIODS = 5
@@ -49,8 +49,8 @@ AFTER_VOTE_MS = 3000
 """A healthy master is sent no hello for this long after a vote for another sentinel: it may be handing over, with
 writes paused, and a PUBLISH that blocks would delay our PINGs (rule R3)."""
 FREE_MS = 4000
-"""How long a new connection to a replica whose last hello was never answered takes orders only, while its master is
-down: long enough for the next attempt of a leader."""
+"""How long a new connection to a replica whose last hello was never answered is reserved for commands, while its master
+is down: long enough for the next attempt of a leader."""
 CALL_GAP_MS = 1000
 """A sentinel that is not a peer yet is called at most this often."""
 MAX_CALLED = 4096
@@ -58,7 +58,7 @@ MAX_CALLED = 4096
 
 
 def hello_about(s: Situation, master: Master) -> Hello:
-    """What I say of myself and of `master`; an empty host stands for the link's own address
+    """What this sentinel announces about itself and `master`; an empty host stands for the link's own address
     (protocol/monitoring.md 6.1). While the address of `master` is not resolved, ``master_host`` is empty and no hello
     is sent: stock takes an empty one for a switch (defect Q5)."""
     hello = s.hellos.get(master.name)
@@ -178,15 +178,15 @@ def server_due_ms(s: Situation, master: Master, observed: ServerObservation) -> 
         )
         return due_ms if published else NEVER_MS
     if master.voted_for not in (None, s.state.my_id) and not master.s_down and master.attempt_at_ms is not None:
-        # I voted for a leader although the master is up: it is about to hand over.
+        # This sentinel voted for a leader although the master is up: it is about to hand over.
         return max(due_ms, master.attempt_at_ms + AFTER_VOTE_MS)
     return due_ms
 
 
 def is_left_paused(s: Situation, master: Master, observed: ServerObservation) -> bool:
-    """Whether the master has held its writers back since I voted for a leader that was to move it and has died.
-    A master on Redis 6.2 that has handed over before would never end the pause by itself. While a master is down, there
-    may be a newer leader at work."""
+    """Whether the master has held its writers back since this sentinel voted for a leader that was to move it and has
+    died. A master on Redis 6.2 that has handed over before would never end the pause by itself. While a master is down,
+    there may be a newer leader at work."""
     greeting, voted_at_ms = observed.greeting, master.attempt_at_ms
     if master.s_down:
         return False
@@ -201,14 +201,14 @@ def is_left_paused(s: Situation, master: Master, observed: ServerObservation) ->
 
 
 def _is_first(s: Situation, observed: ServerObservation) -> bool:
-    """Whether this is the master, and nobody was known before it. Then whoever answers there is believed."""
+    """Whether this is the master, and no server was known before it. Then any server there is trusted."""
     known = s.observations.masters[observed.master].lineage.histories or s.state.masters[observed.master].peers
     return observed.is_configured_master and not known
 
 
 def _free_until_ms(master: Master, observed: ServerObservation) -> Millis:
     """Until when a new connection to a replica is kept free of hellos, because the last one was never answered. Where
-    writes are paused, an order to become the master would wait behind the next one."""
+    writes are paused, a command to become the master would wait behind the next one."""
     sent_at_ms, taken_at_ms = observed.greeting.sent_at_ms, observed.greeting.taken_at_ms
     opened_at_ms = observed.command.opened_at_ms
     if not master.s_down or sent_at_ms is None or opened_at_ms is None or sent_at_ms >= opened_at_ms:
@@ -240,7 +240,7 @@ def covers_ms(s: Situation, master: Master, observed: ServerObservation) -> Mill
 
 def tells_nothing_new(s: Situation, name: str) -> bool:
     """Whether the hellos on the servers of a master can wait: each sentinel that says them there says the same to us,
-    and at once when it changes. Otherwise a new master might be known only from them."""
+    and immediately when it changes. Otherwise a new master might be known only from them."""
     period_ms, timer = s.state.timing.publish_period_ms, s.observations.masters.get(name)
     if timer is None or 2 * period_ms < GATHERED_MS:
         return False
@@ -276,7 +276,7 @@ def introductions(s: Situation, heard: HelloHeard) -> Iterator[Effect]:
 
 
 def make_hellos_due(s: Situation, name: str) -> None:
-    """Make the next hello about a master due at once everywhere (protocol/monitoring.md 6.3)."""
+    """Make the next hello about a master due immediately everywhere (protocol/monitoring.md 6.3)."""
     timer = s.observations.masters[name]
     for observed in timer.servers.values():
         observed.greeting.begin_anew()

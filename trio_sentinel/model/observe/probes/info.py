@@ -78,18 +78,18 @@ def poll(s: Situation, master: Master, observed: ServerObservation, effects: lis
     if s.now_ms - observed.login_tried_at_ms >= LOGIN_PERIOD_MS:
         observed.login_tried_at_ms = s.now_ms
         effects.append(TryLogin(observed.link))
-    if _may_have_other_rights(s, observed):
+    if _may_have_other_permissions(s, observed):
         effects.append(CheckPermissions(observed.link))
     return NEVER_MS
 
 
 def expect_info(s: Situation, name: str, address: Address) -> None:
-    """Note that an INFO was sent with an order."""
+    """Note that an INFO was sent with a command."""
     observed = s.observations.servers[name, address]
     observed.send(observed.polling, s.now_ms)
 
 
-def _may_have_other_rights(s: Situation, observed: ServerObservation) -> bool:
+def _may_have_other_permissions(s: Situation, observed: ServerObservation) -> bool:
     """Whether to check our right to promote it again: seldom while we have it, with each INFO while we do not, and only
     after an INFO has identified the server."""
     if not observed.identified or observed.foreign_reason or observed.refuses_login or s.is_overloaded:
@@ -105,7 +105,7 @@ def _info_due_ms(s: Situation, master: Master, observed: ServerObservation) -> M
     if observed.info_at_ms is None:
         return sent_at_ms + FAST_INFO_MS  # after an error no more than one a second
     if not observed.identified and sent_at_ms < (observed.command.opened_at_ms or 0):
-        return s.now_ms  # somebody else may have the address now
+        return s.now_ms  # another server may have the address now
     restart = None if observed.is_configured_master else s.server(master).restart
     if restart is not None and sent_at_ms <= restart.seen_at_ms and observed.info_at_ms < restart.seen_at_ms:
         return s.now_ms  # before it copies what the master has now
@@ -310,8 +310,8 @@ def _charge(s: Situation, observed: ServerObservation, size: int) -> None:
 
 
 def _note_link(s: Situation, master: Master, observed: ServerObservation, reading: InfoReading) -> None:
-    """If a replica has found a dead master again, connect to it at once, before it is replaced for nothing. (While a
-    master is frozen, its replicas go on saying that they have a link.)"""
+    """If a replica has found a dead master again, connect to it immediately, before it is replaced for nothing. (While
+    a master is frozen, its replicas go on saying that they have a link.)"""
     if not (master.s_down and reading.master_link_up):
         return
     if not s.state.same_address(Address(reading.master_host or "", reading.master_port or 0), master.address):
@@ -320,7 +320,7 @@ def _note_link(s: Situation, master: Master, observed: ServerObservation, readin
     at_master = s.server(master)
     if not same and not at_master.command.open:
         at_master.found_at_ms = s.now_ms
-        # An attempt that hangs is given up, and the next one is due.
+        # An attempt that hangs is aborted, and the next one is due.
         at_master.command.wanted_at_ms = s.now_ms - s.state.timing.min_link_reconnect_period_ms - 1
         s.due_sooner.append(at_master)
 
@@ -334,7 +334,7 @@ def _note_restart(s: Situation, master: Master, observed: ServerObservation, rea
         if observed.started_at_ms is not None:
             observed.before_ran_ms = observed.run_id_at_ms - observed.started_at_ms
     if reading.role is Role.REPLICA and not observed.is_configured_master:
-        observed.restarted_at_ms = None  # if it is a master later, somebody has promoted it
+        observed.restarted_at_ms = None  # if it is a master later, it was promoted
 
 
 def _note_unusable_replicas(s: Situation, master: Master, reading: InfoReading) -> None:

@@ -1,8 +1,8 @@
-"""Standing orders: whom this sentinel tells, and when. The other sentinels hear of each change at once, and of all
-orders when they are connected again. Each tells back what it has, so it is known who knows what.
+"""Overrides: which peers this sentinel sends them to, and when. The other sentinels hear of each change immediately,
+and of all overrides when they are connected again. Each tells back what it has, so it is known who knows what.
 
 A sentinel that is moving a master to a machine says that it knows the order to drain that one only after it has said
-where the master is. So once all have confirmed the order, no master moves there unnoticed (``leaving.py``)."""
+where the master is. So once all have confirmed the order, no master moves there unnoticed (``drains.py``)."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ REPEAT_MS = 10_000
 
 
 def tell(s: Situation, observed: PeerObservation, effects: list[Effect]) -> Millis:
-    """Tell a peer the standing orders if that is due; returns when to look again."""
+    """Send a peer the overrides if that is due; returns when to look again."""
     if not s.state.standing or not observed.command.open:
         return NEVER_MS
     told = [known for what, known in s.state.standing.items() if not _is_broken(s, observed, what)]
@@ -69,7 +69,7 @@ def _repeat_at_ms(observed: PeerObservation) -> Millis:
 
 
 def answered(s: Situation, heard: i.StandingOrdersHeard) -> tuple[str, ...] | None:
-    """Another sentinel has told which standing orders it knows."""
+    """Another sentinel has reported which overrides it knows."""
     peer = s.observations.peers.get(heard.sender)
     if peer is None or not trust.may_join(s.state, heard.sender, peer.address, heard.proof):
         return None

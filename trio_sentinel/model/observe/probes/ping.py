@@ -111,7 +111,7 @@ def answered(s: Situation, heard: i.PingAnswered) -> tuple[str, ...] | None:
     concerned = note_answer(s, observed, well=well)
     if isinstance(observed, ServerObservation) and observed.loading is not (heard.text[:7] == "LOADING"):
         observed.set_loading(not observed.loading, s.now_ms)
-        observed.polling.make_due()  # what it has loaded is known at once
+        observed.polling.make_due()  # what it has loaded is known immediately
         return (observed.master,)
     return concerned
 

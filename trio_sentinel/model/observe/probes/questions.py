@@ -27,8 +27,8 @@ from trio_sentinel.model.values import (
 
 
 def _asking(s: Situation, master: Master) -> bool:
-    """Whether peers are asked now: while the master is down, and for votes when an operator ordered a failover. My own
-    vote must be on disk before anybody is asked for another (defect Q4)."""
+    """Whether peers are asked now: while the master is down, and for votes when an operator requested a failover. This
+    sentinel's own vote must be on disk before anybody is asked for another (defect Q4)."""
     running = master.failover
     if s.state.tilt_since_ms is not None:
         return False
@@ -52,7 +52,7 @@ def _matter(master: Master) -> tuple[Millis | None, int | None, bool]:
 
 
 def _ask_due_ms(s: Situation, master: Master, opinion: Opinion) -> Millis:
-    """At once when the question is a new one or the peer may answer otherwise now, else once in an asking period
+    """Immediately when the question is a new one or the peer may answer otherwise now, else once in an asking period
     (protocol/monitoring.md 7.3)."""
     if opinion.asking.in_flight or not _asking(s, master):
         return NEVER_MS

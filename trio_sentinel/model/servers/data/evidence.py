@@ -93,7 +93,7 @@ def _shows_a_loss(s: Situation, master: Master, replica: Replica, mine: Dataset,
     in_sync = positions.is_in_sync(s, master, replica)
     if (in_sync or not positions.is_recorded_out_of_sync(master, replica)) and _has_older_file(s, master, mine, its):
         return True
-    return in_sync and its.as_master  # somebody has promoted it
+    return in_sync and its.as_master  # it was promoted
 
 
 def _has_more_keys(its: Dataset, mine: Dataset) -> bool:

@@ -1,7 +1,7 @@
 """The fence: a master refuses writes unless W replicas have acknowledged its stream within the last seconds.
 
 The server enforces that itself (``min-replicas-to-write``), so it also works when every sentinel on its host is dead.
-A leader promotes nobody until the old master must have noticed that its replicas are gone.
+A leader promotes no replica until the old master must have noticed that its replicas are gone.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ stops sending when its segments are no longer acknowledged."""
 ROUNDING_MS: Final = 1000
 """An age in INFO is the difference of two whole seconds, so it may be this much too high."""
 DISPUTED_MS: Final = 30_000
-"""If the fence must be set twice within this time, somebody else wants another one."""
+"""If the fence must be set twice within this time, another client wants a different one."""
 REQUIRED: Final = "min-replicas-to-write"
 TIMING: Final = {"min-replicas-max-lag": str(MAX_LAG_S), "repl-ping-replica-period": "1"}
 UNSAVED: Final = "every-rewrite-failed"
