@@ -1,13 +1,13 @@
-"""When a sentinel stands for election: its turn among the candidates, and how long it waits after an attempt.
+"""When a sentinel starts an election: its rank among the candidates, and how long it waits after an attempt.
 
 How long to wait follows from what is known, and not from `failover-timeout` as in stock:
 
-1. Candidates stand one after the other, in an order that all of them know. Those who do not answer are passed over,
-   and those who still see the master as up get less time.
+1. Candidates start elections in a sequence that all of them know. Those that do not answer are skipped,
+   and those that still see the master as up get less time.
 2. After an election that no candidate can have won, the losers retry in that order. If a candidate may have won it,
    they first give that one the time to announce the new master.
 3. A sentinel that got votes is left to work for as long as an election may take, or until it no longer answers.
-4. An attempt without anybody to promote, or without enough voters, leads to nothing but events. So it comes last, and
+4. An attempt with no replica to promote, or without enough voters, only produces events. So it comes last, and
    as rarely as in stock. As soon as one could succeed, it is made.
 """
 
@@ -25,14 +25,14 @@ from trio_sentinel.model.state import Failover, FailoverMode, Master, WaitingFor
 from trio_sentinel.model.values import Millis, RunId
 
 STAND_STEP_MS: Final = 100
-"""Candidates stand one after the other, each at least this much later than the one before, and as much as a vote takes.
-So the later ones vote instead of splitting the votes."""
+"""Candidates start their elections in sequence, each at least this long after the previous one, and at least the
+duration of a vote. So the later ones vote instead of splitting the vote."""
 SHORT_STEP_MS: Final = 30
 """The minimum step when all ahead of this sentinel have just reported that the master is up. A master that hangs is
 marked as down by one sentinel after the other, so they may not start an election for a whole period of PINGs."""
 STAND_JITTER_MS: Final = 10
-"""Added by chance, because two candidates that reach different sentinels may take the same turn. The first one does not
-wait: a tie costs it RETRY_MS now and then, and this would be added to every failover."""
+"""Random jitter, because two candidates that reach different sentinels may compute the same rank. The first candidate
+gets none: a tie occasionally costs it RETRY_MS, whereas jitter would delay every failover."""
 MOST_STAND_STEP_MS: Final = 1000
 """The step does not grow beyond this, because the first candidate may have died just now."""
 VOTE_ROUND_TRIPS: Final = 3
@@ -43,10 +43,10 @@ CROWD_STEP_MS: Final = 20
 win."""
 MOST_CROWD_STEP_MS: Final = 2000
 BATCH_WAIT_MS: Final = 8
-"""The first candidate waits this long for each other master that fell just before, so that their elections share an
+"""The first candidate waits this long for each other master that has just gone down, so that their elections share an
 epoch ..."""
 MOST_BATCH_WAIT_MS: Final = 800
-"""... but no longer than this, and only until all of them are down for all."""
+"""... but no longer than this, and only until all sentinels see all of them as down."""
 INFO_MS: Final = 5000
 """A replica that has not answered INFO for this long after the death of the master cannot be promoted."""
 SILENT_MS: Final = 1000
@@ -55,14 +55,15 @@ SILENT_MS: Final = 1000
 RETRY_MS: Final = 50
 """After an election that no candidate can have won, the first loser retries this soon."""
 MOST_RETRY_STEP_MS: Final = 2000
-"""The others follow at the distance of a vote, twice as much with each further loss, and this at most."""
+"""The other losers follow at intervals of one vote's duration, doubled with each further lost election, up to
+this limit."""
 TELLING_MS: Final = 500
-"""A sentinel that may have won an election unnoticed by this one has announced its new master after the time of a vote
-and this ..."""
+"""A sentinel that may have won an election unnoticed by this one is expected to announce its new master within the
+duration of a vote plus this ..."""
 MOST_TELLING_MS: Final = 3000
 """... or at the latest after this."""
 GONE_MS: Final = 3000
-"""A peer that got this sentinel's vote and no longer answers gets this long: others may still reach it."""
+"""How long to wait for a peer that got this sentinel's vote and no longer answers: others may still reach it."""
 PROMOTION_RETRY_MS: Final = (0, 1000, 15_000)
 """When to start another election after an attempt that promoted no replica: immediately, for the next replica; then a
 little later; and then so late that the others come first, who may reach what this sentinel cannot."""
@@ -119,8 +120,8 @@ def place(s: Situation, master: Master) -> int:
 
 
 def _peers_ahead(s: Situation, master: Master) -> list[RunId]:
-    """The sentinels that answer and come before this one, by id. The order moves with each election of this master that
-    led to nothing, so that a slow first one does not stay first."""
+    """The responsive sentinels that precede this one, sorted by id. The sequence rotates with each fruitless election
+    for this master, so that a slow sentinel does not stay first."""
     ids = sorted([s.state.my_id, *master.peers])
     moved = master.leader_epoch if master.leader_epoch > master.config_epoch else 0
     first = -moved % len(ids)
@@ -142,7 +143,7 @@ def answers(s: Situation, run_id: RunId) -> bool:
 
 
 def silence_due(s: Situation, master: Master) -> Iterator[Millis]:
-    """When peers that owe a reply count as silent."""
+    """When each peer with an outstanding reply will count as silent."""
     for run_id in master.peers:
         since_ms = s.peer(run_id).silent_since_ms
         if since_ms is not None and s.now_ms - since_ms <= SILENT_MS:
@@ -163,8 +164,9 @@ def sees_a_successor(s: Situation, master: Master) -> bool:
 
 
 def _vote_ms(s: Situation, master: Master) -> Millis:
-    """How long it takes to get a vote. A peer that agrees took some time to say so: its machine and the way there are
-    as busy for votes, and its disk may be as slow as this sentinel's."""
+    """The estimated duration of a vote. It is based on the response times of the peers that agree that the
+    master is down: their machines and the network are equally busy for votes, and their disks may be as slow
+    as this sentinel's."""
     opinions = [s.opinion(master, run_id) for run_id in master.peers]
     answer_ms = max(
         (
@@ -181,8 +183,8 @@ def _vote_ms(s: Situation, master: Master) -> Millis:
 
 
 def next_attempt_at_ms(s: Situation, master: Master) -> Millis:
-    """From when on the last attempt, by this sentinel or by the one that got its vote, no longer blocks
-    another one. After this sentinel's own attempt, ``stand_at_ms`` says when it is its turn again."""
+    """When the last attempt, by this sentinel or by the one that got its vote, stops blocking another one. After this
+    sentinel's own attempt, ``stand_at_ms`` says when it may start the next election."""
     attempt_at_ms = master.attempt_at_ms
     if attempt_at_ms is None:
         return 0
@@ -194,7 +196,7 @@ def next_attempt_at_ms(s: Situation, master: Master) -> Millis:
 
 
 def least_patience_ms(s: Situation, master: Master) -> Millis:
-    """Until when the peer that got this sentinel's vote is left to work in any case; 0 if none did."""
+    """The earliest time at which this sentinel stops waiting for the peer that got its vote; 0 if no peer did."""
     if master.attempt_at_ms is None or master.voted_for in (None, s.state.my_id):
         return 0
     return master.attempt_at_ms + min(s.election_ms(master), GONE_MS)
@@ -207,8 +209,8 @@ def could_succeed(s: Situation, master: Master) -> bool:
 
 
 def _after(s: Situation, master: Master, candidate: RunId) -> int:
-    """This sentinel's position in the order of those who voted for a candidate: if nothing comes of it, they do not all
-    start an election at the same time."""
+    """This sentinel's rank among those that voted for a candidate, so that they do not all start an election at the
+    same time if the candidate fails."""
     ids = sorted([s.state.my_id, *master.peers])
     first = ids.index(candidate) + 1 if candidate in ids else 0
     return (ids.index(s.state.my_id) - first) % len(ids)

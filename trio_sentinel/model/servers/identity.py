@@ -14,32 +14,33 @@ CLAIM_MS = 30_000
 
 
 def may_follow(s: Situation, master: Master, server: Address, to: Address) -> bool:
-    """Whether the server at `server` can be ordered to follow the one at `to`, which may delete its data: both must be
-    ours, by what they said on their present connections."""
+    """Whether `server` may be told to replicate from `to`, which may delete its data. Both must have been identified as
+    members of this deployment over their current connections."""
     ours = all(is_ours(s.server(master, address)) for address in (server, to))
     return ours and (not s.confirmations(master) or membership.may_attach(s, master, server, to))
 
 
 def is_ours(observed: ServerObservation) -> bool:
-    """Whether it is known who answers there now, and nothing speaks against it."""
+    """Whether the server was identified over an open connection, and is not foreign."""
     return observed.identified and observed.command.open and not observed.foreign_reason
 
 
 def run_id_changed(s: Situation, master: Master, address: Address, since_ms: Millis) -> bool:
-    """Whether another process has been found at an address since then. If it is a master, that is no promotion: it may
-    have older data or belong to others, and all our servers would copy it."""
+    """Whether the run ID at an address has changed since `since_ms`. If the new process is a master, that is no
+    promotion: it may have older data or belong to another deployment, and all our servers would copy it."""
     run_id_changed_at_ms = s.server(master, address).run_id_changed_at_ms
     return run_id_changed_at_ms is not None and run_id_changed_at_ms >= since_ms
 
 
 def claim_on(s: Situation, observed: ServerObservation) -> Claim | None:
-    """What a sentinel of others has said of a server lately."""
+    """The recent claim of a foreign sentinel that this server is its master, if there is one."""
     claim = observed.claim
     return claim if claim is not None and s.now_ms - claim.at_ms < CLAIM_MS else None
 
 
 def foreign_server(s: Situation, master: Master, address: Address, who: str = IT) -> Reason:
-    """Why the foreign server at the address of a replica is left alone, and the command that says otherwise."""
+    """Why the foreign server at the address of a replica is not reconfigured, and the command that attaches
+    it anyway."""
     state = s.state
     return because(
         Code.FOREIGN_SERVER,

@@ -1,4 +1,4 @@
-"""Which overrides are active, and for which targets. Each rule that obeys one asks here, and may end it."""
+"""Which overrides are active, and for which targets. Each rule that obeys one looks it up here, and may end it."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from trio_sentinel.model.values import Address, Origin, RunId
 
 
 def active(s: Situation, what: What) -> Known | None:
-    """The order about this, if there is one that holds."""
+    """The active override for `what`, if there is one."""
     known = s.state.standing.get(what)
     return None if known is None or known.order.over or known.ends_at_ms <= s.now_ms else known
 
@@ -29,7 +29,7 @@ def active_as(s: Situation, what: What) -> list[Known]:
 
 
 def end_override(s: Situation, known: Known, why: str) -> StandingOrderEnded:
-    """The purpose of an override is fulfilled: it is over for all sentinels."""
+    """End an override for all sentinels, because it has served its purpose."""
     order, left_ms = known.order, known.ends_at_ms - s.now_ms
     ended = replace(
         order,
@@ -44,7 +44,7 @@ def end_override(s: Situation, known: Known, why: str) -> StandingOrderEnded:
 
 
 def pause_of(s: Situation, master: Master) -> Known | None:
-    """The order because of which no sentinel replaces this master by itself; of two, the one that holds longer."""
+    """The pause that suspends automatic failover of this master; of two, the one that ends later."""
     return max(_pauses_of(s, master), key=lambda one: one.ends_at_ms, default=None)
 
 
@@ -56,9 +56,9 @@ def _pauses_of(s: Situation, master: Master) -> list[Known]:
 
 
 def keeps_vote_from(s: Situation, master: Master, candidate: RunId) -> bool:
-    """Whether a candidate gets no vote because it does not know that the master is paused. One that knows it asks only
-    for the failover that an operator has ordered. So a pause holds in a quorum with stock sentinels, too, if those that
-    know it are so many that the others cannot elect a leader."""
+    """Whether a candidate is refused the vote because it does not know that the master is paused. One that knows it
+    requests votes only for a manual failover. So a pause also works in a quorum with stock sentinels, provided that the
+    sentinels that do not know it are too few to elect a leader."""
     pauses = _pauses_of(s, master)
     if not pauses or candidate == s.state.my_id:
         return False
@@ -67,7 +67,7 @@ def keeps_vote_from(s: Situation, master: Master, candidate: RunId) -> bool:
 
 
 def drain_of(s: Situation, address: Address) -> Known | None:
-    """The order because of which the server at `address` is about to stop."""
+    """The active drain that covers the server at `address`, which is therefore about to stop."""
     for what in s.state.standing:
         if isinstance(what, Drain) and is_on(s, address, what) and (known := active(s, what)) is not None:
             return known
@@ -75,12 +75,13 @@ def drain_of(s: Situation, address: Address) -> Known | None:
 
 
 def is_on(s: Situation, address: Address, what: Drain) -> bool:
-    """Whether a server is meant by the order to drain a machine."""
+    """Whether a drain covers the server at `address`."""
     return what.port in (0, address.port) and s.state.same_host(what.host, address.host)
 
 
 def is_moving_to(s: Situation, master: Master, what: Drain) -> bool:
-    """Whether this sentinel is making a server there the master. It chose that one before it knew the order."""
+    """Whether this sentinel is promoting a server that the drain covers. It chose the server before it knew
+    of the drain."""
     promoted = None if master.failover is None else master.failover.promoted
     return promoted is not None and is_on(s, promoted, what)
 
@@ -93,7 +94,7 @@ def forgotten(s: Situation, master: str) -> Iterator[tuple[Known, Forget]]:
 
 
 def forgets_replica(s: Situation, master: Master, address: Address) -> Known | None:
-    """The order to forget the server at `address`."""
+    """The active override that forgets the server at `address`."""
     if not s.state.standing:
         return None
     for known, what in forgotten(s, master.name):
@@ -103,5 +104,5 @@ def forgets_replica(s: Situation, master: Master, address: Address) -> Known | N
 
 
 def forgets_sentinel(s: Situation, master: str, run_id: RunId) -> Known | None:
-    """The order to forget a sentinel."""
+    """The active override that forgets a sentinel."""
     return active(s, Forget(master=master, sentinel=run_id)) if s.state.standing else None

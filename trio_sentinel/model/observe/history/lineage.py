@@ -1,20 +1,20 @@
-"""Whose a server is: an address is only where it was last seen.
+"""Which deployment a server belongs to. An address alone does not identify a server.
 
-Tomorrow the address of a dead replica may belong to the master of another deployment. So no server is ordered to follow
-a master before its INFO came over the same connection, and shows nothing that speaks against it. It is known
+The address of a dead replica may be reused by the master of another deployment. So no server is told to follow a master
+until its INFO has arrived over the same connection and shows no sign of a foreign server. A member is recognised
 
 - by its data (replication ids), or by its process (run id), which have been seen with this master;
 - by what it does: it follows this master or one of its replicas;
 - by having nothing to lose: it is empty, and no other deployment uses it.
 
-It is a foreign server if it has data of another history, replicas that are unknown here, or a sentinel that does not
+It is a foreign server if it has data of another lineage, replicas that are unknown here, or a sentinel that does not
 belong to us and calls it its master. So is a server of another master that this sentinel watches. A master that is
-restarted from an append-only file has a new history, too. So one more thing counts: whether it may be the master of
-before, started after that one was last heard.
+restarted from an append-only file also has a new replication ID. So one more thing counts: whether it may be the
+previous master, restarted after its last reply.
 
 What a sentinel knows of the data survives its own restart (`Master.ledger`). Another server may have the address of
-the master since, so a server there with other data is believed only when the members say that it is the master, or when
-no sentinel of others speaks on it.
+the master since, so a server there with other data is trusted only when the members confirm that it is the master, or
+when no foreign sentinel publishes hellos on it.
 """
 
 from __future__ import annotations
@@ -31,20 +31,20 @@ from trio_sentinel.model.state import Master
 from trio_sentinel.model.values import Address, InfoReading, Proof, Role
 
 MAX_KNOWN = 4096
-"""At most this many histories and processes of one master are remembered."""
+"""At most this many replication IDs and run IDs of one master are remembered."""
 ACQUAINTED_MS = 10_000
-"""By then, the known sentinels have updated a restarted sentinel, and those of other deployments have
-sent hellos."""
+"""Within this time, the known peers have updated a restarted sentinel, and the sentinels of other deployments
+have sent hellos."""
 STARTED_TOGETHER_MS = 60_000
 """Processes of one machine are started within this time."""
 MARGIN_MS = 5000
-"""INFO tells the age of a process in seconds, and the clocks of two machines may differ."""
+"""INFO reports the uptime in whole seconds, and the clocks of two machines may differ."""
 MAX_NAMED = 3
 
 
 def judge(s: Situation, master: Master, observed: ServerObservation, reading: InfoReading) -> str:
-    """Why the server with this INFO does not belong to `master`; empty if nothing speaks against it. The data and the
-    process of one that is surely ours are remembered."""
+    """Why the server with this INFO does not belong to `master`; empty if there is no such evidence. The replication
+    IDs and the run ID of a server that certainly belongs to it are remembered."""
     lineage = s.lineage(master)
     if reading.replid is None:  # the server is too old to tell
         return ""
@@ -82,13 +82,13 @@ def judge(s: Situation, master: Master, observed: ServerObservation, reading: In
 
 
 def _is_copy(reading: InfoReading, lineage: Lineage) -> bool:
-    """Whether neither the process nor its history was seen before, but only the one from which it goes on."""
+    """Whether both the run ID and the replication ID are new, so that only the parent replication ID is known."""
     return reading.replid not in lineage.histories and reading.run_id not in lineage.processes
 
 
 def adopt(s: Situation, master: Master, address: Address) -> None:
-    """Remember a server that was promoted by us: it is ours by that. A sentinel that was restarted may know no
-    other history yet."""
+    """Record a server as a member because this deployment promoted it. A restarted sentinel may know no other
+    replication ID yet."""
     observed, lineage = s.server(master, address), s.lineage(master)
     for history in filter(None, (observed.replid, observed.replid2)):
         _remember(lineage.histories, history)
@@ -98,9 +98,9 @@ def adopt(s: Situation, master: Master, address: Address) -> None:
 
 
 def follow_hello(s: Situation, master: Master) -> None:
-    """A newer configuration names the master. It may be old news from a sentinel that was off as well, and another
-    server may have that address by now. So data that have nothing in common with ours are in doubt, as after a
-    start."""
+    """Handle a newer configuration that names the master. It may be stale, from a sentinel that was also
+    down, and another server may have that address by now. So a dataset unrelated to the known lineage is in
+    doubt, as after a start."""
     observed, lineage = s.server(master), s.lineage(master)
     known = (
         observed.run_id in lineage.processes
@@ -115,8 +115,8 @@ def follow_hello(s: Situation, master: Master) -> None:
 
 
 def forget_all(s: Situation, name: str) -> None:
-    """The master of the file was never the master, and perhaps a server of others: what was learnt from it counts for
-    nothing, and each server must say anew who it is."""
+    """Discard what was learnt from the master in the config file: it was never the master, and may be a foreign server.
+    Every server must be identified again."""
     timer = s.observations.masters[name]
     timer.lineage.histories.clear()
     timer.lineage.processes.clear()
@@ -132,8 +132,8 @@ def _remember(known: dict[str, None], one: str) -> None:
 
 
 def _belongs_elsewhere(s: Situation, master: Master, reading: InfoReading, lineage: Lineage) -> str:
-    """That this process or its data belong to another master that this sentinel watches; empty if they do not. Two
-    names for the same servers have an address, a process or a history in common."""
+    """The reason if this process or its data belongs to another monitored master; otherwise empty. Two master names for
+    the same servers share an address, a run ID or a replication ID."""
     for name, timer in s.observations.masters.items():
         theirs = timer.lineage
         if name != master.name and (reading.run_id in theirs.processes or reading.replid in theirs.histories):
@@ -152,8 +152,8 @@ def _servers(master: Master) -> set[Address]:
 def _why_no_master_of_ours(
     s: Situation, observed: ServerObservation, reading: InfoReading, unknown: list[Address], lineage: Lineage
 ) -> str:
-    """Operators configured the master's address. So a restarted master is trusted, whatever data it has,
-    and so is one that our replicas follow."""
+    """Why the server at the master's address is foreign; empty if it is not. Operators configured that address, so a
+    restarted master is trusted whatever data it has, and so is one that the known replicas follow."""
     if not lineage.histories or not _ran_before(s, observed, reading) or len(unknown) < len(reading.replicas):
         return ""
     uptime = length(reading.uptime_ms or 0)
@@ -238,15 +238,16 @@ def _unknown_replicas(s: Situation, master: Master, reading: InfoReading) -> lis
 
 
 def _ran_before(s: Situation, observed: ServerObservation, reading: InfoReading) -> bool:
-    """Whether this process ran while another one answered at its address: then it is not that one, restarted."""
+    """Whether this process was already running while another one answered at its address. If so, it is not a restart of
+    that one."""
     if reading.uptime_ms is None or observed.run_id in (None, reading.run_id):
         return False
     return s.now_ms - reading.uptime_ms < observed.run_id_at_ms - MARGIN_MS
 
 
 def _is_unknown_process(s: Situation, master: Master, observed: ServerObservation, reading: InfoReading) -> bool:
-    """Whether this sentinel was restarted, and has found this process running. It remembers no other one there, so
-    only data that came from the master show that it is ours."""
+    """Whether this process was already running when this sentinel restarted. The sentinel remembers no other process at
+    that address, so only data replicated from the master shows that the server is a member."""
     if reading.uptime_ms is None or observed.run_id not in (None, reading.run_id):
         return False
     return s.now_ms - reading.uptime_ms < s.observations.masters[master.name].since_ms - STARTED_TOGETHER_MS
@@ -254,7 +255,7 @@ def _is_unknown_process(s: Situation, master: Master, observed: ServerObservatio
 
 def note_hello(s: Situation, heard: HelloHeard) -> bool:
     """Note what the hello of a sentinel that is no peer says of the server on which it was heard; returns whether it
-    comes from a sentinel of others, so that nothing else in it matters here.
+    comes from a foreign sentinel, so that nothing else in it matters here.
 
     Sentinels of two deployments whose masters have the same name would take each other for peers otherwise, and the
     higher epoch would decide whose data survives.
@@ -297,8 +298,9 @@ def note_hello(s: Situation, heard: HelloHeard) -> bool:
 
 
 def _names_our_master(s: Situation, heard: HelloHeard, named: Address) -> bool:
-    """Whether a foreign sentinel announces on one of our servers that another one of them is the master, and that one
-    says so, too. Then it has promoted that server, and those whom we know may have lost the file in which it was."""
+    """Whether an unknown sentinel announces on one of our servers that another of them is the master, and
+    that server reports the same. Then that sentinel has promoted it, and the known peers may have lost the
+    file that listed the sentinel."""
     master, server = s.state.masters.get(heard.hello.master), heard.server
     if master is None or server is None or server.master != master.name or s.state.same_address(named, server.address):
         return False
@@ -309,8 +311,9 @@ def _names_our_master(s: Situation, heard: HelloHeard, named: Address) -> bool:
 
 
 def _members_know_better(s: Situation, name: str, named: Address, *, direct: bool) -> bool:
-    """Whether a foreign sentinel advertises another master, which the sentinels that we know would have reported if it
-    were ours; or the same address, where another server may be since this sentinel was restarted."""
+    """Whether to ignore the hello of an unknown sentinel. Either it advertises another master, which the known peers
+    would have reported if it belonged to this deployment; or it advertises the same address, which another server may
+    have taken since this sentinel restarted."""
     master = s.state.masters.get(name)
     if master is None:
         return False
@@ -341,10 +344,10 @@ def _is_linked_to(s: Situation, observed: ServerObservation, leader: Address) ->
 
 
 def _compare_with_file(s: Situation, master: Master, observed: ServerObservation, reading: InfoReading) -> str | None:
-    """After a restart of this sentinel, why the server at the address of the master is none of ours; empty if it is,
+    """After a restart of this sentinel, why the server at the address of the master is foreign; empty if it is not,
     None while that is not known.
 
-    After a power failure all servers may have new histories. Then those of the file say nothing about them.
+    After a power failure all servers may have new replication IDs. Then those in the file say nothing about them.
     """
     lineage = s.lineage(master)
     if reading.replid is not None and lineage.histories.keys().isdisjoint((reading.replid, reading.replid2)):
@@ -364,9 +367,9 @@ def _compare_with_file(s: Situation, master: Master, observed: ServerObservation
 
 
 def _members_call_it_master(s: Situation, master: Master, reading: InfoReading) -> bool:
-    """Whether most of the members that are known say so: the other sentinels name it, and the replicas have its data.
-    Some of them may only repeat what is in their files. In durable mode a master restarts detached, in its own epoch
-    or in none, and no replica can have its data before an election."""
+    """Whether a majority of the known members confirm this master: peers by advertising it, replicas by having its
+    data. Some of them may only repeat what is in their files. In durable mode a master restarts detached, in its own
+    epoch or in none, and no replica can have its data before an election."""
     timer, members = s.observations.masters[master.name], len(master.peers) + len(master.replicas)
     named = [one.known_hello for one in timer.opinions.values() if one.known_hello is not None]
     count = sum(s.state.same_address(one.named, master.address) for one in named)
@@ -381,8 +384,8 @@ def _members_call_it_master(s: Situation, master: Master, reading: InfoReading) 
 
 
 def _hears_same_server(observed: ServerObservation) -> bool:
-    """Whether hellos come from the server that has said who it is. A connection that was made again may lead to another
-    server, before the loss of the other one is noticed."""
+    """Whether hellos come from the server that was identified. A reopened connection may lead to another server before
+    the loss of the other connection is noticed."""
     command, pubsub = observed.command, observed.pubsub
     if not (command.open and observed.identified):
         return False
@@ -391,7 +394,7 @@ def _hears_same_server(observed: ServerObservation) -> bool:
 
 
 def note_info(s: Situation, master: Master, observed: ServerObservation, reading: InfoReading) -> None:
-    """See whose the server is that sent this INFO."""
+    """Decide whether the server that sent this INFO belongs to `master`."""
     unlike_before: str | None = "the master replicates from it" if observed.upstream else ""
     if observed.is_configured_master and s.lineage(master).in_doubt:
         unlike_before = _compare_with_file(s, master, observed, reading)

@@ -1,8 +1,8 @@
 """Overrides: which peers this sentinel sends them to, and when. The other sentinels hear of each change immediately,
-and of all overrides when they are connected again. Each tells back what it has, so it is known who knows what.
+and of all overrides when they are connected again. Each reports back the overrides that it has.
 
-A sentinel that is moving a master to a machine says that it knows the order to drain that one only after it has said
-where the master is. So once all have confirmed the order, no master moves there unnoticed (``drains.py``)."""
+A sentinel that is moving a master to a machine confirms the drain of that machine only after it has announced
+where the master is. So once all have confirmed the drain, no master moves there unnoticed (``drains.py``)."""
 
 from __future__ import annotations
 
