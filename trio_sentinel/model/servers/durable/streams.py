@@ -32,7 +32,7 @@ def _lacks(
         first = Point(replid, max(has.get(replid, NOTHING), start) + 1)
         holders = sum(other.get(replid, NOTHING) >= first.offset for other in held)
         confirmable = holders > 0 and holders + unknown > s.confirmations(master)
-        if confirmable and not (_was_left_behind(s, master, first) or _was_discarded(s, master, has, replid)):
+        if confirmable and not (_was_left_behind(s, master, first) or _was_superseded(s, master, has, replid)):
             yield first
 
 
@@ -45,7 +45,7 @@ def _was_left_behind(s: Situation, master: Master, point: Point) -> bool:
     return ancestry(forks, Point(newest, NO_END)).get(point.replid, NOTHING) < point.offset
 
 
-def _was_discarded(s: Situation, master: Master, has: dict[str, int], replid: str) -> bool:
+def _was_superseded(s: Situation, master: Master, has: dict[str, int], replid: str) -> bool:
     """Whether a dataset is past a promotion that ended `replid`. The promoted server had all its confirmed writes."""
     lineage = s.lineage(master)
     children = ((lineage.forks.get(child), offset) for child, offset in has.items() if child in lineage.promotions)
