@@ -11,10 +11,10 @@ from tests.unit.model.given import DOWN_AFTER_MS, MASTER, NAME, P1, P2, R1, R2, 
 from trio_sentinel.model import effects as fx
 from trio_sentinel.model import events as e
 from trio_sentinel.model import inputs as i
+from trio_sentinel.model.observe.history.lineage import ACQUAINTED_MS
 from trio_sentinel.model.records.ledger import Fork, Point, Timeline, note_fork
 from trio_sentinel.model.records.override_kinds import Pause
 from trio_sentinel.model.servers.data.ranking import WAIT_MS
-from trio_sentinel.model.servers.identity import ACQUAINTED_MS
 from trio_sentinel.model.values import Address, Origin
 
 OLD, NEW = "a" * 40, "b" * 40

@@ -11,8 +11,6 @@ from trio_sentinel.model.values import Address, Epoch, Millis, RunId
 
 LATE_MS: Final = 10
 """Timers are hardly ever this late on an idle machine."""
-MAX_VAIN_QUESTIONS: Final = 4096
-"""At most this many vote requests for unknown masters are remembered."""
 
 
 def note_delay(s: Situation, moments: Sequence[Millis], *, at_most_ms: Millis) -> None:
@@ -22,9 +20,9 @@ def note_delay(s: Situation, moments: Sequence[Millis], *, at_most_ms: Millis) -
         s.observations.held_up_until_ms = s.now_ms + min(s.now_ms - moments[0], at_most_ms)
 
 
-def note_save(s: Situation, took_ms: Millis) -> None:
+def note_save_time(s: Situation, took_ms: Millis) -> None:
     """Note how long a save took."""
-    s.observations.save_ms = max(took_ms, s.observations.save_ms // 2)
+    s.observations.note_save(took_ms)
 
 
 def forget_unsaved_epoch(s: Situation) -> None:
@@ -34,10 +32,7 @@ def forget_unsaved_epoch(s: Situation) -> None:
 
 def note_unknown_master(s: Situation, candidate: RunId, address: Address) -> None:
     """A candidate requests a vote to replace a master at `address`, where this sentinel knows none."""
-    asked = s.observations.asked_in_vain
-    if len(asked) >= MAX_VAIN_QUESTIONS:
-        asked.clear()  # those that matter come again within a second
-    asked[candidate, s.state.address_key(address)] = s.now_ms
+    s.observations.note_vain_question(candidate, s.state.address_key(address), s.now_ms)
 
 
 def note_refused_vote(s: Situation, master: Master, epoch: Epoch) -> None:
