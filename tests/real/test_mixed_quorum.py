@@ -51,9 +51,9 @@ def fail_over_led_by(leader: Sentinel, lab: Lab, sentinels: Sequence[Sentinel], 
         lab.wait_event(one, "+vote-for-leader", f"{leader.id} {epoch}")
         if one is not leader:
             # Usually the leader's hello is the first, but who has switched already passes the news on.
-            data_run_id = [text.split()[1] for text in one.events.named("+config-update-from")]
-            assert len(data_run_id) == 1
-            assert data_run_id[0] in {other.id for other in sentinels if other is not one}
+            told_by = [text.split()[1] for text in one.events.named("+config-update-from")]
+            assert len(told_by) == 1
+            assert told_by[0] in {other.id for other in sentinels if other is not one}
         assert one.conf_values("sentinel", "config-epoch") == [f"mymaster {epoch}"]
     lab.start(old)
     lab.wait_until(lambda: old.follows(new), "the old master became a replica")

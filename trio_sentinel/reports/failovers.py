@@ -287,10 +287,10 @@ def _reinstated_elsewhere(progress: _Progress, entry: JournalEntry, my_id: RunId
 
 def _switched(progress: _Progress, entry: JournalEntry, my_id: RunId) -> FailoverRecord | None:
     record, progress.running = progress.running, None
-    data_run_id = entry.fields.get("reported_by")
-    if record is None and data_run_id is None:
+    reported_by = entry.fields.get("reported_by")
+    if record is None and reported_by is None:
         return None  # no replica was promoted: the file named a replica of the master
-    if record is None or data_run_id is not None:
+    if record is None or reported_by is not None:
         record = _led_elsewhere(progress, entry, record, my_id)
     progress.down = progress.agreed = progress.lost = progress.recovered = progress.reinstated_at = None
     return replace(

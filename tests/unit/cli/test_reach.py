@@ -31,7 +31,7 @@ def cuts(reports: dict[str, MasterReport]) -> list[Reason]:
     return list(partitions.cuts({address: viewpoint(report) for address, report in reports.items()}))
 
 
-def data_run_id(where: str, *, master: str = "ok", missing: tuple[str, ...] = (), epoch: int = 0) -> MasterReport:
+def told_by(where: str, *, master: str = "ok", missing: tuple[str, ...] = (), epoch: int = 0) -> MasterReport:
     """The report of one sentinel, which reaches all but `missing`."""
     others = (SentinelReport(id=one, address=one, state="down" if one in missing else "ok") for one in (A, B, C))
     own = SentinelReport(id=where, address=where, state="ok")
@@ -40,46 +40,46 @@ def data_run_id(where: str, *, master: str = "ok", missing: tuple[str, ...] = ()
 
 
 def test_what_only_one_does_not_reach_is_a_cut_line() -> None:
-    cut = data_run_id(B, master="sdown", missing=(A,))
-    found = [one.text for one in cuts({A: data_run_id(A), B: cut, C: data_run_id(C)})]
+    cut = told_by(B, master="sdown", missing=(A,))
+    found = [one.text for one in cuts({A: told_by(A), B: cut, C: told_by(C)})]
     assert found == ["10.1.0.2 is partitioned from 10.0.0.1, 10.1.0.1"]
 
 
 def test_hosts_that_all_miss_each_other_are_not_said_to_be_reached() -> None:
-    (found,) = cuts({here: data_run_id(here, missing=tuple({A, B, C} - {here})) for here in (A, B, C)})
+    (found,) = cuts({here: told_by(here, missing=tuple({A, B, C} - {here})) for here in (A, B, C)})
     assert found.fields["pairs"] == "10.1.0.1 and 10.1.0.2; 10.1.0.1 and 10.1.0.3; 10.1.0.2 and 10.1.0.3"
 
 
 def test_a_cut_line_is_told_once_whoever_of_both_can_be_asked() -> None:
-    one, other = data_run_id(A, missing=(B,)), data_run_id(B, missing=(A,))
-    (both,) = cuts({A: one, B: other, C: data_run_id(C)})
-    (first,) = cuts({A: one, C: data_run_id(C)})
+    one, other = told_by(A, missing=(B,)), told_by(B, missing=(A,))
+    (both,) = cuts({A: one, B: other, C: told_by(C)})
+    (first,) = cuts({A: one, C: told_by(C)})
     assert both == first
 
 
 def test_one_process_that_a_firewall_hides_is_named() -> None:
-    hidden = replace(data_run_id(B), replicas=(replace(WELL.replicas[0], address="10.1.0.1:6379", state="down"),))
+    hidden = replace(told_by(B), replicas=(replace(WELL.replicas[0], address="10.1.0.1:6379", state="down"),))
     seen = replace(hidden, replicas=(replace(hidden.replicas[0], state="ok"),))
-    (found,) = cuts({A: replace(seen, sentinels=data_run_id(A).sentinels), B: hidden})
+    (found,) = cuts({A: replace(seen, sentinels=told_by(A).sentinels), B: hidden})
     assert found.text == f"The sentinel {B} cannot reach 10.1.0.1:6379. Others can"
 
 
 def test_a_master_that_says_it_is_a_replica_is_reached() -> None:
     """Some sentinels find it down for that a moment before the others."""
     replica = because(Code.MASTER_IS_REPLICA, since="12 s")
-    early = replace(data_run_id(B, master="sdown"), problems=(replica,))
-    assert not list(cuts({A: data_run_id(A), B: early, C: data_run_id(C)}))
+    early = replace(told_by(B, master="sdown"), problems=(replica,))
+    assert not list(cuts({A: told_by(A), B: early, C: told_by(C)}))
 
 
 def test_who_is_dead_for_all_is_no_cut_line() -> None:
-    dead = {one: data_run_id(one, master="sdown", missing=(C,)) for one in (A, B)}
+    dead = {one: told_by(one, master="sdown", missing=(C,)) for one in (A, B)}
     assert not list(cuts(dead))
 
 
 def test_a_sentinel_with_a_wrong_password_is_not_cut_off() -> None:
     master = Master(name="mm", address=Address("10.0.0.1", 6379), settings=MasterSettings(quorum=2))
     refusal = refused("WRONGPASS invalid username-password pair", master)
-    (found,) = cuts({A: data_run_id(A), B: replace(data_run_id(B, master="sdown"), name="mm", problems=(refusal,))})
+    (found,) = cuts({A: told_by(A), B: replace(told_by(B, master="sdown"), name="mm", problems=(refusal,))})
     assert found.text == f"The sentinel {B} cannot authenticate to {MASTER}. Others can"
     assert found.hint.startswith("Set the right password: redis-cli -h 10.1.0.2 -p 26379 SENTINEL SET mm auth-pass")
     assert "each" not in found.hint, "the others have the right one"
@@ -87,35 +87,35 @@ def test_a_sentinel_with_a_wrong_password_is_not_cut_off() -> None:
 
 def test_an_old_password_for_other_sentinels_is_no_cut_line() -> None:
     refusal = refused("NOAUTH Authentication required.", None)
-    own, *others = data_run_id(C, missing=(A, B)).sentinels
-    locked_out = replace(data_run_id(C), sentinels=(own, *(replace(one, reasons=(refusal,)) for one in others)))
-    (found,) = cuts({A: data_run_id(A), B: data_run_id(B), C: locked_out})
+    own, *others = told_by(C, missing=(A, B)).sentinels
+    locked_out = replace(told_by(C), sentinels=(own, *(replace(one, reasons=(refusal,)) for one in others)))
+    (found,) = cuts({A: told_by(A), B: told_by(B), C: locked_out})
     assert found.text == f"The sentinel {C} cannot authenticate to {A}, {B}. Others can"
     assert "sentinel-pass" in found.hint
 
 
 def test_a_sentinel_that_reaches_nobody_and_answers_is_not_cut_off() -> None:
     """It speaks TLS, for example, and nobody else does."""
-    alone = data_run_id(C, master="sdown", missing=(A, B))
+    alone = told_by(C, master="sdown", missing=(A, B))
     alone = replace(alone, replicas=(replace(WELL.replicas[0], state="down"),))
-    (found,) = cuts({A: data_run_id(A), B: data_run_id(B), C: alone})
+    (found,) = cuts({A: told_by(A), B: told_by(B), C: alone})
     assert found.text.startswith(f"The sentinel {C} is reachable, but cannot connect to any server")
     refused = Reason(code="replica-down", text="It is down. It answers with an error: TLS: wrong version number")
     alone = replace(alone, replicas=(replace(alone.replicas[0], reasons=(refused,)),))
-    (found,) = cuts({A: data_run_id(A), B: data_run_id(B), C: alone})
+    (found,) = cuts({A: told_by(A), B: told_by(B), C: alone})
     assert found.text.endswith("TLS: wrong version number")
 
 
 def test_a_name_that_one_sentinel_cannot_look_up_is_no_cut_line() -> None:
     unresolved = because(Code.NAME_UNRESOLVED, host="redis-1")
-    (found,) = cuts({A: data_run_id(A), B: replace(data_run_id(B, master="sdown"), problems=(unresolved,))})
+    (found,) = cuts({A: told_by(A), B: replace(told_by(B, master="sdown"), problems=(unresolved,))})
     assert found.text == f"{B}: DNS lookup failed for redis-1"
 
 
 def test_a_sentinel_with_another_secret_is_not_cut_off() -> None:
-    stranger = data_run_id(A, missing=(B,))
+    stranger = told_by(A, missing=(B,))
     rows = (replace(one, proven=False) if one.address == B else one for one in stranger.sentinels)
-    assert not list(cuts({A: replace(stranger, sentinels=tuple(rows)), C: data_run_id(C)}))
+    assert not list(cuts({A: replace(stranger, sentinels=tuple(rows)), C: told_by(C)}))
 
 
 FULL = "ERR max number of clients reached"
@@ -134,35 +134,35 @@ TURNED_AWAY = with_error(because(Code.REPLICA_DOWN, silent="4 s"), FULL)
 def test_an_error_is_quoted_that_only_one_sentinel_gets(reason: Reason) -> None:
     """The server has no place for it, and still talks with the others."""
     full = replace(WELL.replicas[0], address="10.1.0.1:6379", state="down", reasons=(reason,))
-    well = replace(data_run_id(A), replicas=(replace(full, state="ok", reasons=()),))
-    (found,) = cuts({A: well, B: replace(data_run_id(B), replicas=(full,))})
+    well = replace(told_by(A), replicas=(replace(full, state="ok", reasons=()),))
+    (found,) = cuts({A: well, B: replace(told_by(B), replicas=(full,))})
     assert FULL in found.text
     assert "maxclients" in found.hint
 
 
 @pytest.mark.parametrize(
     "better",
-    [data_run_id(B), data_run_id(B, master="sdown", missing=(A, C), epoch=1), data_run_id(B, master="odown")],
+    [told_by(B), told_by(B, master="sdown", missing=(A, C), epoch=1), told_by(B, master="odown")],
     ids=["it reaches more", "it knows a newer master", "it knows that enough agree"],
 )
 def test_the_sentinel_that_is_informed_best_tells_it(better: MasterReport) -> None:
-    worse = data_run_id(A, master="sdown", missing=(B,))
+    worse = told_by(A, master="sdown", missing=(B,))
     assert best_informed({A: worse, B: better}) is best_informed({B: worse, A: better}) is better
 
 
 def test_a_sentinel_that_knows_a_dead_member_is_better_informed() -> None:
-    knowing, new = data_run_id(B, missing=(C,)), data_run_id(A)
+    knowing, new = told_by(B, missing=(C,)), told_by(A)
     new = replace(new, sentinels=tuple(one for one in new.sentinels if one.address != C))
     assert best_informed({A: new, B: knowing}) is knowing
 
 
 def test_a_leader_that_is_known_to_be_stuck_does_not_tell_that_it_is_at_work() -> None:
-    knowing = replace(data_run_id(B, master="sdown"), problems=(Reason(code="stuck-leader", text=""),))
-    assert best_informed({A: data_run_id(A, master="failover"), B: knowing}) is knowing
+    knowing = replace(told_by(B, master="sdown"), problems=(Reason(code="stuck-leader", text=""),))
+    assert best_informed({A: told_by(A, master="failover"), B: knowing}) is knowing
 
 
 def test_equally_informed_sentinels_have_one_that_tells_it_on_each_host() -> None:
-    reports = {one: data_run_id(one) for one in (B, A, C)}
+    reports = {one: told_by(one) for one in (B, A, C)}
     assert best_informed(reports) is best_informed(dict(reversed(reports.items()))) is reports[A]
 
 
@@ -201,8 +201,8 @@ def test_a_sentinel_that_was_never_logged_in_does_not_call_the_master_down() -> 
 
 def test_a_machine_that_may_be_cut_off_is_not_told_to_start_the_others() -> None:
     down = because(Code.SENTINEL_DOWN, silent="4 s")
-    own, *others = data_run_id(A, missing=(B, C)).sentinels
-    silent = replace(data_run_id(A), sentinels=(own, *(replace(one, reasons=(down,)) for one in others)))
+    own, *others = told_by(A, missing=(B, C)).sentinels
+    silent = replace(told_by(A), sentinels=(own, *(replace(one, reasons=(down,)) for one in others)))
     assert "Restart it" in page(silent, AskedSentinel(address=B, answers=True), show=explain_page)[0]
     assert "Restart it" not in page(silent, AskedSentinel(address=B, answers=False), show=explain_page)[0]
 
@@ -226,5 +226,5 @@ def test_a_machine_that_may_be_cut_off_says_so(asked: AskedSentinel, word: str, 
 
 def test_a_sentinel_that_no_other_reaches_does_not_speak_for_them() -> None:
     """In a one-way partition it reaches everything, and would promise a failover that the others refuse."""
-    reports = {A: data_run_id(A), B: data_run_id(B, missing=(A,)), C: data_run_id(C, missing=(A,))}
+    reports = {A: told_by(A), B: told_by(B, missing=(A,)), C: told_by(C, missing=(A,))}
     assert best_informed(reports) is reports[B]

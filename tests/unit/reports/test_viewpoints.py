@@ -5,18 +5,18 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
-from tests.unit.cli.test_reach import MASTER, A, B, C, data_run_id
+from tests.unit.cli.test_reach import MASTER, A, B, C, told_by
 from trio_sentinel.cli.screens.status import worst
 from trio_sentinel.model.reasons.reason import Code, Reason, because
 from trio_sentinel.reports.cluster import Answer, AskedSentinel, ClusterReport, compared
 from trio_sentinel.reports.status import FailoverReport, MasterReport, OwnReport, StatusReport
 
 NEW = Reason(code="of-a-later-version", text="It is broken")
-REPLICA = data_run_id(A).replicas[0]
+REPLICA = told_by(A).replicas[0]
 
 
 def status_at(first: str, *changed: MasterReport) -> ClusterReport:
-    reports = {one: data_run_id(one) for one in (A, B, C)} | {one.sentinels[0].address: one for one in changed}
+    reports = {one: told_by(one) for one in (A, B, C)} | {one.sentinels[0].address: one for one in changed}
     answers = [
         Answer(asked=AskedSentinel(address=at, id=at, answers=True), masters={"one": MASTER}, reports={"one": report})
         for at, report in reports.items()
@@ -38,13 +38,13 @@ def problems(*changed: MasterReport) -> list[str]:
         ({"replicas": (replace(REPLICA, problems=(NEW,)),)}, f"{REPLICA.address}: "),
         ({"replicas": (replace(REPLICA, reasons=(NEW,)),)}, f"{REPLICA.address}: "),
         (
-            {"sentinels": (*data_run_id(C).sentinels[:2], replace(data_run_id(C).sentinels[2], reasons=(NEW,)))},
+            {"sentinels": (*told_by(C).sentinels[:2], replace(told_by(C).sentinels[2], reasons=(NEW,)))},
             f"{B}: ",
         ),
     ],
 )
 def test_any_problem_that_only_one_sentinel_sees_is_shown(changes: dict, place: str) -> None:
-    report = replace(data_run_id(C), **changes)
+    report = replace(told_by(C), **changes)
     assert problems(report) == [f"{place}It is broken. Reported by the sentinel {C}"]
     assert [worst(status_at(first, report)) for first in (A, B, C)] == [1, 1, 1]
 
@@ -53,7 +53,7 @@ def test_a_problem_is_shown_once_for_each_server_and_with_its_error() -> None:
     vague = because(Code.FENCE_NEVER_SAVED, address=MASTER)
     exact, other = (because(Code.FENCE_NOT_SAVED, address=at, error="ERR why") for at in (MASTER, REPLICA.address))
     reports = (
-        replace(data_run_id(at), problems=found) for at, found in ((A, (vague,)), (B, (exact,)), (C, (exact, other)))
+        replace(told_by(at), problems=found) for at, found in ((A, (vague,)), (B, (exact,)), (C, (exact, other)))
     )
     assert problems(*reports) == [
         f"{exact.text}. Reported by the sentinel {B}",
@@ -63,13 +63,13 @@ def test_a_problem_is_shown_once_for_each_server_and_with_its_error() -> None:
 
 def test_a_partition_is_reported_as_such_and_hides_no_other_problem() -> None:
     silent = because(Code.MASTER_SILENT, since="9 s")
-    report = replace(data_run_id(C, missing=(A,)), state="ok", problems=(silent, NEW))
+    report = replace(told_by(C, missing=(A,)), state="ok", problems=(silent, NEW))
     seen, partition = problems(report)
     assert seen.startswith(NEW.text)
     assert "cannot reach" in partition
 
 
 def test_a_sentinel_that_is_out_of_date_adds_nothing() -> None:
-    behind = replace(data_run_id(C), problems=(NEW,))
-    assert problems(behind, data_run_id(A, master="failover")) == []
-    assert problems(behind, replace(data_run_id(A, epoch=1), address="10.0.0.9:6379")) == []
+    behind = replace(told_by(C), problems=(NEW,))
+    assert problems(behind, told_by(A, master="failover")) == []
+    assert problems(behind, replace(told_by(A, epoch=1), address="10.0.0.9:6379")) == []
