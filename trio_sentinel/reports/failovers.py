@@ -290,6 +290,8 @@ def _switched(progress: _Progress, entry: JournalEntry, my_id: RunId) -> Failove
     reported_by = entry.fields.get("reported_by")
     if record is None and reported_by is None:
         return None  # no replica was promoted: the file named a replica of the master
+    if record is None and progress.lost is not None and progress.lost.epoch == entry.fields["config_epoch"]:
+        record = replace(progress.lost, given_up_because=None)  # the winner of that election has finished
     if record is None or reported_by is not None:
         record = _led_elsewhere(progress, entry, record, my_id)
     progress.down = progress.agreed = progress.lost = progress.recovered = progress.reinstated_at = None

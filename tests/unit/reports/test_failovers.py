@@ -185,3 +185,17 @@ def test_the_winner_is_the_leader_for_a_sentinel_that_had_voted_for_itself() -> 
         ME,
     )
     assert found.leader == WINNER
+
+
+def test_a_lost_election_and_the_winners_switch_are_one_failover() -> None:
+    down = {"instance_type": "master", "host": MASTER.host, "port": MASTER.port}
+    (found,) = failovers(
+        entries(
+            (1, "+sdown", down),
+            (2, "+try-failover", {**down, "mode": "automatic", "epoch": 1}),
+            (2, "-failover-abort-not-elected", down),
+            (3, "+switch-master", {**SWITCHED, "config_epoch": 1, "reported_by": WINNER}),
+        ),
+        ME,
+    )
+    assert (found.result, found.leader, found.given_up_because) == ("switched", WINNER, None)
