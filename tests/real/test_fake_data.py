@@ -49,11 +49,29 @@ QUIET = (
     *("--repl-ping-replica-period", str(2**31 - 1)),  # Valkey counts the first period from 1970
     *("--repl-timeout", "3600", "--shutdown-timeout", "0", "--hz", "100", "--enable-debug-command", "local"),
 )
-"""Real servers send their replicas nothing by themselves. One PING can decide between a partial and a full resync."""
+"""One PING can decide between a partial and a full resync."""
 SETTLE_MS = 4000
 """Simulated replicas in a chain connect again one after the other, each within a second."""
 BUSY = ("loading", "aof_rewrite_in_progress", "aof_rewrite_scheduled", "rdb_bgsave_in_progress")
 Info = dict[str, str]
+
+
+class QuietRig(RealRig):
+    """Real servers that send their replicas nothing by themselves.
+
+    The first replication cron sends a PING whatever the period. Normally it runs before any replica can connect, but
+    loading a file can postpone it by a second. With ``hz 1`` it is part of the first cron of all.
+    """
+
+    def __init__(self, flavour: Flavour, directory: Path) -> None:
+        super().__init__(flavour, directory, *QUIET)
+        for server in self._servers.values():
+            server.argv += ("--hz", "1")
+
+    def start(self, name: str) -> None:
+        super().start(name)
+        self.wait(lambda: "loading:1" not in shape(self.line(name).ask("INFO", "persistence")))
+        assert shape(self.line(name).ask("CONFIG", "SET", "hz", "100")) == "OK"
 
 
 class Side:
@@ -143,7 +161,7 @@ class SameOperations(RuleBasedStateMachine):
 
     def __init__(self, flavour: Flavour, directory: Path) -> None:
         super().__init__()
-        self.real_rig = RealRig(flavour, Path(tempfile.mkdtemp(dir=directory)), *QUIET)
+        self.real_rig = QuietRig(flavour, Path(tempfile.mkdtemp(dir=directory)))
         self.fake_rig = FakeRig(flavour)
         for name in NAMES:
             self.fake_rig.server(name).ping_ms = HOUR_MS
