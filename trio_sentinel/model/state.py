@@ -57,7 +57,7 @@ class Switchover(Struct, frozen=True, kw_only=True):
     drained: str = ""
     """The drained host that the master leaves, if that is the cause."""
     attempt: int = 1
-    """A master without FAILOVER may need several (``failover._exchange_roles``)."""
+    """A master without FAILOVER may need several (``handover._exchange_roles``)."""
 
 
 class Reconf(enum.Enum):

@@ -10,13 +10,13 @@ from typing import Any
 
 from msgspec.structs import replace
 
+from trio_sentinel.model.decide import handover
+from trio_sentinel.model.decide.attempt import abort, ends_ms, is_urgent, out_of_time
 from trio_sentinel.model.events import (
     Abort,
     ConfigEpochAdopted,
     Event,
-    FailoverAborted,
     FailoverEnded,
-    MasterDemoted,
     MasterSwitched,
     PromotionSeen,
     PromotionSent,
@@ -26,13 +26,10 @@ from trio_sentinel.model.events import (
     ReconfTimedOut,
     ReplicaSelected,
     Unpause,
-    WritersPaused,
 )
 from trio_sentinel.model.observations import lag_bytes
-from trio_sentinel.model.peers import candidacy
-from trio_sentinel.model.reasons.reason import Reason, size, told_of
+from trio_sentinel.model.reasons.reason import Reason
 from trio_sentinel.model.servers import identity
-from trio_sentinel.model.servers.comparison import replicas as comparison
 from trio_sentinel.model.servers.data import evidence, restarts
 from trio_sentinel.model.servers.data.ranking import (
     Ranking,
@@ -64,33 +61,12 @@ FRESH_INFO_WAIT_MS = 300
 """How long a leader waits for the latest INFO of the replicas it can reach before it chooses among them."""
 NOTICED_MS = 2200
 """After this time, the peers have noticed a master that is back, and have been asked again."""
-PROMOTION_MS = 5000
-"""A replica that was told to become the master of a dead one, and does not say so after this time, hangs or refuses:
-another one is tried. If it is promoted late all the same, it is told to follow the other one."""
 ATTACH_MS = 2000
 """How long a promoted replica may take to get its W replicas in durable mode, before it is published without them."""
 LOST_MS = 2000
 """A candidate that answers nothing for longer is taken for dead."""
-HANDOVER_MIN_MS = 1000
-"""A coordinated failover is not begun with less time left than this (protocol/failover.md 5.3)."""
-PAUSE_MS = 6000
-"""How long a master is asked to pause its writers while its replica catches up: far longer than CATCH_UP_MS."""
-CATCH_UP_MS = 1000
-"""How long the replica may take to catch up. After that the master itself decides when the replica has everything, as
-in stock; it hears so once a second."""
-NEAR_BYTES = 16_384
-"""A replica that lacks no more than this has nearly caught up, even over a slow link."""
-FRESH_OFFSET_MS = 1000
-"""The master's offset must be this recent to judge that by."""
-SHORT_PAUSE_MS = 10
-"""Nothing can end the pause of a master without FAILOVER before its time. So it is this short, and repeated until the
-candidate has caught up."""
 SETTLING_MS = 3000
 """How long a move waits for replicas that are connecting to the master, as after the last move."""
-DEMOTION_MS = 1000
-"""How long such a master may take to become a replica, and the candidate to show that it has everything."""
-GAVE_UP_MS = 1000
-"""A master whose INFO shows no handover this long after the command has refused or aborted it."""
 EXCHANGED = "has a new run ID, and may no longer have the data it was chosen for"
 
 
@@ -99,44 +75,6 @@ def check(s: Situation, master: Master) -> Iterator[Event]:
     failover = master.failover
     if failover is not None:
         yield from PHASE_RULES[type(failover.phase)](s, master, failover, failover.phase)
-
-
-def _abort(s: Situation, master: Master, reason: Abort, why: str = "") -> FailoverAborted:
-    running = master.failover
-    automatic = running is not None and running.mode is FailoverMode.AUTOMATIC
-    tried = running is not None and running.promoted is not None
-    return FailoverAborted(
-        subject=s.state.subject_of_master(master),
-        reason=reason,
-        unpause=s.unpause(master),
-        retry_at_ms=candidacy.after_failed_promotion_ms(s, master, tried=tried) if automatic else None,
-        why=why,
-        at_ms=s.now_ms,
-    )
-
-
-def _timeout_ms(master: Master, failover: Failover) -> Millis:
-    """How long a phase may take before the promotion. While the master is dead, a single replica is not waited for."""
-    timeout_ms = master.settings.failover_timeout_ms
-    return min(timeout_ms, PROMOTION_MS) if _is_urgent(master, failover) else timeout_ms
-
-
-def _is_urgent(master: Master, failover: Failover) -> bool:
-    """Whether there is no master meanwhile. One that works when an operator requests a failover may die during it.
-    While only this sentinel sees it as down, it may still be handing over."""
-    if failover.mode is FailoverMode.COORDINATED:
-        return master.o_down or (isinstance(failover.phase, WaitingForPromotion) and failover.phase.demoted)
-    return failover.mode is FailoverMode.AUTOMATIC or master.s_down
-
-
-def _ends_ms(master: Master, failover: Failover) -> Millis:
-    """Until when a phase before the promotion may last."""
-    end_ms = failover.phase_since_ms + _timeout_ms(master, failover)
-    return end_ms if failover.order is None else min(end_ms, failover.order.until_ms)
-
-
-def _out_of_time(s: Situation, master: Master, failover: Failover) -> bool:
-    return s.now_ms > _ends_ms(master, failover)
 
 
 def _nothing(s: Situation, master: Master, failover: Failover, phase: Phase) -> Iterator[Event]:
@@ -180,7 +118,7 @@ def _select(s: Situation, master: Master, failover: Failover, phase: SelectingRe
         return
     if failover.mode is FailoverMode.AUTOMATIC and not master.s_down:  # it has come back since the election began
         if not _is_down_for_others(s, master):
-            yield _abort(s, master, Abort.NO_GOOD_REPLICA)
+            yield abort(s, master, Abort.NO_GOOD_REPLICA)
             return
         if s.now_ms - failover.phase_since_ms < NOTICED_MS:
             return
@@ -196,7 +134,7 @@ def _select(s: Situation, master: Master, failover: Failover, phase: SelectingRe
             yield from _without_replica(s, master, failover, ranking)
         return
     if failover.mode is FailoverMode.AUTOMATIC and (why := _why_not_yet(s, master, ranking.best)):
-        yield _abort(s, master, Abort.NO_GOOD_REPLICA, why)
+        yield abort(s, master, Abort.NO_GOOD_REPLICA, why)
         return
     yield ReplicaSelected(
         subject=s.state.subject_of_replica(master, ranking.best),
@@ -219,7 +157,7 @@ def _why_not_yet(s: Situation, master: Master, best: Address) -> str:
 def _without_replica(s: Situation, master: Master, failover: Failover, ranking: Ranking) -> Iterator[Event]:
     """No replica can be promoted. Where only the master has data, and it was turned into a replica, it is made the
     master again, and under a new epoch: no older configuration that is still unknown here may replace it."""
-    aborted = _abort(s, master, Abort.NO_GOOD_REPLICA, "" if failover.order is None else ranking.told)
+    aborted = abort(s, master, Abort.NO_GOOD_REPLICA, "" if failover.order is None else ranking.told)
     automatic = failover.mode is FailoverMode.AUTOMATIC
     restores = automatic and has_the_only_data(s, master) and identity.is_ours(s.server(master))
     if restores:
@@ -235,7 +173,7 @@ def _can_wait(s: Situation, master: Master, failover: Failover, ranking: Ranking
     busy machine is no reason to give up, and no writer is held back for a replica that hangs."""
     if failover.mode is not FailoverMode.COORDINATED or failover.order is None or master.s_down:
         return False
-    if s.now_ms >= _ends_ms(master, failover) - HANDOVER_MIN_MS:
+    if s.now_ms >= ends_ms(master, failover) - handover.HANDOVER_MIN_MS:
         return False
     to, refused = failover.order.to, ranking.refused
     chosen = ranking.best if to is None else to
@@ -255,32 +193,6 @@ def not_ready_yet(s: Situation, master: Master, ranking: Ranking) -> Iterator[Ad
             yield address
 
 
-def _is_careful(failover: Failover) -> bool:
-    """Whether it is a switchover that protects data and writers. SENTINEL FAILOVER COORDINATED works as in stock."""
-    return failover.is_switchover and failover.order is not None and not failover.order.force
-
-
-def awaits_catching_up(master: Master) -> bool:
-    """Whether a switchover has yet to pause the writers, which it does when the replica has nearly caught up."""
-    running = master.failover
-    if running is None or not _is_careful(running) or running.pauses_writers:
-        return False
-    return isinstance(running.phase, SelectingReplica | SendingPromotion)
-
-
-def _too_far_behind(s: Situation, master: Master, address: Address) -> str:
-    """How far a replica is behind the master's last INFO; empty if it has nearly caught up."""
-    behind = lag_bytes(s.server(master), s.server(master, address)) or 0
-    return f"{address} was still {size(behind)} behind" if behind > NEAR_BYTES else ""
-
-
-def _why_not_pause(s: Situation, master: Master, address: Address) -> str:
-    """Why writers would wait too long for this replica; empty if they would not."""
-    if s.now_ms - (s.server(master).info_at_ms or 0) > FRESH_OFFSET_MS:
-        return "it did not report its offset"
-    return _too_far_behind(s, master, address)
-
-
 def _is_connecting(s: Situation, master: Master, replica: Replica) -> bool:
     """Whether a replica has no link to the master yet. After another change of master it would need a full copy,
     because servers know the last two histories only."""
@@ -293,7 +205,7 @@ def _named(s: Situation, master: Master, to: Address, ranking: Ranking, *, rescu
     reason = ranking.refused.get(to)
     if to not in master.replicas or reason is not None:
         why = f"{to} is no longer a replica" if reason is None else f"{to}: {reason.text}"
-        return _abort(s, master, Abort.NO_GOOD_REPLICA, why)
+        return abort(s, master, Abort.NO_GOOD_REPLICA, why)
     others = {address: f"The operator chose {to}" for address in master.replicas if address != to}
     if rescue:  # there the sentinel itself has chosen the best one
         others = {address: reason.text for address, reason in ranking.behind.items()}
@@ -316,15 +228,15 @@ def _is_down_for_others(s: Situation, master: Master) -> bool:
 def _send_promotion(s: Situation, master: Master, failover: Failover, phase: SendingPromotion) -> Iterator[Event]:
     subject = s.state.subject_of_replica(master, phase.candidate)
     if identity.run_id_changed(s, master, phase.candidate, failover.phase_since_ms):
-        yield _abort(s, master, Abort.REPLICA_TIMEOUT, f"{phase.candidate} {EXCHANGED}")
+        yield abort(s, master, Abort.REPLICA_TIMEOUT, f"{phase.candidate} {EXCHANGED}")
     elif failover.order is not None and (reason := _not_a_direct_replica(s, master, failover, phase)) is not None:
-        yield _abort(s, master, Abort.NO_GOOD_REPLICA, f"{phase.candidate}: {reason.text}")
+        yield abort(s, master, Abort.NO_GOOD_REPLICA, f"{phase.candidate}: {reason.text}")
     elif failover.mode is FailoverMode.COORDINATED:
-        yield from _hand_over(s, master, failover, phase)
+        yield from handover.hand_over(s, master, failover, phase)
     elif identity.is_ours(s.server(master, phase.candidate)):
         yield PromotionSent(subject=subject, address=phase.candidate, handover_ms=None, at_ms=s.now_ms)
-    elif _out_of_time(s, master, failover):
-        yield _abort(s, master, Abort.REPLICA_TIMEOUT)
+    elif out_of_time(s, master, failover):
+        yield abort(s, master, Abort.REPLICA_TIMEOUT)
 
 
 def _not_a_direct_replica(s: Situation, master: Master, failover: Failover, phase: SendingPromotion) -> Reason | None:
@@ -332,150 +244,21 @@ def _not_a_direct_replica(s: Situation, master: Master, failover: Failover, phas
     return replicates_elsewhere(s, master, phase.candidate) if may_hand_over else None
 
 
-def _hand_over(s: Situation, master: Master, failover: Failover, phase: SendingPromotion) -> Iterator[Event]:
-    """Pause the writers, let the replica catch up, then order the handover.
-
-    Without the pause, the master would wait for the acknowledgement that its replica sends once a second, and writers
-    would wait with it. While writes are paused, the replica has everything after a millisecond, and its INFO says so.
-    """
-    left_ms = _ends_ms(master, failover) - s.now_ms
-    observed, linked = s.server(master), s.server(master, phase.candidate).master_link_up
-    is_replica = master.role is not Role.MASTER and phase.demoted_at_ms is None
-    if master.o_down or (is_replica and not _may_be_restored(s, master, failover)):
-        yield _abort(s, master, Abort.MASTER_TIMEOUT, "it went down" if master.o_down else "it is a replica")
-    elif left_ms < HANDOVER_MIN_MS:
-        why = _why_not_pause(s, master, phase.candidate) if _is_careful(failover) else ""
-        yield _abort(s, master, Abort.MASTER_TIMEOUT, why if linked else f"{phase.candidate} had no link to it")
-    elif is_replica or (phase.demoted_at_ms is None and not (observed.command.open and linked)):
-        return  # A master aborts a FAILOVER to a replica that has not finished its synchronisation.
-    elif _is_careful(failover) and (risks := _risks_before_handover(s, master, phase)):
-        yield _abort(s, master, Abort.NO_GOOD_REPLICA, told_of(phase.candidate, risks[0]))
-    elif phase.paused_at_ms is None:
-        if _is_careful(failover) and _why_not_pause(s, master, phase.candidate):
-            return
-        subject, old = s.state.subject_of_master(master), not _knows_failover(s, master)
-        pause_ms = _short_pause_ms(master) if old else min(PAUSE_MS, left_ms)
-        yield WritersPaused(subject=subject, pause_ms=pause_ms, everybody=old, at_ms=s.now_ms)
-    elif not _knows_failover(s, master):
-        yield from _exchange_roles(s, master, phase, phase.paused_at_ms)
-    else:
-        yield from _order_handover(s, master, failover, phase, phase.paused_at_ms)
-
-
-def _risks_before_handover(s: Situation, master: Master, phase: SendingPromotion) -> list[Reason]:
-    """They are checked during the pause too: the candidate may reject one of the last writes."""
-    return comparison.risks(s, master, phase.candidate) if phase.demoted_at_ms is None else []
-
-
-def _order_handover(
-    s: Situation, master: Master, failover: Failover, phase: SendingPromotion, paused_at_ms: Millis
-) -> Iterator[Event]:
-    """While the writers are paused: send FAILOVER when the candidate has everything, or has had its time."""
-    waited, has_all = s.now_ms - paused_at_ms >= CATCH_UP_MS, _has_caught_up(s, master, phase)
-    if _is_careful(failover) and has_all and (missing := comparison.missing_keys(s, master, phase.candidate)):
-        yield _abort(s, master, Abort.NO_GOOD_REPLICA, f"{told_of(phase.candidate, missing)}. {missing.hint}")
-    elif _is_careful(failover) and waited and (why := _too_far_behind(s, master, phase.candidate)):
-        yield _abort(s, master, Abort.MASTER_TIMEOUT, why)
-    elif has_all or waited or s.server(master).writers_paused is False:
-        yield PromotionSent(
-            subject=s.state.subject_of_replica(master, phase.candidate),
-            address=phase.candidate,
-            handover_ms=_ends_ms(master, failover) - s.now_ms,
-            caught_up=has_all and not waited,
-            at_ms=s.now_ms,
-        )
-
-
-def _may_be_restored(s: Situation, master: Master, failover: Failover) -> bool:
-    """Whether the master's last INFO predates a retry. The attempt before made it a replica, then the master again."""
-    is_retry = failover.order is not None and failover.order.attempt > 1
-    return is_retry and (s.server(master).info_at_ms or 0) < failover.phase_since_ms
-
-
-def _knows_failover(s: Situation, master: Master) -> bool:
-    """Whether the master can hand over by itself: Redis 6.2 and later, and Valkey."""
-    return s.server(master).failover_state is not None
-
-
-def _short_pause_ms(master: Master) -> Millis:
-    """How long all clients of the master are paused at a time. After an attempt in which something was late, it is
-    longer."""
-    order = None if master.failover is None else master.failover.order
-    late = 0 if order is None else order.attempt - 1
-    return min(SHORT_PAUSE_MS << 2 * late, _catch_up_ms(master))
-
-
-def _catch_up_ms(master: Master) -> Millis:
-    """How long the candidate may take while the master answers no client, other sentinels included."""
-    return min(CATCH_UP_MS, master.settings.down_after_ms // 2)
-
-
-def _exchange_roles(s: Situation, master: Master, phase: SendingPromotion, paused_at_ms: Millis) -> Iterator[Event]:
-    """What FAILOVER does, step by step, for a master that does not know it.
-
-    When the candidate has everything that the paused master has written, the master becomes a replica, and says how
-    far it had written at that moment. Only if the candidate has all of that is it promoted; if not, the old master is
-    the master again. So no write is lost whatever was late, and there are never two masters.
-    """
-    observed, candidate = s.server(master), s.server(master, phase.candidate)
-    subject = s.state.subject_of_master(master)
-    if phase.demoted_at_ms is None:
-        if observed.writers_paused is False:
-            yield _abort(s, master, Abort.MASTER_TIMEOUT, "it refused to pause writes")
-        elif _has_caught_up(s, master, phase):
-            yield MasterDemoted(subject=subject, address=phase.candidate, at_ms=s.now_ms)
-        elif s.now_ms >= paused_at_ms + _catch_up_ms(master):
-            yield _abort(s, master, Abort.MASTER_TIMEOUT, f"{phase.candidate} did not catch up in time")
-        return
-    written = observed.stopped_at_offset
-    if written is not None and candidate.repl_offset >= written:
-        yield PromotionSent(
-            subject=s.state.subject_of_replica(master, phase.candidate),
-            address=phase.candidate,
-            handover_ms=None,
-            caught_up=True,
-            at_ms=s.now_ms,
-        )
-    elif (observed.stopped and not candidate.master_link_up) or s.now_ms - phase.demoted_at_ms >= DEMOTION_MS:
-        why = "it did not become a replica" if written is None else f"{phase.candidate} had not caught up"
-        yield _abort(s, master, Abort.MASTER_TIMEOUT, why)
-
-
-def _has_caught_up(s: Situation, master: Master, phase: SendingPromotion) -> bool:
-    """Whether the candidate has all that the master had written when its writers were paused. The offset of one that
-    has not noticed a restart of the master belongs to the history before it."""
-    observed, candidate = s.server(master), s.server(master, phase.candidate)
-    written = observed.paused_at_offset
-    if written is None or candidate.info_at_ms is None or phase.paused_at_ms is None:
-        return False
-    if observed.replid not in (None, candidate.replid or observed.replid):
-        return False
-    return candidate.info_at_ms >= phase.paused_at_ms and candidate.repl_offset >= written
-
-
 def _await_promotion(s: Situation, master: Master, failover: Failover, phase: WaitingForPromotion) -> Iterator[Event]:
     if identity.run_id_changed(s, master, phase.candidate, failover.phase_since_ms):
-        yield _abort(s, master, Abort.REPLICA_TIMEOUT, f"{phase.candidate} {EXCHANGED}")
-    elif _out_of_time(s, master, failover) or _is_lost(s, master, failover, phase):
-        yield _abort(s, master, Abort.REPLICA_TIMEOUT)
-    elif failover.mode is FailoverMode.COORDINATED and not phase.demoted and _gave_up(s, master, failover, phase):
-        yield _abort(s, master, Abort.MASTER_TIMEOUT)
+        yield abort(s, master, Abort.REPLICA_TIMEOUT, f"{phase.candidate} {EXCHANGED}")
+    elif out_of_time(s, master, failover) or _is_lost(s, master, failover, phase):
+        yield abort(s, master, Abort.REPLICA_TIMEOUT)
+    elif (
+        failover.mode is FailoverMode.COORDINATED and not phase.demoted and handover.gave_up(s, master, failover, phase)
+    ):
+        yield abort(s, master, Abort.MASTER_TIMEOUT)
 
 
 def _is_lost(s: Situation, master: Master, failover: Failover, phase: WaitingForPromotion) -> bool:
     """Whether the candidate no longer answers."""
     since_ms = s.server(master, phase.candidate).silent_since_ms
-    return _is_urgent(master, failover) and since_ms is not None and s.now_ms - since_ms > LOST_MS
-
-
-def _gave_up(s: Situation, master: Master, failover: Failover, phase: WaitingForPromotion) -> bool:
-    """Whether the master says that it is not handing over, and the candidate that it was not promoted."""
-    since_ms = failover.phase_since_ms + GAVE_UP_MS
-    observed, candidate = s.server(master), s.server(master, phase.candidate)
-    heard = all(one.info_at_ms is not None and one.info_at_ms >= since_ms for one in (observed, candidate))
-    handed_over = master.role is Role.REPLICA and s.follows(observed, phase.candidate)
-    as_before = not handed_over and master.replicas[phase.candidate].role is Role.REPLICA
-    return heard and as_before and not observed.handing_over
+    return is_urgent(master, failover) and since_ms is not None and s.now_ms - since_ms > LOST_MS
 
 
 def _reconfigure(s: Situation, master: Master, failover: Failover, phase: ReconfiguringReplicas) -> Iterator[Event]:
@@ -585,7 +368,7 @@ def unpause_writers(s: Situation, master: Master) -> Iterator[Event]:
     """End a coordinated failover that is about to be forgotten. Otherwise the writers at the master would wait until
     the pause runs out."""
     if s.unpause(master) is not None:
-        yield _abort(s, master, Abort.BY_OPERATOR)
+        yield abort(s, master, Abort.BY_OPERATOR)
 
 
 def switch(s: Situation, master: Master, new: Address, config_epoch: int, *, by: Subject | None) -> MasterSwitched:
@@ -627,7 +410,7 @@ def _subject_after_switch(s: Situation, master: Master, address: Address, host: 
 
 
 PHASE_RULES: dict[type[Phase], Callable[[Situation, Master, Failover, Any], Iterator[Event]]] = {
-    WaitingForVotes: _nothing,  # agreement.check_election
+    WaitingForVotes: _nothing,  # election.check_election
     SelectingReplica: _select,
     SendingPromotion: _send_promotion,
     WaitingForPromotion: _await_promotion,
@@ -691,15 +474,9 @@ def due(s: Situation, master: Master) -> Iterator[Millis]:
             waited = s.now_ms - since_ms >= FRESH_INFO_WAIT_MS  # then it waits for a replica, or for the peers
             yield (s.now_ms if waited else since_ms) + FRESH_INFO_WAIT_MS
         case SendingPromotion() if failover.mode is FailoverMode.COORDINATED:
-            yield max(since_ms, _ends_ms(master, failover) - HANDOVER_MIN_MS) + 1
-            if failover.phase.demoted_at_ms is not None:
-                yield failover.phase.demoted_at_ms + DEMOTION_MS
-            elif failover.phase.paused_at_ms is not None and not _knows_failover(s, master):
-                yield failover.phase.paused_at_ms + _catch_up_ms(master)
-            elif failover.phase.paused_at_ms is not None and s.now_ms < failover.phase.paused_at_ms + CATCH_UP_MS:
-                yield failover.phase.paused_at_ms + CATCH_UP_MS
+            yield from handover.due(s, master, failover, failover.phase)
         case SendingPromotion() | WaitingForPromotion():
-            yield _ends_ms(master, failover) + 1
+            yield ends_ms(master, failover) + 1
             silent_since_ms = s.server(master, failover.phase.candidate).silent_since_ms
             if silent_since_ms is not None and s.now_ms <= silent_since_ms + LOST_MS:
                 yield silent_since_ms + LOST_MS + 1

@@ -11,7 +11,7 @@ from tests.sim.properties.defects.planting import AVOIDABLE_LOSS, FAILOVERS, Def
 from trio_sentinel.model import effects as fx
 from trio_sentinel.model import engine, evolve, react, replay
 from trio_sentinel.model import events as e
-from trio_sentinel.model.decide import election, failover
+from trio_sentinel.model.decide import attempt, election, failover, handover
 from trio_sentinel.model.observations import NEVER_MS
 from trio_sentinel.model.observe import links
 from trio_sentinel.model.peers import candidacy
@@ -124,8 +124,8 @@ def _aborted_after_the_promotion(patch: Patch) -> None:
     reconfigure = failover.PHASE_RULES[ReconfiguringReplicas]
 
     def planted(s: Situation, master: Master, running: Any, phase: Any) -> Iterator[e.Event]:
-        if phase.published and failover._out_of_time(s, master, running):
-            yield failover._abort(s, master, e.Abort.REPLICA_TIMEOUT)
+        if phase.published and attempt.out_of_time(s, master, running):
+            yield attempt.abort(s, master, e.Abort.REPLICA_TIMEOUT)
         else:
             yield from reconfigure(s, master, running, phase)
 
@@ -264,7 +264,7 @@ def _select_unelected(patch: Patch) -> None:
 
 def _no_time_limit(patch: Patch) -> None:
     """No phase before the promotion has a time limit, and a silent replica is waited for (defect Q14)."""
-    patch.setattr(failover, "_timeout_ms", lambda master, running: NEVER_MS)
+    patch.setattr(attempt, "_timeout_ms", lambda master, running: NEVER_MS)
     patch.setattr(failover, "_is_lost", lambda s, master, running, phase: False)
     patch.setattr(identity, "run_id_changed", lambda s, master, address, since_ms: False)
 
@@ -291,8 +291,8 @@ def _writers_stay_paused(patch: Patch) -> None:
 
 def _last_writes_forgotten(patch: Patch) -> None:
     """A switchover does not wait until the replica has what the paused master has written."""
-    patch.setattr(failover, "_has_caught_up", lambda s, master, phase: True)
-    patch.setattr(failover.comparison, "missing_keys", lambda s, master, address: None)  # the second line of defence
+    patch.setattr(handover, "_has_caught_up", lambda s, master, phase: True)
+    patch.setattr(handover.comparison, "missing_keys", lambda s, master, address: None)  # the second line of defence
 
 
 DEFECTS: dict[str, Defect] = {

@@ -5,6 +5,7 @@ from __future__ import annotations
 from trio_sentinel.model import inputs as i
 from trio_sentinel.model.decide import (
     failover,
+    handover,
     topology,
 )
 from trio_sentinel.model.effects import (
@@ -126,7 +127,7 @@ def _info_due_ms(s: Situation, master: Master, observed: ServerObservation) -> M
 def _info_period_ms(s: Situation, master: Master, observed: ServerObservation) -> Millis:
     info_period_ms = s.state.timing.info_period_ms
     if observed.is_configured_master and not _hands_over(master):
-        if failover.awaits_catching_up(master):
+        if handover.awaits_catching_up(master):
             return CATCHING_UP_INFO_MS
         well = master.role is Role.MASTER and observed.identified and not s.confirmations(master)
         well = well and not (observed.handing_over or observed.restart is not None or _may_be_switched(s, master))
@@ -174,7 +175,7 @@ def _eager_since_ms(s: Situation, master: Master, observed: ServerObservation) -
             heard = observed.info_at_ms is not None and observed.info_at_ms >= wanted_ms
             return None if heard else running.phase_since_ms
         case SendingPromotion(candidate, paused_at_ms) if observed.address in (candidate, master.address):
-            return running.phase_since_ms if failover.awaits_catching_up(master) else paused_at_ms
+            return running.phase_since_ms if handover.awaits_catching_up(master) else paused_at_ms
         case WaitingForPromotion(candidate) if observed.address in (candidate, master.address):
             return running.phase_since_ms
         case ReconfiguringReplicas(_, True):
