@@ -265,6 +265,15 @@ def _kept(record: FailoverRecord, end: JournalEntry) -> FailoverRecord:
     )
 
 
+def _overtaken_by(progress: _Progress, result: JournalEntry) -> FailoverRecord | None:
+    """This sentinel's aborted attempt, if `result` ends the same failover: it has the same epoch, or followed soon."""
+    lost = progress.lost
+    if lost is None:
+        return None
+    is_same = lost.epoch == result.fields["config_epoch"] or result.at - (lost.ended_at or result.at) <= NEWS
+    return replace(lost, given_up_because=None) if is_same else None
+
+
 def _reinstated_elsewhere(progress: _Progress, entry: JournalEntry, my_id: RunId) -> FailoverRecord | None:
     """The record replaces that of this sentinel's own attempt. If that is still running, it goes on as a late one."""
     outage, end, running = progress, entry, progress.running
@@ -275,9 +284,7 @@ def _reinstated_elsewhere(progress: _Progress, entry: JournalEntry, my_id: RunId
     ):
         return None
     record = _kept(_led_elsewhere(outage, entry, None, my_id), end)
-    mine = progress.lost
-    if mine is not None and entry.at - (mine.ended_at or entry.at) > NEWS:
-        mine = None
+    mine = _overtaken_by(progress, entry)
     if running is not None and running.mode == "automatic" and not progress.is_late:
         mine, progress.running, progress.is_late = running, replace(running, id=entry.id), True
     progress.lost, progress.reinstated_at = None, entry.at
@@ -290,8 +297,7 @@ def _switched(progress: _Progress, entry: JournalEntry, my_id: RunId) -> Failove
     reported_by = entry.fields.get("reported_by")
     if record is None and reported_by is None:
         return None  # no replica was promoted: the file named a replica of the master
-    if record is None and progress.lost is not None and progress.lost.epoch == entry.fields["config_epoch"]:
-        record = replace(progress.lost, given_up_because=None)  # the winner of that election has finished
+    record = record or _overtaken_by(progress, entry)
     if record is None or reported_by is not None:
         record = _led_elsewhere(progress, entry, record, my_id)
     progress.down = progress.agreed = progress.lost = progress.recovered = progress.reinstated_at = None

@@ -187,14 +187,15 @@ def test_the_winner_is_the_leader_for_a_sentinel_that_had_voted_for_itself() -> 
     assert found.leader == WINNER
 
 
-def test_a_lost_election_and_the_winners_switch_are_one_failover() -> None:
+@pytest.mark.parametrize("epoch", [1, 2])
+def test_a_lost_election_and_the_winners_switch_are_one_failover(epoch: int) -> None:
     down = {"instance_type": "master", "host": MASTER.host, "port": MASTER.port}
     (found,) = failovers(
         entries(
             (1, "+sdown", down),
             (2, "+try-failover", {**down, "mode": "automatic", "epoch": 1}),
             (2, "-failover-abort-not-elected", down),
-            (3, "+switch-master", {**SWITCHED, "config_epoch": 1, "reported_by": WINNER}),
+            (3, "+switch-master", {**SWITCHED, "config_epoch": epoch, "reported_by": WINNER}),
         ),
         ME,
     )
