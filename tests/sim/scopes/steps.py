@@ -144,7 +144,7 @@ class SteppedCluster(Cluster):
 
 
 class NoHash:
-    """Instead of the hash of all events, which cannot be copied."""
+    """Replaces the hash of events and effects, which cannot be pickled."""
 
     def update(self, data: bytes) -> None:
         """Forget it."""

@@ -12,7 +12,7 @@ from tests.unit.model.test_standing_orders import OPS, drain, holds, pause, resu
 from tests.unit.model.test_switchover import order
 from trio_sentinel.model import effects as fx
 from trio_sentinel.model import inputs as i
-from trio_sentinel.model.peers.reach import SILENT_MS
+from trio_sentinel.model.peers.silence import UNREACHABLE_MS
 from trio_sentinel.model.records.override_kinds import Drain, Forget
 from trio_sentinel.model.values import PeerLink
 from trio_sentinel.reports.rescue import plan_of_rescue
@@ -50,7 +50,7 @@ def partitioned(*, peers: int = 2, silent: int = 2, ago_ms: int = 1) -> Given:
 
 def reply(kit: Given, command: Callable[[Given], Heard]) -> str:
     heard = command(kit)
-    heard.effects += kit.wait(SILENT_MS + 100).effects
+    heard.effects += kit.wait(UNREACHABLE_MS + 100).effects
     return heard.one(fx.Answer).error or "OK"
 
 
@@ -94,7 +94,7 @@ def test_the_plans_refuse_before_the_others_are_marked_as_down() -> None:
     kit = dead_end()
     for run_id in (P1, P2):
         kit.peers[run_id].pong = None  # their last opinions are still fresh
-    kit.wait(SILENT_MS + 1100)
+    kit.wait(UNREACHABLE_MS + 1100)
     engine = kit.engine
     assert not any(peer.s_down for peer in kit.master.peers.values())
     assert plan_of_rescue(engine.state, engine.observations, kit.master, kit.now_ms).result == "refused"

@@ -29,8 +29,8 @@ from tests.unit.model.test_conflicts import goes_on, promoted_and_dead
 from trio_sentinel.model import effects as fx
 from trio_sentinel.model import events as e
 from trio_sentinel.model import inputs as i
-from trio_sentinel.model.diagnosis.votes import UNCONNECTED_MS
 from trio_sentinel.model.observations import Stranger
+from trio_sentinel.model.peers.silence import UNREACHABLE_MS
 from trio_sentinel.model.reasons.reason import Code, Reason
 from trio_sentinel.model.records.override_kinds import Drain, Pause
 from trio_sentinel.model.settings import Detect, ExtraSettings, GlobalSettings, PeerRules
@@ -908,7 +908,7 @@ def test_sentinels_that_refuse_connections_are_missing_before_they_are_down() ->
     for run_id in (P1, P2):
         kit.peers[run_id].reachable = False
         kit.hear(i.LinkLost(PeerLink(run_id), Channel.COMMAND, "refused"))
-    kit.wait(UNCONNECTED_MS + 500)
+    kit.wait(UNREACHABLE_MS + 500)
     (master,) = report(kit).masters
     assert not any(peer.s_down for peer in kit.master.peers.values())
     assert [reason.code for reason in master.failover.reasons] == [Code.NO_QUORUM.value, Code.NO_MAJORITY.value]

@@ -25,8 +25,10 @@ from trio_sentinel.model.events import (
     VoteCast,
 )
 from trio_sentinel.model.observations import NEVER_MS, Opinion
-from trio_sentinel.model.peers import candidacy, trust
+from trio_sentinel.model.peers import candidacy, silence, trust
+from trio_sentinel.model.peers.silence import UNREACHABLE_MS
 from trio_sentinel.model.reasons.reason import Code
+from trio_sentinel.model.servers import selection
 from trio_sentinel.model.servers.data.ranking import awaited
 from trio_sentinel.model.servers.durable import choice, membership
 from trio_sentinel.model.servers.overrides import pause_of
@@ -121,7 +123,7 @@ def _turn_at_ms(s: Situation, master: Master) -> Millis:
     """When this sentinel's turn comes. Those ahead of it may be arbitrarily busy: their requests for votes must be read
     first, and while one of them keeps asking for votes for other masters, it will come to this one."""
     stand_at_ms, voted_at_ms = master.stand_at_ms or 0, s.observations.voted_at_ms
-    sees_a_successor, place = candidacy.sees_a_successor(s, master), candidacy.place(s, master)
+    sees_a_successor, place = selection.sees_a_successor(s, master), candidacy.place(s, master)
     if sees_a_successor and place > 0:
         stand_at_ms = min(stand_at_ms, candidacy.passes_over_at_ms(s, master))
     if (found_at_ms := s.server(master).found_at_ms) is not None:
@@ -179,7 +181,7 @@ def _partitioned_until_ms(s: Situation, master: Master) -> Millis:
     """
     if not master.o_down or s.server(master).info_at_ms is not None or agreed(s, master) >= master.votes_needed:
         return 0
-    said = [finds_down(s, master, run_id) for run_id in master.peers if candidacy.answers(s, run_id)]
+    said = [finds_down(s, master, run_id) for run_id in master.peers if silence.answers(s, run_id)]
     if False in said:
         return NEVER_MS
     return (master.s_down_since_ms or 0) + s.state.timing.ask_period_ms if None in said else 0
@@ -366,7 +368,7 @@ def _awaited_rivals(s: Situation, master: Master, failover: Failover) -> Iterato
         heard = opinion.vote_epoch >= failover.epoch or (
             opinion.answered_at_ms >= failover.phase_since_ms and not opinion.asking.in_flight
         )
-        if not heard and s.peer(run_id).command.open and candidacy.answers(s, run_id):
+        if not heard and s.peer(run_id).command.open and silence.answers(s, run_id):
             yield until_ms
 
 
@@ -408,16 +410,7 @@ def _missing_votes(s: Situation, master: Master, failover: Failover) -> str:
 
 def _undecided(s: Situation, master: Master, failover: Failover) -> int:
     """How many peers may still vote for this sentinel under this epoch."""
-    return sum(1 for run_id in _unheard(s, master, failover) if not _was_gone(s, run_id, failover))
-
-
-def _was_gone(s: Situation, run_id: RunId, failover: Failover) -> bool:
-    """Whether a peer has not answered since before the attempt: often it died together with the master. One that fell
-    silent since may be saving its vote, and is given more time."""
-    since_ms = s.peer(run_id).silent_since_ms
-    if since_ms is None or candidacy.answers(s, run_id):
-        return False
-    return since_ms <= failover.phase_since_ms or s.now_ms - since_ms > REFUSAL_MS
+    return sum(not silence.will_not_vote(s, one, failover.phase_since_ms) for one in _unheard(s, master, failover))
 
 
 def _unheard(s: Situation, master: Master, failover: Failover) -> Iterator[RunId]:
@@ -448,12 +441,12 @@ def due(s: Situation, master: Master) -> Iterator[Millis]:
     if running is not None and isinstance(running.phase, WaitingForVotes) and running.phase.vote_saved:
         yield election_deadline_ms(s, master) + 1
         for run_id in master.peers:
-            if (since_ms := s.peer(run_id).silent_since_ms) is not None and s.now_ms <= since_ms + REFUSAL_MS:
-                yield since_ms + REFUSAL_MS + 1
+            if (since_ms := s.peer(run_id).silent_since_ms) is not None and s.now_ms <= since_ms + UNREACHABLE_MS:
+                yield since_ms + UNREACHABLE_MS + 1
         if running.mode is FailoverMode.FORCED:
             yield from _awaited_rivals(s, master, running)
     if master.o_down:
-        yield from candidacy.silence_due(s, master)
+        yield from silence.due(s, master)
         validity_ms = 5 * s.state.timing.ask_period_ms
         for run_id in master.peers:
             opinion = s.opinion(master, run_id)

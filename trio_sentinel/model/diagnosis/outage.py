@@ -13,10 +13,10 @@ from typing import Final
 from msgspec.structs import replace
 
 from trio_sentinel.model.decide import liveness, rescue
-from trio_sentinel.model.diagnosis import steps, votes
+from trio_sentinel.model.diagnosis import steps
 from trio_sentinel.model.diagnosis.causes import TEMPORARY, Diagnosis, codes, diagnosis, from_hint
 from trio_sentinel.model.diagnosis.steps import NextStep, bring_back, joined, shown, step
-from trio_sentinel.model.peers import reach
+from trio_sentinel.model.peers import reach, silence
 from trio_sentinel.model.reasons.reason import LOGIN, Code, Reason, because, length, listed
 from trio_sentinel.model.reasons.wording import Step
 from trio_sentinel.model.records.override_kinds import Drain, Pause
@@ -142,7 +142,7 @@ def _while_down(s: Situation, master: Master, blockers: Reasons, problems: Reaso
 
 def _without_election(s: Situation, master: Master, blockers: Reasons) -> Iterator[Diagnosis]:
     """Why no sentinel can be elected, although a majority is present."""
-    missing = [shown(s.state, peer.address) for peer in master.peers.values() if votes.is_missing(s, peer)]
+    missing = [shown(s.state, peer.address) for peer in master.peers.values() if silence.is_missing(s, peer)]
     too_few = _first(blockers, codes(Code.NO_QUORUM, Code.NO_MAJORITY, Code.QUORUM_TOO_HIGH))
     if too_few and missing and master.voters - len(missing) < master.votes_needed:
         yield diagnosis(too_few, step(Step.START_SENTINELS, sentinels=listed(missing)))

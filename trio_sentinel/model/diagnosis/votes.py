@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from typing import Final
 
 from trio_sentinel.model.decide import election
 from trio_sentinel.model.diagnosis import advice
@@ -11,6 +10,7 @@ from trio_sentinel.model.diagnosis.members import is_unproven
 from trio_sentinel.model.diagnosis.quorum import Fit, fit
 from trio_sentinel.model.diagnosis.steps import shown
 from trio_sentinel.model.majorities import majority
+from trio_sentinel.model.peers import silence
 from trio_sentinel.model.reasons.reason import (
     Code,
     Reason,
@@ -23,19 +23,8 @@ from trio_sentinel.model.reasons.wording import Note, Phrase
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import (
     Master,
-    Peer,
 )
 from trio_sentinel.model.views import QuorumView
-
-UNCONNECTED_MS: Final = 3000
-"""A restarted sentinel reconnects sooner."""
-
-
-def is_missing(s: Situation, peer: Peer) -> bool:
-    """Whether a peer is down, or has had no connection for so long that it will hardly vote."""
-    observed = s.peer(peer.run_id)
-    since_ms = None if observed.command.open else observed.silent_since_ms
-    return peer.s_down or (since_ms is not None and s.now_ms - since_ms > UNCONNECTED_MS)
 
 
 def not_agreed(s: Situation, master: Master) -> Reason:
@@ -80,7 +69,7 @@ def no_spare(s: Situation, master: Master, found: QuorumView) -> Iterator[Reason
         return
     row = Code.NO_SPARE_SENTINEL if found.usable == master.voters else Code.NO_SPARE_LEFT
     reason = _with_missing(because(row, usable=found.usable, voters=master.voters), s, master)
-    down = [run_id for run_id, peer in master.peers.items() if is_missing(s, peer)]
+    down = [run_id for run_id, peer in master.peers.items() if silence.is_missing(s, peer)]
     if master.voters < 3:
         yield noted(reason, Note.RUN_THREE)
     elif any(one.run_id in down for one in s.observations.strangers.values()):
@@ -105,7 +94,7 @@ def _with_missing(reason: Reason, s: Situation, master: Master) -> Reason:
         where, observed = shown(s.state, peer.address), s.peer(run_id)
         if is_unproven(s, peer):
             unproven.append(where)  # it may run
-        elif is_missing(s, peer):
+        elif silence.is_missing(s, peer):
             down.append(Phrase.DOWN_FOR(address=where, since=length(s.now_ms - observed.last_ok_at_ms)))
     if down:
         reason = noted(reason, Note.DOWN, down=listed(down))

@@ -13,13 +13,11 @@ How long to wait follows from what is known, and not from `failover-timeout` as 
 
 from __future__ import annotations
 
-from collections.abc import Iterator
 from typing import Final
 
 from trio_sentinel.model.observations import NEVER_MS
-from trio_sentinel.model.reasons.reason import Code
-from trio_sentinel.model.servers.data.ranking import disqualified, has_the_only_data
-from trio_sentinel.model.servers.durable import choice
+from trio_sentinel.model.peers import silence
+from trio_sentinel.model.servers import selection
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Failover, FailoverMode, Master, WaitingForVotes
 from trio_sentinel.model.values import Millis, RunId
@@ -47,10 +45,6 @@ BATCH_WAIT_MS: Final = 8
 epoch ..."""
 MOST_BATCH_WAIT_MS: Final = 800
 """... but no longer than this, and only until all sentinels see all of them as down."""
-INFO_MS: Final = 5000
-"""A replica that has not answered INFO for this long after the death of the master cannot be promoted."""
-SILENT_MS: Final = 1000
-"""A sentinel that has left a PING unanswered for longer is not waited for."""
 
 RETRY_MS: Final = 50
 """After an election that no candidate can have won, the first loser retries this soon."""
@@ -110,7 +104,7 @@ def passes_over_at_ms(s: Situation, master: Master) -> Millis:
 
 def turn(s: Situation, master: Master) -> int:
     """How many candidates are ahead of this sentinel. A candidate that sees no replica to promote comes last."""
-    last = 0 if sees_a_successor(s, master) else 1 + len(master.peers)
+    last = 0 if selection.sees_a_successor(s, master) else 1 + len(master.peers)
     return last + place(s, master)
 
 
@@ -126,41 +120,13 @@ def _peers_ahead(s: Situation, master: Master) -> list[RunId]:
     moved = master.leader_epoch if master.leader_epoch > master.config_epoch else 0
     first = -moved % len(ids)
     order = ids[first:] + ids[:first]
-    return [run_id for run_id in order[: order.index(s.state.my_id)] if answers(s, run_id)]
+    return [run_id for run_id in order[: order.index(s.state.my_id)] if silence.answers(s, run_id)]
 
 
 def _says_up(s: Situation, master: Master, run_id: RunId) -> bool:
     """Whether a peer has answered that the master is up, since this sentinel marked it as down."""
     opinion = s.opinion(master, run_id)
     return not opinion.master_down and opinion.answered_at_ms >= (master.s_down_since_ms or s.now_ms)
-
-
-def answers(s: Situation, run_id: RunId) -> bool:
-    """Whether another sentinel answers at this moment, as far as this one can tell."""
-    observed = s.observations.peers.get(run_id)
-    since_ms = None if observed is None else observed.silent_since_ms
-    return observed is not None and (since_ms is None or s.now_ms - since_ms <= SILENT_MS)
-
-
-def silence_due(s: Situation, master: Master) -> Iterator[Millis]:
-    """When each peer with an outstanding reply will count as silent."""
-    for run_id in master.peers:
-        since_ms = s.peer(run_id).silent_since_ms
-        if since_ms is not None and s.now_ms - since_ms <= SILENT_MS:
-            yield since_ms + SILENT_MS + 1
-
-
-def sees_a_successor(s: Situation, master: Master) -> bool:
-    """Whether there is a replica that this sentinel could promote, or a master that must be one again. How fresh an
-    INFO is does not matter at first: a leader asks for the newest one."""
-    if s.confirmations(master):
-        return choice.blocker(s, master) is None
-    just_fell = s.now_ms - (master.s_down_since_ms or s.now_ms) <= INFO_MS
-    for replica in master.replicas.values():
-        reason = disqualified(s, master, replica)
-        if reason is None or (reason.code == Code.INFO_TOO_OLD.value and just_fell):
-            return True
-    return has_the_only_data(s, master)
 
 
 def _vote_ms(s: Situation, master: Master) -> Millis:
@@ -190,7 +156,7 @@ def next_attempt_at_ms(s: Situation, master: Master) -> Millis:
         return 0
     wait_ms = 0 if could_succeed(s, master) else 2 * master.settings.failover_timeout_ms
     if master.voted_for not in (None, s.state.my_id):
-        patience_ms = s.election_ms(master) if answers(s, master.voted_for) else GONE_MS
+        patience_ms = s.election_ms(master) if silence.answers(s, master.voted_for) else GONE_MS
         wait_ms = max(wait_ms, patience_ms + _after(s, master, master.voted_for) * STAND_STEP_MS)
     return attempt_at_ms + wait_ms
 
@@ -205,7 +171,7 @@ def least_patience_ms(s: Situation, master: Master) -> Millis:
 def could_succeed(s: Situation, master: Master) -> bool:
     """Whether this sentinel could be elected now, and promote a replica."""
     up = 1 + sum(1 for peer in master.peers.values() if not peer.s_down)
-    return up >= master.votes_needed and sees_a_successor(s, master)
+    return up >= master.votes_needed and selection.sees_a_successor(s, master)
 
 
 def _after(s: Situation, master: Master, candidate: RunId) -> int:

@@ -7,10 +7,9 @@ In a minority it may have missed a failover, and the majority does not learn of 
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable
-from typing import Final
 
 from trio_sentinel.model.majorities import is_majority
-from trio_sentinel.model.peers import trust
+from trio_sentinel.model.peers.silence import is_reachable
 from trio_sentinel.model.reasons.reason import Code, Reason, because, listed
 from trio_sentinel.model.records.override_kinds import Drain, What
 from trio_sentinel.model.servers.overrides import is_on
@@ -18,19 +17,10 @@ from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master
 from trio_sentinel.model.values import RunId
 
-SILENT_MS: Final = 3000
-"""A sentinel that has not answered for longer is unreachable. One that only restarts is back sooner."""
-
 
 def reachable(s: Situation, master: Master) -> list[RunId]:
     """The other sentinels of `master` that answer."""
-    return [run_id for run_id, peer in master.peers.items() if not peer.s_down and _answers(s, run_id)]
-
-
-def _answers(s: Situation, run_id: RunId) -> bool:
-    peer = s.peer(run_id)
-    is_silent = peer.silent_since_ms is not None and s.now_ms - peer.silent_since_ms > SILENT_MS
-    return not is_silent and trust.may_answer(s.state, run_id, peer.address, proven=peer.proven)
+    return [run_id for run_id, peer in master.peers.items() if not peer.s_down and is_reachable(s, run_id)]
 
 
 def minority(master: Master, present: Collection[RunId]) -> Reason | None:

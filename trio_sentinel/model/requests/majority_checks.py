@@ -26,7 +26,7 @@ from trio_sentinel.model.state import Master
 from trio_sentinel.model.values import Millis, RunId
 
 LONGEST_MS: Final = 8000
-"""A majority check fails after `reach.SILENT_MS` of silence. It takes longer only while it waits for the hello of a
+"""A majority check fails after `silence.UNREACHABLE_MS`. It takes longer only while it waits for the hello of a
 sentinel that has just come back."""
 
 

@@ -9,13 +9,18 @@ from __future__ import annotations
 
 import enum
 from collections.abc import Collection
+from typing import Final
 
-from trio_sentinel.model.servers.data.ranking import Ranking, rank
+from trio_sentinel.model.reasons.reason import Code
+from trio_sentinel.model.servers.data.ranking import Ranking, disqualified, has_the_only_data, rank
 from trio_sentinel.model.servers.durable import choice
 from trio_sentinel.model.servers.durable.choice import Choice
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Failover, FailoverMode, Master
 from trio_sentinel.model.values import Address
+
+INFO_MS: Final = 5000
+"""A replica that has not answered INFO for this long after the death of the master cannot be promoted."""
 
 
 class Purpose(enum.Enum):
@@ -73,3 +78,16 @@ def ranking_for(
         to=to,
         successors=successors,
     )
+
+
+def sees_a_successor(s: Situation, master: Master) -> bool:
+    """Whether there is a replica that this sentinel could promote, or a master that must be one again. How fresh an
+    INFO is does not matter at first: a leader asks for the newest one."""
+    if s.confirmations(master):
+        return choice.blocker(s, master) is None
+    just_fell = s.now_ms - (master.s_down_since_ms or s.now_ms) <= INFO_MS
+    for replica in master.replicas.values():
+        reason = disqualified(s, master, replica)
+        if reason is None or (reason.code == Code.INFO_TOO_OLD.value and just_fell):
+            return True
+    return has_the_only_data(s, master)

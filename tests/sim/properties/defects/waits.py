@@ -10,6 +10,7 @@ from trio_sentinel.model import events as e
 from trio_sentinel.model.decide import conflicts, failover, topology
 from trio_sentinel.model.peers import candidacy
 from trio_sentinel.model.reasons.reason import Code, Reason, because
+from trio_sentinel.model.servers import selection
 from trio_sentinel.model.servers.data import positions, ranking, restarts
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master, ReconfiguringReplicas, Replica
@@ -109,7 +110,7 @@ def old_master_is_left_alone(patch: Patch) -> None:
 
 def blind_sentinel_stands_first(patch: Patch) -> None:
     """Whether a candidate sees anybody to promote plays no part, and its attempt keeps the others waiting."""
-    patch.setattr(candidacy, "sees_a_successor", lambda s, master: True)
+    patch.setattr(selection, "sees_a_successor", lambda s, master: True)
     _long_wait_after_each_attempt(patch)
 
 

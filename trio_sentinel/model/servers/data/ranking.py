@@ -57,29 +57,40 @@ UNPLACED = because(Code.UNKNOWN_DATA)
 
 
 class Rank(NamedTuple):
-    """The smallest is best. Amounts of data are negative."""
+    """The criteria in order of importance. The smallest is best, so amounts of data are negative."""
 
     no_data: bool
+    """It has lost or never received the master's data."""
     no_successor: bool
     """A restarted master is being replaced, and has as much."""
     keeps_failing: bool
+    """Its promotion has failed MOST_FAILURES times."""
     position: Position
+    """How much of the master's timeline it has."""
     out_of_sync: bool
+    """It has missed a part of the master's stream."""
     recorded_out_of_sync: bool
+    """The ledger confirms that."""
     stray_master: bool
     """It reports that it is a master, and has nothing in common with the timeline."""
     beyond: int
+    """How much it has that the timeline does not cover."""
     failures: int
+    """How often its promotion has failed within FAILED_MS."""
     silent: bool
     """It has not answered INFO since the master went down, so it may hang."""
     unsafe: bool
     """It differs from the master in a way that would lose data."""
     priority: int
+    """``replica-priority``, where Redis Sentinel's order begins."""
     strands: int
     """How many servers are too old to replicate it."""
     other_zone: bool
+    """It is outside the master's zone."""
     ran_ms: Millis
+    """Its uptime, in a switchover only."""
     offset: int
+    """The rest of Redis Sentinel's order: replication offset, then run ID."""
     no_run_id: bool
     run_id: str
 

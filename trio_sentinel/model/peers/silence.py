@@ -1,0 +1,58 @@
+"""When a peer that does not answer is no longer counted. The limit depends on what a mistake would cost.
+
+All limits are independent of ``down-after-milliseconds``, which is usually too long to wait for.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Final
+
+from trio_sentinel.model.peers import trust
+from trio_sentinel.model.situation import Situation
+from trio_sentinel.model.state import Master, Peer
+from trio_sentinel.model.values import Millis, RunId
+
+SKIPPED_MS: Final = 1000
+"""Candidates do not wait for a peer that has been silent for longer. A mistake costs one split vote."""
+UNREACHABLE_MS: Final = 3000
+"""A peer that has been silent for longer is unreachable. One that only restarts is back sooner."""
+
+
+def answers(s: Situation, run_id: RunId) -> bool:
+    """Whether a peer answers at this moment. For the order of candidates."""
+    return run_id in s.observations.peers and _silent_ms(s, run_id) <= SKIPPED_MS
+
+
+def is_reachable(s: Situation, run_id: RunId) -> bool:
+    """Whether a peer has answered lately, and its answers count. For operator commands that need a majority."""
+    peer = s.peer(run_id)
+    is_trusted = trust.may_answer(s.state, run_id, peer.address, proven=peer.proven)
+    return is_trusted and _silent_ms(s, run_id) <= UNREACHABLE_MS
+
+
+def will_not_vote(s: Situation, run_id: RunId, asked_at_ms: Millis) -> bool:
+    """Whether a candidate stops waiting for a peer's vote. One that was silent before the request has often died with
+    the master. One that fell silent since may be saving its vote, and gets more time."""
+    since_ms = s.peer(run_id).silent_since_ms
+    if since_ms is None or answers(s, run_id):
+        return False
+    return since_ms <= asked_at_ms or _silent_ms(s, run_id) > UNREACHABLE_MS
+
+
+def is_missing(s: Situation, peer: Peer) -> bool:
+    """Whether a peer is down, or has had no connection for too long. For diagnosis."""
+    return peer.s_down or (not s.peer(peer.run_id).command.open and _silent_ms(s, peer.run_id) > UNREACHABLE_MS)
+
+
+def due(s: Situation, master: Master) -> Iterator[Millis]:
+    """When `answers` becomes false for each peer with an outstanding reply."""
+    for run_id in master.peers:
+        since_ms = s.peer(run_id).silent_since_ms
+        if since_ms is not None and s.now_ms - since_ms <= SKIPPED_MS:
+            yield since_ms + SKIPPED_MS + 1
+
+
+def _silent_ms(s: Situation, run_id: RunId) -> Millis:
+    since_ms = s.peer(run_id).silent_since_ms
+    return 0 if since_ms is None else s.now_ms - since_ms
