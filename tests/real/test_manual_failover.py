@@ -13,36 +13,25 @@ pytestmark = [pytest.mark.real, pytest.mark.any_server]
 OURS = [Kind.OURS, Kind.OURS, Kind.OURS]
 
 
-def test_forced_failover_needs_no_vote(lab: Lab) -> None:
+def test_forced_failover_needs_no_vote_and_a_repeated_request_is_refused(lab: Lab) -> None:
+    """Neither the leader nor a sentinel that already knows the new master moves the master back."""
     servers = lab.trio_of_servers()
     sentinels = lab.quorum(OURS, Monitor(servers[0].port))
+    observer, leader, _ = sentinels
     lab.forget_events()
-    lab.start_failover(sentinels[1])
-    assert sentinels[1].ask_error("SENTINEL", "FAILOVER", "mymaster") == "INPROG Failover already in progress"
+    lab.start_failover(leader)
+    assert leader.ask_error("SENTINEL", "FAILOVER", "mymaster") == "INPROG Failover already in progress"
+    lab.wait_until(lambda: observer.address() != servers[0].address, "another sentinel knows the new master")
+    promoted = observer.address()
+    for one in (leader, observer):
+        assert one.ask_error("SENTINEL", "FAILOVER", "mymaster") == "INPROG Failover already in progress"
     new, epoch = lab.wait_agreement(sentinels, servers)
     assert new is not servers[0]
-    assert epoch == 1
+    assert (new.address, epoch) == (promoted, 1)
     # The old master is alive: it is made a replica of the new one, like any server that says it is a master.
-    others = [server for server in servers[1:] if server is not new]
-    assert (
-        check_one_failover(lab, sentinels, [servers[0], new, *others], old=servers[0], new=new, forced=True)
-        is (sentinels[1])
-    )
+    assert check_one_failover(lab, sentinels, servers, old=servers[0], new=new, forced=True) is leader
     for one in sentinels:
         assert "+odown" not in one.events.channels()
-
-
-def test_failover_asked_again_at_once_does_not_move_the_master_back(lab: Lab) -> None:
-    """Of the same sentinel, and of another one that knows the new master already."""
-    servers = lab.trio_of_servers()
-    sentinels = lab.quorum(OURS, Monitor(servers[0].port))
-    lab.start_failover(sentinels[0])
-    lab.wait_until(lambda: sentinels[1].address() != servers[0].address, "the other sentinel knows the new master")
-    new = sentinels[1].address()
-    for one in sentinels[:2]:
-        assert one.ask_error("SENTINEL", "FAILOVER", "mymaster") == "INPROG Failover already in progress"
-    master, epoch = lab.wait_agreement(sentinels, servers)
-    assert (master.address, epoch) == (new, 1)
 
 
 def test_coordinated_failover_loses_no_write(lab: Lab) -> None:
