@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Sequence
+from functools import partial
 
 import coredis
 import coredis.exceptions
@@ -42,39 +43,40 @@ def fail_over(lab: Lab, sentinels: Sequence[Sentinel], servers: Sequence[DataSer
     return new
 
 
-@pytest.mark.parametrize("protocol", [2, 3])
-def test_redis_py(lab: Lab, sentinels: list[Sentinel], servers: Sequence[DataServer], protocol: int) -> None:
-    client = redis.sentinel.Sentinel(
-        addresses_of(sentinels),
-        min_other_sentinels=2,
-        sentinel_kwargs={"protocol": protocol},
-        protocol=protocol,
-        socket_timeout=2.0,
-    )
-    assert client.discover_master(MASTER) == servers[0].address
-    assert set(client.discover_slaves(MASTER)) == {server.address for server in servers[1:]}
-    assert client.master_for(MASTER).set("story", "begins")
-    lab.wait_until(lambda: client.slave_for(MASTER).get("story") == b"begins", "a replica has it")
-    with pytest.raises(redis.sentinel.MasterNotFoundError):
-        client.discover_master("nobody")
-    subscriber = redis.Redis(port=sentinels[0].port, protocol=protocol, decode_responses=True).pubsub()
-    subscriber.subscribe("+switch-master")
-    assert subscriber.get_message(timeout=5.0) is not None
+def test_redis_py(lab: Lab, sentinels: list[Sentinel], servers: Sequence[DataServer]) -> None:
+    """A RESP2 client and a RESP3 client follow the same failover."""
+    clients, subscribers = {}, {}
+    for protocol in (2, 3):
+        client = clients[protocol] = redis.sentinel.Sentinel(
+            addresses_of(sentinels),
+            min_other_sentinels=2,
+            sentinel_kwargs={"protocol": protocol},
+            protocol=protocol,
+            socket_timeout=2.0,
+        )
+        assert client.discover_master(MASTER) == servers[0].address
+        assert set(client.discover_slaves(MASTER)) == {server.address for server in servers[1:]}
+        key = f"story{protocol}"
+        assert client.master_for(MASTER).set(key, "begins")
+        lab.wait_until(lambda c=client, key=key: c.slave_for(MASTER).get(key) == b"begins", f"a replica has {key}")
+        with pytest.raises(redis.sentinel.MasterNotFoundError):
+            client.discover_master("nobody")
+        subscriber = redis.Redis(port=sentinels[0].port, protocol=protocol, decode_responses=True).pubsub()
+        subscriber.subscribe("+switch-master")
+        assert subscriber.get_message(timeout=5.0) is not None
+        subscribers[protocol] = subscriber
 
     new = fail_over(lab, sentinels, servers)
-    told = lab.wait_until(lambda: subscriber.get_message(timeout=0.5), "the subscriber is told")
-    assert told == {
-        "type": "message",
-        "pattern": None,
-        "channel": "+switch-master",
-        "data": switch_text(servers[0], new),
-    }
-    assert client.discover_master(MASTER) == new.address
-    assert client.master_for(MASTER).set("story", "goes on")
+    switch = {"type": "message", "pattern": None, "channel": "+switch-master", "data": switch_text(servers[0], new)}
+    for protocol, subscriber in subscribers.items():
+        assert lab.wait_until(partial(subscriber.get_message, timeout=0.5), f"a RESP{protocol} message") == switch
+        subscriber.close()
     # Only the live replica is offered, not the old master that is down.
     left = {server.address for server in servers[1:] if server is not new}
-    lab.wait_until(lambda: set(client.discover_slaves(MASTER)) == left, "only the live replica is offered")
-    subscriber.close()
+    for protocol, client in clients.items():
+        assert client.discover_master(MASTER) == new.address
+        assert client.master_for(MASTER).set(f"story{protocol}", "goes on")
+        lab.wait_until(lambda c=client: set(c.discover_slaves(MASTER)) == left, "only the live replica is offered")
 
 
 def test_redis_py_asyncio(lab: Lab, sentinels: list[Sentinel], servers: Sequence[DataServer]) -> None:
