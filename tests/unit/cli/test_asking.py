@@ -16,7 +16,7 @@ from msgspec.structs import replace
 from trio_sentinel.cli import main, switchover
 from trio_sentinel.client.access import PASSWORD_VARIABLES, Unusable, parse_where
 from trio_sentinel.client.connection import Connection
-from trio_sentinel.model.reasons.reason import Reason
+from trio_sentinel.model.reasons.reason import Code, Reason
 from trio_sentinel.model.values import Address
 from trio_sentinel.reports.history import DataLoss, HistoryReport, JournalEntry
 from trio_sentinel.reports.status import FailoverReport, MasterReport, OwnReport, SentinelReport, StatusReport
@@ -277,7 +277,7 @@ def test_a_sentinel_that_another_one_names_cannot_fill_the_memory(
     """There may be dozens, and all of them may be the same attacker."""
     port = int(fake({"HELLO": b"$200000000\r\n"}).rpartition(":")[2])
     main([command, "--json", fake(answers("mm", "", port=port))])
-    assert "The reply is not from a sentinel" in capsys.readouterr().out
+    assert Code.NOT_RESP.text in capsys.readouterr().out
 
 
 def test_an_address_is_written_in_many_ways() -> None:

@@ -19,7 +19,7 @@ from trio_sentinel.cli.doctor.servers import ORDERS
 from trio_sentinel.client.access import Access
 from trio_sentinel.model.diagnosis import preflight
 from trio_sentinel.model.diagnosis.preflight import Finding, Server
-from trio_sentinel.model.reasons.reason import Reason
+from trio_sentinel.model.reasons.reason import Code, Reason
 from trio_sentinel.model.records.profile import Profile, Version
 from trio_sentinel.model.settings import MasterSettings
 from trio_sentinel.model.snapshot import MasterSnapshot
@@ -227,6 +227,6 @@ def test_what_concerns_several_masters_is_told_once(tmp_path: Path, capsys: pyte
     assert main(["doctor", "--json", str(file)]) == 2
     found = json.loads(capsys.readouterr().out)["findings"]
     assert [one["text"] for one in found if one["about"] == "127.0.0.1:1"] == [
-        "Connection refused. This is the master",
-        "Cannot query this peer. Connection refused",
+        f"{Code.REFUSED.text}. This is the master",
+        f"Cannot query this peer. {Code.REFUSED.text}",
     ]

@@ -13,7 +13,8 @@ from tests.unit.cli.test_status import WELL
 from trio_sentinel.cli.screens.explain import explain_page
 from trio_sentinel.cli.screens.status import status_page, worst
 from trio_sentinel.model.diagnosis import partitions
-from trio_sentinel.model.reasons.reason import Code, Reason, because, hint_about, with_error
+from trio_sentinel.model.reasons.reason import Code, Reason, because, hint_about, noted, with_error
+from trio_sentinel.model.reasons.wording import Note
 from trio_sentinel.model.servers.problems import refusal as refused
 from trio_sentinel.model.settings import MasterSettings
 from trio_sentinel.model.state import Master
@@ -90,7 +91,7 @@ def test_an_old_password_for_other_sentinels_is_no_cut_line() -> None:
     own, *others = told_by(C, missing=(A, B)).sentinels
     locked_out = replace(told_by(C), sentinels=(own, *(replace(one, reasons=(refusal,)) for one in others)))
     (found,) = cuts({A: told_by(A), B: told_by(B), C: locked_out})
-    assert found.text == f"The sentinel {C} cannot authenticate to {A}, {B}. Others can"
+    assert found.text == Note.ONE_LACKS_SENTINEL_PASS.text.format(sentinel=C, places=f"{A}, {B}")
     assert "sentinel-pass" in found.hint
 
 
@@ -109,7 +110,7 @@ def test_a_sentinel_that_reaches_nobody_and_answers_is_not_cut_off() -> None:
 def test_a_name_that_one_sentinel_cannot_look_up_is_no_cut_line() -> None:
     unresolved = because(Code.NAME_UNRESOLVED, host="redis-1")
     (found,) = cuts({A: told_by(A), B: replace(told_by(B, master="sdown"), problems=(unresolved,))})
-    assert found.text == f"{B}: DNS lookup failed for redis-1"
+    assert found == noted(unresolved, Note.AT, address=B)
 
 
 def test_a_sentinel_with_another_secret_is_not_cut_off() -> None:
@@ -137,7 +138,7 @@ def test_an_error_is_quoted_that_only_one_sentinel_gets(reason: Reason) -> None:
     well = replace(told_by(A), replicas=(replace(full, state="ok", reasons=()),))
     (found,) = cuts({A: well, B: replace(told_by(B), replicas=(full,))})
     assert FULL in found.text
-    assert "maxclients" in found.hint
+    assert found.hint == hint_about(FULL)
 
 
 @pytest.mark.parametrize(
@@ -189,7 +190,8 @@ def test_explain_names_the_replica_instead_of_referring_to_itself() -> None:
 
 def test_a_cut_off_machine_with_the_old_master_says_so() -> None:
     """There all seems well, and the others have replaced it."""
-    assert "the others may have another master" in page(WELL, AskedSentinel(address=B, answers=False))[0]
+    text, _ = page(WELL, AskedSentinel(address=B, answers=False))
+    assert "This host may be partitioned, and the others may have another master" in text
 
 
 def test_a_sentinel_that_was_never_logged_in_does_not_call_the_master_down() -> None:
@@ -211,7 +213,7 @@ def test_a_machine_that_may_be_cut_off_is_not_told_to_start_the_others() -> None
     ("asked", "word", "told"),
     [
         (AskedSentinel(address=B, answers=True), "DOWN", ""),
-        (AskedSentinel(address=B, answers=False), "unknown: no majority", "This host may be partitioned"),
+        (AskedSentinel(address=B, answers=False), "unknown: no majority", Code.NOBODY_ELSE.text),
         (AskedSentinel(address=B, answers=False, reason=REFUSED), "DOWN", ""),
     ],
     ids=["nobody reaches it", "nobody answers", "their machines answer"],

@@ -9,6 +9,7 @@ import pytest
 from tests.sim.test_durable import cut, deployment, servers, until_detached, with_a_lagging_replica, with_a_tool
 from trio_sentinel.model import inputs as i
 from trio_sentinel.model.reasons.reason import Code
+from trio_sentinel.model.reasons.wording import Note
 from trio_sentinel.model.servers.durable import detach_address
 from trio_sentinel.model.state import SelectingReplica
 from trio_sentinel.model.values import ServerLink
@@ -119,7 +120,8 @@ def every_replica_has_priority_zero():
 
 
 @situation(
-    Code.UNSETTLED, "master: The master has restarted, or a failover has left servers detached. It is marked as down"
+    Code.UNSETTLED,
+    Note.COUNTS_AS_DOWN.text.format(text="master: The master has restarted, or a failover has left servers detached"),
 )
 def the_master_restarts_while_two_sentinels_are_down():
     made = after_death(0, wait_s=0)

@@ -6,6 +6,7 @@ from tests.unit.model.given import MASTER, NAME, P1, R1, Given, given, master_in
 from trio_sentinel.model import inputs as i
 from trio_sentinel.model.observations import Stranger
 from trio_sentinel.model.reasons.reason import Reason
+from trio_sentinel.model.reasons.wording import Phrase
 from trio_sentinel.model.values import Address, RunId
 from trio_sentinel.reports.status import status
 
@@ -73,7 +74,7 @@ def test_a_lower_quorum_is_named_where_a_majority_is_known_and_nobody_is_missing
     kit.hear(i.BadHelloHeard(RunId("f" * 40), NAME, "$POD_IP"))
     told = reasons(kit)
     assert "SENTINEL SET" not in told["quorum-too-high"].hint
-    assert "it contains an unexpanded variable" in told["unusable-address"].text
+    assert told["unusable-address"].fields["fault"] == Phrase.VARIABLE_IN_HOST()
     assert "announce-ip" in told["unusable-address"].hint
 
 

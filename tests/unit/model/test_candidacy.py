@@ -32,6 +32,7 @@ from trio_sentinel.model.peers.candidacy import (
     STAND_JITTER_MS,
     STAND_STEP_MS,
 )
+from trio_sentinel.model.reasons.wording import Note, Phrase
 from trio_sentinel.model.situation import LEAST_ELECTION_MS
 from trio_sentinel.model.values import RunId
 
@@ -259,9 +260,9 @@ def test_a_master_that_others_reach_is_not_replaced_by_a_sentinel_that_has_never
     assert not heard.has(e.FailoverStarted)
     told = outlook(kit.engine.state, kit.engine.observations, kit.master, kit.now_ms)
     (reason,) = told.reasons
-    assert reason.text == (
-        "1 of 3 sentinels see the master as down, and 2 must agree, because this one has never reached it. "
-        "10.0.1.2:26379 sees it as up, 10.0.1.3:26379 sees it as up"
+    assert reason.text == Note.OPINIONS.text.format(
+        text="1 of 3 sentinels see the master as down, and 2 must agree, because this one has never reached it",
+        opinions=", ".join(Phrase.SAYS_UP(address=one) for one in ("10.0.1.2:26379", "10.0.1.3:26379")),
     )
     kit.agree(P1)
     assert kit.wait(3000).has(e.PromotionSent)

@@ -13,6 +13,7 @@ from trio_sentinel.cli.screens.switchover import switchover_page
 from trio_sentinel.model import effects as fx
 from trio_sentinel.model import events as e
 from trio_sentinel.model import inputs as i
+from trio_sentinel.model.reasons.reason import Code, because
 from trio_sentinel.model.records.override_kinds import Drain
 from trio_sentinel.model.records.profile import read_profile
 from trio_sentinel.model.servers.comparison.rules import compare
@@ -67,8 +68,14 @@ def told(heard: Heard) -> str:
 )
 def test_which_versions_can_replicate_which(master: str, replica: str, follows: bool, loads: bool) -> None:
     differences = compare(read_profile(info_text(master)), read_profile(info_text(replica)))
-    unsafe = [one.reason.text for one in differences if one.severity == "unsafe"]
-    assert (not unsafe, "RDB" not in str(unsafe)) == (follows, loads)
+    unsafe = [one.reason for one in differences if one.severity == "unsafe"]
+    row = Code.OLDER_VERSION if loads else Code.OLDER_FORMAT
+    assert unsafe == ([] if follows else [because(row, its=replica.capitalize(), wanted=master.capitalize())])
+
+
+def test_a_replica_that_cannot_load_the_masters_data_is_reported_as_such() -> None:
+    (difference,) = compare(read_profile(info_text("valkey 9.1.2")), read_profile(info_text("redis 7.0.15")))
+    assert difference.reason.text.endswith("cannot load its RDB format")
 
 
 @pytest.mark.parametrize(

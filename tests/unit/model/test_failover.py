@@ -26,6 +26,7 @@ from trio_sentinel.model import inputs as i
 from trio_sentinel.model.decide.attempt import PROMOTION_MS
 from trio_sentinel.model.decide.election import RIVALS_MS
 from trio_sentinel.model.decide.failover import LOST_MS
+from trio_sentinel.model.reasons.reason import Code, because
 from trio_sentinel.model.state import (
     FailoverMode,
     Reconf,
@@ -57,7 +58,7 @@ def test_leader_chooses_by_the_ranking_and_says_why_the_others_lost() -> None:
     kit.elected()
     chosen = next(event for event in kit.log if isinstance(event, e.ReplicaSelected))
     assert chosen.address == R1
-    assert chosen.not_chosen == ((R2, "Its replication offset is 999, and the chosen replica's is 1000"),)
+    assert chosen.not_chosen == ((R2, because(Code.LESS_DATA, offset=999, best=1000).text),)
 
 
 def test_leader_tells_how_far_the_chosen_replica_is_behind() -> None:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 
 from trio_sentinel.model.reasons.hosts import fault_of, shown
+from trio_sentinel.model.reasons.wording import Phrase
 
 
 @pytest.mark.parametrize(
@@ -17,13 +18,13 @@ from trio_sentinel.model.reasons.hosts import fault_of, shown
         ("", "it is empty"),
         (" 10.0.0.3", "it contains whitespace"),
         ("0.0.0.0", "it is a wildcard address"),
-        ("::", "it is a wildcard address"),
+        ("::", Phrase.NO_MACHINE()),
         ("$POD_IP", "it contains an unexpanded variable"),
-        ("${POD_IP}", "it contains an unexpanded variable"),
+        ("${POD_IP}", Phrase.VARIABLE_IN_HOST()),
         ("10.0.0.1:26379", "it contains a port, which is a separate setting"),
-        ("[fd00::1]:26379", "it contains a port, which is a separate setting"),
+        ("[fd00::1]:26379", Phrase.PORT_IN_HOST()),
         ("10.0.0.300", "it is neither an IP address nor a host name"),
-        ("a host", "it is neither an IP address nor a host name"),
+        ("a host", Phrase.NO_HOST()),
     ],
 )
 def test_the_fault_is_named(host: str, fault: str | None) -> None:
@@ -31,7 +32,7 @@ def test_the_fault_is_named(host: str, fault: str | None) -> None:
 
 
 def test_a_name_is_a_fault_only_where_names_are_not_resolved() -> None:
-    assert fault_of("redis-1", names=False) == "it is a host name, and resolve-hostnames is off"
+    assert fault_of("redis-1", names=False) == Phrase.NAMES_OFF()
 
 
 def test_what_others_chose_is_printed_safely() -> None:

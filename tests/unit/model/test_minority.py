@@ -6,13 +6,14 @@ from collections.abc import Callable
 
 import pytest
 
-from tests.unit.model.given import MASTER, NAME, P1, P2, R1, R2, Given, Heard, given
+from tests.unit.model.given import MASTER, NAME, P1, P2, R1, R2, Given, Heard, given, peer_address
 from tests.unit.model.test_rescue import dead_end
 from tests.unit.model.test_standing_orders import OPS, drain, holds, pause, resume
 from tests.unit.model.test_switchover import order
 from trio_sentinel.model import effects as fx
 from trio_sentinel.model import inputs as i
 from trio_sentinel.model.peers.silence import UNREACHABLE_MS
+from trio_sentinel.model.reasons.reason import Code, because
 from trio_sentinel.model.records.override_kinds import Drain, Forget
 from trio_sentinel.model.values import PeerLink
 from trio_sentinel.reports.rescue import plan_of_rescue
@@ -57,7 +58,15 @@ def reply(kit: Given, command: Callable[[Given], Heard]) -> str:
 @pytest.mark.parametrize("ago_ms", [1, 6000])
 @pytest.mark.parametrize("name", COMMANDS)
 def test_a_minority_replies_noquorum(name: str, ago_ms: int) -> None:
-    assert reply(partitioned(ago_ms=ago_ms), COMMANDS[name]).startswith("NOQUORUM This sentinel is in a minority")
+    minority = because(Code.IN_MINORITY, usable=1, voters=3, sentinels=f"{peer_address(P1)}, {peer_address(P2)}")
+    assert reply(partitioned(ago_ms=ago_ms), COMMANDS[name]).startswith(f"NOQUORUM {minority.text}")
+
+
+def test_the_reply_of_a_minority_names_the_missing_sentinels() -> None:
+    assert reply(partitioned(), COMMANDS["drain"]).startswith(
+        "NOQUORUM This sentinel is in a minority: it reaches 1 of 3 sentinels, including itself. "
+        "No answer from 10.0.1.2:26379, 10.0.1.3:26379"
+    )
 
 
 @pytest.mark.parametrize(("peers", "silent"), [(2, 1), (3, 2), (1, 1)])

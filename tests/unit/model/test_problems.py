@@ -11,6 +11,7 @@ from trio_sentinel.model import inputs as i
 from trio_sentinel.model import views
 from trio_sentinel.model.diagnosis.explain import outlook
 from trio_sentinel.model.reasons.reason import Code, can_vote
+from trio_sentinel.model.reasons.wording import Note
 from trio_sentinel.model.servers.problems import problems_of
 from trio_sentinel.model.settings import GlobalSettings
 from trio_sentinel.model.values import Address, Channel, HostProblem, HostProblemKind, ServerLink
@@ -78,8 +79,8 @@ def test_a_master_that_refuses_our_password_is_a_problem_until_it_accepts_it() -
     kit.hear(i.AccessDenied(kit.master.link(), "WRONGPASS invalid username-password pair or user is disabled."))
     (problem,) = problems_of(kit.engine.state, None, kit.engine.observations)
     assert (problem.code, can_vote([problem])) == (Code.WRONG_PASSWORD.value, True)
-    assert "mymaster rejects this sentinel's credentials" in problem.text
-    assert "WRONGPASS" in problem.text
+    error = "WRONGPASS invalid username-password pair or user is disabled."
+    assert problem.text == Note.MAY_BE_REPLACED.text.format(master=NAME, error=error)
     assert views.ckquorum(kit.engine.state, kit.master, kit.engine.observations).problems == (problem,)
     kit.hear(i.PingAnswered(kit.master.link(), "PONG"))
     assert problems_of(kit.engine.state, None, kit.engine.observations) == ()

@@ -1,4 +1,8 @@
-"""Each reason that an operator can be given: the situation, where it stands in the status document, and its text."""
+"""Each reason that an operator can be given: the situation, where it stands in the status document, and its text.
+
+Each sentence of ``wording.py`` is spelled out in one test only, which is here for most of them. Other tests compare
+codes and fields, or build the expected reason with ``because``, so that rewording a row breaks one test.
+"""
 
 from __future__ import annotations
 
@@ -31,7 +35,8 @@ from trio_sentinel.model import events as e
 from trio_sentinel.model import inputs as i
 from trio_sentinel.model.observations import Stranger
 from trio_sentinel.model.peers.silence import UNREACHABLE_MS
-from trio_sentinel.model.reasons.reason import Code, Reason
+from trio_sentinel.model.reasons.reason import Code, Reason, because, lowered, noted, with_error
+from trio_sentinel.model.reasons.wording import Note, Phrase
 from trio_sentinel.model.records.override_kinds import Drain, Pause
 from trio_sentinel.model.settings import Detect, ExtraSettings, GlobalSettings, PeerRules
 from trio_sentinel.model.values import (
@@ -277,7 +282,13 @@ def one_sentinel_of_three_is_left() -> Given:
     return peers_are_dead(2, quorum=1)
 
 
-@situation(Code.NO_QUORUM, "failover: 2 of 3 sentinels could agree, and the quorum is 3. Down: 10.0.1.2:26379 for 7 s")
+P1_IS_DOWN = Phrase.DOWN_FOR(address="10.0.1.2:26379", since="7 s")
+
+
+@situation(
+    Code.NO_QUORUM,
+    Note.DOWN.text.format(text="failover: 2 of 3 sentinels could agree, and the quorum is 3", down=P1_IS_DOWN),
+)
 def fewer_are_left_than_the_quorum() -> Given:
     return peers_are_dead(1, quorum=3)
 
@@ -299,7 +310,9 @@ def test_no_lower_quorum_is_advised_while_sentinels_lack_the_secret() -> None:
 
 @situation(
     Code.NO_SPARE_SENTINEL,
-    "master: 2 of 3 sentinels can vote. If one more fails, no failover is possible. Down: 10.0.1.2:26379 for 7 s",
+    Note.DOWN.text.format(
+        text="master: 2 of 3 sentinels can vote. If one more fails, no failover is possible", down=P1_IS_DOWN
+    ),
 )
 def one_more_may_not_fail() -> Given:
     return peers_are_dead(1)
@@ -322,7 +335,8 @@ def test_who_lacks_the_secret_is_not_said_to_be_down() -> None:
     kit.peers[P1].silent()
     kit.wait(DOWN_AFTER_MS + 2000)
     reason = next(one for _, one in reasons(report(kit)) if one.code == Code.NO_SPARE_SENTINEL.value)
-    assert reason.text.endswith("no failover is possible. Not authenticated: 10.0.1.2:26379")
+    no_spare = because(Code.NO_SPARE_LEFT, usable=2, voters=3)
+    assert reason.text == noted(no_spare, Note.UNPROVEN, unproven="10.0.1.2:26379").text
 
 
 @situation(Code.SENTINEL_DOWN, "10.0.1.2:26379: It is down: no valid reply for 7 s")
@@ -403,14 +417,16 @@ def test_what_a_server_answers_is_quoted() -> None:
     kit.wait(DOWN_AFTER_MS + 2000)
     told = [f"{place}: {reason.text}" for place, reason in reasons(report(kit))]
     error = "MISCONF Errors writing to the AOF file: No space left on device"
-    assert f"master: The master has answered with an error for 6 s: {error}. It is marked as down" in told
-    assert any(text.startswith("10.0.0.2:6379: It is down") and error in text for text in told)
+    assert (
+        Note.COUNTS_AS_DOWN.text.format(text=f"master: The master has answered with an error for 6 s: {error}") in told
+    )
+    assert ("10.0.0.2:6379", with_error(because(Code.REPLICA_DOWN, silent="7 s"), error)) in reasons(report(kit))
     assert error in next(event.why for event in kit.log if isinstance(event, e.WentDown) and event.address == MASTER)
 
 
 @situation(
     Code.MASTER_IS_REPLICA,
-    "master: The master has reported the replica role for 12 s. It will be marked as down after 13 s",
+    Note.DOWN_SOON.text.format(text="master: The master has reported the replica role for 12 s", limit="13 s"),
 )
 def somebody_made_the_master_a_replica() -> Given:
     kit = given()
@@ -421,7 +437,7 @@ def somebody_made_the_master_a_replica() -> Given:
 
 @situation(
     Code.MASTER_REBOOTED,
-    "master: The master restarted 3 s ago and does not answer yet. It will be marked as down after 10 s",
+    Note.DOWN_SOON.text.format(text="master: The master restarted 3 s ago and does not answer yet", limit="10 s"),
 )
 def the_master_was_started_again_and_loads() -> Given:
     kit = given(reboot_down_after_ms=10_000)
@@ -434,7 +450,9 @@ def the_master_was_started_again_and_loads() -> Given:
 
 @situation(
     Code.MASTER_LOST_DATA,
-    "master: The master has restarted, and cannot prove that it has a replica's writes. It is marked as down",
+    Note.COUNTS_AS_DOWN.text.format(
+        text="master: The master has restarted, and cannot prove that it has a replica's writes"
+    ),
 )
 def the_master_came_back_without_its_data() -> Given:
     kit = given()
@@ -576,8 +594,7 @@ def the_master_is_alone() -> Given:
 
 @situation(
     Code.NO_GOOD_REPLICA,
-    "failover: 0 of 2 replicas could be promoted. 10.0.0.2:6379, 10.0.0.3:6379: its replica-priority is 0, so it is "
-    "never promoted",
+    f"failover: 0 of 2 replicas could be promoted. 10.0.0.2:6379, 10.0.0.3:6379: {lowered(Code.PRIORITY_ZERO.text)}",
 )
 @situation(Code.PRIORITY_ZERO, "10.0.0.2:6379: Its replica-priority is 0, so it is never promoted")
 def all_replicas_have_priority_0() -> Given:
@@ -992,7 +1009,7 @@ def the_address_of_a_replica_was_given_to_somebody_else() -> Given:
 
 @situation(
     Code.FOREIGN_MASTER,
-    "master: A different server has been at the master's address for 3 s. It will be marked as down after 5 s",
+    Note.DOWN_SOON.text.format(text="master: A different server has been at the master's address for 3 s", limit="5 s"),
 )
 def the_address_of_the_master_was_given_to_somebody_else() -> Given:
     return somebody_else_at(MASTER)

@@ -9,6 +9,8 @@ from tests.unit.model.given import DOWN_AFTER_MS, MASTER, NAME, R1, R2, Given, H
 from trio_sentinel.model import effects as fx
 from trio_sentinel.model import events as e
 from trio_sentinel.model import inputs as i
+from trio_sentinel.model.reasons.reason import Code, because
+from trio_sentinel.model.reasons.refusals import Refused
 from trio_sentinel.model.values import Origin
 from trio_sentinel.reports.rescue import plan_of_rescue
 from trio_sentinel.reports.status import report_on
@@ -43,7 +45,7 @@ def test_the_plan_tells_who_it_would_be_and_what_is_lost() -> None:
     plan = plan_of_rescue(kit.engine.state, kit.engine.observations, kit.master, kit.now_ms)
     assert (plan.result, plan.new_address) == ("possible", str(R2))
     told = " ".join(plan.steps)
-    assert "with 6 keys. Normally it would be rejected: Its replica-priority is 0" in told
+    assert f"with 6 keys. Normally it would be rejected: {Code.PRIORITY_ZERO.text}" in told
     assert "at least the last 99 bytes" in told
 
 
@@ -52,7 +54,7 @@ def test_the_history_says_why_the_others_were_not_chosen() -> None:
     heard = rescue(kit)
     heard.events += kit.wait(1000).events
     ((other, why),) = heard.one(e.ReplicaSelected).not_chosen
-    assert (other, "offset is 900" in why) == (R1, True), "the operator has named nobody"
+    assert (other, why) == (R1, because(Code.LESS_DATA, offset=900, best=901).text), "the operator has named nobody"
 
 
 def test_nobody_waits_for_an_attempt_that_cannot_succeed() -> None:
@@ -82,7 +84,7 @@ def test_the_status_names_the_way_out() -> None:
 
 def test_nothing_is_given_up_without_need() -> None:
     kit = given()
-    assert "The master answers" in (rescue(kit).one(fx.Answer).error or "")
+    assert rescue(kit).one(fx.Answer).error == Refused(because(Code.NOT_NEEDED, master=NAME)).value
     kit.lose(MASTER)
     kit.wait(DOWN_AFTER_MS + 1)
     assert "by themselves" in (rescue(kit).one(fx.Answer).error or "")

@@ -8,7 +8,8 @@ from tests.unit.model.given import NAME, R1, R2, Given, given
 from trio_sentinel.model import effects as fx
 from trio_sentinel.model import inputs as i
 from trio_sentinel.model.diagnosis.explain import Outlook, outlook
-from trio_sentinel.model.reasons.reason import Code
+from trio_sentinel.model.reasons.reason import IT, Code, lowered
+from trio_sentinel.model.reasons.wording import Phrase
 from trio_sentinel.model.values import Address, ServerLink
 from trio_sentinel.reports.status import status
 
@@ -19,6 +20,10 @@ PERIOD_MS = 600_000
 
 def seen(kit: Given) -> Outlook:
     return outlook(kit.engine.state, kit.engine.observations, kit.master, kit.now_ms)
+
+
+def not_permitted(commands: str, who: str = IT) -> str:
+    return Code.FAILOVER_NOT_PERMITTED.text.format(who=who, user="default", commands=commands)
 
 
 def tries(kit: Given, length_ms: int, address: Address) -> int:
@@ -46,7 +51,7 @@ def test_a_replica_that_we_may_not_promote_is_not_chosen_until_we_may() -> None:
     assert seen(kit).successor == R2
     (reason,) = seen(kit).replicas[R1].refused
     assert reason.code == Code.NOT_PERMITTED.value
-    assert reason.text.endswith("the user default may not run SLAVEOF, CONFIG REWRITE")
+    assert reason.text == "It would reject the failover commands: the user default may not run SLAVEOF, CONFIG REWRITE"
     assert "ACL SETUSER default +multi +exec +slaveof +config|rewrite +client|kill" in reason.hint
     assert tries(kit, 30_000, R1) >= 2, "it is asked with each INFO, so that a new right counts at once"
     kit.hear(i.OrdersTried(ServerLink(NAME, R1), ()))
@@ -59,7 +64,7 @@ def test_no_failover_is_possible_where_no_replica_lets_us_promote_it() -> None:
         kit.hear(i.OrdersTried(ServerLink(NAME, address), (SLAVEOF,)))
     (reason,) = seen(kit).reasons
     assert reason.code == Code.NO_GOOD_REPLICA.value
-    assert "may not run SLAVEOF" in reason.text
+    assert reason.fields["refused"] == f"{R1}, {R2}: {lowered(not_permitted('SLAVEOF'))}"
 
 
 def test_a_replica_that_cannot_take_over_is_something_wrong() -> None:
@@ -77,7 +82,7 @@ def test_a_master_that_would_not_follow_its_successor_is_a_problem() -> None:
     kit = given()
     kit.hear(i.OrdersTried(kit.master.link(), (SLAVEOF,)))
     (problem,) = seen(kit).problems
-    assert problem.text.startswith("The master would reject the failover commands")
+    assert problem.text == not_permitted("SLAVEOF", Phrase.THE_MASTER())
 
 
 @pytest.mark.parametrize(
@@ -92,7 +97,7 @@ def test_the_right_that_is_missing_is_named_for_redis_6_as_well(error: str, comm
     kit = given()
     kit.hear(i.OrdersTried(ServerLink(NAME, R1), (error,)))
     (reason,) = seen(kit).replicas[R1].refused
-    assert reason.text.endswith(f"may not run {command}")
+    assert reason.text == not_permitted(command)
 
 
 def test_the_newest_word_about_the_orders_counts() -> None:

@@ -8,6 +8,8 @@ from tests.unit.model.given import MASTER, NAME, P1, P2, R1, R2, Given, Heard, g
 from trio_sentinel.model import effects as fx
 from trio_sentinel.model import events as e
 from trio_sentinel.model import inputs as i
+from trio_sentinel.model.reasons.reason import Code, because
+from trio_sentinel.model.reasons.refusals import Refused
 from trio_sentinel.model.servers.data.ranking import SOON_BYTES
 from trio_sentinel.model.values import Address, Channel, Origin, ServerLink
 from trio_sentinel.reports.switchover import plan_of
@@ -146,15 +148,23 @@ def test_a_master_that_is_there_already_is_no_failure() -> None:
 @pytest.mark.parametrize(
     ("harm", "to", "words"),
     [
-        (lambda kit: kit.servers[R2].silent(), R2, "cannot take over: It is down"),
+        (
+            lambda kit: kit.servers[R2].silent(),
+            R2,
+            f"cannot take over: {because(Code.REPLICA_DOWN, silent='6 s').text}",
+        ),
         (lambda kit: kit.lose(MASTER), R2, "The master does not answer"),
-        (lambda kit: None, Address("10.0.0.9", 6379), "10.0.0.9:6379 is not a replica of mymaster"),
+        (
+            lambda kit: None,
+            Address("10.0.0.9", 6379),
+            Refused(because(Code.UNKNOWN_REPLICA, address="10.0.0.9:6379", master=NAME, known=f"{R1}, {R2}")).value,
+        ),
         (
             lambda kit: [kit.peers[one].silent() for one in (P1, P2)],
             R2,
             "1 of 3 sentinels are reachable",
         ),
-        (order, R1, "A failover of this master is running"),
+        (order, R1, Refused(because(Code.FAILOVER_RUNNING)).value),
     ],
 )
 def test_what_cannot_work_is_refused_with_the_reason(harm, to, words) -> None:  # type: ignore[no-untyped-def]
@@ -470,7 +480,7 @@ def test_a_replica_that_replicates_from_another_replica_is_named_as_the_cause() 
     kit.servers[R2].info = replica_info(R1)
     heard = order(kit)
     heard.effects += kit.wait(400).effects
-    assert f"It replicates from {R1}, not the master" in error(heard)
+    assert because(Code.FOLLOWS_ANOTHER, leader=R1).text in error(heard)
     assert not heard.has(fx.PauseWriters)
     plan = plan_of(kit.engine.state, kit.engine.observations, kit.master, kit.now_ms, R2)
     assert [one.code for one in plan.reasons] == ["follows-another"]

@@ -7,7 +7,8 @@ from msgspec.structs import replace
 
 from tests.unit.cli.test_reach import MASTER, A, B, C, told_by
 from trio_sentinel.cli.screens.status import worst
-from trio_sentinel.model.reasons.reason import Code, Reason, because
+from trio_sentinel.model.reasons.reason import Code, Reason, because, noted
+from trio_sentinel.model.reasons.wording import Note
 from trio_sentinel.reports.cluster import Answer, AskedSentinel, ClusterReport, compared
 from trio_sentinel.reports.status import FailoverReport, MasterReport, OwnReport, StatusReport
 
@@ -45,7 +46,7 @@ def problems(*changed: MasterReport) -> list[str]:
 )
 def test_any_problem_that_only_one_sentinel_sees_is_shown(changes: dict, place: str) -> None:
     report = replace(told_by(C), **changes)
-    assert problems(report) == [f"{place}It is broken. Reported by the sentinel {C}"]
+    assert problems(report) == [Note.SEEN_BY.text.format(text=f"{place}{NEW.text}", sentinel=C)]
     assert [worst(status_at(first, report)) for first in (A, B, C)] == [1, 1, 1]
 
 
@@ -57,7 +58,7 @@ def test_a_problem_is_shown_once_for_each_server_and_with_its_error() -> None:
     )
     assert problems(*reports) == [
         f"{exact.text}. Reported by the sentinel {B}",
-        f"{other.text}. Reported by the sentinel {C}",
+        noted(other, Note.SEEN_BY, sentinel=C).text,
     ]
 
 
