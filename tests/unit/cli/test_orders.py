@@ -169,7 +169,7 @@ def test_a_machine_can_be_given_by_name(monkeypatch: pytest.MonkeyPatch) -> None
 
     async def ask(_: Any, *words: str) -> None:
         if words[1] not in ("10.0.0.2", "10.0.0.2:6379", "[fd00::2]:6379"):
-            raise NoAnswer(Address("10.0.0.1", 26379), because(Code.ERROR_REPLY, error="No server is known there"))
+            raise NoAnswer(Address("10.0.0.1", 26379), because(Code.ERROR_REPLY, error=Code.UNKNOWN_SERVER.text))
 
     async def known_as(word: str) -> str:
         return await names.machine(SimpleNamespace(where=Address("10.0.0.1", 26379)), word)  # type: ignore[arg-type]

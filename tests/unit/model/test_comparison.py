@@ -13,7 +13,7 @@ from trio_sentinel.cli.screens.switchover import switchover_page
 from trio_sentinel.model import effects as fx
 from trio_sentinel.model import events as e
 from trio_sentinel.model import inputs as i
-from trio_sentinel.model.reasons.reason import Code, because
+from trio_sentinel.model.reasons.reason import Code, because, told_of
 from trio_sentinel.model.records.override_kinds import Drain
 from trio_sentinel.model.records.profile import read_profile
 from trio_sentinel.model.servers.comparison.rules import compare
@@ -150,7 +150,8 @@ def test_the_status_page_names_versions_and_the_risk_beside_other_problems() -> 
     kit.wait(7000)
     cluster = compared(status(kit.engine.state, kit.engine.observations, kit.now_ms), [])
     above, _, below = page.text_of([status_page(cluster)]).partition("SERVER")
-    assert "incompatible" in above and "VERSION" in below
+    risk = because(Code.OLDER_VERSION, its="Valkey 8.0.3", wanted="Valkey 8.1.0")
+    assert risk.text.lower() in " ".join(above.lower().split()) and "VERSION" in below
 
 
 def test_a_busy_master_does_not_make_a_replica_lag() -> None:
@@ -245,7 +246,8 @@ def test_a_write_that_the_replica_rejects_during_the_pause_aborts_a_switchover()
     assert order(kit, R2).has(e.WritersPaused)
     kit.servers[R2].text = info_text(unexpected_error_replies=1)
     heard = kit.wait(1100)
-    assert not heard.has(fx.HandOver) and heard.has(fx.UnpauseWriters) and "lacks writes" in error(heard)
+    assert not heard.has(fx.HandOver) and heard.has(fx.UnpauseWriters)
+    assert told_of(R2, because(Code.DROPPED_WRITES, count=1)) in error(heard)
 
 
 def test_a_server_that_cannot_hand_over_is_named_before_anything_is_tried() -> None:
@@ -276,7 +278,7 @@ def test_a_replica_with_fewer_keys_at_the_same_offset_is_not_promoted() -> None:
 
 def test_writers_are_paused_only_when_the_replica_has_nearly_caught_up() -> None:
     kit = lagging()
-    assert "12 MB behind" in plan(kit, R1).warnings[0].text
+    assert because(Code.LAGGING, lag="12 MB").text in plan(kit, R1).warnings[0].text
     assert not order(kit, R1).has(e.WritersPaused)
     kit.servers[R1].info = replica_info(replid=REPLID, repl_offset=11_900_000)
     assert not kit.wait(2000).has(e.WritersPaused)

@@ -15,10 +15,12 @@ from tests.unit.model.test_standing_orders import pause
 from trio_sentinel.cli.screens.explain import explain_page
 from trio_sentinel.cli.screens.page import text_of
 from trio_sentinel.cli.screens.status import status_page
+from trio_sentinel.model.reasons.wording import Code, Step
 from trio_sentinel.reports.cluster import Answer, AskedSentinel, compared
 
 LIFT = "min-replicas-to-write 0"
 HERE = "10.0.1.1:26379"
+ASK_THE_OTHERS = Step.CHECK_ELSEWHERE.text.format(sentinels="10.0.1.2:26379, 10.0.1.3:26379")
 
 
 def partitioned(prepare: Callable[[Given], object] = lambda _: None) -> Given:
@@ -42,7 +44,7 @@ def test_a_partitioned_sentinel_never_advises_lifting_the_fence() -> None:
         assert LIFT not in json.encode(report(made)).decode()
     seen = report(made)
     assert "not-writable" in [one.code for one in seen.problems]
-    assert "on the host of another sentinel" in seen.next_step
+    assert seen.next_step.startswith("Change nothing here. Run trio-sentinel status on the host of another sentinel")
     assert not seen.next_command
 
 
@@ -50,13 +52,13 @@ def test_a_partitioned_sentinel_never_advises_lifting_the_fence() -> None:
     ("prepare", "advice"),
     [
         (lambda kit: (kit.info(R1, replica_info(MASTER, priority=0)), kit.lose(R2)), "CONFIG SET"),
-        (pause, "When the work is done"),
+        (pause, Code.PAUSED.hint.partition("{")[0].strip()),
     ],
 )
 def test_no_other_change_is_advised_either(prepare: Callable[[Given], object], advice: str) -> None:
     text = " ".join(text_of([explain_page(compared(report_of(partitioned(prepare)), ()))]).split())
     assert advice not in text
-    assert "Change nothing here" in text
+    assert ASK_THE_OTHERS in text
 
 
 def test_status_sends_the_operator_to_a_sentinel_of_the_majority() -> None:
@@ -68,5 +70,5 @@ def test_status_sends_the_operator_to_a_sentinel_of_the_majority() -> None:
         text_of([status_page(replace(compared(minority, answers), where=HERE))]) for answers in ([answer], [])
     )
     assert f"explain {NAME} {other.address}" in with_other
-    assert "on the host of another sentinel" in alone
+    assert ASK_THE_OTHERS in " ".join(alone.split())
     assert f"explain {NAME} {HERE}" not in with_other + alone

@@ -5,10 +5,15 @@ from __future__ import annotations
 import pytest
 
 from trio_sentinel.model.observations import ServerObservation
+from trio_sentinel.model.reasons.reason import Code, because
 from trio_sentinel.model.servers.problems import refusals
 from trio_sentinel.model.settings import MasterSettings
 from trio_sentinel.model.state import Master
 from trio_sentinel.model.values import Address, ServerLink
+
+
+def test_the_reason_says_that_a_plain_failover_still_works() -> None:
+    assert "only a coordinated failover needs" in because(Code.FAILOVER_MISSING, master="m").text
 
 
 @pytest.mark.parametrize("quote", ["'", "`"])
@@ -23,7 +28,7 @@ def test_only_a_coordinated_failover_needs_failover(quote: str) -> None:
     server.denied = (error, again)
     master = Master(name="m", address=link.address, settings=MasterSettings(quorum=1))
     (reason,) = refusals(server, master)
-    assert "only a coordinated failover needs" in reason.text
+    assert reason == because(Code.FAILOVER_MISSING, master="m")
     assert reason.hint.endswith("SENTINEL FAILOVER m")
     other = error.replace("FAILOVER", "CONFIG")
     server.denied = (error, other)
