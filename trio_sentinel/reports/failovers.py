@@ -297,7 +297,8 @@ def _switched(progress: _Progress, entry: JournalEntry, my_id: RunId) -> Failove
     reported_by = entry.fields.get("reported_by")
     if record is None and reported_by is None:
         return None  # no replica was promoted: the file named a replica of the master
-    record = record or _overtaken_by(progress, entry)
+    if record is None and progress.down is not None:  # else the outage of the lost election is over
+        record = _overtaken_by(progress, entry)
     if record is None or reported_by is not None:
         record = _led_elsewhere(progress, entry, record, my_id)
     progress.down = progress.agreed = progress.lost = progress.recovered = progress.reinstated_at = None

@@ -200,3 +200,18 @@ def test_a_lost_election_and_the_winners_switch_are_one_failover(epoch: int) -> 
         ME,
     )
     assert (found.result, found.leader, found.given_up_because) == ("switched", WINNER, None)
+
+
+def test_a_switch_after_the_master_came_back_is_not_the_end_of_a_lost_election() -> None:
+    down = {"instance_type": "master", "host": MASTER.host, "port": MASTER.port}
+    found = failovers(
+        entries(
+            (1, "+sdown", down),
+            (2, "+try-failover", {**down, "mode": "automatic", "epoch": 1}),
+            (2, "-failover-abort-not-elected", down),
+            (3, "-sdown", down),
+            (5, "+switch-master", {**SWITCHED, "config_epoch": 2, "reported_by": WINNER}),
+        ),
+        ME,
+    )
+    assert [one.result for one in found] == ["given-up", "switched"]
