@@ -255,6 +255,7 @@ def _name(master: MasterSnapshot) -> str:
 @pytest.mark.slow
 @STOCK
 @pytest.mark.long
+@pytest.mark.long
 def test_every_directive_of_the_live_programs_is_known(stock: str, tmp_path: Path) -> None:
     """Also those that CONFIG GET hides: every text in the program that may be a name is tried."""
     path = tmp_path / "s.conf"
