@@ -1,4 +1,4 @@
-"""Read-only questions about servers: identity, data, ranking, durable mode, and the choice of a master.
+"""Read-only questions about servers: identity, data, ranking and durable mode. ``selection.py`` chooses a master.
 
 May import ``situation`` and the layers below it.
 """

@@ -3,6 +3,9 @@
 The default mode takes the best replica by ``data/ranking.py``. Durable mode takes a server that has every confirmed
 write (``durable/choice.py``), and uses the ranking only between those. A switchover is the same in both modes, because
 the master pauses writes until its successor has all of them.
+
+The leader calls it from ``decide/failover.py``, which may wait first and applies an operator's target, or from
+``decide/durable.py``, which detaches the servers first.
 """
 
 from __future__ import annotations
