@@ -25,6 +25,13 @@ def is_ours(observed: ServerObservation) -> bool:
     return observed.identified and observed.command.open and not observed.foreign_reason
 
 
+def may_be_ours(s: Situation, master: Master) -> bool:
+    """Whether the server at the master's address is ours, or answers and is still in doubt after a start of this
+    sentinel. That is not enough to send it commands, but the replicas will copy it either way."""
+    observed = s.server(master)
+    return is_ours(observed) or (s.lineage(master).in_doubt and observed.command.open and not observed.foreign_reason)
+
+
 def run_id_changed(s: Situation, master: Master, address: Address, since_ms: Millis) -> bool:
     """Whether the run ID at an address has changed since `since_ms`. If the new process is a master, that is no
     promotion: it may have older data or belong to another deployment, and all our servers would copy it."""

@@ -62,7 +62,7 @@ class Rank(NamedTuple):
     no_data: bool
     """It has lost or never received the master's data."""
     no_successor: bool
-    """A restarted master is being replaced, and has as much."""
+    """It is not among the replicas that are ahead of a restarted master."""
     keeps_failing: bool
     """Its promotion has failed MOST_FAILURES times."""
     position: Position
@@ -346,7 +346,7 @@ def awaited(s: Situation, master: Master) -> tuple[Address, Millis] | None:
     The time runs from the failure of the master, or from the start of that replica: in a cold start, the others are
     usually just behind it. A master that locks us out has not failed before its last rejection."""
     at_master = s.server(master)
-    if not master.s_down or (at_master.restart is not None and identity.is_ours(at_master)):
+    if not master.s_down or (at_master.restart is not None and identity.may_be_ours(s, master)):
         return None  # while a restarted master serves, its replicas are about to copy it
     ranking = rank(s, master)
     if ranking.best is None:

@@ -54,7 +54,8 @@ def is_compared(s: Situation, master: Master, replica: Replica) -> bool:
 
 
 def is_back(s: Situation, master: Master) -> bool:
-    """Whether the master is on trial, and serves clients."""
+    """Whether a restarted master serves clients while it may still be replaced for missing data. It need not be
+    identified yet, as after a start of this sentinel: the replicas would copy a foreign server at its address too."""
     observed = s.server(master)
     if (
         not restart_is_unverified(s, master)
@@ -63,7 +64,7 @@ def is_back(s: Situation, master: Master) -> bool:
         or observed.foreign_reason
     ):
         return False
-    current = observed.data_run_id == observed.run_id and observed.command.open
+    current = observed.run_id in (None, observed.data_run_id) and observed.command.open
     return current and s.now_ms - observed.last_ok_at_ms <= SILENT_MS
 
 
