@@ -14,7 +14,6 @@ from trio_sentinel.model import events as e
 from trio_sentinel.model.decide import attempt, election, failover, handover
 from trio_sentinel.model.observations import NEVER_MS
 from trio_sentinel.model.observe import links
-from trio_sentinel.model.peers import candidacy
 from trio_sentinel.model.reasons.reason import Code, Reason
 from trio_sentinel.model.servers import identity, selection
 from trio_sentinel.model.servers.data import ranking
@@ -52,7 +51,7 @@ def _filter_forgotten(code: Code) -> Callable[[Patch], None]:
             return None if found is not None and found.code == code.value else found
 
         patch.setattr(ranking, "disqualified", planted)
-        patch.setattr(candidacy, "disqualified", planted)
+        patch.setattr(selection, "disqualified", planted)
 
     return plant
 
