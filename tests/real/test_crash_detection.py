@@ -30,6 +30,7 @@ def quorum(lab: Lab, master: DataServer, kinds: Sequence[Kind], crash_after: flo
     return sentinels
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("flavour", "kinds"),
     [

@@ -62,6 +62,7 @@ def test_a_master_that_restarts_with_an_older_dump_is_replaced(lab: Lab, flavour
     assert_replaced_after_start(lab, sentinels, servers)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("flavour", FLAVOURS)
 def test_a_master_that_restarts_with_all_its_data_stays(lab: Lab, flavour: Flavour) -> None:
     servers, sentinels = with_older_dump(lab, flavour)
@@ -75,6 +76,7 @@ def test_a_master_that_restarts_with_all_its_data_stays(lab: Lab, flavour: Flavo
     assert lab.wait_agreement(sentinels, servers) == (master, 0)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("flavour", FLAVOURS)
 def test_keys_that_expire_during_a_restart_are_no_new_writes(lab: Lab, flavour: Flavour) -> None:
     """Each adds a DEL to the master's stream, together more than the write that it has lost."""
@@ -92,6 +94,7 @@ def test_keys_that_expire_during_a_restart_are_no_new_writes(lab: Lab, flavour: 
     assert_replaced_after_start(lab, sentinels, servers)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("flavour", FLAVOURS)
 def test_the_offset_in_a_cut_append_only_file_is_no_new_write(lab: Lab, flavour: Flavour) -> None:
     """Redis 8 restores it, and it is higher than what the master has lost."""
@@ -128,6 +131,7 @@ def test_a_backup_that_is_restored_during_a_pause_holds(lab: Lab) -> None:
     assert lab.wait_agreement(sentinels, servers) == (master, 0)
 
 
+@pytest.mark.long
 def test_a_preferred_replica_that_lags_gets_the_master_after_it_has_caught_up(lab: Lab) -> None:
     master = lab.server()
     preferred, complete = lab.replicas_of(master, 10, 100)

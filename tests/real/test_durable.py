@@ -59,6 +59,7 @@ def confirm(lab: Lab, server: DataServer, value: str) -> None:
     lab.wait_until(confirmed, "a replica confirms a write")
 
 
+@pytest.mark.long
 @BOTH
 def test_a_master_that_restarts_empty_is_not_copied(lab: Lab, flavour: Flavour) -> None:
     """No sentinel can act, and the servers synchronise without a delay."""
@@ -97,6 +98,7 @@ def test_no_failover_until_the_replica_that_confirmed_is_back(lab: Lab, flavour:
     assert confirming.ask("GET", "key") == "confirmed"
 
 
+@pytest.mark.long
 def test_status_and_doctor_say_where_the_promise_does_not_hold(lab: Lab) -> None:
     servers = lab.trio_of_servers()
     servers[1].deny("config|set")
@@ -146,6 +148,7 @@ def marker_of(server: DataServer) -> Position | None:
         return marker.parse(client.get(marker.KEY) or b"")
 
 
+@pytest.mark.long
 @BOTH
 def test_after_a_restart_of_all_servers_the_file_with_the_highest_marker_wins(lab: Lab, flavour: Flavour) -> None:
     servers, sentinels = fenced(lab, flavour)
@@ -167,6 +170,7 @@ def test_after_a_restart_of_all_servers_the_file_with_the_highest_marker_wins(la
     assert [one.ask("GET", "key") for one in servers] == ["confirmed"] * 3
 
 
+@pytest.mark.long
 def test_status_and_doctor_name_the_permissions_for_the_marker(lab: Lab) -> None:
     servers, sentinels = fenced(lab, DEFAULT)
     servers[0].ask("ACL", "SETUSER", "default", "-eval")
@@ -180,6 +184,7 @@ def test_status_and_doctor_name_the_permissions_for_the_marker(lab: Lab) -> None
     lab.wait_event(sentinels[0], "+switch-master")
 
 
+@pytest.mark.long
 def test_a_minority_sends_no_client_to_its_fenced_master(lab: Lab) -> None:
     """Silence looks like a partition. Before and after it, the same request gets the address."""
     (master, *replicas), (alone, *others) = fenced(lab, DEFAULT)

@@ -75,6 +75,7 @@ def test_writes_flow_again_and_no_replicated_write_is_lost(lab: Lab) -> None:
     assert len(lost) < len(on_old_master)
 
 
+@pytest.mark.long
 def test_nobody_fails_over_without_quorum(lab: Lab) -> None:
     servers = lab.trio_of_servers()
     sentinels = lab.quorum(OURS, Monitor(servers[0].port, quorum=3))
@@ -102,6 +103,7 @@ def test_nobody_fails_over_without_quorum(lab: Lab) -> None:
     assert new is not servers[0]
 
 
+@pytest.mark.long
 def test_nobody_is_elected_without_majority(lab: Lab) -> None:
     servers = lab.trio_of_servers()
     sentinels = lab.quorum(OURS, Monitor(servers[0].port, quorum=1))

@@ -73,6 +73,7 @@ def test_mixed_quorum_fails_over_whoever_leads(lab: Lab, kinds: list[Kind], flav
     assert {one.info()["sentinel_tilt"] for one in sentinels} == {"0"}
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("kinds", "flavour"), QUORUMS)
 def test_mixed_quorum_obeys_a_forced_failover(lab: Lab, kinds: list[Kind], flavour: Flavour) -> None:
     servers = lab.trio_of_servers(flavour)

@@ -15,6 +15,7 @@ pytestmark = [pytest.mark.real, pytest.mark.any_server]
 OURS = [Kind.OURS, Kind.OURS, Kind.OURS]
 
 
+@pytest.mark.long
 def test_priority_decides_and_zero_forbids(lab: Lab) -> None:
     master = lab.server()
     never, first, second = lab.replicas_of(master, 0, 20, 70)

@@ -136,6 +136,7 @@ def test_the_lost_commands_are_saved_and_can_be_replayed(lab: Lab, flavour: Flav
     lab.wait_until(lambda: master.ask("DBSIZE") == WRITES + 2, "the old master is no longer paused")
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("flavour", FLAVOURS)
 def test_every_acknowledged_write_of_a_master_that_wakes_is_salvaged_by_several_sentinels(
     lab: Lab, flavour: Flavour
@@ -192,6 +193,7 @@ def test_a_replica_that_was_ahead_of_the_promoted_one_is_salvaged(lab: Lab, flav
     assert sentinel.address() == behind.address
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("flavour", FLAVOURS)
 @pytest.mark.parametrize("has_log", [False, True], ids=["dump", "append-only file"])
 def test_an_old_master_that_restarts_from_its_files_is_salvaged(lab: Lab, flavour: Flavour, has_log: bool) -> None:
@@ -213,6 +215,7 @@ def test_an_old_master_that_restarts_from_its_files_is_salvaged(lab: Lab, flavou
     assert b"order299" in Path(loss["salvaged"], "dump.rdb").read_bytes()
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("flavour", FLAVOURS)
 def test_in_durable_mode_unconfirmed_writes_of_a_detached_server_are_salvaged(lab: Lab, flavour: Flavour) -> None:
     """The old master restarts from its dump as a detached replica."""
@@ -304,6 +307,7 @@ def test_a_salvage_gives_way_when_the_new_master_dies(lab: Lab) -> None:
     assert (master.role, master.ask("EXISTS", "order4999")) == ("master", 1)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("flavour", FLAVOURS)
 @pytest.mark.parametrize("lines", [(), ("appendonly yes", "appendfsync always")], ids=["dump", "append-only file"])
 def test_serve_keeps_the_files_of_an_old_master(lab: Lab, flavour: Flavour, lines: tuple[str, ...]) -> None:

@@ -13,6 +13,7 @@ QUIET_S = 6.0
 """Without a pause, the master is replaced within a second or two."""
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("stock", "flavour"),
     [

@@ -37,6 +37,7 @@ def traces(servers: tuple[DataServer, ...]) -> list[list[object]]:
     return [[server.ask("CONFIG", "GET", name) for name in TRACES] for server in servers]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("flavour", ALL_FLAVOURS, ids=lambda flavour: flavour.value)
 def test_named_replicas_take_over_without_a_lost_write_and_without_a_trace(lab: Lab, flavour: Flavour) -> None:
     servers = lab.trio_of_servers(flavour)

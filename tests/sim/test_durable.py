@@ -556,6 +556,7 @@ def with_a_tool(made: Deployment, monkeypatch: pytest.MonkeyPatch) -> None:
     made.advance(3)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("w", [1, 2])
 def test_a_tool_that_counts_for_wait_prevents_a_failover_without_the_master(
     monkeypatch: pytest.MonkeyPatch, w: int

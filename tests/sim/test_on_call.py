@@ -28,6 +28,7 @@ def test_the_next_steps_are_safe_and_end_the_outage(options) -> None:
     assert [one for seed in range(10) for one in work(options(seed)).findings] == []
 
 
+@pytest.mark.long
 def test_the_advice_to_lift_the_fence_causes_a_split_brain(monkeypatch) -> None:
     diagnose = outage.diagnose
 

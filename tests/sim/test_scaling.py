@@ -104,6 +104,7 @@ def lift_during_a_pause(made: Deployment) -> None:
     made.advance(40)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("meanwhile", [lambda made: None, restart_every_server, raise_w, lift_during_a_pause])
 @pytest.mark.parametrize("own", [(0, 10, 10), (1, 10, 10), (2, 1, 5)])
 def test_the_operators_own_settings_return_with_the_default_mode(own: tuple[int, ...], meanwhile) -> None:

@@ -120,6 +120,7 @@ ATTACKS: dict[str, tuple[Attack, int]] = {
 """Each with the MiB that it may take. Those of a client count against its own limits."""
 
 
+@pytest.mark.long
 def test_no_stranger_delays_a_failover_elsewhere() -> None:
     with deployment(OURS, VICTIMS * (1 + len(ATTACKS)), USERS, sentinels=1) as here:
         with closing(Conn(here.ports[0])) as conn:

@@ -93,6 +93,7 @@ def repeats_a_sentinel(text: bytes) -> bool:
     return any(count > 1 and b"known-sentinel" in line for line, count in Counter(lines).items())
 
 
+@pytest.mark.long
 @STOCK
 def test_stock_and_we_judge_files_alike(valkey: bool, tmp_path: Path) -> None:
     seen: Counter[str] = Counter()
@@ -177,6 +178,7 @@ def _written_raw(configuration: Configuration) -> Iterator[str]:
         yield from (new for _, new in master.settings.renamed_commands)
 
 
+@pytest.mark.long
 @STOCK
 def test_stock_and_we_make_the_same_of_a_file(valkey: bool, tmp_path: Path) -> None:
     """What stock writes means to us what the file meant before, and our own rewriting differs in quotes only."""

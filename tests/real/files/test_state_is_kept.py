@@ -42,6 +42,7 @@ def test_a_mounted_file_that_is_replaced_outside_is_a_problem(lab: Lab) -> None:
     assert "was replaced outside this container" in one.log() + one.output()
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("stock", [Kind.VALKEY, pytest.param(Kind.REDIS7, marks=pytest.mark.needs_redis7)])
 @pytest.mark.parametrize("with_state_dir", [False, True])
 def test_an_exported_file_starts_a_stock_sentinel(lab: Lab, stock: Kind, with_state_dir: bool) -> None:

@@ -36,6 +36,7 @@ def fail_over(
     return new, epoch
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     "stock", [Kind.VALKEY, pytest.param(Kind.REDIS7, marks=pytest.mark.needs_redis7)], ids=lambda kind: kind.value
 )

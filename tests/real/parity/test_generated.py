@@ -166,6 +166,7 @@ def redis7(rivals: dict[Kind, Rival]) -> dict[Kind, Rival]:
     return rivals
 
 
+@pytest.mark.long
 @given(sequence=SEQUENCES)
 @example(sequence=[(b"hello", b"3"), (b"sentinel", b"masters"), (b"foo\r\nbar", b"\xff")])
 @SETTINGS

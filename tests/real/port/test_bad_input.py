@@ -227,6 +227,7 @@ def test_own_identity_from_somebody_else_is_no_peer(lab: Lab, sentinel: Sentinel
     unharmed(lab, sentinel, master, conf_before)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     "garbage",
     [

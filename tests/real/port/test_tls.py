@@ -88,6 +88,7 @@ def test_a_failover_over_tls_with_client_certificates(lab: Lab, tmp_path: Path) 
             child.clean_up()
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("way", ["signal", "interval"])
 @pytest.mark.usefixtures("refused_clients")
 def test_certificates_are_renewed_without_a_restart(lab: Lab, tmp_path: Path, way: str) -> None:

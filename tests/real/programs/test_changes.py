@@ -72,6 +72,7 @@ def test_the_reason_for_a_refused_switchover_is_passed_on(lab: Lab) -> None:
     lab.wait_until(lambda: "maxmemory" in release(live, servers[0]), "the switchover is refused for the limit")
 
 
+@pytest.mark.long
 def test_doctor_reports_a_master_without_its_replicaof_line(lab: Lab) -> None:
     servers, sentinels = fenced(lab, DEFAULT)
     lab.wait_until(lambda: "replicaof" in servers[0].conf(), "the line is saved")

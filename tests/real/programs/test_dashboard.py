@@ -106,6 +106,7 @@ def open_dashboard(lab: Lab, browser: Browser, master: DataServer) -> tuple[str,
     return address, sentinels[0]
 
 
+@pytest.mark.long
 def test_the_dashboard_shows_a_failover_and_says_when_its_sentinel_is_gone(lab: Lab, browser: Browser) -> None:
     master = lab.trio_of_servers()[0]
     address, sentinel = open_dashboard(lab, browser, master)
@@ -195,6 +196,7 @@ def test_the_dashboard_shows_each_outage_once_and_commands_that_can_be_pasted(br
     assert browser.complaints == []
 
 
+@pytest.mark.long
 def test_a_sentinel_without_a_majority_says_that_first(browser: Browser) -> None:
     browser.show(report(partitioned()), HistoryReport())
     browser.expect("no majority", ".condition")
@@ -204,6 +206,7 @@ def test_a_sentinel_without_a_majority_says_that_first(browser: Browser) -> None
     assert browser.page.locator(".hint, .verdict").count() == 0
 
 
+@pytest.mark.long
 def test_an_outage_has_one_step_and_no_other_hint(browser: Browser) -> None:
     browser.show(report(outage(drain_both)), HistoryReport())
     browser.expect("trio-sentinel return", ".next-step")

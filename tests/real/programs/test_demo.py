@@ -75,6 +75,7 @@ def summary_of(*options: str) -> dict[str, str]:
     return dict(re.findall(r"^  (\S.*?)  +(.+)$", done.stdout.partition("Summary")[2], re.MULTILINE))
 
 
+@pytest.mark.long
 @pytest.mark.slow
 def test_demo_shows_a_split_brain_and_counts_its_lost_writes() -> None:
     found = summary_of("--partition")
@@ -83,6 +84,7 @@ def test_demo_shows_a_split_brain_and_counts_its_lost_writes() -> None:
     assert 0 < lost < acknowledged
 
 
+@pytest.mark.long
 @pytest.mark.slow
 def test_demo_shows_the_fence_of_durable_mode() -> None:
     found = summary_of("--partition", "--durable")
@@ -91,6 +93,7 @@ def test_demo_shows_the_fence_of_durable_mode() -> None:
     assert re.fullmatch(r"0 of [1-9][\d,]+", found["confirmed writes lost"])
 
 
+@pytest.mark.long
 @pytest.mark.slow
 def test_demo_kills_the_master_in_durable_mode_too() -> None:
     assert summary_of("--durable")["all servers have the same data"] == "yes"

@@ -16,6 +16,7 @@ VERSIONS = sorted((Path(__file__).parents[1] / "compatibility").glob("programs-*
 LIMIT_S = 120
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("version", VERSIONS, ids=lambda path: path.name)
 @pytest.mark.parametrize("name", ["follow-threads", "follow-trio"])
 def test_programs_that_follow(version: Path, name: str, local_deployment: LocalDeployment) -> None:

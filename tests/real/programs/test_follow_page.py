@@ -31,6 +31,7 @@ def run(program: str, path: Path, sentinels: list[int]) -> Child:
     return child
 
 
+@pytest.mark.long
 def test_clients_of_a_frozen_master_go_on_at_the_new_one(lab: Lab, tmp_path: Path) -> None:
     master, first, second = lab.trio_of_servers()
     sentinels = lab.quorum([Kind.OURS, Kind.OURS, Kind.VALKEY], Monitor(master.port))

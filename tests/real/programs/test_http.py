@@ -49,6 +49,7 @@ def proxy(lab: Lab) -> Iterator[Child]:
     child.clean_up()
 
 
+@pytest.mark.long
 def test_haproxy_follows_a_failover_by_role_checks(lab: Lab, proxy: Child) -> None:
     """A client writes through it, and knows nothing of sentinels. The sentinel that answers the checks dies, too."""
     servers = list(lab.trio_of_servers())

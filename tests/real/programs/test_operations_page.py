@@ -161,6 +161,7 @@ def test_the_servers_get_another_password(site: Deployment) -> None:
     site.wait_well()
 
 
+@pytest.mark.long
 def test_the_sentinels_get_another_password(site: Deployment) -> None:
     site.start(sentinels=("requirepass OLD",))
     site.wait_well(TRIO_SENTINEL_PASSWORD="OLD")
@@ -195,6 +196,7 @@ def test_a_machine_is_replaced(site: Deployment) -> None:
     assert "10.0.0.1" not in told
 
 
+@pytest.mark.long
 def test_the_servers_get_another_version(site: Deployment) -> None:
     site.start()
     site.wait_well()
@@ -251,6 +253,7 @@ def test_the_tasks_of_the_table(site: Deployment) -> None:
     assert not re.search(r"10\.0\.0\.1:6379 +(master|replica)", site.wait_well(replicas=1))  # a loss report may name it
 
 
+@pytest.mark.long
 def test_there_is_a_master_again_where_none_may_be_promoted(site: Deployment) -> None:
     site.start("replica-priority 0")
     site.wait("all are found", "trio-sentinel status", lambda told: told.count("no: its replica-priority is 0") == 2)
@@ -281,6 +284,7 @@ def test_the_sentinels_have_lost_their_files_with_the_master(site: Deployment) -
     assert site.wait_well(replicas=1).startswith("mymaster  10.0.0.2:6379  ok")
 
 
+@pytest.mark.long
 def test_a_master_moves_whenever_its_server_is_stopped(site: Deployment) -> None:
     """The lines for systemd and for Kubernetes, with the addresses of this deployment."""
     site.start()

@@ -34,6 +34,7 @@ def title_after_restart(lab: Lab, server: ServedServer) -> str:
     return server.client.config_get(marker.TITLE_SETTING)[marker.TITLE_SETTING]
 
 
+@pytest.mark.long
 def test_a_replica_reports_the_writes_after_the_marker_in_its_file(lab: Lab, flavour: Flavour) -> None:
     flavour.needs_redis_7("serve counts only in a multi-part append-only file")
     lines = ["appendonly yes", "appendfsync always", "aof-timestamp-enabled yes", 'proc-title-template "{title} mine"']

@@ -15,6 +15,7 @@ from tests.real.test_durable import confirm, run, start
 pytestmark = [pytest.mark.real, pytest.mark.any_server]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("flavour", FLAVOURS)
 def test_users_in_an_included_file_are_reported_by_doctor_and_repaired_by_serve(lab: Lab, flavour: Flavour) -> None:
     flavour.needs_redis_7("it accepts a user twice")

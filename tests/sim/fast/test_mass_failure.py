@@ -103,6 +103,7 @@ def busy(cluster: Cluster) -> None:
         sentinel.computes_us = BUSY_US
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("sentinels", "share"), [(3, 1.0), (3, 0.5), (5, 0.5)])
 def test_busy_sentinels_need_hardly_more_elections_than_masters_that_die(sentinels: int, share: float) -> None:
     cluster = crowd(2, int(40 / share), sentinels=sentinels, quorum=sentinels // 2 + 1, **SLOW)

@@ -27,6 +27,7 @@ def _check(report: Report) -> None:
     assert report.broken is None, "\n".join([*list(timeline(report, details=True))[-40:], report.line])
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("seed", FIXED)
 def test_a_known_seed_holds(seed: int) -> None:
     _check(run_full(seed))

@@ -70,6 +70,7 @@ def test_an_injected_bug_raises_the_figure_of_the_meter(name: str) -> None:
     pytest.fail(f"{with_bug} with the bug and {without} without it, in {MAX_SEEDS} seeds")
 
 
+@pytest.mark.long
 def test_without_a_planted_mistake_nothing_is_found() -> None:
     for defect in list(DEFECTS.values())[::6]:
         report = run_options(short_run(FIRST, defect.weights, **dict(defect.others)))

@@ -31,6 +31,7 @@ def test_every_command_of_a_page_is_accepted(page: str) -> None:
             parse(args.replay)
 
 
+@pytest.mark.long
 @pytest.mark.slow
 def test_the_program_of_the_page_prints_warnings_and_recommendations(capsys: pytest.CaptureFixture[str]) -> None:
     (program,) = re.findall(r"^```python\n(.*?)^```$", (DOCS / "simulate.md").read_text(), re.DOTALL | re.MULTILINE)

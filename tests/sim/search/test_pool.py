@@ -49,6 +49,7 @@ def test_one_piece_of_work_needs_no_process() -> None:
     assert list(in_parallel(lambda number: number + 1, [1], 8)) == [2]
 
 
+@pytest.mark.long
 @pytest.mark.slow
 @pytest.mark.parametrize("over_stdin", [False, True])
 def test_a_script_needs_no_main_guard(over_stdin: bool, tmp_path: Path) -> None:

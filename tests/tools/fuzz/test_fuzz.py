@@ -11,6 +11,7 @@ from tests.tools.fuzz.seeds import TARGETS
 INPUTS = 1500
 
 
+@pytest.mark.long
 @pytest.mark.slow
 @pytest.mark.parametrize("name", TARGETS)
 def test_seeds_findings_and_mutations_break_no_oracle(name: str) -> None:
