@@ -54,8 +54,8 @@ def is_compared(s: Situation, master: Master, replica: Replica) -> bool:
 
 
 def is_back(s: Situation, master: Master) -> bool:
-    """Whether a restarted master serves clients while it may still be replaced for missing data. It need not be
-    identified yet, as after a start of this sentinel: the replicas would copy a foreign server at its address too."""
+    """Whether a restarted master serves clients while it may still be replaced for missing data. Until a sentinel
+    that has just started has identified it, its ledger may be out of date, so only emptiness counts as evidence."""
     observed = s.server(master)
     if (
         not restart_is_unverified(s, master)
@@ -64,8 +64,8 @@ def is_back(s: Situation, master: Master) -> bool:
         or observed.foreign_reason
     ):
         return False
-    current = observed.run_id in (None, observed.data_run_id) and observed.command.open
-    return current and s.now_ms - observed.last_ok_at_ms <= SILENT_MS
+    current = observed.data_run_id == observed.run_id or (observed.run_id is None and observed.keys == 0)
+    return current and observed.command.open and s.now_ms - observed.last_ok_at_ms <= SILENT_MS
 
 
 def successors(s: Situation, master: Master) -> list[Address]:
