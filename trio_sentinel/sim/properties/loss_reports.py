@@ -25,6 +25,7 @@ def end(cluster: Cluster) -> None:
             continue
         server, loss = Address(event.subject.host, event.subject.port), event.loss
         is_about_id = bool(loss.replid) and (loss.verdict != "none" or loss.why == STOPPED_CLEANLY)
-        lost = meter.given_up(event.subject.master, None if is_about_id else server, loss.replid, by_ms=recorded.at_ms)
+        name = cluster.master_names.get(server, event.subject.master)  # a sentinel may monitor it under a second name
+        lost = meter.given_up(name, None if is_about_id else server, loss.replid, by_ms=recorded.at_ms)
         denied = [write for write in lost if write.confirmed or loss.verdict == "none"]
         require(not denied, PROPERTY, f"{recorded.who} reports '{loss.summary}' of {server}, which lost {len(denied)}")
