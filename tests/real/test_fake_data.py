@@ -115,6 +115,7 @@ class Side:
             "backlog": info["repl_backlog_active"],
             "empty": "db0" not in info,
             "changes": info["rdb_changes_since_last_save"],
+            "loaded no key": info["rdb_last_load_keys_loaded"] == "0",
             "expired at load": info["rdb_last_load_keys_expired"],
         }
 

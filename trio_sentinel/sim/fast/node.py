@@ -425,7 +425,7 @@ class Node:
         self.data = start.data
         self.stream.resync(start.replid, start.repl_offset, full=start.full)
         if start.full:
-            self.expired_at_load = 0
+            self.loaded_keys, self.expired_at_load = start.data.all_keys, 0
             self.rewrite_aof()
         for feed in self.feeds.values():
             feed.send(Progress(start.data, start.repl_offset))
