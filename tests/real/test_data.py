@@ -63,6 +63,27 @@ def test_a_master_that_restarts_with_an_older_dump_is_replaced(lab: Lab, flavour
 
 
 @pytest.mark.long
+@pytest.mark.parametrize("appendonly", ["no", "yes"])
+def test_restarted_sentinels_replace_a_master_that_lost_its_files_and_has_written(lab: Lab, appendonly: str) -> None:
+    master, *replicas = servers = list(lab.trio_of_servers(DEFAULT))
+    sentinels = lab.quorum(OURS, Monitor(master.port, down_after_ms=NO_FAILOVER_MS))
+    master.ask("MSET", *range(20))
+    write(lab, master, replicas, "new")
+    replid = master.info()["master_replid"]
+    lab.wait_until(lambda: all(replid in one.conf() for one in sentinels), "its replication ID is in the ledgers")
+    configure(master, f"appendonly {appendonly}", "repl-diskless-sync-delay 600")
+    for process in (*sentinels, master):
+        process.kill()
+    lab.start(master)
+    master.ask("SET", "value", "too early")
+    for sentinel in sentinels:
+        lab.start(sentinel)
+    wait_replaced(lab, sentinels, master)
+    lab.wait_agreement(sentinels, servers)
+    assert [one.ask("GET", "value") for one in servers] == ["new"] * 3
+
+
+@pytest.mark.long
 @pytest.mark.parametrize("flavour", FLAVOURS)
 def test_a_master_that_restarts_with_all_its_data_stays(lab: Lab, flavour: Flavour) -> None:
     servers, sentinels = with_older_dump(lab, flavour)

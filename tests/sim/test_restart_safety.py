@@ -1,7 +1,7 @@
 """A restart loses all observations, but must not make a sentinel choose less safely (docs/architecture.md).
 
 Each history runs twice in the deterministic simulator. In the second run, all sentinels restart just before the last
-faults. Nothing is written after that, so the servers have the same data and give the same replies in both runs.
+faults. So the servers have the same data and give the same replies in both runs.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ from trio_sentinel.sim.fast.data import Write
 from trio_sentinel.sim.fast.persistence import Persistence
 
 HOUR_MS = 3_600_000
-FAULTS = ("disconnect", "heal", "crash", "power failure", "restart", "restart empty", "save")
+FAULTS = ("disconnect", "heal", "crash", "power failure", "restart", "restart empty", "save", "write")
 SYNC_DELAY_MS = 5000
 """The default ``repl-diskless-sync-delay``. Without it, chance decides if a replica copies a restarted master."""
 SETTLE_S = 45
@@ -61,6 +61,9 @@ def inject(made: Deployment, fault: str, number: int) -> None:
     elif fault == "save":
         if server.up:
             server.save()
+    elif fault == "write":  # by a client that asks no sentinel
+        with suppress(ServerUnreachable, CommandRefused):
+            made.write(address)
     else:
         if server.up:
             made.kill(address, power=fault == "power failure")
@@ -110,8 +113,13 @@ def assert_no_less_safe(history: History) -> None:
     assert lost_writes(history, restarts=True) <= lost_writes(history, restarts=False)
 
 
-def test_a_master_that_restarts_empty_together_with_the_sentinels_is_replaced() -> None:
-    assert lost_writes(History(0, Persistence.AOF, [], [("restart empty", 0)]), restarts=True) == set()
+@pytest.mark.parametrize("writes", [0, 1])
+@pytest.mark.parametrize("persistence", [Persistence.RDB, Persistence.AOF])
+def test_a_master_that_restarts_empty_together_with_the_sentinels_is_replaced(
+    persistence: Persistence, writes: int
+) -> None:
+    last = [("restart empty", 0), *[("write", 0)] * writes]
+    assert lost_writes(History(0, persistence, [("heal", 0, 3)], last), restarts=True) == set()
 
 
 def test_restarted_sentinels_do_not_wait_for_a_dead_replica_while_the_other_copies_an_empty_master() -> None:

@@ -72,6 +72,7 @@ def test_a_replica_that_has_taken_the_new_id_before_it_reached_the_fork_is_behin
     timeline = Timeline([OLD, NEW], forks)
     ascending = [Point("unknown", 9000), Point(NEW, 880), Point(OLD, 900), Point(OLD, 2000), Point(NEW, 901)]
     assert all(timeline.position(less) < timeline.position(more) for less, more in pairwise(ascending))
+    assert [timeline.reached(point) for point in ascending] == [0, 880, 900, 900, 901]
     assert timeline.missing(Point(NEW, 950), Point(OLD, 2000)) == 1100
     assert timeline.missing(Point(NEW, 950), Point("unknown", 1)) is None
 

@@ -36,6 +36,8 @@ def restarted(*, replica: dict[str, object] | None = None, **now: object) -> Giv
         {"keys": 40, "loaded_keys": 40, "written_offset": 0},  # with one from before it had replicas, and as many keys
         {"keys": 9000, "loaded_keys": 9000, "replid2": "ancient", "replid2_until": 501, "written_offset": 500},
         {"keys": 3, "changes": (1, 3)},  # Redis 6, without any file and after three writes
+        {"keys": 3, "loaded_keys": 0, "changes": (1, 3), "written_offset": 2000},  # Redis 7, after three large ones
+        {"keys": 3, "loaded_keys": 0, "changes": (1, 3), "aof_bytes": 90},  # with a new append-only file
     ],
 )
 def test_a_master_that_lost_writes_in_a_restart_is_replaced_before_its_replicas_copy_it(now: dict[str, object]) -> None:
@@ -55,6 +57,8 @@ def test_a_master_that_lost_writes_in_a_restart_is_replaced_before_its_replicas_
         {"keys": 40, "replid2": "old", "replid2_until": 801},  # one hello is missing, and no key
         {"keys": 40},  # Redis 6 reports no position
         {"keys": 20, "changes": (1, 3)},  # ... and the replicas may have missed deletions
+        {"keys": 20, "loaded_keys": 0, "changes": (1, 60), "aof_bytes": 900},  # its file has 40 SET and 20 DEL
+        {"keys": 45, "loaded_keys": 0, "written_offset": 1200},  # it has replicated since it started empty
         {"keys": 0, "loading": True},  # not all is loaded yet
     ],
 )

@@ -84,7 +84,7 @@ def _nothing(s: Situation, master: Master, failover: Failover, phase: Phase) -> 
 def wanted_info_since_ms(s: Situation, master: Master, failover: Failover) -> Millis:
     """From when on an INFO is recent enough to choose by: once the master is down, offsets no longer move. One that was
     restarted with older data counts as down, and replicas copy it."""
-    if master.s_down and master.s_down_since_ms is not None and not restarts.is_back(s, master):
+    if master.s_down and master.s_down_since_ms is not None and not restarts.serves_unverified(s, master):
         return min(master.s_down_since_ms, failover.phase_since_ms)
     return failover.phase_since_ms
 
@@ -148,7 +148,7 @@ def _select(s: Situation, master: Master, failover: Failover, phase: SelectingRe
 
 def _why_not_yet(s: Situation, master: Master, best: Address) -> str:
     """Why the best replica is not promoted automatically, by what its newest INFO shows; empty if it is."""
-    if restarts.is_back(s, master) and not evidence.is_ahead(s, master, master.replicas[best]):
+    if restarts.serves_unverified(s, master) and not evidence.is_ahead(s, master, master.replicas[best]):
         return f"{best} has no more data than the restarted master"
     better = awaited(s, master)
     return "" if better is None else f"{better[0]} may have more data than {best}, and may be back shortly"

@@ -119,6 +119,7 @@ class Timeline:
     def __init__(self, replids: Iterable[str], forks: Mapping[str, Fork]) -> None:
         self._forks = forks
         paths = [ancestry(forks, Point(replid, NO_END)) for replid in replids]
+        self._newest_path = paths[-1] if paths else {}
         self._segments = dict.fromkeys(segment for path in reversed(paths) for segment in path.items())
         self._replids = {replid for replid, _ in self._segments}
 
@@ -127,6 +128,11 @@ class Timeline:
         has = {} if point is None else ancestry(self._forks, point)
         shared = ((replid, min(has.get(replid, NOTHING), end)) for replid, end in self._segments)
         return tuple([offset if offset > self._start(replid) else NOTHING for replid, offset in shared])
+
+    def reached(self, point: Point) -> int:
+        """The highest offset of a dataset on the path of the newest entry. Discarded writes do not count."""
+        has = ancestry(self._forks, point)
+        return max((min(has.get(replid, 0), end) for replid, end in self._newest_path.items()), default=0)
 
     def places(self, point: Point | None) -> bool:
         """Whether a dataset is known to have anything in common with the timeline."""

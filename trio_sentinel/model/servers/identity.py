@@ -25,11 +25,12 @@ def is_ours(observed: ServerObservation) -> bool:
     return observed.identified and observed.command.open and not observed.foreign_reason
 
 
-def may_be_ours(s: Situation, master: Master) -> bool:
-    """Whether the server at the master's address is ours, or answers and is still in doubt after a start of this
-    sentinel. That is not enough to send it commands, but the replicas will copy it either way."""
-    observed = s.server(master)
-    return is_ours(observed) or (s.lineage(master).in_doubt and observed.command.open and not observed.foreign_reason)
+def may_be_ours(observed: ServerObservation) -> bool:
+    """Whether the server has sent INFO over an open connection, and is not known to be foreign. That is not enough to
+    send it commands. But replicas copy the server at their master's address, whether it is identified or not."""
+    command, info_at_ms = observed.command, observed.info_at_ms
+    has_reported = command.open and info_at_ms is not None and info_at_ms >= (command.opened_at_ms or 0)
+    return has_reported and not observed.foreign_reason
 
 
 def run_id_changed(s: Situation, master: Master, address: Address, since_ms: Millis) -> bool:

@@ -87,13 +87,25 @@ def _writes(
 
 def _shows_a_loss(s: Situation, master: Master, replica: Replica, mine: Dataset, its: Dataset) -> bool:
     """The evidence against a master that has no position on the timeline, which the replica has."""
-    may_be_new = mine.aof_bytes is None and mine.loaded_keys is None and mine.keys <= _changes(mine)
-    if mine.had_no_file or (may_be_new and its.keys > mine.keys + _changes(mine)):  # Redis 6 does not report its file
+    if _has_started_over(s, master, mine, its):
         return True
     in_sync = positions.is_in_sync(s, master, replica)
     if (in_sync or not positions.is_recorded_out_of_sync(master, replica)) and _has_older_file(s, master, mine, its):
         return True
     return in_sync and its.as_master  # it was promoted
+
+
+def _has_started_over(s: Situation, master: Master, mine: Dataset, its: Dataset) -> bool:
+    """Whether the master started without a dump, and has not caught up since. It may have: a sentinel that was down
+    cannot tell a restart from a recently started replica that was promoted, and then changed its replication ID."""
+    if mine.loaded_keys is None:  # Redis 6 does not report its file
+        return mine.aof_bytes is None and mine.keys <= _changes(mine) and its.keys > mine.keys + _changes(mine)
+    return mine.had_no_file and (its.keys > mine.keys or _has_lower_offset(s, master, mine, its))
+
+
+def _has_lower_offset(s: Situation, master: Master, mine: Dataset, its: Dataset) -> bool:
+    """Offsets only grow from one replication ID to the next."""
+    return mine.point.offset < positions.timeline_of(s, master).reached(its.point)
 
 
 def _has_more_keys(its: Dataset, mine: Dataset) -> bool:
@@ -107,12 +119,12 @@ def _changes(data: Dataset) -> int:
 
 
 def _has_older_file(s: Situation, master: Master, mine: Dataset, its: Dataset) -> bool:
-    """Since Redis 7, a master keeps the offset of a dump, and offsets only grow from one replication ID to the next.
-    An append-only file is older if it has shrunk without a rewrite, after which its tail would be short."""
+    """Since Redis 7, a master keeps the offset of a dump. An append-only file without a snapshot counts every key as a
+    change when it is loaded. Any other is older if it has shrunk without a rewrite, which leaves a short tail."""
     if mine.aof_bytes is None:
-        has = ancestry(s.lineage(master).forks, its.point)
-        reached = max((has.get(replid, 0) for replid in master.ledger.replids), default=0)
-        return mine.loaded_keys is not None and mine.point.offset < reached
+        return mine.loaded_keys is not None and _has_lower_offset(s, master, mine, its)
+    if mine.loaded_keys == 0 and _has_more_keys(its, mine):
+        return True
     restart = s.server(master).restart
     had = None if restart is None else restart.had
     if had is None or positions.is_rewritten(had, mine) or mine.aof_bytes >= (had.aof_bytes or 0):

@@ -346,7 +346,7 @@ def awaited(s: Situation, master: Master) -> tuple[Address, Millis] | None:
     The time runs from the failure of the master, or from the start of that replica: in a cold start, the others are
     usually just behind it. A master that locks us out has not failed before its last rejection."""
     at_master = s.server(master)
-    if not master.s_down or (at_master.restart is not None and identity.may_be_ours(s, master)):
+    if not master.s_down or (at_master.restart is not None and identity.may_be_ours(at_master)):
         return None  # while a restarted master serves, its replicas are about to copy it
     ranking = rank(s, master)
     if ranking.best is None:

@@ -12,6 +12,7 @@ from typing import Final
 
 from trio_sentinel.model.servers.data import evidence, positions
 from trio_sentinel.model.servers.data.ranking import WAIT_MS, disqualified
+from trio_sentinel.model.servers.identity import may_be_ours
 from trio_sentinel.model.servers.overrides import pause_of
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master, Replica
@@ -53,24 +54,18 @@ def is_compared(s: Situation, master: Master, replica: Replica) -> bool:
     return restart is None or (not observed.loading and (heard_at_ms or 0) >= restart.seen_at_ms)
 
 
-def is_back(s: Situation, master: Master) -> bool:
-    """Whether a restarted master serves clients while it may still be replaced for missing data. Until a sentinel
-    that has just started has identified it, its ledger may be out of date, so only emptiness counts as evidence."""
+def serves_unverified(s: Situation, master: Master) -> bool:
+    """Whether a restarted master serves clients while it may still be replaced for missing data."""
     observed = s.server(master)
-    if (
-        not restart_is_unverified(s, master)
-        or master.role is not Role.MASTER
-        or observed.loading
-        or observed.foreign_reason
-    ):
+    if not restart_is_unverified(s, master) or master.role is not Role.MASTER or observed.loading:
         return False
-    current = observed.data_run_id == observed.run_id or (observed.run_id is None and observed.keys == 0)
-    return current and observed.command.open and s.now_ms - observed.last_ok_at_ms <= SILENT_MS
+    is_data_current = observed.data is not None and observed.data.at_ms == observed.info_at_ms
+    return may_be_ours(observed) and is_data_current and s.now_ms - observed.last_ok_at_ms <= SILENT_MS
 
 
 def successors(s: Situation, master: Master) -> list[Address]:
     """The replicas that are ahead of the restarted master, and could be promoted."""
-    if not is_back(s, master):
+    if not serves_unverified(s, master):
         return []
     compared = (one for one in _promotable(s, master) if is_compared(s, master, one))
     return [one.address for one in compared if evidence.is_ahead(s, master, one)]

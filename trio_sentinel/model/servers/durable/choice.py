@@ -256,6 +256,6 @@ def blocker(s: Situation, master: Master) -> Reason | None:
     """Why an election would be in vain. After a restart of the master it is held anyway: its replicas must be detached
     before they copy it."""
     refusal = expected(s, master).refusal
-    if refusal is not None and restarts.is_back(s, master):
+    if refusal is not None and restarts.serves_unverified(s, master):
         return None
     return refusal
