@@ -61,9 +61,11 @@ def inject(made: Deployment, fault: str, number: int) -> None:
     elif fault == "save":
         if server.up:
             server.save()
-    elif fault == "write":  # by a client that asks no sentinel
+    elif fault == "write":  # of one new key, by a client that asks no sentinel
+        usual, server.key_range = server.key_range, (server.data.keys + 1,) * 2
         with suppress(ServerUnreachable, CommandRefused):
             made.write(address)
+        server.key_range = usual
     else:
         if server.up:
             made.kill(address, power=fault == "power failure")

@@ -58,6 +58,7 @@ def test_a_master_that_lost_writes_in_a_restart_is_replaced_before_its_replicas_
         {"keys": 40},  # Redis 6 reports no position
         {"keys": 20, "changes": (1, 3)},  # ... and the replicas may have missed deletions
         {"keys": 20, "loaded_keys": 0, "changes": (1, 60), "aof_bytes": 900},  # its file has 40 SET and 20 DEL
+        {"keys": 20, "loaded_keys": 0, "changes": (1, 0), "aof_bytes": 900},  # ... and a SAVE has reset the count
         {"keys": 45, "loaded_keys": 0, "written_offset": 1200},  # it has replicated since it started empty
         {"keys": 0, "loading": True},  # not all is loaded yet
     ],

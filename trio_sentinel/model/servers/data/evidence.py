@@ -99,8 +99,13 @@ def _has_started_over(s: Situation, master: Master, mine: Dataset, its: Dataset)
     """Whether the master started without a dump, and has not caught up since. It may have: a sentinel that was down
     cannot tell a restart from a recently started replica that was promoted, and then changed its replication ID."""
     if mine.loaded_keys is None:  # Redis 6 does not report its file
-        return mine.aof_bytes is None and mine.keys <= _changes(mine) and its.keys > mine.keys + _changes(mine)
+        return mine.aof_bytes is None and _has_too_few_changes(mine, its)
     return mine.had_no_file and (its.keys > mine.keys or _has_lower_offset(s, master, mine, its))
+
+
+def _has_too_few_changes(mine: Dataset, its: Dataset) -> bool:
+    """Whether the changes that the master has counted explain all of its own keys, but not those of the replica."""
+    return mine.keys <= _changes(mine) and its.keys > mine.keys + _changes(mine)
 
 
 def _has_lower_offset(s: Situation, master: Master, mine: Dataset, its: Dataset) -> bool:
@@ -123,7 +128,7 @@ def _has_older_file(s: Situation, master: Master, mine: Dataset, its: Dataset) -
     change when it is loaded. Any other is older if it has shrunk without a rewrite, which leaves a short tail."""
     if mine.aof_bytes is None:
         return mine.loaded_keys is not None and _has_lower_offset(s, master, mine, its)
-    if mine.loaded_keys == 0 and _has_more_keys(its, mine):
+    if mine.loaded_keys == 0 and _has_too_few_changes(mine, its):
         return True
     restart = s.server(master).restart
     had = None if restart is None else restart.had
