@@ -13,7 +13,7 @@ from typing import Any, Final
 
 import pytest
 
-from tests.project.chart_files import CHART, MANIFEST
+from tests.project.chart_files import CHART, MANIFEST, VERSION_FOLLOWS, with_version
 from tests.project.test_deploy import OLDEST_KUBERNETES, ROOT, said
 from trio_sentinel.wire.conf.extras import load_extras
 
@@ -83,6 +83,12 @@ def test_the_manifest_is_what_the_chart_makes() -> None:
     """If not: ``python -m tests.project.chart_files``."""
     assert manifest() == rendered(*MANIFEST)
     assert json.loads((CHART / "defaults.json").read_text()) == yaml.safe_load((CHART / "values.yaml").read_text())
+
+
+@pytest.mark.parametrize("path", VERSION_FOLLOWS, ids=lambda path: path.name)
+def test_the_chart_and_the_images_have_the_version_of_the_package(path: Path) -> None:
+    """If not: ``python -m tests.project.chart_files``."""
+    assert path.read_text() == with_version(path)
 
 
 def test_the_values_of_the_first_release_get_the_defaults_of_this_one(tmp_path: Path) -> None:

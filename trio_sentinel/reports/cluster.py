@@ -49,6 +49,8 @@ class AskedSentinel:
     problems: tuple[Reason, ...] = ()
     """What keeps it from doing its part, as it reports itself. Other sentinels do not see that."""
     certificates: tuple[CertificateReport, ...] = ()
+    version: str = ""
+    """As in `OwnReport`; empty without an answer."""
 
 
 @frozen(kw_only=True)

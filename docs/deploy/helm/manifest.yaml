@@ -9,7 +9,7 @@ metadata:
     app.kubernetes.io/instance: shop
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: trio-sentinel
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
     helm.sh/chart: trio-sentinel-0.2.0
 spec:
   maxUnavailable: 1
@@ -29,7 +29,7 @@ metadata:
     app.kubernetes.io/instance: shop
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: trio-sentinel
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
     helm.sh/chart: trio-sentinel-0.2.0
 spec:
   maxUnavailable: 1
@@ -50,7 +50,7 @@ metadata:
     app.kubernetes.io/instance: shop
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: trio-sentinel
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
     helm.sh/chart: trio-sentinel-0.2.0
 automountServiceAccountToken: false
 ---
@@ -64,7 +64,7 @@ metadata:
     app.kubernetes.io/instance: shop
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: trio-sentinel
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
     helm.sh/chart: trio-sentinel-0.2.0
 data:
   valkey.conf: |
@@ -112,7 +112,7 @@ metadata:
     app.kubernetes.io/instance: shop
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: trio-sentinel
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
     helm.sh/chart: trio-sentinel-0.2.0
 rules:
   - apiGroups: [""]
@@ -144,7 +144,7 @@ metadata:
     app.kubernetes.io/instance: shop
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: trio-sentinel
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
     helm.sh/chart: trio-sentinel-0.2.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -165,7 +165,7 @@ metadata:
     app.kubernetes.io/instance: shop
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: trio-sentinel
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
     helm.sh/chart: trio-sentinel-0.2.0
 spec:
   type: ClusterIP
@@ -184,7 +184,7 @@ metadata:
     app.kubernetes.io/instance: shop
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: trio-sentinel
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
     helm.sh/chart: trio-sentinel-0.2.0
 spec:
   clusterIP: None
@@ -206,7 +206,7 @@ metadata:
     app.kubernetes.io/instance: shop
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: trio-sentinel
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
     helm.sh/chart: trio-sentinel-0.2.0
 spec:
   clusterIP: None
@@ -228,7 +228,7 @@ metadata:
     app.kubernetes.io/instance: shop
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: trio-sentinel
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
     helm.sh/chart: trio-sentinel-0.2.0
 spec:
   selector:
@@ -249,7 +249,7 @@ metadata:
     app.kubernetes.io/instance: shop
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: trio-sentinel
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
     helm.sh/chart: trio-sentinel-0.2.0
 spec:
   serviceName: shop-sentinel
@@ -305,7 +305,7 @@ spec:
       terminationGracePeriodSeconds: 10
       containers:
         - name: sentinel
-          image: "registry.example.com/trio-sentinel-runtime:0.1.0"
+          image: "registry.example.com/trio-sentinel-runtime:0.2.0"
           imagePullPolicy: IfNotPresent
           # Writes the configuration with the passwords to memory, and runs the arguments.
           command:
@@ -402,12 +402,12 @@ metadata:
     app.kubernetes.io/instance: shop
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: trio-sentinel
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
     helm.sh/chart: trio-sentinel-0.2.0
   # The next upgrade compares its values with these.
   annotations:
     trio-sentinel/replicas: "3"
-    trio-sentinel/pod-checksum: 059cf2e49dcc9b52e457ab47d848178f4d026623c32ac194bbd49d708e48038b
+    trio-sentinel/pod-checksum: ad706aeb64857f5094994c2f3558caca59afa35938996fc9db275245143ffd51
 spec:
   serviceName: shop-server
   replicas: 3
@@ -462,7 +462,7 @@ spec:
       terminationGracePeriodSeconds: 60
       initContainers:
         - name: runtime
-          image: "registry.example.com/trio-sentinel-runtime:0.1.0"
+          image: "registry.example.com/trio-sentinel-runtime:0.2.0"
           imagePullPolicy: IfNotPresent
           command: [cp, -Rf, /opt/trio-sentinel/bin, /opt/trio-sentinel/lib, /runtime]
           resources:

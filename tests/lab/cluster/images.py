@@ -15,6 +15,7 @@ import subprocess
 from pathlib import Path
 
 from tests.lab.cluster.image import Files, Link, make
+from trio_sentinel.adapters.system import VERSION
 
 ROOT = Path(__file__).parents[3]
 CHART = ROOT / "docs" / "deploy" / "helm"
@@ -42,7 +43,7 @@ def make_images(place: Path) -> None:
     _run("gcc", "-static", "-Os", "-s", "-o", pause, Path(__file__).parent / "node" / "pause.c")
     make(images / "pause.tar", "localhost/pause:1", {"Entrypoint": ["/pause"]}, {"pause": pause})
     ours = {**_tools(place), **_runtime(place, ROOT / "trio_sentinel")}
-    make(images / "ours.tar", "registry.example.com/trio-sentinel-runtime:0.1.0", OURS, ours)
+    make(images / "ours.tar", f"registry.example.com/trio-sentinel-runtime:{VERSION}", OURS, ours)
     servers = {"valkey": ("valkey/valkey:9.1", place / "contents" / "bin")}
     if redis := shutil.which("redis-server"):
         servers["redis"] = ("library/redis:7", Path(redis).parent)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import errno
+import importlib.metadata
 import json
 import os
 import re
@@ -12,7 +13,6 @@ import subprocess
 import sys
 import threading
 import time
-import tomllib
 from collections.abc import Callable, Iterator
 from pathlib import Path
 
@@ -125,8 +125,7 @@ def test_version(word: str) -> None:
 
 
 def test_the_version_is_that_of_the_package() -> None:
-    with open(ROOT / "pyproject.toml", "rb") as file:
-        assert tomllib.load(file)["project"]["version"] == system.VERSION
+    assert importlib.metadata.version("trio-sentinel") == system.VERSION
 
 
 @pytest.mark.parametrize("word", ["-h", "--help"])

@@ -11,7 +11,7 @@ from rich.console import Console
 from trio_sentinel.cli.client.access import CRITICAL
 from trio_sentinel.cli.screens.status import SHOWN_WHOLE, status_page, worst
 from trio_sentinel.model.reasons.reason import Code, Reason
-from trio_sentinel.reports.cluster import ClusterReport, compared
+from trio_sentinel.reports.cluster import AskedSentinel, ClusterReport, compared
 from trio_sentinel.reports.status import (
     FailoverReport,
     MasterReport,
@@ -91,3 +91,14 @@ def test_a_master_that_loads_its_data_is_no_master_for_its_clients() -> None:
     )
     assert "one  10.0.0.1:6379  LOADING" in shown(loading)
     assert worst(merged(WELL, loading)) == CRITICAL
+
+
+@pytest.mark.parametrize("other", ["0.2.0", "0.1.0", "redis-sentinel 7.0.15", ""])
+def test_the_versions_of_the_sentinels_are_shown_if_they_differ(other: str) -> None:
+    own = OwnReport(id="1" * 40, address="10.1.0.1:26379", version="0.2.0")
+    asked = (AskedSentinel(address="10.1.0.2:26379", answers=True, version=other),)
+    console = Console(file=(file := io.StringIO()), width=200)
+    console.print(status_page(ClusterReport(sentinel=own, masters=(WELL,), asked=asked)))
+    table = f"VERSION SENTINELS 0.2.0 10.1.0.1:26379 {other} 10.1.0.2:26379"
+    shown = " ".join(file.getvalue().split())
+    assert "VERSION" not in shown if other in ("0.2.0", "") else table in shown

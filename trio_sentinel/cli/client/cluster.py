@@ -149,11 +149,17 @@ async def _told_by_stock(connection: Connection, masters: Sequence[Mapping[str, 
         for master, mine, others in zip(masters, replicas, peers, strict=True)
     ]
     report = status_of_stock(my_id, told, tilt=facts.get("sentinel_tilt") == "1")
-    version = info_fields(await connection.ask("INFO", "server"))
-    name = "valkey-sentinel" if "valkey_version" in version else "redis-sentinel"
-    number = version.get("valkey_version", version.get("redis_version", ""))
-    own = replace(report.sentinel, version=f"{name} {number}".strip())
+    own = replace(report.sentinel, version=await _ask_version(connection))
     return _located(replace(report, sentinel=own), connection.where)
+
+
+async def _ask_version(connection: Connection) -> str:
+    """Ours is a bare number, as in its own report. Empty if this user may not run INFO."""
+    facts = info_fields(await connection.ask("INFO", "server"))
+    if "trio_sentinel_version" in facts:
+        return facts["trio_sentinel_version"]
+    name = "valkey" if "valkey_version" in facts else "redis"
+    return f"{name}-sentinel {facts[f'{name}_version']}" if f"{name}_version" in facts else ""
 
 
 async def ask_masters(connection: Connection) -> tuple[dict[str, str], ...]:
@@ -219,10 +225,13 @@ async def _ask_briefly(where: Where, access: Access, run_id: str | None, master:
             wanted = [one for one in masters if one.get("name") == master] or masters
             reports, certificates = await _ask_reports(connection, wanted)
             problems = tuple(_problems(where, info_fields(await connection.ask("INFO", "sentinel"))))
+            version = await _ask_version(connection)
     except NoAnswer as error:
         return Answer(asked=AskedSentinel(address=str(where), id=run_id, answers=False, reason=error.reason))
     run_id = my_id if isinstance(my_id, str) else run_id
-    asked = AskedSentinel(address=str(where), id=run_id, answers=True, problems=problems, certificates=certificates)
+    asked = AskedSentinel(
+        address=str(where), id=run_id, answers=True, problems=problems, certificates=certificates, version=version
+    )
     return Answer(asked=asked, masters=named, quorums=quorums, reports=reports)
 
 

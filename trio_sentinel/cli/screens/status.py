@@ -110,6 +110,8 @@ def _parts(report: ClusterReport, everything: bool) -> Iterator[RenderableType]:
     else:
         yield from _summary(report, masters, poor)
         yield from _losses([loss for master in masters for loss in master.data_losses if loss.verdict == "lost"])
+    others = ((one.address, one.version) for one in report.asked)
+    yield from _versions("SENTINELS", [(report.sentinel.address, report.sentinel.version), *others])
     strangers = [one for one in report.asked if not one.answers and not _listed(report, one)]
     if strangers:
         yield Text()
@@ -199,21 +201,24 @@ def _master(report: ClusterReport, master: MasterReport) -> Iterator[RenderableT
 
 def comparison(master: MasterReport, *, hints: bool = False) -> Iterator[RenderableType]:
     """The versions if they differ, the differences that are no problems, and what was not compared."""
-    versions: dict[str, list[str]] = {}
-    for address, version in (
-        (master.address, master.version),
-        *((one.address, one.version) for one in master.replicas),
-    ):
-        if version is not None:
-            versions.setdefault(version, []).append(address)
-    if len(versions) > 1:
-        yield Text()
-        yield page.table(("VERSION", "SERVERS"), [(version, listed(servers)) for version, servers in versions.items()])
+    replicas = ((one.address, one.version) for one in master.replicas)
+    yield from _versions("SERVERS", [(master.address, master.version), *replicas])
     minor = _differences(master, "minor")
     if minor or master.not_compared:
         yield Text()
         yield Text("  Compared with the master:", style=QUIET)
         yield page.reasons((*minor, *master.not_compared), QUIET, hints=hints)
+
+
+def _versions(title: str, versions: Sequence[tuple[str, str | None]]) -> Iterator[RenderableType]:
+    """The addresses by version, if the known versions differ."""
+    found: dict[str, list[str]] = {}
+    for address, version in versions:
+        if version:
+            found.setdefault(version, []).append(address)
+    if len(found) > 1:
+        yield Text()
+        yield page.table(("VERSION", title), [(version, listed(addresses)) for version, addresses in found.items()])
 
 
 def _differences(master: MasterReport, *severities: Severity) -> list[Reason]:
