@@ -13,12 +13,11 @@ from trio_sentinel.cli.client.run import LOST, under_way
 from trio_sentinel.client.access import Access, Where
 from trio_sentinel.client.connection import Connection, NoAnswer, open_connection
 from trio_sentinel.model.reasons.reason import Reason
-from trio_sentinel.model.reasons.refusals import Refusal
+from trio_sentinel.model.reasons.refusals import NO_SUCH_OVERRIDE
 from trio_sentinel.reports.standing import DrainPlan, OrderReport
 from trio_sentinel.wire import documents
 from trio_sentinel.wire.operator.value_types import drain_of
 
-NOT_ORDERED: Final = Refusal.NOT_ORDERED.text
 OF_STOCK: Final = "They can still promote a server on this host"
 
 
@@ -92,7 +91,7 @@ async def return_(given: argparse.Namespace, wheres: Sequence[Where], login: Acc
         try:
             order = await overrides.send(connection, given, machine=machine)
         except NoAnswer as error:
-            if overrides.error_reply(error.reason) != NOT_ORDERED:
+            if error.error_code != NO_SUCH_OVERRIDE:
                 raise
             orders = await overrides.ask_orders(connection)
             drained = ", ".join(one.order.partition(" ")[2] for one in orders if one.kind == "drain")

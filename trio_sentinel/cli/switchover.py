@@ -55,7 +55,7 @@ async def _send(given: argparse.Namespace, wheres: Sequence[Where], login: Acces
         sent = False
         try:
             async with open_connection(where, login, endless=True) as connection:
-                await _refuse_target_as_sentinel(given, connection)
+                await _note_possible_target(given, connection)
                 await connection.ask("CLIENT", "SETNAME", who())
                 sent = True
                 report = await _with_names(await _ask(given, connection), connection)
@@ -106,16 +106,16 @@ def _bare_host(given: argparse.Namespace) -> str | None:
     return None if address is None or address.port else address.host
 
 
-async def _refuse_target_as_sentinel(given: argparse.Namespace, connection: Connection) -> None:
-    """``switchover mymaster db3`` must not promote another replica than the one on db3. Raises NoAnswer."""
+async def _note_possible_target(given: argparse.Namespace, connection: Connection) -> None:
+    """``switchover mymaster db3`` asks the sentinel on db3, but may mean the replica there. Raises NoAnswer."""
     if (host := _bare_host(given)) is None:
         return
     hosts = {host, *(one.host for one in await other_names(Address(host, 0), connection.where))}
     master = await ask_address(connection, given.name)
     replicas = instances_of(await connection.ask("SENTINEL", "REPLICAS", given.name))
     if master is not None and master.host not in hosts and any(one.get("ip") in hosts for one in replicas):
-        reason = noted(because(Code.MAYBE_TARGET, master=given.name), Note.USE_TO, master=given.name, address=host)
-        raise NoAnswer(connection.where, noted(reason, Note.OR_SENTINEL, sentinel=connection.where))
+        note = noted(because(Code.MAYBE_TARGET, address=host), Note.USE_TO, master=given.name)
+        print_error(safe(f"{note.text}. {note.hint}"))
 
 
 def _with_hint(given: argparse.Namespace, error: NoAnswer) -> NoAnswer:

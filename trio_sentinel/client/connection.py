@@ -45,6 +45,11 @@ class NoAnswer(SentinelError):
         self.reason = reason
         super().__init__(f"{where}: {reason.text}" + (f"\n{reason.hint}" if reason.hint else ""))
 
+    @property
+    def error_code(self) -> str:
+        """The code of a refusal that the command line acts on; otherwise empty."""
+        return self.reason.fields.get("error_code", "")
+
 
 class Connection:
     """Sends commands, and reads replies. For one task at a time."""

@@ -18,6 +18,7 @@ from msgspec.structs import replace
 from trio_sentinel.model import events as e
 from trio_sentinel.model.reasons.reason import length
 from trio_sentinel.model.records.loss import written
+from trio_sentinel.model.records.override_kinds import LONG_PAUSE_MS, Pause
 from trio_sentinel.model.servers.durable import originals
 from trio_sentinel.model.servers.problems import disk_problem, host_problem
 from trio_sentinel.model.state import FailoverMode
@@ -174,7 +175,11 @@ def _host_problem_over(event: e.HostProblemOver) -> Notifications:
 def _order_taken(event: e.StandingOrderTaken) -> Notifications:
     order = event.known.order
     text = f"{order.what} for {length(order.length_ms)} {order.origin}"
-    return (notification(WARNING, "+standing-order", text, scripted=False),)
+    taken = notification(WARNING, "+standing-order", text, scripted=False)
+    if not isinstance(order.what, Pause) or order.length_ms < LONG_PAUSE_MS:
+        return (taken,)
+    warning = f"WARNING: no automatic failover for {length(order.length_ms)}. A duration without a unit is in seconds"
+    return (taken, log_line(WARNING, f"{warning}. To end it: trio-sentinel resume {order.what.master or '--all'}"))
 
 
 def _order_ended(event: e.StandingOrderEnded) -> Notifications:

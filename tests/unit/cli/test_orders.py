@@ -15,7 +15,6 @@ from trio_sentinel.adapters import lookup
 from trio_sentinel.cli import main, operator_commands, switchover
 from trio_sentinel.cli.client import names, overrides
 from trio_sentinel.client.connection import Connection, NoAnswer
-from trio_sentinel.model.reasons.reason import Code, because
 from trio_sentinel.model.values import Address
 from trio_sentinel.testing import LocalDeployment
 from trio_sentinel.wire.operator.value_types import MAX_REASON
@@ -164,12 +163,13 @@ def test_a_plan_to_drain_promises_what_would_happen(
     assert run(capsys, "drain", "10.0.0.77", where, "--plan")[0] == 3
 
 
-def test_a_machine_can_be_given_by_name(monkeypatch: pytest.MonkeyPatch) -> None:
+@pytest.mark.parametrize("refusal", ["NOSUCHHOST In any words", "ERR No server is known there"], ids=["code", "0.1.0"])
+def test_a_machine_can_be_given_by_name(refusal: str, monkeypatch: pytest.MonkeyPatch) -> None:
     """Where the sentinels know its address only."""
 
     async def ask(_: Any, *words: str) -> None:
         if words[1] not in ("10.0.0.2", "10.0.0.2:6379", "[fd00::2]:6379"):
-            raise NoAnswer(Address("10.0.0.1", 26379), because(Code.ERROR_REPLY, error=Code.UNKNOWN_SERVER.text))
+            raise NoAnswer(Address("10.0.0.1", 26379), overrides.refusal_of(ErrorText(refusal)))
 
     async def known_as(word: str) -> str:
         return await names.machine(SimpleNamespace(where=Address("10.0.0.1", 26379)), word)  # type: ignore[arg-type]
@@ -218,22 +218,22 @@ def test_the_next_sentinel_is_asked_after_one_in_a_minority(
         assert (run(capsys, *words, at(deployment, 0), at(deployment, 1), "--plan")[0], len(places)) == (status, asked)
 
 
-def test_the_host_of_a_replica_is_not_taken_for_a_sentinel() -> None:
+def test_asking_the_sentinel_on_the_host_of_a_replica_prints_a_note(capsys: pytest.CaptureFixture[str]) -> None:
     async def ask(*words: str) -> Any:
         return [["ip", "10.0.0.3"]] if "REPLICAS" in words else ["10.0.0.1", "6379"]
 
     async def ask_all(questions: Any) -> list[Any]:
         return [await ask(*words) for words in questions]
 
-    def check(*words: str) -> None:
+    def note(*words: str) -> str:
         connection = SimpleNamespace(ask=ask, ask_all=ask_all, where=Address("10.0.0.3", 26379))
         given = operator_commands.read("switchover", ["mymaster", *words])
-        trio.run(switchover._refuse_target_as_sentinel, given, connection)  # type: ignore[arg-type]
+        trio.run(switchover._note_possible_target, given, connection)  # type: ignore[arg-type]
+        return capsys.readouterr().err
 
-    with pytest.raises(NoAnswer, match=r"--to 10\.0\.0\.3"):
-        check("10.0.0.3")
+    assert "switchover mymaster --to 10.0.0.3" in note("10.0.0.3")
     for clear in (["10.0.0.3:26379"], ["10.0.0.1"], ["10.0.0.3", "10.0.0.2"], ["10.0.0.3", "--to", "10.0.0.2"]):
-        check(*clear)
+        assert note(*clear) == ""
 
 
 @pytest.mark.parametrize(
@@ -278,3 +278,15 @@ def test_a_replica_that_this_sentinel_has_not_found_yet_is_waited_for(
     monkeypatch.setattr(switchover, "LOOK_AGAIN_S", 0.01)
     status, report = run(capsys, "switchover", "mymaster", at(deployment, 0), "--to", str(replica), *more)
     assert (status, report["result"], len(asked)) == (0, "possible" if more else "moved", 3)
+
+
+@pytest.mark.parametrize(("seconds", "warns"), [("45000", False), ("90000", True)])
+def test_status_warns_of_a_pause_of_days(
+    seconds: str, warns: bool, deployment: LocalDeployment, capsys: pytest.CaptureFixture[str]
+) -> None:
+    assert run(capsys, "pause", "mymaster", "--for", f"{seconds}s", at(deployment, 0))[0] in (0, 1)
+    main(["status", at(deployment, 0)])
+    shown = " ".join(capsys.readouterr().out.split())
+    run(capsys, "resume", "mymaster", at(deployment, 0))
+    assert "Active overrides" in shown
+    assert ("WARNING: it lasts" in shown) == warns

@@ -645,7 +645,7 @@ def test_a_machine_that_nobody_knows_is_not_safe_to_stop() -> None:
     error = drain(given(), Address("10.0.0.77", 1)).one(fx.Answer).error
     assert error is not None
     assert error.startswith(
-        "ERR No server and no other sentinel is known on that machine. Known hosts: 10.0.0.1, 10.0.0"
+        "NOSUCHHOST No server and no other sentinel is known on that machine. Known hosts: 10.0.0.1, 10.0.0"
     )
 
 
@@ -654,7 +654,7 @@ def test_the_port_of_a_sentinel_does_not_seem_to_be_a_server_that_may_stop() -> 
     what = Drain(host=peer_address(P1).host, port=peer_address(P1).port)
     ask = i.StandingOrderAsked(request=9, what=what, length_ms=MINUTE_MS, origin=OPS, wall_ms=kit.wall_ms)
     error = kit.ask(lambda n: replace(ask, request=n)).one(fx.Answer).error
-    assert error == "ERR No server is known there. Known servers: 10.0.0.1:6379, 10.0.0.2:6379, 10.0.0.3:6379"
+    assert error == "NOSUCHHOST No server is known there. Known servers: 10.0.0.1:6379, 10.0.0.2:6379, 10.0.0.3:6379"
 
 
 def test_a_short_pause_does_not_end_a_longer_one() -> None:

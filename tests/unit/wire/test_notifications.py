@@ -307,6 +307,13 @@ def test_an_event_is_told_in_the_words_of_stock(event: e.Event, lines: list[Line
     assert [(b.level, b.channel, b.payload) for b in notifications_of(event)] == lines
 
 
+def test_a_pause_of_a_day_is_logged_with_a_warning() -> None:
+    order = replace(ORDER, length_ms=90_000_000)
+    _, warning = notifications_of(e.StandingOrderTaken(known=Known(order, 0, order.length_ms), at_ms=0))
+    assert warning.level is W
+    assert "trio-sentinel resume mymaster" in warning.payload
+
+
 def test_every_event_has_a_row() -> None:
     assert set(TABLE) == set(get_args(e.Event))
 

@@ -25,15 +25,9 @@ def test_an_unclear_duration_is_refused(text: str) -> None:
     assert length_ms(text) is None
 
 
-def test_a_bare_number_over_resp_is_seconds_unless_it_looks_like_milliseconds() -> None:
-    for unit_s, most in ((1, 600), (60, 8 * 60), (3600, 24), (86_400, 21)):
-        for seconds in range(unit_s, unit_s * most + 1, unit_s):
-            assert LENGTH.type.from_resp([str(seconds)]) == seconds * 1000
-    for ms in (10_000, 30_000, *range(60_000, 3_600_001, 60_000)):
-        with pytest.raises(CommandRefused, match="unit"):
-            LENGTH.type.from_resp([str(ms)])
-    with pytest.raises(CommandRefused, match="600000ms is 10 min, and 600000s is 6 days"):
-        LENGTH.type.from_resp(["600000"])
+@pytest.mark.parametrize("seconds", [1, 600, 45_000, 90_000, 600_000])
+def test_a_bare_number_over_resp_is_seconds(seconds: int) -> None:
+    assert LENGTH.type.from_resp([str(seconds)]) == seconds * 1000
 
 
 def test_a_server_needs_no_port_or_domain_unless_several_fit() -> None:

@@ -15,7 +15,8 @@ from trio_sentinel.cli.client import run
 from trio_sentinel.cli.screens import page
 from trio_sentinel.client.access import Access, Unusable, Where
 from trio_sentinel.client.connection import SERVER, NoAnswer, at_once, denial, open_connection
-from trio_sentinel.model.reasons.reason import Code, Reason, listed
+from trio_sentinel.model.reasons.reason import Reason, listed
+from trio_sentinel.model.reasons.refusals import NO_SUCH_HOST
 from trio_sentinel.wire.fields import instances_of
 from trio_sentinel.wire.replies import ErrorText
 
@@ -94,8 +95,7 @@ class _Result:
     @property
     def is_unconcerned(self) -> bool:
         """Whether the command is about a host that this group does not have."""
-        reply = "" if self.error is None else self.error.reason.fields.get("error", "")
-        return reply.startswith((Code.UNKNOWN_MACHINE.text, Code.UNKNOWN_SERVER.text))
+        return self.error is not None and self.error.error_code == NO_SUCH_HOST
 
 
 async def in_each(command: Command, given: argparse.Namespace, targets: Sequence[Target]) -> int:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from typing import Final
 
 import trio
 
@@ -11,14 +10,10 @@ from trio_sentinel.adapters.lookup import ask_system_for_all
 from trio_sentinel.cli.client import overrides
 from trio_sentinel.client.access import Where
 from trio_sentinel.client.connection import Connection, NoAnswer
-from trio_sentinel.model.reasons.reason import Code
-from trio_sentinel.model.reasons.refusals import Refusal
+from trio_sentinel.model.reasons.refusals import NO_SUCH_HOST, NO_SUCH_MEMBER
 from trio_sentinel.model.values import Address, is_ip, is_loopback
 from trio_sentinel.wire.operator.commands import DRAIN, FORGET
 from trio_sentinel.wire.operator.value_types import address_of
-
-UNKNOWN: Final = (Code.UNKNOWN_MACHINE.text, Code.UNKNOWN_SERVER.text, Refusal.NOT_KNOWN.text)
-"""How a sentinel's error begins if it does not know a host."""
 
 
 async def other_names(address: Address, sentinel: Where) -> list[Address]:
@@ -59,7 +54,7 @@ async def _unknown(connection: Connection, plan: Sequence[str]) -> NoAnswer | No
     try:
         await overrides.ask(connection, *plan)
     except NoAnswer as error:
-        if overrides.error_reply(error.reason).startswith(UNKNOWN):
+        if error.error_code in (NO_SUCH_HOST, NO_SUCH_MEMBER):
             return error
         if not overrides.error_reply(error.reason):
             raise

@@ -24,8 +24,10 @@ from trio_sentinel.client.access import Access, Unusable, Where, parse_where
 from trio_sentinel.client.connection import Connection, NoAnswer, at_once, denial, open_connection
 from trio_sentinel.model.majorities import votes_needed
 from trio_sentinel.model.reasons.reason import Code, Reason, because, noted
+from trio_sentinel.model.reasons.refusals import NO_SUCH_HOST, NO_SUCH_MEMBER, NO_SUCH_OVERRIDE
 from trio_sentinel.model.reasons.wording import Note
 from trio_sentinel.model.requests import majority_checks
+from trio_sentinel.reports import old_reasons
 from trio_sentinel.reports.standing import OrderReport, OrdersReport
 from trio_sentinel.reports.status import StatusReport
 from trio_sentinel.wire import documents
@@ -201,6 +203,9 @@ def refusal_of(error: ErrorText) -> Reason:
     if error.text.startswith("NOQUORUM "):
         return replace(because(Code.ERROR_REPLY, error=error.text.removeprefix("NOQUORUM ")), code=NO_MAJORITY)
     text = error.text.removeprefix("ERR ")
+    if (code := old_reasons.error_code(error.text)) in (NO_SUCH_HOST, NO_SUCH_MEMBER, NO_SUCH_OVERRIDE):
+        reason = because(Code.ERROR_REPLY, error=text.removeprefix(f"{code} ")[:300])
+        return replace(reason, fields=reason.fields | {"error_code": code})
     if "unknown subcommand" in text.lower():
         return because(Code.STOCK_SENTINEL)
     return because(Code.NOT_SAVED if "Failed to save" in text else Code.ERROR_REPLY, error=text[:300])

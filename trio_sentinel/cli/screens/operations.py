@@ -14,6 +14,7 @@ from trio_sentinel.cli.client import access
 from trio_sentinel.cli.screens import page
 from trio_sentinel.model.diagnosis.steps import AND
 from trio_sentinel.model.reasons.reason import Code, Reason, because
+from trio_sentinel.model.records.override_kinds import LONG_PAUSE_MS
 from trio_sentinel.reports.cluster import ClusterReport
 from trio_sentinel.reports.standing import OrderReport
 from trio_sentinel.reports.status import MasterReport
@@ -68,4 +69,8 @@ def overrides(active: Sequence[OrderReport]) -> Iterator[RenderableType]:
 def _described(one: OrderReport) -> Reason:
     name = one.order.partition(" ")[2] if one.kind == "drain" else one.master or "--all"
     row = Code.ACTIVE_DRAIN if one.kind == "drain" else Code.ACTIVE_PAUSE
-    return because(row, override=one.order, until=f"{one.until:%Y-%m-%d %H:%M:%S} UTC", origin=one.origin, name=name)
+    length_ms = round((one.until - one.given_at).total_seconds() * 1000)
+    if one.kind == "pause" and length_ms >= LONG_PAUSE_MS:
+        row = Code.LONG_PAUSE
+    until = f"{one.until:%Y-%m-%d %H:%M:%S} UTC"
+    return because(row, override=one.order, until=until, origin=one.origin, name=name, length=page.length(length_ms))

@@ -9,13 +9,14 @@ from msgspec import Struct
 
 from trio_sentinel.model.reasons.reason import Code, Reason
 
+NO_SUCH_HOST: Final = "NOSUCHHOST"
+NO_SUCH_MEMBER: Final = "NOSUCHMEMBER"
+NO_SUCH_OVERRIDE: Final = "NOSUCHOVERRIDE"
+"""The error codes of the refusals that the command line acts on."""
+
 
 class Refusal(enum.Enum):
-    """Why a request was refused; the value is the error reply.
-
-    The command line recognises NOT_KNOWN and NOT_ORDERED by their text, and may be older or newer than the sentinel.
-    Do not reword these two, or the replies that are the same as stock's.
-    """
+    """Why a request was refused; the value is the error reply. Do not reword those that are the same as stock's."""
 
     NO_SUCH_MASTER = "ERR No such master with that name"
     NO_SUCH_PEER = "ERR No such sentinel for that master. SENTINEL SENTINELS lists their IDs"
@@ -24,9 +25,9 @@ class Refusal(enum.Enum):
     NO_GOOD_REPLICA = "NOGOODSLAVE No suitable replica to promote"
     NO_HANDOVER = "NOGOODPRIMARY Primary does not support FAILOVER command"
     NO_MORE_EPOCHS = "ERR The epoch has reached its maximum, so no failover can start"
-    NOT_KNOWN = "ERR No replica and no other sentinel of that master has this address or id"
+    NOT_KNOWN = f"{NO_SUCH_MEMBER} No replica and no other sentinel of that master has this address or id"
     NOT_DOWN = "ERR The instance is not down and would be rediscovered. Stop it, and wait until it is marked as down"
-    NOT_ORDERED = "ERR There is no such order"
+    NOT_ORDERED = f"{NO_SUCH_OVERRIDE} There is no such order"
     TOO_MANY_ORDERS = "ERR Too many overrides are active. SENTINEL ORDERS lists them"
     BAD_LENGTH = "ERR The duration must be between 1 second and 30 days"
     NOT_SAVED = "ERR Failed to save config file. Check server logs."
@@ -43,6 +44,7 @@ _WORDS: Final = {
     Code.NO_GOOD_REPLICA.value: "NOGOODSLAVE",
     Code.UNKNOWN_REPLICA.value: "NOGOODSLAVE",
     Code.MASTER_SILENT.value: "NOGOODPRIMARY",
+    Code.UNKNOWN_MACHINE.value: NO_SUCH_HOST,
 }
 """The first word of the error reply, where programs know one for it."""
 

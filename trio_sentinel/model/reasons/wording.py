@@ -520,6 +520,9 @@ class Code(enum.Enum):
     # ---- Active overrides, in `status` and `explain`
     ACTIVE_PAUSE = ("paused/listed",
         "{override}, until {until}, set {origin}", "To end it: trio-sentinel resume {name}")
+    LONG_PAUSE = ("paused/long",
+        "{override}, until {until}, set {origin}. WARNING: it lasts {length}. A duration without a unit is in seconds",
+        "To end it: trio-sentinel resume {name}")
     ACTIVE_DRAIN = ("drained/listed",
         "{override}, until {until}, set {origin}",
         "It ends when a server there restarts, or with: trio-sentinel return {name}")
@@ -686,7 +689,8 @@ class Code(enum.Enum):
     PROTECTED = ("protected",
         "It accepts only local connections (protected-mode)", "Set a password on it, or set protected-mode no")
     NO_SENTINEL = ("no-sentinel", "This is a data server, not a sentinel", "Use the sentinel's port, usually 26379")
-    MAYBE_TARGET = ("no-sentinel/switchover", "This host has a replica of {master}. Nothing was changed")
+    MAYBE_TARGET = ("no-sentinel/switchover",
+        "Note: {address} selects the sentinel to ask, not the new master")
     NOT_RESP = ("no-sentinel/protocol",
         "The reply is not from a sentinel", "Check the port. If it is a tls-port, add --tls")
     CLIENT_NEEDS_PASSWORD = ("password-missing/client", "Authentication is required", _GIVE_PASSWORD)
@@ -813,7 +817,6 @@ class Note(enum.Enum):
 
     # ---- Commands
     USE_TO = ("{text}", "To make it the master: trio-sentinel switchover {master} --to {address}")
-    OR_SENTINEL = ("{text}", "{hint}. To send the command to the sentinel on that host, add its port: {sentinel}")
     RECORDED = ("{text}. The command is recorded here, and reaches the others when they are back",)
     STOP_STOCK = ("{text}", "Stop them during the maintenance, or replace them with trio-sentinel")
 

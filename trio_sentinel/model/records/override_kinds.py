@@ -21,6 +21,8 @@ from trio_sentinel.model.values import Address, Millis, Origin, RunId
 MAX_ORDERS: Final = 100
 """At most this many are known at the same time, with those that are over."""
 MIN_LENGTH_MS: Final = 1000
+LONG_PAUSE_MS: Final = 86_400_000
+"""A pause of this length gets a warning: a script may have meant milliseconds."""
 MAX_LENGTH_MS: Final = 30 * 86_400_000
 """No order holds for longer, whatever clocks say."""
 REMEMBERED_MS: Final = 86_400_000

@@ -5,8 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from typing import TYPE_CHECKING, Final
 
+from trio_sentinel.errors import CommandRefused
 from trio_sentinel.model.reasons.reason import listed
-from trio_sentinel.model.reasons.refusals import Refusal
+from trio_sentinel.model.reasons.refusals import NO_SUCH_MEMBER, Refusal
 from trio_sentinel.model.records.override_kinds import Forget
 from trio_sentinel.model.values import Address, is_ip
 from trio_sentinel.wire.operator.value_types import address_of
@@ -53,7 +54,8 @@ def member_of(state: SentinelState, master: Master, word: str) -> Forget:
     if wanted is not None and _matching(state, (master.address,), wanted):
         raise refuse(f"This is the master of {master.name}. It can only be forgotten after a failover or switchover")
     known = [*map(str, master.replicas), *(str(peer.address) for peer in master.peers.values())]
-    raise refuse(Refusal.NOT_KNOWN.text + (f". Known instances: {', '.join(known[:MAX_NAMED])}" if known else ""))
+    others = f". Known instances: {', '.join(known[:MAX_NAMED])}" if known else ""
+    raise CommandRefused(NO_SUCH_MEMBER, Refusal.NOT_KNOWN.text + others)
 
 
 def _matching(state: SentinelState, known: Iterable[Address], wanted: Address) -> list[Address]:

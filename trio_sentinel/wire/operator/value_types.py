@@ -10,7 +10,6 @@ import re
 from typing import Any, Final
 
 from trio_sentinel.model.reasons.hosts import fault_of
-from trio_sentinel.model.reasons.reason import length
 from trio_sentinel.model.records.override_kinds import Drain
 from trio_sentinel.model.values import Address, Millis, canonical_ip, is_ip
 from trio_sentinel.wire.requests import CONTROL, NOT_INTEGER, check_number, check_text, checked_port, refuse
@@ -22,9 +21,6 @@ MAX_REASON: Final = 300
 MIN_TIMEOUT_MS: Final = 2000
 """With less time, the master could not be asked to hand over."""
 MAX_TIMEOUT_MS: Final = 600_000
-ROUND_MS: Final = 10_000
-"""Separates the two ways to read a bare number. In milliseconds, all whole minutes and tens of seconds are multiples of
-it. In seconds, no whole number of minutes up to 8 hours is, nor of hours up to a day, nor of days up to 3 weeks."""
 _UNITS: Final = {"d": 86_400_000, "h": 3_600_000, "m": 60_000, "s": 1000, "ms": 1}
 _LONG_UNITS: Final = {"day": "d", "hour": "h", "hr": "h", "minute": "m", "min": "m", "second": "s", "sec": "s"}
 _SPELLINGS: Final = _UNITS | {word + s: _UNITS[unit] for word, unit in _LONG_UNITS.items() for s in ("", "s")}
@@ -177,13 +173,11 @@ class Timeout(Count):
 class Duration(ValueType):
     """How long an override lasts, in milliseconds. The model checks the limits."""
 
-    limits = "1 second to 30 days; over RESP a bare number is seconds, and a multiple of 10000 needs a unit"
+    limits = "1 second to 30 days; over RESP a bare number is seconds"
 
     def from_resp(self, words: list[str]) -> Millis:
         if (ms := length_ms(words[0])) is None:
             raise refuse("Specify a duration: 90s, 30m or 1h30m")
-        if words[0].isdecimal() and ms and int(words[0]) % ROUND_MS == 0:
-            raise refuse(f"Add a unit: {words[0]}ms is {length(ms // 1000)}, and {words[0]}s is {length(ms)}")
         return ms
 
     def to_resp(self, value: Millis) -> tuple[str, ...]:

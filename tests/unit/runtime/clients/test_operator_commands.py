@@ -121,7 +121,7 @@ def test_a_plan_gets_the_answer_of_the_command_and_changes_nothing() -> None:
 def test_the_end_of_an_override_can_be_planned() -> None:
     port = ClientPort()
     client = port.client()
-    assert client.say(b"SENTINEL RESUME mymaster PLAN\r\n") == b"-ERR There is no such order\r\n"
+    assert client.say(b"SENTINEL RESUME mymaster PLAN\r\n") == b"-NOSUCHOVERRIDE There is no such order\r\n"
     port.model.state.standing[ORDER.what] = Known(ORDER, 0, port.model.clock_ms + 1)
     assert client.read("SENTINEL", "RESUME", "mymaster", "PLAN") == "pause mymaster"
     assert {type(one) for one in port.model.asked} == {RollCallAsked}
