@@ -137,7 +137,10 @@ class Situation(Struct, eq=False):
     def confirmations(self, master: Master) -> int:
         """How many replicas must confirm a write in durable mode (W); 0 without it. While sentinels differ, clients
         may wait for as few as the lowest of them says."""
-        replicas = self.state.extras.confirmations(master.name)
+        extras = self.state.extras
+        if not extras.durable:
+            return 0  # the default mode asks on every timer
+        replicas = extras.confirmations(master.name)
         if replicas > 1:
             told = (one.members for one in self.observations.masters[master.name].opinions.values())
             return min((replicas, *(one.confirmations for one in told if one is not None)))

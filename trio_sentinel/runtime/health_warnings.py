@@ -17,8 +17,10 @@ from trio_sentinel.model.reasons.reason import Code, Reason, told_of
 from trio_sentinel.model.state import Master
 from trio_sentinel.model.values import Level
 
-AT_ONCE: Final = 50
-"""How many masters one call looks at."""
+AT_ONCE: Final = 15
+"""How many masters one call looks at in turn."""
+MOST_RECHECKED: Final = 50
+"""How many it looks at out of turn, because they have a reason that has not been logged yet."""
 SAID: Final = 100
 TOLD: Final = frozenset(
     code.value
@@ -60,7 +62,8 @@ class HealthWarnings:
             self._waiting = list(masters)
             self._found = {name: found for name, found in self._found.items() if name in masters}
         names, self._waiting = self._waiting[:AT_ONCE], self._waiting[AT_ONCE:]
-        for name in names:
+        unconfirmed = [name for name, found in self._found.items() if min(found.values(), default=SAID) < SAID]
+        for name in dict.fromkeys((*unconfirmed[:MOST_RECHECKED], *names)):
             if (master := masters.get(name)) is not None:
                 self._look_at(master)
                 await trio.lowlevel.checkpoint()

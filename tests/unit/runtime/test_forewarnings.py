@@ -4,12 +4,14 @@ from __future__ import annotations
 
 from typing import Any, cast
 
+import pytest
 from attrs import frozen
 
 from tests.unit.model.given import MASTER, R1, R2, Given, given, master_info, replica_info
 from trio_sentinel.model.observations import Observations
 from trio_sentinel.model.state import SentinelState
 from trio_sentinel.model.values import Level
+from trio_sentinel.runtime import health_warnings
 from trio_sentinel.runtime.health_warnings import HealthWarnings
 
 
@@ -101,3 +103,13 @@ async def test_what_stands_in_the_way_is_told_again_when_the_master_dies() -> No
         await ahead.look()
     told = [line.partition("Down: ")[2].partition(",")[0] for line in lines if "could agree" in line]
     assert told == ["10.0.1.2:26379 for 20 s", "10.0.1.2:26379 for 45 s"]
+
+
+async def test_a_reason_is_confirmed_before_its_master_has_another_turn(monkeypatch: pytest.MonkeyPatch) -> None:
+    kit = given()
+    ahead, lines = forewarnings(kit)
+    kit.info(R1, replica_info(master_link_up=False, master_link_down_ms=12_000))
+    await ahead.look()
+    monkeypatch.setattr(health_warnings, "AT_ONCE", 0)
+    await ahead.look()
+    assert len(lines) == 1

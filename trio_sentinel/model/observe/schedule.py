@@ -169,11 +169,12 @@ def _run_server_timer(s: Situation, observed: ServerObservation, effects: list[E
         look_ms = min(look_ms, ping.send(s, observed, down_after_ms, effects))
     elif observed.command.open and observed.pending < links.PENDING_LIMIT:
         poll_ms = info.poll(s, master, observed, effects)
-        if s.confirmations(master):
+        is_durable = s.confirmations(master) > 0
+        if is_durable:
             fence.keep_closed(s, master, observed, effects)
             fence.drop_writers(s, master, observed, effects)
             markers.read(s, master, observed, effects)
-        if s.confirmations(master) or s.state.extras.lifts_fence(master.name):
+        if is_durable or s.state.extras.lifts_fence(master.name):
             poll_ms = min(poll_ms, fence.ask(s, observed, effects))
         if observed.file_start is not None:
             fence.ask_title(observed, effects)
@@ -187,7 +188,7 @@ def _run_server_timer(s: Situation, observed: ServerObservation, effects: list[E
             if hellos.is_left_paused(s, master, observed):
                 effects.append(UnpauseWriters(observed.link, abort_handover=False))
             hello_ms = hellos.say(s, master, observed, observed, effects)
-            if s.confirmations(master) and observed.greeting.in_flight:
+            if is_durable and observed.greeting.in_flight:
                 markers.write(s, master, observed, effects)
         idle_until_ms = min(idle_until_ms, poll_ms, hello_ms)
     observed.rules_due_ms = _server_rules_due_ms(s, master, observed)

@@ -14,7 +14,7 @@ from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master
 
 PERIOD_MS: Final = 30_000
-GAP_MS: Final = 500
+GAP_MS: Final = 2000
 """Each reading takes a connection. With many servers the period grows, so that there is one in this time."""
 DENIED_PERIOD_MS: Final = 600_000
 """The permission is optional, and each denial is an entry in the server's ACL LOG."""

@@ -348,6 +348,9 @@ def awaited(s: Situation, master: Master) -> tuple[Address, Millis] | None:
     at_master = s.server(master)
     if not master.s_down or (at_master.restart is not None and identity.may_be_ours(at_master)):
         return None  # while a restarted master serves, its replicas are about to copy it
+    replicas = master.replicas.values()
+    if all(disqualified(s, master, one) is None and positions.is_in_sync(s, master, one) for one in replicas):
+        return None  # the usual failover needs no ranking here
     ranking = rank(s, master)
     if ranking.best is None:
         return None
