@@ -6,6 +6,7 @@
 #   make servers the tests that depend on the server's behaviour, on another version (SERVER=/path/to/redis-server)
 #   make check   lint, types and import contracts only
 #   make bench   compare with the stock sentinels: minutes, figures only (ARGS='--quick --json out.json')
+#   make figures measure everything in docs/performance.md, and write its tables: as root, on idle cores
 #   make soak    simulate random deployments in search of bugs (SECONDS=3600, JOBS=2, SEEDS=1..500, ARGS=--full)
 #   make scopes  delay or lose every message and save of a failover, in pairs (ARGS='--most 3 --steps 12 machine')
 #   make lab     list the long scenarios with real servers, or run one (ARGS='hosts --seed 7')
@@ -27,7 +28,7 @@ BIN := $(VENV)/bin
 PIP := $(BIN)/python -m pip --disable-pip-version-check --quiet
 SHELL := /bin/sh
 
-.PHONY: help demo test long quick servers check bench soak scopes lab cluster tool lowest lock clean
+.PHONY: help demo test long quick servers check bench figures soak scopes lab cluster tool lowest lock clean
 .DEFAULT_GOAL := help
 
 help:
@@ -60,6 +61,9 @@ soak: $(VENV)/.dev-ready
 
 bench: $(VENV)/.dev-ready
 	@$(BIN)/python -m tests.tools.bench $(ARGS)
+
+figures: $(VENV)/.dev-ready
+	@$(BIN)/python -m tests.tools.figures $(ARGS)
 
 scopes: $(VENV)/.dev-ready
 	@$(BIN)/python -m tests.sim.scopes --jobs $(JOBS) $(ARGS)

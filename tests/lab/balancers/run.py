@@ -219,21 +219,21 @@ def floating_address(deployment: Deployment) -> str:
 
 def report(results: Results) -> int:
     """Print the table; 1 if a target is missed."""
-    print(f"{'':48}{'trio-sentinel':>20}{'stock':>26}")
+    print("| event, client | trio-sentinel | Redis Sentinel |\n|---|---|---|")
     missed = []
     for (_, event, kind), values in [one for one in results.items() if one[0][0] and one[1]]:
         sides = [values, results.get((False, event, kind))]
         if event == "partition":
             about, cells = (
                 "writes to the deposed master",
-                [f"{sum(one):.0f} in {len(one)}" if one else "" for one in sides],
+                [f"{sum(one):,.0f} in {len(one)} runs" if one else "" for one in sides],
             )
             is_met = not any(values)
         else:
-            about = "ms, median and worst"
-            cells = [f"{statistics.median(one):.0f}, {max(one):.0f} of {len(one)}" if one else "" for one in sides]
+            about = "median; worst, in ms"
+            cells = [f"{statistics.median(one):,.0f}; {max(one):,.0f} of {len(one)}" if one else "" for one in sides]
             is_met = statistics.median(values) <= TARGETS_MS[event]
-        print(f"{f'{event}, {kind}: {about}':50}{cells[0]:>18}{cells[1]:>26}")
+        print(f"| {event}, {kind}: {about} | {cells[0]} | {cells[1]} |")
         missed += [] if is_met else [f"{event} with {kind}"]
     print(f"verdict: missed the target for {', '.join(missed)}" if missed else "verdict: all targets are met")
     return int(bool(missed))

@@ -16,6 +16,7 @@ from tests.lab.cluster import events
 from tests.lab.cluster.images import CHART
 from tests.lab.cluster.release import Release, expect, run, wait_until
 from tests.lab.cluster.stock import StockRelease
+from trio_sentinel.adapters.system import VERSION
 
 KEYS = 4000
 SERVERS = tuple(f"shop-server-{number}" for number in range(3))
@@ -249,7 +250,7 @@ def starve_sentinels(shop: Release) -> None:
 
 def upgrade_from_first_release(shop: Release) -> None:
     """Chart 0.1.0 is upgraded in place, rolled back, and upgraded again."""
-    image = "image.repository=registry.example.com/trio-sentinel-runtime"
+    image = f"image.repository=registry.example.com/trio-sentinel-runtime,image.tag={VERSION}"
     shop.install(chart=shop.place / "first-release" / "docs" / "deploy" / "helm")
     _fill(shop)
     shop.expect_refusal(saying="Build and push the new image")

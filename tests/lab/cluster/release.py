@@ -124,7 +124,7 @@ class Release:
     def remove(self) -> None:
         """Delete everything but the volumes, which `remove_released_volumes` finds later."""
         self.kubectl("delete", "statefulsets", "--all")
-        self.kubectl("delete", "pods", "--all", "--grace-period=1")
+        self.delete("--all", "--grace-period=1")
         self.kubectl("delete", "namespaces", "--selector", f"lab={self.namespace}", "--wait=false")
 
     # ------------------------------------------------------------ looking
@@ -253,8 +253,10 @@ class Release:
         self.kubectl("rollout", "restart", *(f"statefulset/shop-{one}" for one in components))
 
     def delete(self, *names: str) -> None:
-        """Delete pods, and wait until they have been replaced."""
-        self.kubectl("delete", "pods", *names)
+        """Delete pods, and wait until they are gone. kubectl's own wait can miss that, and has no deadline."""
+        old = {one["metadata"]["uid"] for name, one in self.pods().items() if name in names or "--all" in names}
+        self.kubectl("delete", "pods", *names, "--wait=false")
+        wait_until(lambda: old.isdisjoint(one["metadata"]["uid"] for one in self.pods().values()), "the pods are gone")
 
     def cgroups(self, controller: str, *names: str) -> list[Path]:
         """Those of these pods."""

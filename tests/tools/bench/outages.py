@@ -27,7 +27,7 @@ from tests.lab.harness.machines import SENTINEL_PORT, SERVER_PORT, Machine, host
 from tests.lab.harness.processes import NO_ANSWER, Child
 from tests.lab.harness.served import ServedServer
 from tests.lab.harness.waiting import wait_until
-from tests.lab.harness.writer import Client, Writer
+from tests.lab.harness.writer import Client, Write, Writer
 from tests.lab.hosts.site import Site
 from tests.tools.bench.failovers import acquainted
 from tests.tools.bench.harness import MASTER, Conn, compile_all, sandbox, wait_for
@@ -218,6 +218,10 @@ def downtime_s(kept_at: Sequence[float], since: float) -> float:
     return max(*gaps, sum(gap for gap in gaps if gap > NOTICED_S))
 
 
+def _confirmed(writes: Sequence[Write]) -> int:
+    return sum(bool(one.replicas) for one in writes)
+
+
 def take(fault: Callable[[Deployment], None], setup: Setup, number: int) -> Outage:
     """One fault in a new deployment. `number` shifts it to another phase of the probes."""
     with sandbox() as lab:
@@ -229,9 +233,7 @@ def take(fault: Callable[[Deployment], None], setup: Setup, number: int) -> Outa
 
             def wait_confirmed(count: int) -> None:
                 first = len(writer.writes)
-                wait_for(
-                    lambda: sum(bool(one.replicas) for one in writer.writes[first:]) >= count, "writes", RECOVERY_S
-                )
+                wait_for(lambda: _confirmed(writer.writes[first:]) >= count, "writes are confirmed", RECOVERY_S)
 
             wait_confirmed(200 + 37 * number)
             since = time.monotonic()
@@ -241,7 +243,8 @@ def take(fault: Callable[[Deployment], None], setup: Setup, number: int) -> Outa
         them.wait_well()
         lost = set(writer.lost_on(them.master().server))
         kept_at = [one.at for one in writer.writes if one.number not in lost]
-        return Outage(downtime_s(kept_at, since), len(lost), sum(bool(writer.confirmed[one]) for one in lost))
+        confirmed = _confirmed([one for one in writer.writes if one.number in lost])
+        return Outage(downtime_s(kept_at, since), len(lost), confirmed)
 
 
 def measure(samples: int, only: Collection[str] = ()) -> dict[str, dict[Setup, list[Outage]]]:

@@ -13,7 +13,7 @@ from trio_sentinel.adapters.system import NAME
 from trio_sentinel.cli.client import access
 from trio_sentinel.cli.screens import page
 from trio_sentinel.model.diagnosis.steps import AND
-from trio_sentinel.model.reasons.reason import Code, Reason, because
+from trio_sentinel.model.reasons.reason import Code, Reason, because, length
 from trio_sentinel.model.records.override_kinds import LONG_PAUSE_MS
 from trio_sentinel.reports.cluster import ClusterReport
 from trio_sentinel.reports.standing import OrderReport
@@ -73,4 +73,4 @@ def _described(one: OrderReport) -> Reason:
     if one.kind == "pause" and length_ms >= LONG_PAUSE_MS:
         row = Code.LONG_PAUSE
     until = f"{one.until:%Y-%m-%d %H:%M:%S} UTC"
-    return because(row, override=one.order, until=until, origin=one.origin, name=name, length=page.length(length_ms))
+    return because(row, override=one.order, until=until, origin=one.origin, name=name, length=length(length_ms))

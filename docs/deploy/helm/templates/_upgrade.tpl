@@ -56,7 +56,7 @@ be able to connect and log in to each other. "helm template" and "helm rollback"
 {{- if and (not .server.spec.template.spec.initContainers) (eq $old (print $image.repository ":" $image.tag)) (ne $image.pullPolicy "Always") -}}
   {{- include "trio-sentinel.refuse" (list .root (printf "The image %s was built for chart 0.1.0 and lacks the runtime that this chart needs." $old)
     "Build and push the new image, as in README.md."
-    "--set image.repository=REGISTRY/trio-sentinel-runtime --set-string serverImage.tag=VERSION, with the server version that you run now, so that you can still roll back.") -}}
+    (printf "--set image.repository=REGISTRY/trio-sentinel-runtime,image.tag=%s --set-string serverImage.tag=VERSION, with the server version that you run now, so that you can still roll back." .root.Chart.AppVersion)) -}}
 {{- end -}}
 {{- end -}}
 

@@ -1,0 +1,27 @@
+"""The arithmetic behind docs/performance.md, and the work that it publishes."""
+
+from __future__ import annotations
+
+import re
+import sys
+
+import pytest
+
+from tests.tools.bench import work
+from tests.tools.bench.outages import downtime_s
+from tests.tools.figures import pages
+
+
+def test_downtime_is_the_sum_of_the_noticeable_gaps_since_the_fault_or_else_the_longest() -> None:
+    assert downtime_s([0.0, 5.0, 5.01, 7.01, 7.02, 8.02], since=5.005) == pytest.approx(3.0)
+    assert downtime_s([0.0, 0.01, 0.05, 0.06], since=0.0) == pytest.approx(0.04)
+
+
+@pytest.mark.long
+@pytest.mark.skipif(sys.version_info[:2] != (3, 11), reason="left out: the instructions are those of Python 3.11")
+def test_a_sentinel_does_as_much_work_as_published() -> None:
+    """If a change is intended: ``make figures ARGS='--only work'``."""
+    rows = re.findall(r"\| (.+) \| ([\d,]+) \|", pages.blocks(pages.PERFORMANCE.read_text())["work"])
+    published = {operation: int(count.replace(",", "")) for operation, count in rows}
+    measured = {operation: sum(counts.values()) for operation, counts in work.measure().items()}
+    assert measured == pytest.approx(published, rel=0.05)

@@ -1,0 +1,125 @@
+"""The tables that come from the output of the labs and of the simulator."""
+
+from __future__ import annotations
+
+import re
+import subprocess
+import sys
+from collections.abc import Mapping
+from typing import Final
+
+from tests.lab.harness.processes import REPOSITORY
+from tests.tools.figures.pages import table
+
+RUNS: Final = 1000
+_RUNS_THAT: Final = r": ([\d,]+) runs?"
+DEFAULT_MODE: Final = {
+    "runs that replaced a healthy master with all writes": f"a healthy master with all writes was replaced{_RUNS_THAT}",
+    "runs that promoted a server while another had all its writes and more": f"all its writes and more{_RUNS_THAT}",
+    "acknowledged writes lost": r"all lost writes: ([\d,]+ of [\d,]+)",
+    "of those, while a reachable server had them": r"avoidable: a reachable server had it +[\d,]+ +([\d,]+)",
+    "time without writes, per run": r"time without writes: ([\d.]+ s)",
+}
+INIT: Final = {
+    "runs that overwrote confirmed writes which a reachable server had": f"reachable server had them{_RUNS_THAT}",
+    "runs that lost confirmed writes which only dead or unreachable servers had": f"servers had{_RUNS_THAT}",
+    "runs that needed an operator although all servers were back": f"all servers are back{_RUNS_THAT}",
+    "lost writes, including unconfirmed ones": r"all lost writes: ([\d,]+ of [\d,]+)",
+    "lost writes that a resynchronisation overwrote": r"resync overwrote: (.*)",
+    "time without writes per run, also while hosts are down": r"time without writes: ([\d.]+ s)",
+}
+ON_CALL: Final = {
+    "runs with a split brain, or a loss that the step had not announced": r"runs, (\d+) with a finding",
+    "runs in which two hosts could work": r"a master was possible in (\d+)",
+    "of those, the operator reached a master": r"and reached in (\d+)",
+    "runs with a `rescue`": r"(\d+) had a rescue",
+    "of those, with a loss of confirmed writes": r"lost confirmed writes in (\d+)",
+}
+"""The rows of each table, with the pattern that finds the figure."""
+HISTORY: Final = (
+    "rounds; faults",
+    "acknowledged writes",
+    "acknowledged writes lost",
+    "confirmed writes",
+    "confirmed writes lost",
+    "rounds that lost confirmed writes",
+    "rounds with two writable masters",
+    "the same after a master woke up partitioned",
+    "time without writes in a round: median, mean, worst",
+    "rounds without recovery after the repair",
+    "rounds in which only `rescue` could have failed over",
+    "lost writes that a surviving server process had",
+    "of these, in a salvage file",
+)
+
+
+def _output(command: str) -> str:
+    """Of ``python -m``. Exit status 1 means findings, which are figures too."""
+    done = subprocess.run([sys.executable, "-m", *command.split()], cwd=REPOSITORY, stdout=subprocess.PIPE, check=False)
+    print(output := done.stdout.decode(), file=sys.stderr)
+    assert done.returncode in (0, 1), f"{command} has exit status {done.returncode}"
+    return output
+
+
+def _found(pattern: str, output: str) -> str:
+    found = re.search(pattern, output)
+    assert found, f"the output lacks {pattern}"
+    return found[1]
+
+
+def _rows(patterns: Mapping[str, str], *outputs: str) -> list[tuple[str, ...]]:
+    return [(text, *(_found(pattern, one) for one in outputs)) for text, pattern in patterns.items()]
+
+
+def _table_in(output: str) -> list[str]:
+    lines = [line for line in output.splitlines() if line.startswith("|")]
+    assert lines, "the output has no table"
+    return lines
+
+
+def _simulate(profile: str, seed: int, option: str) -> str:
+    return _output(f"trio_sentinel simulate --plain --profile {profile} --seeds {seed}..{seed + RUNS - 1} {option}")
+
+
+def _broken(*outputs: str) -> tuple[str, ...]:
+    counts = (len(set(re.findall(r"! seed (\d+)", one))) for one in outputs)
+    return ("runs with a broken [property](protocol/safety-properties.md)", *map(str, counts))
+
+
+def default_mode(seed: int) -> str:
+    """The same faults for both programs."""
+    output = _simulate("servers", seed, "--against-stock")
+    ours, stock = output.split("== Data loss with Redis Sentinel")
+    only = (_found(f"loss only with {name}{_RUNS_THAT}", stock) for name in ("trio-sentinel", "Redis Sentinel"))
+    rows = [*_rows(DEFAULT_MODE, ours, stock), ("runs with an avoidable loss on this side only", *only)]
+    return table((f"{RUNS:,} runs from seed {seed}", "default mode", "Redis Sentinel"), [*rows, (*_broken(output), "")])
+
+
+def recommended(seed: int) -> str:
+    """The profile ``init``."""
+    output = _simulate("init", seed, "--no-shrink")
+    return table((f"{RUNS:,} runs from seed {seed}", "set-up of `init`"), [*_rows(INIT, output), _broken(output)])
+
+
+def on_call(seed: int) -> str:
+    """The simulated operator."""
+    output = _output(f"tests.tools.on_call --seed {seed} --runs {RUNS // 2}")
+    return table((f"{RUNS // 2:,} runs from seed {seed}", ""), _rows(ON_CALL, output))
+
+
+def history(seed: int) -> str:
+    """The history checker, on all sides."""
+    _, _, *lines = _table_in(_output(f"tests.lab history --seed {seed} --rounds 6 --sides stock default durable"))
+    cells = {row[0]: row[:0:-1] for row in ([cell.strip() for cell in line.split("|")[1:-1]] for line in lines)}
+    head = (f"seed {seed}", "Redis Sentinel", "default mode", "durable mode")
+    return table(head, ((name, *cells[name]) for name in HISTORY))
+
+
+def load_balancers() -> str:
+    """Through HAProxy."""
+    return "\n".join(_table_in(_output("tests.lab haproxy --rounds 10")))
+
+
+def kubernetes() -> str:
+    """The chart, and the design of Valkey's official one."""
+    return "\n".join(_table_in(_output("tests.lab cluster --times 3 compare")))
