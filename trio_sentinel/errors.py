@@ -11,7 +11,7 @@ class SentinelError(Exception):
 
 
 class ConfigError(SentinelError):
-    """The configuration is invalid. The message matches Redis Sentinel's.
+    """The configuration is invalid.
 
     ``line`` is the 1-based number of the offending line, if any, ``source`` is its text, and ``hint`` may suggest a
     fix.

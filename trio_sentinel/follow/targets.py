@@ -84,7 +84,7 @@ class Followed:
         hub.join(self._known)
 
     def close(self) -> None:
-        """Stop following and close all connections. Leaving the block calls this."""
+        """Stop following and close all connections."""
         hub.leave(self._known)
 
     @property

@@ -51,8 +51,7 @@ class Monitor:
     down_after: float = field(default=DEFAULT_DOWN_AFTER_MS / 1000, kw_only=True)
     """How long a server may be unresponsive before it is marked as down."""
     failover_timeout: float = field(default=DEFAULT_FAILOVER_TIMEOUT_MS / 1000, kw_only=True)
-    """The time limit for each phase of a failover. A failed attempt is retried as soon as it could succeed, at the
-    latest after twice this time."""
+    """The time limit for each phase of a failover."""
     parallel_syncs: int = field(default=1, kw_only=True)
     """How many replicas are reconfigured concurrently."""
     reboot_down_after: float = field(default=0.0, kw_only=True)
@@ -61,9 +60,7 @@ class Monitor:
     """The ACL user on the servers."""
     auth_pass: str | None = field(default=None, kw_only=True, repr=False)
     notification_script: StrPath | None = field(default=None, kw_only=True)
-    """Run for each warning event."""
     client_reconfig_script: StrPath | None = field(default=None, kw_only=True)
-    """Run after a failover, with both addresses."""
     rename_commands: Mapping[str, str] = field(factory=dict, kw_only=True)
     """Commands renamed on the servers: ``{"CONFIG": "CONFIG-7e1f"}``."""
 
@@ -118,7 +115,6 @@ class SentinelConfig:
     """The configuration for `open_sentinel`."""
 
     masters: Sequence[Monitor] = ()
-    """`Sentinel.monitor` adds more at runtime."""
     state: StrPath
     """A private directory for the sentinel's ID, votes and topology; created if its parent exists. Settings changed at
     runtime persist there until you change them here."""
@@ -138,7 +134,6 @@ class SentinelConfig:
     tls: Tls | None = None
 
     requirepass: str | None = field(default=None, repr=False)
-    """The password for clients."""
     users: Mapping[str, str] = field(factory=dict, repr=False)
     """ACL users and their rules: ``{"reader": "on >secret +@read &*"}``."""
     aclfile: StrPath | None = None
@@ -149,16 +144,13 @@ class SentinelConfig:
     """Renames this sentinel's commands; an empty name disables one."""
 
     announce_ip: str | None = None
-    """The address advertised to other sentinels."""
     announce_port: int = 0
     resolve_hostnames: bool = False
-    """Allow host names for servers."""
     announce_hostnames: bool = False
     sentinel_user: str | None = None
     """The ACL user on other sentinels."""
     sentinel_pass: str | None = field(default=None, repr=False)
     deny_scripts_reconfig: bool = True
-    """Prevent clients from changing scripts."""
 
     maxclients: int = 10000
     timeout: float = 0

@@ -116,7 +116,7 @@ class Sentinel:
 
     @property
     def masters(self) -> Mapping[str, MasterView]:
-        """The masters by name. Clients write to ``masters["orders"].address``."""
+        """The masters by name."""
         return self._running.masters
 
     @property
@@ -154,10 +154,7 @@ class Sentinel:
         """The master's address as a trio-util `AsyncValue`. It changes once a promotion is on disk::
 
             address = sentinel.address("orders")
-            address.value
             await address.wait_value(lambda now: now != old)
-            async for now in address.eventual_values(): ...
-            with address.open_transform(lambda now: now.host) as host: ...
 
         If the master is removed or the sentinel stops, it keeps its last value.
         """
@@ -185,8 +182,7 @@ class Sentinel:
         return self._running.publisher.open_stream(kinds=kinds)
 
     async def wait_entries(self, after: int | None = None) -> tuple[JournalEntry, ...]:
-        """Wait for journal entries with an ID above `after`, by default new ones. Pass the last ID to keep
-        following."""
+        """Wait for journal entries with an ID above `after`, by default new ones."""
         return await self._running.until_over(lambda: self._running.journal.wait_entries(after))
 
     async def wait_ready(self, name: str | None = None) -> None:
@@ -208,8 +204,7 @@ class Sentinel:
             await self._running.wait_change()
 
     async def wait_shutdown(self) -> None:
-        """Wait for a client's SHUTDOWN, which is accepted only during this call. Leave the block to stop the
-        sentinel."""
+        """Wait for a client's SHUTDOWN, which is accepted only during this call."""
         await self._running.until_over(self._running.wait_shutdown)
 
     # ------------------------------------------------------------ changing
@@ -312,10 +307,9 @@ class Sentinel:
         return plan_of_rescue(bridge.state, bridge.observations, bridge.state.masters[name], bridge.now_ms())
 
     async def pause(self, name: str | None, seconds: float, *, reason: str = "") -> OrderReport | None:
-        """Pause automatic failover of one master, or all if `name` is None. Monitoring and `failover` still work.
-        Returns the pause once all live sentinels have it, or after three seconds; None if it has already ended. A
-        longer active pause is kept and returned. In a minority partition, this and the other operator commands raise
-        CommandRefused (``NOQUORUM``)."""
+        """Pause automatic failover of one master, or all if `name` is None. Returns the pause once all live sentinels
+        have it, or after three seconds; None if it has already ended. A longer active pause is kept and returned. In a
+        minority partition, this and the other operator commands raise CommandRefused (``NOQUORUM``)."""
         return await self._set_override(commands.PAUSE, name=name, length_ms=to_ms(seconds), reason=reason)
 
     async def resume(self, name: str | None, *, reason: str = "") -> None:
@@ -323,9 +317,9 @@ class Sentinel:
         await self._run(commands.RESUME, name=name, reason=reason)
 
     async def forget(self, name: str, member: str, *, reason: str = "", fenced: bool = False) -> OrderReport | None:
-        """Make all sentinels forget a replica or sentinel that is down, given as ``host:port`` or sentinel ID. It is
-        rediscovered if it comes back. Returns like `pause`; None if another sentinel still reaches it. `fenced` asserts
-        that the member cannot act, so no majority is needed."""
+        """Make all sentinels forget a replica or sentinel that is down, given as ``host:port`` or sentinel ID. Returns
+        like `pause`; None if another sentinel still reaches it. `fenced` asserts that the member cannot act, so no
+        majority is needed."""
         return await self._set_override(commands.FORGET, name=name, member=member, reason=reason, fenced=fenced)
 
     async def drain(self, machine: str, *, reason: str = "") -> None:

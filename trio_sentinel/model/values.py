@@ -161,11 +161,9 @@ class Origin(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """Who made a request, from where, and why. Each part may be empty."""
 
     user: str = ""
-    """The user of the client port."""
     name: str = ""
     """What the client calls itself (CLIENT SETNAME); ``trio-sentinel`` gives the person and the machine."""
     address: str = ""
-    """Where the client is."""
     reason: str = ""
 
     def __str__(self) -> str:

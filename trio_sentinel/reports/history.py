@@ -28,7 +28,6 @@ class JournalEntry(Struct, frozen=True, kw_only=True):
     event: str
     """The Pub/Sub channel, such as ``+switch-master``, or a name such as ``disk-failed``."""
     epoch: int = 0
-    """The sentinel's epoch at the time."""
     master: str | None = None
     text: str = ""
     """The log line, including who requested it."""
@@ -59,7 +58,6 @@ class FailoverRecord(Struct, frozen=True, kw_only=True):
     """``automatic``, ``forced`` or ``coordinated``; ``unknown`` if another sentinel led it and this one saw no
     outage."""
     cause: str = ""
-    """Why it started."""
     origin: Origin | None = None
     """Who requested a switchover."""
     failing_ms: int | None = None
@@ -79,7 +77,6 @@ class FailoverRecord(Struct, frozen=True, kw_only=True):
     given_up_because: str | None = None
     phases: tuple[PhaseTime, ...] = ()
     not_chosen: dict[str, str] = field(default_factory=dict)
-    """Why each other replica was not chosen."""
     lag_bytes: int | None = None
     """The new master's replication lag when it was chosen. Writes after the old master's last INFO are not counted."""
 
@@ -114,8 +111,7 @@ class DataLoss(Struct, frozen=True, kw_only=True):
     amount: str = ""
     """How many writes were lost, as text."""
     replid: str
-    """The replication ID under which it was written. Servers that lost part of the same ID lost the same writes.
-    Empty for a clean stop whose ID is not known."""
+    """The replication ID under which it was written. Empty for a clean stop whose ID is not known."""
     epoch: int | None = None
     """The last configuration epoch in which the master wrote that ID."""
     bytes: int | None = None
@@ -134,7 +130,6 @@ class DataLoss(Struct, frozen=True, kw_only=True):
     salvaged_by: str | None = None
     """The sentinel whose host has the salvaged writes. Set only in merged reports."""
     not_salvaged: str | None = None
-    """Why they could not be saved."""
     where: str | None = None
     """Where they are now, if no salvage was tried."""
 

@@ -33,7 +33,6 @@ class Hearer(Struct, frozen=True, kw_only=True):
 
     address: str
     knows: bool
-    """Whether it has acknowledged it."""
     down: bool = False
     """If so, it receives the override on its return."""
 
@@ -44,13 +43,11 @@ class OrderReport(Struct, frozen=True, kw_only=True):
     order: str
     """For example ``pause mymaster``."""
     kind: str
-    """The first word of `order`."""
     master: str | None = None
     """None unless it applies to one master."""
     given_at: Moment
     until: Moment
     origin: Origin
-    """Who requested it, from where, and why."""
     others: tuple[Hearer, ...] = ()
     """The other affected sentinels."""
     binding: bool = True

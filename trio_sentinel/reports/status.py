@@ -45,15 +45,13 @@ class ReplicaReport(Struct, frozen=True, kw_only=True):
     priority: int | None = None
     zone: str | None = None
     promotable: bool
-    """Whether it is eligible for promotion."""
+    """Whether it is eligible; `reasons` says why not."""
     reasons: tuple[Reason, ...] = ()
-    """Why it is not."""
     behind: Reason | None = None
     """Why another replica ranks higher; None for the best."""
     problems: tuple[Reason, ...] = ()
     """Problems that do not prevent its promotion."""
     version: str | None = None
-    """For example ``Valkey 9.1.2``; None if unknown."""
     differences: tuple[Difference, ...] = ()
     """How it differs from the master, worst first. All but minor differences are also in `reasons` or `problems`."""
 
@@ -67,9 +65,7 @@ class SentinelReport(Struct, frozen=True, kw_only=True):
     agrees: bool | None = None
     """Whether it reports the same master; None if unknown."""
     master_address: str | None = None
-    """The master it reports."""
     finds_master_down: bool = False
-    """Whether it marks the master as down."""
     voted_for: str | None = None
     """The candidate it voted for in `vote_epoch`, if known."""
     vote_epoch: int = 0
@@ -92,13 +88,11 @@ class FailoverReport(Struct, frozen=True, kw_only=True):
 
     possible: bool
     reasons: tuple[Reason, ...] = ()
-    """Why it would not."""
     successor: str | None = None
     """The replica that would be, or is being, promoted."""
     phase: str | None = None
     """The phase of a failover in progress, as in ``SENTINEL MASTER``."""
     awaits: Reason | None = None
-    """What that failover is waiting for."""
     led_elsewhere: bool = False
     """True if this sentinel cannot vote, so only another could lead."""
 
@@ -108,7 +102,6 @@ class MasterReport(Struct, frozen=True, kw_only=True):
 
     name: str
     address: str
-    """Where clients write."""
     state: MasterState
     """``ok``, ``sdown``, ``odown`` or ``failover``."""
     quorum: int
@@ -133,13 +126,11 @@ class MasterReport(Struct, frozen=True, kw_only=True):
     zone_risks: tuple[Reason, ...] = ()
     """The consequences of losing the master's zone. They do not make it `degraded`."""
     version: str | None = None
-    """For example ``Valkey 9.1.2``; None if unknown."""
     not_compared: tuple[Reason, ...] = ()
     """What could not be compared with the replicas, and why."""
     next_step: str = ""
     """How to end a write outage; empty if there is none."""
     next_command: str = ""
-    """The shell command for `next_step`, if any."""
     reaches_majority: bool = True
     """Whether this sentinel reaches a majority of the sentinels. If not, the master may have been replaced."""
     diagnosis: Diagnosis | None = None
@@ -165,7 +156,6 @@ class StatusReport(Struct, frozen=True, kw_only=True):
     strangers: tuple[StrangerReport, ...] = ()
     """Unauthenticated peers; the list is capped."""
     standing_orders: tuple[OrderReport, ...] = ()
-    """Active overrides."""
 
 
 LastFailover: TypeAlias = Callable[[str], FailoverRecord | None]

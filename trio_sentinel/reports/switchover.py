@@ -35,15 +35,12 @@ class SwitchoverReport(Struct, frozen=True, kw_only=True):
     old_address: str | None = None
     new_address: str | None = None
     paused_ms: int | None = None
-    """How long writes were paused."""
     took_ms: int | None = None
     """Time from the request until the new address was published."""
     replicas_follow: bool | None = None
     """Whether all other servers were already replicating from the new master."""
     reasons: tuple[Reason, ...] = ()
-    """Why it is refused."""
     steps: tuple[str, ...] = ()
-    """The planned steps."""
     warnings: tuple[Reason, ...] = ()
     """In a plan: how the new master differs from the old one, and which servers could not replicate from it."""
     risks: tuple[Reason, ...] = ()

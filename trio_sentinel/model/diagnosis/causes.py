@@ -54,7 +54,6 @@ class Diagnosis(Struct, frozen=True, kw_only=True):
     """It has no hint."""
     step: str
     command: str = ""
-    """The shell command for `step`, if any."""
     fallback: str = ""
     """What to do if `step` is impossible. It says what can be lost."""
     fallback_command: str = ""
