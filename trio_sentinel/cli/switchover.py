@@ -114,7 +114,7 @@ async def _note_possible_target(given: argparse.Namespace, connection: Connectio
     master = await ask_address(connection, given.name)
     replicas = instances_of(await connection.ask("SENTINEL", "REPLICAS", given.name))
     if master is not None and master.host not in hosts and any(one.get("ip") in hosts for one in replicas):
-        note = noted(because(Code.MAYBE_TARGET, address=host), Note.USE_TO, master=given.name)
+        note = noted(because(Code.MAYBE_TARGET, address=host), Note.USE_TO, master=given.name, address=host)
         print_error(safe(f"{note.text}. {note.hint}"))
 
 

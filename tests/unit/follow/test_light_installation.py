@@ -77,10 +77,12 @@ def test_a_program_needs_nothing_of_a_sentinel(tmp_path: Path) -> None:
     ], done.stderr
 
 
-@pytest.mark.parametrize("field", ["version", "requires-python", "license", "authors"])
+@pytest.mark.parametrize("field", ["dynamic", "requires-python", "license", "authors"])
 def test_both_distributions_agree(field: str) -> None:
     paths = ROOT / "pyproject.toml", ROOT / "trio_sentinel" / "follow" / "pyproject.toml"
     whole, client = (tomllib.loads(path.read_text()) for path in paths)
     assert whole["project"][field] == client["project"][field]
+    sources = (whole["tool"]["hatch"]["version"]["path"], client["tool"]["hatch"]["version"]["path"])
+    assert (paths[0].parent / sources[0]).samefile(paths[1].parent / sources[1])
     known = {one for extra in ("client",) for one in whole["project"]["optional-dependencies"][extra]}
     assert set(client["project"]["dependencies"]) <= known | set(whole["project"]["dependencies"])
