@@ -81,9 +81,11 @@ def _simulate(profile: str, seed: int, option: str) -> str:
     return _output(f"trio_sentinel simulate --plain --profile {profile} --seeds {seed}..{seed + RUNS - 1} {option}")
 
 
-def _broken(*outputs: str) -> tuple[str, ...]:
-    counts = (len(set(re.findall(r"! seed (\d+)", one))) for one in outputs)
-    return ("runs with a broken [property](protocol/safety-properties.md)", *map(str, counts))
+def _broken(output: str) -> tuple[str, str]:
+    """With the seeds, so that each can be replayed."""
+    found = dict(re.findall(r"! seed (\d+): (?:property )?([^:\n]+)", output))
+    named = "; ".join(f"{what} in seed {seed}" for seed, what in sorted(found.items()))
+    return "runs with a broken [property](protocol/safety-properties.md)", f"{len(found)}: {named}" if found else "0"
 
 
 def default_mode(seed: int) -> str:
