@@ -38,7 +38,8 @@ SERVER_LINES: Final = ("appendonly yes", "repl-backlog-size 64mb", "repl-diskles
 DOWN_AFTER_MS: Final = 5000
 INIT_EXTRAS: Final = f'[durable]\n{MASTER} = 1\n[detect]\ncrash_after = {CRASH_AFTER_S}\n[salvage]\ndir = "salvage"\n'
 RESTART_S, OFF_S, PARTITION_S, UNSYNCED_S = 1.0, 2.0, 15.0, 0.5
-PERIOD_S, NOTICED_S, RECOVERY_S = 0.01, 0.1, 90.0
+PERIOD_S, NOTICED_S, RECOVERY_S = 0.01, 0.25, 90.0
+"""A server notices the timeout of WAIT up to 0.1 s late, which is no outage."""
 
 
 class Setup(enum.Enum):

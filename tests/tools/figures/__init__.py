@@ -1,1 +1,1 @@
-"""Measures everything in docs/performance.md, and writes its tables."""
+"""Measures tables for docs/performance.md."""
