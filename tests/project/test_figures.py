@@ -18,6 +18,7 @@ def test_downtime_is_the_sum_of_the_noticeable_gaps_since_the_fault_or_else_the_
 
 
 @pytest.mark.long
+@pytest.mark.timeout(1200)  # tracing takes up to two minutes of CPU, and other tests share the cores
 @pytest.mark.skipif(sys.version_info[:2] != (3, 11), reason="left out: the instructions are those of Python 3.11")
 def test_a_sentinel_does_as_much_work_as_published() -> None:
     """If a change is intended: ``make figures ARGS='--only work'``."""
