@@ -7,10 +7,11 @@ from collections.abc import Sequence
 
 from trio_sentinel.cli.client import names, overrides
 from trio_sentinel.client.access import Access, Where
-from trio_sentinel.client.connection import NoAnswer, open_connection
+from trio_sentinel.client.connection import Connection, NoAnswer, open_connection
 from trio_sentinel.model.reasons.reason import Code, because
 from trio_sentinel.reports.standing import OrderReport
 from trio_sentinel.reports.status import StatusReport
+from trio_sentinel.wire.fields import instances_of
 
 
 class _Forget(overrides.Wording):
@@ -29,8 +30,12 @@ class _Forget(overrides.Wording):
     def planned(self, override: str) -> str:
         return f"{self.given.name}: {self._member(override)} would be forgotten until it is back"
 
-    def done(self, known: OrderReport) -> str:
-        return f"{self.given.name}: {self._member(known.order)} is forgotten until it is back"
+    async def done(self, known: OrderReport, connection: Connection) -> str:
+        subject = f"{self.given.name}: {self._member(known.order)}"
+        replicas = await connection.ask("SENTINEL", "REPLICAS", self.given.name)
+        if any(one.get("name") == known.order.split()[1] for one in instances_of(replicas)):
+            return f"{subject} is still listed, and will be forgotten when the master is healthy"
+        return f"{subject} is forgotten until it is back"
 
     def ended(self) -> str:
         raise NoAnswer(self.where, because(Code.STILL_ANSWERS, member=self.given.member))

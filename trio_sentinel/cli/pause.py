@@ -11,7 +11,7 @@ from trio_sentinel.cli.client import overrides
 from trio_sentinel.cli.client.access import GOOD, WARNING
 from trio_sentinel.cli.client.cluster import require_master
 from trio_sentinel.client.access import Access, Where
-from trio_sentinel.client.connection import open_connection
+from trio_sentinel.client.connection import Connection, open_connection
 from trio_sentinel.reports.standing import OrderReport
 from trio_sentinel.wire.operator.commands import LENGTH
 
@@ -28,7 +28,7 @@ class _Pause(overrides.Wording):
         text = f"{_masters(self.given)} automatic failover would be paused for {length}"
         return text if earlier is None else f"{text}. This would extend {_described(earlier)}"
 
-    def done(self, known: OrderReport) -> str:
+    async def done(self, known: OrderReport, connection: Connection) -> str:
         if (earlier := self._earlier()) is not None and earlier.given_at == known.given_at:
             return self._stays(earlier)
         until = datetime.now(UTC) + (known.until - known.given_at)  # the clock there may be wrong

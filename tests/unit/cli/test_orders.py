@@ -11,6 +11,7 @@ from typing import Any
 import pytest
 import trio
 
+from tests.lab.harness.waiting import wait_until
 from trio_sentinel.adapters import lookup
 from trio_sentinel.cli import main, operator_commands, switchover
 from trio_sentinel.cli.client import names, overrides
@@ -290,3 +291,15 @@ def test_status_warns_of_a_pause_of_days(
     run(capsys, "resume", "mymaster", at(deployment, 0))
     assert "Active overrides" in shown
     assert ("WARNING: it lasts" in shown) == warns
+
+
+@pytest.mark.parametrize("durable", [0, 1])
+def test_forget_says_if_a_holder_stays_listed_in_an_outage(durable: int, capsys: pytest.CaptureFixture[str]) -> None:
+    with LocalDeployment(durable=durable) as made:
+        master, replica, _ = made.servers
+        assert run(capsys, "pause", "mymaster", "--for", "1h", at(made, 0))[0] == 0
+        made.kill(master)
+        made.kill(replica)
+        words = ("forget", "mymaster", str(replica), at(made, 0))
+        wait_until(lambda: run(capsys, *words, "--plan")[0] == 0, "the replica is marked as down")
+        assert ("is still listed" in run(capsys, *words)[1]["text"]) == bool(durable)

@@ -76,7 +76,7 @@ class Wording:
         """The result of ``--plan``."""
         return f"This override would be set: {override}"
 
-    def done(self, known: OrderReport) -> str:
+    async def done(self, known: OrderReport, connection: Connection) -> str:
         """The result of the command."""
         return f"Active until {known.until:%Y-%m-%d %H:%M:%S} UTC: {known.order}"
 
@@ -102,10 +102,11 @@ async def set_override(
     async with open_connection(where, login) as connection:
         with under_way(where, f"To check whether it is active: {NAME} status"):
             known = await wait_until_known(connection, await send(connection, given))
-    if known is None:
-        return show(given, Ordered(text=says.ended()))
+        if known is None:
+            return show(given, Ordered(text=says.ended()))
+        text = await says.done(known, connection)
     problems = await problems_of(known, login, says.of_stock)
-    return show(given, Ordered(text=says.done(known), orders=(known,), problems=problems))
+    return show(given, Ordered(text=text, orders=(known,), problems=problems))
 
 
 async def end_override(given: argparse.Namespace, wheres: Sequence[Where], login: Access) -> int:
