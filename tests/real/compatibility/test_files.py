@@ -8,8 +8,10 @@ import pytest
 
 from trio_sentinel import ANY_PORT, Monitor, SentinelConfig, open_sentinel
 from trio_sentinel.adapters import journal_file
+from trio_sentinel.cli import main
 
 STORED = sorted(Path(__file__).parent.glob("files-*"))
+FORMAT_3 = Path(__file__).with_name("format-3")
 
 
 @pytest.mark.parametrize("stored", STORED, ids=lambda path: path.name)
@@ -54,3 +56,25 @@ async def test_replication_ids_and_a_pause_of_format_2(tmp_path: Path, monkeypat
     (ids,) = (line for line in old.splitlines() if "replication ids" in line)
     assert ids in new.splitlines()
     assert '"reason":"new switch, café"},"over":false' in new
+
+
+async def test_the_ledger_and_a_loss_report_of_format_3(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Written in durable mode, after a frozen master was replaced and had accepted two more writes."""
+    monkeypatch.setattr(journal_file, "DAY_MS", 10**12)
+    monkeypatch.chdir(tmp_path)
+    shutil.copytree(FORMAT_3, tmp_path, dirs_exist_ok=True)
+    path = tmp_path / "sentinel.conf"
+    old = path.read_text().replace('dir "/"', f'dir "{tmp_path}"')
+    path.write_text(old)
+    async with open_sentinel(path) as sentinel:
+        assert sentinel.id == "443af3747dd4ba0b7b16ae7d88dfcf3f154ae872"
+        history = await sentinel.history()
+    (failover,), (loss,) = history.failovers, history.data_losses
+    assert (failover.master, loss.verdict, loss.commands) == ("orders", "lost", 2)
+    assert set(old.splitlines()) <= set(path.read_text().splitlines())
+
+
+def test_a_salvage_of_format_3(capsys: pytest.CaptureFixture[str]) -> None:
+    (salvage,) = FORMAT_3.glob("salvage/*")
+    assert main(["salvage", str(salvage), "--commands"]) == 0
+    assert capsys.readouterr().out.splitlines() == ["SELECT 0", r'SET lost "caf\xc3\xa9"', "INCR count"]
