@@ -13,7 +13,7 @@ from contextlib import closing, suppress
 import trustme
 
 from tests.lab.cluster import events
-from tests.lab.cluster.images import CHART
+from tests.lab.cluster.images import CHART, FIRST_RELEASE, LAST_RELEASE, chart_of
 from tests.lab.cluster.release import Release, expect, run, wait_until
 from tests.lab.cluster.stock import StockRelease
 from trio_sentinel.adapters.system import VERSION
@@ -250,16 +250,27 @@ def starve_sentinels(shop: Release) -> None:
 
 def upgrade_from_first_release(shop: Release) -> None:
     """Chart 0.1.0 is upgraded in place, rolled back, and upgraded again."""
-    image = f"image.repository=registry.example.com/trio-sentinel-runtime,image.tag={VERSION}"
-    shop.install(chart=shop.place / "first-release" / "docs" / "deploy" / "helm")
-    _fill(shop)
+    shop.install(chart=chart_of(shop.place, FIRST_RELEASE))
     shop.expect_refusal(saying="Build and push the new image")
+    _upgrade_and_roll_back(shop, f"image.repository=registry.example.com/trio-sentinel-runtime,image.tag={VERSION}")
+
+
+def upgrade_from_last_release(shop: Release) -> None:
+    """The same from trio-sentinel 0.1.0 in durable mode."""
+    shop.install(chart=chart_of(shop.place, LAST_RELEASE))
+    _upgrade_and_roll_back(shop, f"image.tag={VERSION}")
+
+
+def _upgrade_and_roll_back(shop: Release, image: str) -> None:
+    _fill(shop)
     with shop.writing("upgrade"):
         shop.change(image)
     shop.expect_healthy()
+    expect(VERSION in shop.command("--version"), "the new version runs")
     with shop.writing("rollback"):
         shop.helm("rollback", "shop")
         shop.settle()
+    expect(VERSION not in shop.command("--version"), "the old version runs")
     shop.ask("SET", "rolled-back", 1)
     with shop.writing("upgrade again"):
         shop.change(image)
@@ -381,6 +392,7 @@ CASES: dict[str, Callable[[Release], None]] = {
         *(rotate_password, enable_tls, slow_update, slow_update_without_volumes, empty_master_first),
         *(partitioned_master, kill_all, delete_all_pods, enable_aof, scale_down, lose_sentinel_volumes),
         *(render_twice, scale_to_one, starve_sentinels),
-        *(upgrade_from_first_release, enable_authentication, restore_backup, migrate, other_values),
+        *(upgrade_from_first_release, upgrade_from_last_release),
+        *(enable_authentication, restore_backup, migrate, other_values),
     )
 }

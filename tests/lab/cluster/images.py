@@ -21,8 +21,8 @@ ROOT = Path(__file__).parents[3]
 CHART = ROOT / "docs" / "deploy" / "helm"
 PYTHON = re.findall(r"library/python:(\d+\.\d+)-", (CHART / "Containerfile").read_text())[0]
 """The version in the chart's image."""
-FIRST_RELEASE = "6f253960"
-"""The commit with chart 0.1.0."""
+FIRST_RELEASE, LAST_RELEASE = "6f253960", "750c067d"
+"""The commits with chart 0.1.0, and with the last chart for trio-sentinel 0.1.0."""
 PATH = "PATH=/usr/local/bin:/bin"
 OURS = {"Entrypoint": ["trio-sentinel"], "User": "65532:65532", "Env": [PATH.replace("=", "=/opt/trio-sentinel/bin:")]}
 TOOLS = ("sh", "cat", "cp", "cut", "grep", "head", "id", "ls", "mv", "seq", "sleep", "tar", "test", "timeout", "tr")
@@ -53,13 +53,27 @@ def make_images(place: Path) -> None:
 
 
 def make_first_release(place: Path) -> Path:
-    """Check out chart 0.1.0 into ``place/first-release``, and return the archive of its image with both programs."""
-    source, archive = place / "first-release", place / "first-release.tar"
+    """The archive of its image, which has the server too."""
+    server = _server(place, "valkey", place / "contents" / "bin")
+    return _make_release(place, FIRST_RELEASE, "trio-sentinel-valkey:0.1.0", server)
+
+
+def make_last_release(place: Path) -> Path:
+    """The archive of its image."""
+    return _make_release(place, LAST_RELEASE, "trio-sentinel-runtime:0.1.0", _tools(place))
+
+
+def chart_of(place: Path, commit: str) -> Path:
+    """It exists once the image of that release has been made."""
+    return place / commit / CHART.relative_to(ROOT)
+
+
+def _make_release(place: Path, commit: str, name: str, base: Files) -> Path:
+    source, archive = place / commit, place / f"{commit}.tar"
     source.mkdir(exist_ok=True)
-    _run("git", "-C", ROOT, "archive", "--output", archive, FIRST_RELEASE, "trio_sentinel", "docs/deploy/helm")
+    _run("git", "-C", ROOT, "archive", "--output", archive, commit, "trio_sentinel", "docs/deploy/helm")
     _run("tar", "-C", source, "-xf", archive)
-    files = {**_server(place, "valkey", place / "contents" / "bin"), **_runtime(place, source / "trio_sentinel")}
-    make(archive, "registry.example.com/trio-sentinel-valkey:0.1.0", OURS, files)
+    make(archive, f"registry.example.com/{name}", OURS, {**base, **_runtime(place, source / "trio_sentinel")})
     return archive
 
 

@@ -15,7 +15,7 @@ from typing import Any
 from tests.lab.cluster.cases import CASES
 from tests.lab.cluster.cluster import Cluster, Unavailable, open_cluster
 from tests.lab.cluster.events import EVENTS
-from tests.lab.cluster.images import make_first_release
+from tests.lab.cluster.images import make_first_release, make_last_release
 
 USUAL = ("delete-master", "kill-server")
 COMPARED = ("delete-master", "kill-container", "partition", "update-servers")
@@ -51,6 +51,8 @@ def run(given: argparse.Namespace) -> int:
         with open_cluster(place, nodes=given.nodes, keep=given.keep, cache=given.cache) as cluster:
             if "upgrade-from-first-release" in names:
                 cluster.load(make_first_release(place))
+            if "upgrade-from-last-release" in names:
+                cluster.load(make_last_release(place))
             if played := [name for name in names if name not in ("compare", "none")]:
                 results += _shown(cluster.play(*played, *options))
                 if given.times > 1:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from pathlib import Path
 
 from tests.lab.harness.servers import Flavour
@@ -10,6 +11,7 @@ from tests.lab.systemd.application import MASTER
 from tests.lab.systemd.containers import Container
 from tests.lab.systemd.guide import blocks
 from tests.lab.systemd.site import SERVER_UNIT, SETTLE_S, Site, expect
+from trio_sentinel.adapters.system import VERSION
 
 CONF = f"etc/trio-sentinel/servers/{MASTER}/server.conf"
 MB = 2**20
@@ -167,6 +169,28 @@ def upgrade_server(site: Site) -> None:
     site.user.follow("Upgrading servers that `init` installed")
     expect(set(before).isdisjoint(site.infos("run_id")), "a server still runs the old program")
     expect("Restarting" not in site.apply(), "a second run restarted a service")
+
+
+def upgrade(site: Site) -> None:
+    _change_version(site, None)
+
+
+def roll_back(site: Site) -> None:
+    _change_version(site, site.user.earlier)
+
+
+def _change_version(site: Site, commit: str | None) -> None:
+    """As in docs/upgrades.md."""
+    before = site.identities(), site.user.read("shop/passwords/shop/app"), site.user.read("shop/ca.crt")
+    site.user.check_out(commit)
+    site.user.type("pip install ~/trio-sentinel'[init]' && trio-sentinel init shop")
+    site.apply()
+    after = site.identities(), site.user.read("shop/passwords/shop/app"), site.user.read("shop/ca.crt")
+    expect(before == after, "a sentinel's state or a secret was replaced")
+    site.wait_ok()
+    for host in site.hosts:
+        running = json.loads(host.run("trio-sentinel status --json").stdout)["sentinel"]["version"]
+        expect((running == VERSION) == (commit is None), f"{host.machine} runs {running}")
 
 
 def uninstall(site: Site) -> None:

@@ -38,17 +38,29 @@ class User:
     workstation: Container
     flavour: Flavour
     transcript: Path
+    earlier: str | None = None
+    """The commit that sets the deployment up, unless the working tree does."""
 
-    def prepare(self, hosts: list[Container]) -> None:
-        """What the guide takes for granted: a checkout, Python and redis-cli on the workstation."""
+    def check_out(self, commit: str | None) -> None:
+        """Replace the workstation's checkout. None is the working tree."""
+        checkout = self.workstation.root / "root/trio-sentinel"
+        shutil.rmtree(checkout, ignore_errors=True)
+        checkout.mkdir()
+        if commit is not None:
+            archive = subprocess.check_output(["git", "archive", commit], cwd=ROOT)
+            subprocess.run(["tar", "-x", "-C", checkout], input=archive, check=True)
+            return
         listed = subprocess.check_output(
             ["git", "ls-files", "-z", "--cached", "--others", "--exclude-standard"], cwd=ROOT
         )
         for name in listed.decode().split("\0"):
             if (ROOT / name).is_file() and not name.startswith(("tests/", "docs/")):
-                target = self.workstation.root / "root/trio-sentinel" / name
-                target.parent.mkdir(parents=True, exist_ok=True)
-                shutil.copy(ROOT / name, target)
+                (checkout / name).parent.mkdir(parents=True, exist_ok=True)
+                shutil.copy(ROOT / name, checkout / name)
+
+    def prepare(self, hosts: list[Container]) -> None:
+        """What the guide takes for granted: a checkout, Python and redis-cli on the workstation."""
+        self.check_out(self.earlier)
         self.workstation.check(f"apt-get install -y python3-venv redis-tools; echo cd /root/trio-sentinel > {SESSION}")
         for host in hosts if self.flavour is Flavour.VALKEY9 else ():  # in place of a package
             shutil.copytree(VALKEY, host.root / "opt/valkey", symlinks=True)

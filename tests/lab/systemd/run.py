@@ -12,7 +12,7 @@ import itertools
 import shutil
 import time
 import traceback
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from pathlib import Path
 
 import redis
@@ -33,8 +33,17 @@ def permissions(site: Site) -> None:
         expect(tried and not passed, f"the application may run these at a sentinel: {passed}")
 
 
-STEPS: dict[str, Callable[[Site], None]] = {
-    step.__name__.replace("_", "-"): step
+def _name(step: Step) -> str:
+    return step.__name__.replace("_", "-")
+
+
+Step = Callable[[Site], None]
+UPGRADE: tuple[Step, ...] = (
+    *(faults.kill, changes.upgrade, faults.partition, changes.roll_back, faults.kill),
+    *(changes.upgrade, faults.reboot_all),
+)
+STEPS: dict[str, Step] = {
+    _name(step): step
     for step in (
         *(permissions, faults.kill, faults.partition, faults.reboot, faults.power_cut, faults.late_address),
         *(changes.switchover, changes.add_host, rotations.renew, rotations.password, rotations.all_secrets),
@@ -47,6 +56,7 @@ STEPS: dict[str, Callable[[Site], None]] = {
 
 def add_options(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--steps", nargs="*", choices=STEPS, default=list(STEPS), metavar="STEP", help=", ".join(STEPS))
+    parser.add_argument("--upgrade-from", metavar="COMMIT", help="set up with that release; upgrade, and roll back")
 
 
 def prepare(options: argparse.Namespace) -> str | None:
@@ -64,11 +74,11 @@ def run(options: argparse.Namespace) -> int:
             container.boot()
         for container in containers:
             container.wait_booted()
-        site = Site(User(workstation, options.servers, transcript), hosts, spare)
+        site = Site(User(workstation, options.servers, transcript, options.upgrade_from), hosts, spare)
         site.user.prepare([*hosts, spare])
         try:
             _set_up(site)
-            _under_load(site, options.steps)
+            _under_load(site, UPGRADE if options.upgrade_from else [STEPS[name] for name in options.steps])
             changes.uninstall(site)
         except redis.RedisError as error:
             raise Wrong(traceback.format_exc()) from error
@@ -95,7 +105,7 @@ def _set_up(site: Site) -> None:
     site.update_application()
 
 
-def _under_load(site: Site, steps: list[str]) -> None:
+def _under_load(site: Site, steps: Sequence[Step]) -> None:
     sentinels = [(host.address, 26379) for host in site.hosts]
     settings = {"machine": site.user.workstation.machine, "wait": (1, 1000), "retry_s": 0.1}
     clients = [
@@ -105,9 +115,9 @@ def _under_load(site: Site, steps: list[str]) -> None:
     print(f"{'step':14}{'seconds':>8}{'confirmed':>11}{'lost':>6}   longest gap: Sentinel, HAProxy", flush=True)
     with Writer(clients=clients) as writer:
         _wait_writes(writer)
-        for name in steps:
-            began = time.monotonic()
-            STEPS[name](site)
+        for step in steps:
+            name, began = _name(step), time.monotonic()
+            step(site)
             site.wait_ok()
             _wait_writes(writer)
             confirmed = [write for write in writer.writes if write.replicas]
