@@ -31,7 +31,11 @@ def _compare(rivals: Mapping[Kind, Rival], stock: Kind, name: str, rules: list[R
     if stock is Kind.REDIS7 and name in NOT_FOR_REDIS7:
         return used
     lines = {**STORIES, **GUARDED, **NAMED}[name]
-    found = unexplained(_told(rivals[stock], name, lines), _told(rivals[Kind.OURS], name, lines), rules, used)
+    ours = _told(rivals[Kind.OURS], name, lines)
+    found = unexplained(_told(rivals[stock], name, lines), ours, rules, used)
+    # Stock omits the flag `disconnected` for the instant in which it tries to connect. Only stock is asked again.
+    if found is not None and unexplained(tell(rivals[stock].port, lines), ours, rules, used) is None:
+        return used
     assert found is None, found
     return used
 
