@@ -105,7 +105,12 @@ def resources() -> str:
 def scaling() -> str:
     """Of trio-sentinel alone."""
     columns = {size: growth.measure(_both()[0], size, 1, 5) for size in (10, 100, 1000)}
-    rows = ((name, *(rounded(round(column[name], 1)) for column in columns.values())) for name in columns[10])
+
+    def cell(ms: float) -> str:
+        """The cost of monitoring is subtracted, so less than a millisecond is noise."""
+        return "under 1" if ms < 1 else rounded(round(ms, 1))
+
+    rows = ((name, *(cell(column[name]) for column in columns.values())) for name in columns[10])
     return table(("CPU time in ms", *(f"{size:,} masters" for size in columns)), rows)
 
 
