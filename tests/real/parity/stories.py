@@ -14,8 +14,7 @@ from tests.real.parity.masks import masked, name_of
 from tests.real.parity.wires import Items, Tree, Wire, encoded
 from trio_sentinel.wire.resp import split_words
 
-_MAY_CLOSE = ("quit", "acl|deluser", "client|kill")
-_MAY_CLOSE_SUBSCRIBER = "acl|setuser"
+_MAY_CLOSE = ("quit", "acl|deluser", "acl|setuser", "client|kill")
 _SILENT = 0.1
 _FOR_GOOD = 1000
 _BY_NAME = {"subscribe", "psubscribe", "unsubscribe", "punsubscribe"}
@@ -64,7 +63,6 @@ def tell(port: int, lines: Sequence[str | tuple[bytes, ...]]) -> list[Heard]:
     wires: dict[str, Wire] = {}
     heard: list[Heard] = []
     muted: dict[str, int] = {}  # how many lines of each will not be answered
-    subscribers: set[str] = set()
     try:
         for line in lines:
             who, words = _read(line)
@@ -82,10 +80,8 @@ def tell(port: int, lines: Sequence[str | tuple[bytes, ...]]) -> list[Heard]:
             silent = bool(muted.get(who)) or (command == "client|reply" and (was_muted or words[2].lower() != b"on"))
             timeout_s = _SILENT if muted.get(who) else 0.5 if silent else 2.0
             found = wire.ask(encoded(words), at_least=count, timeout_s=timeout_s, must_answer=not silent)
-            if command in _BY_NAME:
-                subscribers.add(who)
-            if command in _MAY_CLOSE or (command == _MAY_CLOSE_SUBSCRIBER and who in subscribers):
-                found += wire.read(timeout_s=_SILENT)  # on a busy machine the close comes well after the reply
+            if command in _MAY_CLOSE:  # on a busy machine the end of the connection comes well after the reply
+                found += wire.read(timeout_s=_SILENT)
             muted[who] = max(0, muted.get(who, 0) - 1)
             replies = _unordered(command, [masked(command, reply) for reply in found])
             heard.append(Heard(_printed(line), replies, wire.closed))

@@ -33,9 +33,8 @@ def _compare(rivals: Mapping[Kind, Rival], stock: Kind, name: str, rules: list[R
     lines = {**STORIES, **GUARDED, **NAMED}[name]
     ours = _told(rivals[Kind.OURS], name, lines)
     found = unexplained(_told(rivals[stock], name, lines), ours, rules, used)
-    # Stock omits the flag `disconnected` for the instant in which it tries to connect. Only stock is asked again.
-    if found is not None and unexplained(tell(rivals[stock].port, lines), ours, rules, used) is None:
-        return used
+    if found is not None and found.count(",disconnected") == 1:  # stock omits it while a connect is in progress
+        found = unexplained(tell(rivals[stock].port, lines), ours, rules, used)
     assert found is None, found
     return used
 
