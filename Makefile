@@ -6,7 +6,7 @@
 #   make servers the tests that depend on the server's behaviour, on another version (SERVER=/path/to/redis-server)
 #   make check   lint, types and import contracts only
 #   make bench   compare with the stock sentinels: minutes, figures only (ARGS='--quick --json out.json')
-#   make figures measure and print tables next to Redis Sentinel: as root, on idle cores (ARGS='--only outages')
+#   make figures measure everything in docs/performance.md, and write its tables: as root, on idle cores
 #   make soak    simulate random deployments in search of bugs (SECONDS=3600, JOBS=2, SEEDS=1..500, ARGS=--full)
 #   make scopes  delay or lose every message and save of a failover, in pairs (ARGS='--most 3 --steps 12 machine')
 #   make lab     list the long scenarios with real servers, or run one (ARGS='hosts --seed 7')

@@ -10,6 +10,7 @@ from pathlib import Path
 import pytest
 
 from tests.tools.figures import pages as figures
+from tests.tools.figures.__main__ import sections
 
 ROOT = Path(__file__).resolve().parents[2]
 PACKAGE = ROOT / "trio_sentinel"
@@ -69,16 +70,11 @@ def test_the_index_lists_every_page() -> None:
     assert {page.name for page in ROOT.glob("docs/*.md")} - listed == {"README.md"}
 
 
-def test_the_readme_quotes_the_measured_figures() -> None:
-    """Each figure in the cells of its comparison is in a table of performance.md, with its unit."""
-
-    def figures(text: str) -> set[str]:
-        cells = (cell for line in text.splitlines() if line.startswith("| ") for cell in line.split("|")[2:-1])
-        return set(re.findall(r"\d+(?:[.,]\d+)*(?: m?s\b)?", " | ".join(cells)))
-
-    comparison = (ROOT / "README.md").read_text().partition("## Compared with")[2].partition("\n## ")[0]
-    assert figures(comparison)
-    assert figures(comparison) - figures((ROOT / "docs/performance.md").read_text()) == set()
+def test_every_table_of_figures_is_generated_and_the_readme_has_the_first() -> None:
+    written = figures.blocks(figures.PERFORMANCE.read_text())
+    assert list(written) == list(sections(0))
+    assert all(text.startswith("| ") for text in written.values())
+    assert figures.blocks(figures.README.read_text()) == {"outages": written["outages"]}
 
 
 def test_writing_a_table_leaves_the_rest_of_the_page() -> None:

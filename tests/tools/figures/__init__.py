@@ -1,1 +1,1 @@
-"""Measures tables for docs/performance.md."""
+"""Measures everything in docs/performance.md, and writes its tables."""

@@ -1,4 +1,4 @@
-"""``make figures``: measure and print each table, and write it where docs/performance.md or the README has its marker.
+"""``make figures``: measure everything in docs/performance.md, and write its tables and the one in the README.
 
 Run it as root on idle cores. It needs the same programs as the labs ``haproxy`` and ``cluster``.
 """
