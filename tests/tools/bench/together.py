@@ -43,6 +43,7 @@ class Deployment:
     cpu: list[float] = Factory(list)
     """Of one sentinel in each period, in percent of a core."""
     rss_mib: float = 0.0
+    is_overloaded: bool = False
 
     def cpu_s(self) -> float:
         """Of one sentinel since its start."""
@@ -97,7 +98,8 @@ def measure(running: dict[tuple[int, str], Deployment], periods: int) -> None:
             one.cpu.append(100 * (one.cpu_s() - used_s) / took_s)
     for (masters, name), one in running.items():
         one.rss_mib = statistics.mean(rss_kib(child.pid) for child in one.sentinels) / 1024
-        if any("+sdown" in child.output() for child in one.sentinels):
+        one.is_overloaded = any("+sdown" in child.output() for child in one.sentinels)
+        if one.is_overloaded:
             print(f"Overload: {name} with {masters:,} masters marked an instance as down. Its figures are invalid.")
 
 

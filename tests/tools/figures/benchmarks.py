@@ -83,12 +83,12 @@ def by_fault() -> str:
 
 
 def resources() -> str:
-    """Both programs run at the same time, except with 1,000 masters: six such sentinels overload two cores."""
+    """Both programs run at the same time, except with 500 masters: six such sentinels overload two cores."""
     ours, stock = _both()
     rows = []
-    for is_mixed, sizes in ((False, (1, 10, 100)), (False, (1000,)), (True, (10, 100)), (True, (1000,))):
+    for is_mixed, sizes in ((False, (1, 10, 100)), (False, (500,)), (True, (10, 100)), (True, (500,))):
         found: dict[tuple[int, str], together.Deployment] = {}
-        for group in ([ours], [stock]) if 1000 in sizes else ([ours, stock],):
+        for group in ([ours], [stock]) if 500 in sizes else ([ours, stock],):
             with ExitStack() as running:
                 peers = stock if is_mixed else None
                 started = {(n, one.name): together.deploy(running, one, n, 1, peers) for n in sizes for one in group}
@@ -96,6 +96,8 @@ def resources() -> str:
             found |= started
         for size in sizes:
             pair = found[size, ours.name], found[size, stock.name]
+            if any(one.is_overloaded for one in pair):
+                raise RuntimeError(f"this machine is overloaded by {size} masters")
             cpu = _compared(*(statistics.median(one.cpu) for one in pair))
             memory = _compared(*(one.rss_mib for one in pair))
             rows.append((f"{size:,}" + ", mixed and with a client" * is_mixed, *cpu, *memory))
