@@ -167,6 +167,25 @@ def test_the_growth_of_a_replicas_file_may_have_come_from_the_new_master() -> No
     assert not losses(kit, R2)
 
 
+@pytest.mark.parametrize(("in_masters_file", "verdicts"), [(40_000, []), (10_000, ["lost"])])
+def test_a_replica_loses_only_what_its_file_has_beyond_the_masters(in_masters_file: int, verdicts: list[str]) -> None:
+    """Each WAIT puts a request for acknowledgements into the stream, and into no file."""
+    kit = healthy(aof_bytes=100)
+    replica = {"run_id": FIRST, "replid": "A", "keys": 9, "priority": 0, "repl_offset": FORK, "aof_bytes": 100}
+    kit.info(R1, replica_info(**replica))
+    kit.wait(100)
+    kit.servers[R1].info = replica_info(
+        **(replica | {"repl_offset": FORK + 70_000, "aof_bytes": 100 + 40_000, "master_link_up": False})
+    )
+    again = old_master(0, run_id=RESTARTED, replid="C", aof_bytes=100 + in_masters_file, uptime_ms=0, replicas=(R1, R2))
+    kit.info(MASTER, again)
+    kit.wait(1000)
+    kit.servers[R1].info = replica_info(**(replica | {"replid": "C"}))
+    kit.wait(40_000)
+    assert [one.why for one in losses(kit)] == [file_starts.MAY_BE_CUT]
+    assert [one.verdict for one in losses(kit, R1)] == verdicts
+
+
 def test_a_master_without_a_backlog_does_not_count_its_writes() -> None:
     kit = given()
     kit.hello(P1)

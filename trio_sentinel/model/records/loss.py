@@ -66,6 +66,8 @@ class Holding(Struct, eq=False, kw_only=True):
     """By `changes`, the stream after this offset has no write ..."""
     writes_after: int | None = None
     """... and the stream after this one has some."""
+    may_be_in_file: bool = False
+    """Whether the restarted master's append-only file is long enough for all its writes (``positions.py``)."""
     announced: bool = False
     """Whether its loss was reported as unknown because the server is down."""
     failed: bool = False
