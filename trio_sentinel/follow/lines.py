@@ -113,8 +113,14 @@ class Line:
 
 
 async def connect(where: Address, login: Login) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
-    """A connection to a sentinel or a server. Its user ends it with ``writer.transport.abort()``."""
-    return await asyncio.open_connection(where.host, where.port, ssl=login.tls)
+    """A connection to a sentinel or a server. Its user ends it with ``writer.transport.abort()``.
+
+    TLS is started separately: a cancelled ``open_connection`` would wait for the peer to end TLS, and the socket would
+    outlive the loop."""
+    reader, writer = await asyncio.open_connection(where.host, where.port)
+    if login.tls is not None:
+        await writer.start_tls(login.tls, server_hostname=where.host)
+    return reader, writer
 
 
 async def read_some(reader: asyncio.StreamReader) -> bytes:

@@ -1,17 +1,22 @@
 """The loop of the followers disturbs no program: not under gevent, and not at its exit."""
 
 import asyncio
+import itertools
 import selectors
 import socket
+import ssl
 import subprocess
 import sys
 import threading
+from contextlib import suppress
 
 import pytest
 
+from tests.lab.harness.certificates import Certificates
 from tests.unit.follow.fakes import LIMIT_S, FakeSentinel, FakeServer
-from trio_sentinel import NoMaster, follow_master
-from trio_sentinel.follow import hub
+from trio_sentinel import Address, NoMaster, follow_master
+from trio_sentinel.follow import hub, lines
+from trio_sentinel.follow.settings import Login
 
 AT_EXIT = """
 import atexit, sys
@@ -89,3 +94,41 @@ def test_an_unexpected_error_is_not_reported_as_a_timeout(monkeypatch: pytest.Mo
             if "injected" in str(raised.value):
                 return
     pytest.fail(str(raised.value))
+
+
+def test_a_tls_connection_that_is_cancelled_at_any_step_closes_its_socket(tmp_path, monkeypatch) -> None:
+    """The loop ends soon after the last follower, so closing cannot wait for the peer."""
+    certificates, ours = Certificates(tmp_path), []
+    login = Login(None, None, ssl.create_default_context(cafile=certificates.authority))
+    tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    tls.load_cert_chain(certificates.certificate, certificates.key)
+    sock_connect = asyncio.SelectorEventLoop.sock_connect
+    monkeypatch.setattr(
+        asyncio.SelectorEventLoop, "sock_connect", lambda *given: ours.append(given[1]) or sock_connect(*given)
+    )
+
+    async def connects_within(steps: int, listener: socket.socket) -> bool:
+        task, theirs = asyncio.create_task(lines.connect(Address(*listener.getsockname()), login)), None
+        for _ in range(steps):
+            await asyncio.sleep(0)
+            with suppress(BlockingIOError, ssl.SSLWantReadError):
+                if theirs is None:
+                    accepted, _ = listener.accept()
+                    accepted.setblocking(False)
+                    theirs = tls.wrap_socket(accepted, server_side=True, do_handshake_on_connect=False)
+                theirs.do_handshake()
+        task.cancel()
+        with suppress(asyncio.CancelledError):
+            (await task)[1].transport.abort()
+        await asyncio.sleep(0)
+        still_open = [one for one in ours if one.fileno() != -1]
+        if theirs is not None:
+            theirs.close()
+        assert not still_open
+        return not task.cancelled()
+
+    for steps in itertools.count():
+        with socket.create_server(("127.0.0.1", 0)) as listener:
+            listener.setblocking(False)
+            if asyncio.run(connects_within(steps, listener)):
+                break
