@@ -23,7 +23,7 @@ import trio
 from attrs import define
 
 from trio_sentinel.adapters.bundled_server import bundled_server
-from trio_sentinel.errors import CommandRefused, SentinelError, StartupError
+from trio_sentinel.errors import CommandRefused, FailoverFailed, SentinelError, StartupError
 from trio_sentinel.library.opening import open_sentinel
 from trio_sentinel.library.sentinel import Sentinel
 from trio_sentinel.model.inputs import TimingSetAsked
@@ -372,12 +372,15 @@ class LocalDeployment:
 
     async def _order_switchover(self, running: list[Sentinel]) -> None:
         """For up to two seconds after a failover most sentinels refuse another one. Then they are asked again, and also
-        where no replica is good enough: one that was just started may be soon."""
+        where no replica is good enough: one that was just started may be soon. On a busy machine an attempt can time
+        out, and is retried."""
         patience_s = trio.current_time() + STARTING_S
         while True:
             for sentinel in running:
                 try:
-                    return await sentinel.failover(self.name, coordinated=True)
+                    return await sentinel.failover(self.name, coordinated=True, wait=True)
+                except FailoverFailed:
+                    patience_s = trio.current_time() + STARTING_S
                 except CommandRefused as refusal:
                     starting = refusal.code == "NOGOODSLAVE" and trio.current_time() < patience_s
                     if refusal.code != "INPROG" and not starting:
