@@ -676,6 +676,30 @@ def test_the_wait_for_a_missing_server_begins_when_the_others_answer() -> None:
     assert_recovers(made)
 
 
+def test_after_a_power_failure_a_server_is_awaited_for_as_long_as_it_loads() -> None:
+    made = with_files()
+    first, second, third = servers(made)
+    lose_power(made, third)
+    start(made, first, second)
+    third.restart(made.cluster.new_id(), loading_ms=40_000)
+    assert 40 < made.advance_until(lambda: any(one.accepts_writes for one in servers(made))) < 45
+    assert third.accepts_writes
+    assert_recovers(made)
+
+
+def test_a_server_that_keeps_crashing_while_it_loads_is_not_awaited_forever() -> None:
+    made = with_files()
+    first, second, third = servers(made)
+    lose_power(made, first, second)
+    start(made, first, second)
+    for _ in range(4):
+        third.restart(made.cluster.new_id(), loading_ms=40_000)
+        made.advance(7)
+        made.kill(third.address)
+        made.advance(1)
+    assert first.accepts_writes or second.accepts_writes
+
+
 def test_the_writes_after_a_rewrite_count(monkeypatch: pytest.MonkeyPatch) -> None:
     made = with_files()
     second = servers(made)[1]

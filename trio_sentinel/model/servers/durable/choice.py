@@ -59,11 +59,14 @@ def reachable(s: Situation, master: Master) -> list[Address]:
     found = []
     for address in membership.members(master):
         observed = s.server(master, address)
-        answers = observed.silent_since_ms is None or s.now_ms - observed.silent_since_ms <= SILENT_MS
         obeys = not (observed.loading or observed.denied_commands or observed.ping_error)
-        if answers and obeys and identity.is_ours(observed) and observed.data is not None:
+        if _answers(s, observed) and obeys and identity.is_ours(observed) and observed.data is not None:
             found.append(address)
     return found
+
+
+def _answers(s: Situation, observed: ServerObservation) -> bool:
+    return observed.silent_since_ms is None or s.now_ms - observed.silent_since_ms <= SILENT_MS
 
 
 def expected(s: Situation, master: Master, *, master_lost: bool = False) -> Choice:
@@ -111,10 +114,14 @@ def _counted(holders: Mapping[Address, Holder], replicas: int) -> list[Holder]:
 
 
 def _has_waited(s: Situation, master: Master, holders: Mapping[Address, Holder]) -> bool:
-    """Since this sentinel has seen the restarted servers. Uptimes would not do: after a partition, the missing server
-    may be back for all other sentinels, or for this one in a moment."""
-    restarted = (s.server(master, one) for one, holder in holders.items() if holder is Holder.FROM_FILE)
-    return all(s.now_ms - one.durability.seen_at_ms >= POWER_FAILURE_MS for one in restarted)
+    """Whether the missing servers have had their time to come back. It runs from when this sentinel saw the others:
+    after a partition, uptimes say nothing. One that is back is given the time to load its file, and to be detached."""
+    restarted = [s.server(master, one) for one, holder in holders.items() if holder is Holder.FROM_FILE]
+    missing = [s.server(master, one) for one in membership.members(master) if holders.get(one) is Holder.MISSING]
+    back = [one for one in missing if one.command.open and _answers(s, one)]
+    times_ms = [one.durability.seen_at_ms for one in (*restarted, *back)]
+    times_ms += [s.now_ms if one.loading else one.loading_changed_at_ms for one in back]
+    return all(s.now_ms - at_ms >= POWER_FAILURE_MS for at_ms in times_ms)
 
 
 def _too_few(s: Situation, master: Master, holders: Mapping[Address, Holder]) -> Reason:
