@@ -145,6 +145,25 @@ def test_published_messages_are_no_lost_writes(aof_bytes: int, stays: bool) -> N
     assert (promoted(kit), kit.master.ledger.newest) == (([], NEW) if stays else ([R1], OLD))
 
 
+@pytest.mark.parametrize(
+    "replica", [{"aof_bytes": None}, {"aof_bytes": 300}], ids=["without a file", "with a rewritten file"]
+)
+@pytest.mark.parametrize(
+    ("aof_bytes", "more_keys", "stays"),
+    [(45_700, 0, True), (20_700, 0, False), (45_700, 500, False)],
+    ids=["a WAIT after each write", "too short for that", "keys are missing"],
+)
+def test_what_wait_may_have_added_is_no_lost_write(replica, aof_bytes: int, more_keys: int, stays: bool) -> None:
+    """The replicas have received 100,000 bytes, and no file of theirs shows how many were writes."""
+    kit = deployment(aof_bytes=700, keys=5)
+    kit.wait(4000)
+    for address in (R1, R2):
+        reports(kit, address, repl_offset=101_000, keys=5 + more_keys, **replica, **NO_LINK)
+    restarts(kit, MASTER, replid=NEW, written_offset=0, aof_bytes=aof_bytes, loaded_keys=5)
+    kit.wait(3000)
+    assert (promoted(kit), kit.master.ledger.newest) == (([], NEW) if stays else ([R1], OLD))
+
+
 @pytest.mark.parametrize(("written", "stays"), [(1200, False), (900_000, True)])
 def test_a_master_that_has_written_more_than_it_lost_stays(written: int, stays: bool) -> None:
     kit = deployment(replicas=1)

@@ -66,8 +66,8 @@ class Holding(Struct, eq=False, kw_only=True):
     """By `changes`, the stream after this offset has no write ..."""
     writes_after: int | None = None
     """... and the stream after this one has some."""
-    may_be_in_file: bool = False
-    """Whether the restarted master's append-only file is long enough for all its writes (``positions.py``)."""
+    non_write_bytes: int | None = None
+    """As in `Dataset`, when it reached `offset`."""
     announced: bool = False
     """Whether its loss was reported as unknown because the server is down."""
     failed: bool = False
@@ -106,6 +106,13 @@ class Rescue(Struct, eq=False, kw_only=True):
     writer: Address
     """The ledger's newest entry before it, and the master."""
     is_reported: bool = False
+
+
+class FileTail(NamedTuple):
+    """The master's offset at its last INFO before a restart, and how much its append-only file has grown since."""
+
+    offset: int
+    size: int
 
 
 class Mark(NamedTuple):

@@ -8,6 +8,7 @@ from msgspec.structs import replace
 
 from trio_sentinel.model.observations import NEVER_SYNCED_MS, Dataset, ServerObservation
 from trio_sentinel.model.records.ledger import NO_REPLID, Fork, Point, note_fork
+from trio_sentinel.model.records.loss import FileTail
 from trio_sentinel.model.servers.data.positions import file_growth, heard_replicas, is_rewritten
 from trio_sentinel.model.servers.data.writes import DELETION_BYTES, hello_bytes
 from trio_sentinel.model.situation import Situation
@@ -52,7 +53,9 @@ def note(s: Situation, master: Master, observed: ServerObservation, reading: Inf
         if (fork := _unreported_fork(s, master, observed, data, reading.backlog_from)) is not None:
             forks[replid] = fork
     if len(forks) > MAX_FORKS:
-        del forks[next(iter(forks))]
+        oldest = next(iter(forks))
+        del forks[oldest]
+        s.lineage(master).file_tails.pop(oldest, None)
     observed.data = data
 
 
@@ -63,15 +66,15 @@ def _is_promoted(reading: InfoReading) -> bool:
     return reading.replid2 is not None and not is_from_dump
 
 
-def _non_write_bytes(at_master: ServerObservation, before: Dataset | None, data: Dataset) -> int:
+def _non_write_bytes(at_master: ServerObservation, before: Dataset | None, data: Dataset) -> int | None:
     """The new `Dataset.non_write_bytes`. The sum restarts with the interval in which the master last reported, so
     it covers at least the time that the growth of the master's file is compared over."""
     grown = file_growth(before, data.aof_bytes)
     if before is None or grown is None or (before.run_id, before.point.replid) != (data.run_id, data.point.replid):
-        return 0
+        return None
     last = at_master.data if at_master.restart is None else at_master.restart.had
     earlier = before.non_write_bytes if last is not None and last.at_ms < before.at_ms else 0
-    return earlier + max(0, data.point.offset - before.point.offset - grown)
+    return None if earlier is None else earlier + max(0, data.point.offset - before.point.offset - grown)
 
 
 def _unreported_fork(
@@ -101,10 +104,10 @@ def _unreported_fork(
         return None if recorded is None else Fork(*recorded, base)
     if (grown := file_growth(before, data.aof_bytes)) is None or is_rewritten(before, data):
         return None
-    if (
-        grown and observed.is_configured_master and not s.confirmations(master)
-    ):  # hellos are in the stream, and not in the file
-        grown += hello_bytes(s, master, (observed.command.lost_at_ms or s.now_ms) - before.at_ms)
+    if observed.is_configured_master:
+        s.lineage(master).file_tails[replid] = FileTail(before.point.offset, grown)
+        if grown and not s.confirmations(master):  # hellos are in the stream, and not in the file
+            grown += hello_bytes(s, master, (observed.command.lost_at_ms or s.now_ms) - before.at_ms)
     return Fork(before.point.replid, before.point.offset + grown, base)
 
 

@@ -37,7 +37,7 @@ def note(s: Situation, master: Master, observed: ServerObservation, reading: Inf
         return  # it restarted from an older file, or has begun a full resynchronisation
     _note_counters(held, offset, reading)
     if offset > held.offset:
-        held.offset, held.reached_at_ms, held.may_be_in_file = offset, s.now_ms, False
+        held.offset, held.reached_at_ms, held.non_write_bytes = offset, s.now_ms, data.non_write_bytes
     held.had_keys = held.had_keys or not data.empty
     if data.as_master:
         held.wrote, held.final = True, False
@@ -50,8 +50,6 @@ def note(s: Situation, master: Master, observed: ServerObservation, reading: Inf
     else:
         held.counted = held.counted or (reading.replid2 is not None and not held.restarted)
         held.final = held.wrote or s.follows(observed, master.current_address)
-        if (at_master := s.server(master)).restart is not None and at_master.data is not None:
-            held.may_be_in_file = positions.has_all_writes(at_master.restart.had, at_master.data, data)
 
 
 def _file_of(s: Situation, master: Master, observed: ServerObservation, reading: InfoReading) -> str | None:

@@ -243,7 +243,7 @@ def _where(s: Situation, is_down: bool, has_restarted: bool) -> str:
 
 def _verdict(s: Situation, master: Master, tail: _Tail, kept: dict[str, int]) -> Verdict:
     """A salvage has counted the writes, but cannot tell a client's deletion from expiry. Without one, the counters of
-    INFO give bounds. A fork in an append-only file is estimated too early, because the file has only the writes."""
+    INFO give bounds."""
     old, mark, salvage = tail.holdings, tail.mark, tail.salvage
     removed_keys = sum(one.removed_keys for one in old.values()) - (0 if mark is None else mark.removed_keys)
     if (salvage.commands or 0) > (salvage.deletions if removed_keys else 0):
@@ -255,6 +255,6 @@ def _verdict(s: Situation, master: Master, tail: _Tail, kept: dict[str, int]) ->
     began_ms = min(one.started_at_ms for one in old.values()) if mark is None else mark.at_ms
     length_ms = max(one.reached_at_ms for one in old.values()) - began_ms + s.state.timing.publish_period_ms
     found = writes.beyond(s, master, old, kept, size=tail.size, length_ms=length_ms, removed_keys=max(0, removed_keys))
-    if found.at_least and not (salvage.commands or all(one.may_be_in_file for one in old.values())):
+    if found.at_least and not salvage.commands:
         return "lost"
     return "unknown" if not tail.is_exact else "possible" if found.at_most else "none"

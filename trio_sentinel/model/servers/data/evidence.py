@@ -36,8 +36,6 @@ def _outweighs_new_writes(s: Situation, master: Master, observed: ServerObservat
     at_master = s.server(master)
     mine, its, restart = at_master.data, observed.data, at_master.restart
     assert mine is not None and its is not None and restart is not None
-    if not mine.empty and positions.has_all_writes(restart.had, mine, its):
-        return False
     is_evident = lost.at_least > 0 or mine.empty or _has_more_keys(its, mine)
     serving_ms = mine.at_ms - restart.serves_since_ms
     return is_evident and lost.at_most > _writes(s, master, at_master, observed, serving_ms).at_least

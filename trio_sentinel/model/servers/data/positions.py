@@ -36,14 +36,6 @@ def is_rewritten(before: Dataset, restarted: Dataset) -> bool:
     return before.aof_rewriting or (bool(restarted.loaded_keys) and restarted.aof_base_bytes > before.aof_base_bytes)
 
 
-def has_all_writes(had: Dataset | None, restarted: Dataset, replica: Dataset) -> bool:
-    """Whether the append-only file of a restarted master has grown by as much as that of its replica."""
-    grown = file_growth(had, restarted.aof_bytes)
-    if had is None or grown is None or had.point.replid != replica.point.replid:
-        return False
-    return replica.point.offset - replica.non_write_bytes <= had.point.offset + grown
-
-
 # ---------------------------------------------------------------- in sync or not
 
 
