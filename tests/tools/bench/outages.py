@@ -203,10 +203,12 @@ FAULTS: Final[dict[Callable[[Deployment], None], str]] = {
     crash: f"The master's process crashes, and is restarted after {RESTART_S:g} s",
     dead_host: "The master's host dies",
     partition: f"The master's host is partitioned from the others for {PARTITION_S:g} s, but not from the client",
-    planned_move: "The master is moved on request (`SENTINEL FAILOVER ... COORDINATED`)",
+    planned_move: "A planned switchover (Valkey's `SENTINEL FAILOVER ... COORDINATED`)",
     rolling_restart: f"The hosts reboot one after the other, each off for {OFF_S:g} s",
     reboot: f"All hosts reboot together, off for {OFF_S:g} s",
-    power_failure: f"All hosts lose power for {OFF_S:g} s, and the last {UNSYNCED_S:g} s of their files",
+    power_failure: (
+        f"All hosts lose power for {OFF_S:g} s; the last {UNSYNCED_S:g} s of writes had not reached their disks"
+    ),
 }
 
 
@@ -261,7 +263,7 @@ def measure(samples: int, only: Collection[str] = ()) -> dict[str, dict[Setup, l
 def _cell(outages: Sequence[Outage]) -> str:
     seconds = statistics.median(one.seconds for one in outages)
     lost, confirmed = max(one.lost for one in outages), max(one.confirmed_lost for one in outages)
-    loss = f"{lost:,} lost ({confirmed:,} confirmed)" if lost else "none lost"
+    loss = f"{lost:,} lost ({confirmed:,} of them confirmed)" if lost else "none lost"
     return f"{seconds:.{2 if seconds < 1 else 1}f} s, {loss}"
 
 
