@@ -682,7 +682,11 @@ def test_after_a_power_failure_a_server_is_awaited_for_as_long_as_it_loads() -> 
     lose_power(made, third)
     start(made, first, second)
     third.restart(made.cluster.new_id(), loading_ms=40_000)
-    assert 40 < made.advance_until(lambda: any(one.accepts_writes for one in servers(made))) < 45
+    made.advance(20)
+    made.freeze(third.address)  # as on a large key, or a slow disk
+    made.advance(8)
+    third.thaw()
+    assert 12 < made.advance_until(lambda: any(one.accepts_writes for one in servers(made))) < 25
     assert third.accepts_writes
     assert_recovers(made)
 

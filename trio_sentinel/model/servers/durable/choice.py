@@ -59,14 +59,11 @@ def reachable(s: Situation, master: Master) -> list[Address]:
     found = []
     for address in membership.members(master):
         observed = s.server(master, address)
+        answers = observed.silent_since_ms is None or s.now_ms - observed.silent_since_ms <= SILENT_MS
         obeys = not (observed.loading or observed.denied_commands or observed.ping_error)
-        if _answers(s, observed) and obeys and identity.is_ours(observed) and observed.data is not None:
+        if answers and obeys and identity.is_ours(observed) and observed.data is not None:
             found.append(address)
     return found
-
-
-def _answers(s: Situation, observed: ServerObservation) -> bool:
-    return observed.silent_since_ms is None or s.now_ms - observed.silent_since_ms <= SILENT_MS
 
 
 def expected(s: Situation, master: Master, *, master_lost: bool = False) -> Choice:
@@ -115,12 +112,12 @@ def _counted(holders: Mapping[Address, Holder], replicas: int) -> list[Holder]:
 
 def _has_waited(s: Situation, master: Master, holders: Mapping[Address, Holder]) -> bool:
     """Whether the missing servers have had their time to come back. It runs from when this sentinel saw the others:
-    after a partition, uptimes say nothing. One that is back is given the time to load its file, and to be detached."""
+    after a partition, uptimes say nothing. For one that is connected again, it runs from the last sign of loading."""
     restarted = [s.server(master, one) for one, holder in holders.items() if holder is Holder.FROM_FILE]
     missing = [s.server(master, one) for one in membership.members(master) if holders.get(one) is Holder.MISSING]
-    back = [one for one in missing if one.command.open and _answers(s, one)]
+    back = [one for one in missing if one.command.open]
     times_ms = [one.durability.seen_at_ms for one in (*restarted, *back)]
-    times_ms += [s.now_ms if one.loading else one.loading_changed_at_ms for one in back]
+    times_ms += [one.last_ok_at_ms if one.loading else one.loading_changed_at_ms for one in back]
     return all(s.now_ms - at_ms >= POWER_FAILURE_MS for at_ms in times_ms)
 
 
