@@ -16,7 +16,8 @@ from redis.backoff import NoBackoff
 from redis.retry import Retry
 
 from tests.lab.harness.servers import redis62_binary
-from trio_sentinel.errors import StartupError
+from trio_sentinel.errors import FailoverFailed, StartupError
+from trio_sentinel.library.sentinel import Sentinel
 from trio_sentinel.model.values import Address
 from trio_sentinel.testing import CLIENT, LocalDeployment, MasterTimeout
 
@@ -119,6 +120,17 @@ def test_a_switchover_loses_no_write(deployment: LocalDeployment) -> None:
     assert new != old
     with client(new) as server:
         assert len(server.keys("write:*")) == 100
+
+
+def test_an_aborted_switchover_is_retried(deployment: LocalDeployment, monkeypatch: pytest.MonkeyPatch) -> None:
+    async def aborted(*_args, **_options):
+        monkeypatch.setattr(Sentinel, "failover", failover)
+        raise FailoverFailed("the attempt timed out")
+
+    failover, old = Sentinel.failover, deployment.master
+    monkeypatch.setattr(Sentinel, "failover", aborted)
+    assert deployment.switchover() != old
+    assert Sentinel.failover is failover, "the first attempt was aborted"
 
 
 def test_a_second_entry_leaves_a_running_deployment_alone(deployment: LocalDeployment) -> None:
