@@ -123,7 +123,8 @@ def test_a_switchover_loses_no_write(deployment: LocalDeployment) -> None:
 
 
 def test_an_aborted_switchover_is_retried(deployment: LocalDeployment, monkeypatch: pytest.MonkeyPatch) -> None:
-    async def aborted(*_args, **_options):
+    async def aborted(*_args, wait=False, **_options):
+        assert wait, "only a caller that waits learns of an abort"
         monkeypatch.setattr(Sentinel, "failover", failover)
         raise FailoverFailed("the attempt timed out")
 
