@@ -347,7 +347,7 @@ class Cluster:
     def _is_overtaxed(self, stock: SimSentinel) -> bool:
         """Whether the quorum needs every sentinel although this one is slow to save, or one sentinel is enough although
         this one is disconnected at each promotion for longer than `down-after-milliseconds`."""
-        stalls = stock.save_ms[1] >= STOCK_STALL_MS
+        stalls = stock.save_ms[1] + stock.fsyncs_ms >= STOCK_STALL_MS
         return any(
             (stalls and settings.quorum >= len(self.sentinels))
             or (settings.quorum == 1 and settings.down_after_ms < STOCK_BLIND_MS)

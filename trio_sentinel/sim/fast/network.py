@@ -101,6 +101,8 @@ class Connection:
     closed: bool = False
     orphan_until_ms: int = 0
     """Until when the host tries to deliver the rest of a closed connection."""
+    is_unread: bool = False
+    """Whether a server that waits for its disk has commands of this connection in its socket buffer."""
     out: Direction = Factory(Direction)
     back: Direction = Factory(Direction)
     slots: deque[list[Any]] = Factory(deque)
@@ -361,6 +363,11 @@ class Network:
             if connection.out.waiting and not self._is_over(connection):
                 self._empty(connection, connection.out)
 
+    def deliver_unread(self, connection: Connection) -> None:
+        """Deliver what waited for a server's disk, even if the connection is closed by now."""
+        connection.is_unread = False
+        self._empty(connection, connection.out)
+
     def _try_again(self, connection: Connection, line: Direction) -> None:
         over = self._is_over(connection)
         if over and line is connection.back:
@@ -373,10 +380,11 @@ class Network:
             self.world.after(line.retry_ms, self._try_again, connection, line)
 
     def _may_still_come(self, connection: Connection) -> bool:
-        """Whether the rest of a closed connection may still be read. A frozen process has it in its buffers, and a cut
-        may end in time. A server that holds a command back drops it when the connection is closed."""
+        """Whether the rest of a closed connection may still be read. A frozen or blocked process has it in its
+        buffers, and a cut may end in time. A server that holds a command back drops it when the connection is
+        closed."""
         far = connection.far
-        if far.frozen:
+        if far.frozen or (connection.is_unread and far.up and far.life == connection.far_life):
             return True
         unsent = not far.host_up or not self.reaches(connection.here, connection.there)
         return unsent and self.world.now_ms < connection.orphan_until_ms

@@ -8,13 +8,15 @@ from __future__ import annotations
 
 import enum
 from collections import deque
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from typing import ClassVar
 
 from attrs import Factory, define, evolve, field, frozen
 
 from trio_sentinel.model.values import Address, Epoch, Marker, Position
 from trio_sentinel.sim.fast.data import Dataset, Write
+from trio_sentinel.sim.fast.hardware import INSTANT, MANIFEST_FSYNCS, REPLACE_FSYNCS, Hardware
+from trio_sentinel.sim.fast.main_thread import MainThread
 from trio_sentinel.sim.fast.network import Network
 from trio_sentinel.sim.fast.persistence import Disk, Dump, Persistence, Rewrite
 from trio_sentinel.sim.fast.replication import Feed, Progress, ReplicationData, Start
@@ -92,6 +94,9 @@ class Node:
     key_range: tuple[int, int] = (900, 1100)
     """How many keys there are after a write."""
     disk: Disk = Factory(Disk)
+    hardware: Hardware = INSTANT
+    """It can be replaced at any time. What has begun keeps its length."""
+    thread: MainThread = Factory(MainThread, takes_self=True)
     stream: Stream = Factory(lambda self: self._new_stream(), takes_self=True)
     valkey: bool = False
     """Valkey 9.1 behaves like Redis 7.2, but at offset 0 it sends its replicas a PING within a second."""
@@ -114,7 +119,7 @@ class Node:
     syncing: bool = False
     """Whether the master is sending a full copy."""
     resync_ms: tuple[int, int] = (0, 0)
-    """How long a full copy takes."""
+    """How long a full copy takes, in addition to what follows from the `hardware`."""
     sync_delay_ms: int = 0
     """How long it waits before it sends a full copy (``repl-diskless-sync-delay``)."""
     backlog_writes: int = 1_000_000
@@ -145,6 +150,8 @@ class Node:
     _cut_at: Marker | None = None
     _load: Load | None = None
     _rewrite: Rewrite = Factory(Rewrite)
+    _first_rewrite: Rewrite | None = None
+    """The rewrite after a full copy, while it runs. Until its end, the append-only file has the data from before."""
     _unsaved_changes: int = 0
     _dumped_at_ms: int = Factory(lambda self: self.world.now_ms, takes_self=True)
     _pinged_at_ms: int = Factory(lambda self: self.world.now_ms, takes_self=True)
@@ -157,6 +164,19 @@ class Node:
     def runs(self) -> bool:
         """Whether its process is there and not frozen."""
         return self.up and not self.frozen
+
+    @property
+    def responds(self) -> bool:
+        """Whether it runs, and does not wait for its disk."""
+        return self.runs and not self.thread.is_blocked
+
+    @property
+    def rewrites_aof(self) -> bool:
+        """``aof_rewrite_in_progress``"""
+        return self._first_rewrite is not None
+
+    def _hardware_for(self, data: Dataset) -> Hardware:
+        return self.hardware if data.all_keys else self.hardware.without_data
 
     @property
     def loading(self) -> bool:
@@ -211,7 +231,7 @@ class Node:
 
     def has_on_disk(self, write: Write) -> bool:
         """Whether it would have `write` after a restart. If it runs: after SIGKILL and a restart."""
-        if self.up and self.load is None and self.disk.survives(power_failure=False):
+        if self.up and self._can_save and self.disk.survives(power_failure=False):
             return self.has(write)
         return self.disk.file is not None and self.disk.file.data.has(write)
 
@@ -288,8 +308,12 @@ class Node:
         if stream.continues(replica.stream) and self.offset - replica.offset <= self.backlog_writes:
             return Start(self.data, stream.replid, stream.offset, full=False)
         stream.ensure_backlog()
-        loading_ms = self.world.random.randint(*replica.resync_ms) // LOADING_SHARE
-        return Start(self.data, stream.replid, stream.offset, full=True, loading_ms=loading_ms)
+        self.thread.block(self._hardware_for(self.data).fork_ms)
+        drawn_ms = self.world.random.randint(*replica.resync_ms) // LOADING_SHARE
+        hardware = replica._hardware_for(self.data)
+        sending_ms = self.sync_delay_ms + LOADING_SHARE * drawn_ms + hardware.transfer_ms
+        loading_ms = drawn_ms + replica._storing_ms + hardware.load_ms
+        return Start(self.data, stream.replid, stream.offset, full=True, sending_ms=sending_ms, loading_ms=loading_ms)
 
     def hear_acknowledgement(self, replica: Node) -> None:
         """A replica reports its offset. A write counts as confirmed as soon as enough replicas have it, even if their
@@ -331,7 +355,7 @@ class Node:
 
     def _reaches_master(self) -> bool:
         master = self._master_server()
-        if master is None or not master.runs or not master.host_up:
+        if master is None or not master.responds or not master.host_up:
             return False
         return self.network.connects(self.address.host, master.address.host)
 
@@ -370,6 +394,10 @@ class Node:
         if self.master != wanted or not self.runs or life != self.life or self.feed is not None:
             return
         master = self._master_server()
+        for end in (self, master):
+            if end is not None and end.thread.is_blocked:
+                end.thread.read_later(self._sync, wanted, life)
+                return
         if master is None or master is self or not self._reaches_master() or master.loading or self.loading:
             return  # the cron tries again
         if master.master is not None and not master.link_up:
@@ -379,8 +407,7 @@ class Node:
         self.feed = master.feeds[self.address] = Feed(master, self, master.life)
         start = master.answer_psync(self)
         self.syncing = start.full
-        delay_ms = master.sync_delay_ms if start.full else 0
-        self.feed.send(start, takes_ms=delay_ms + LOADING_SHARE * start.loading_ms)
+        self.feed.send(start, takes_ms=start.sending_ms)
 
     def join(self) -> None:
         """Begin as a replica whose link is up and that has all data of its master."""
@@ -418,7 +445,9 @@ class Node:
             before = evolve(self.stream, resumable=False, backlog_from=None)
             self.save()  # an append-only file keeps the old data until the copy is loaded
             self._begin_load(start.loading_ms, before, at_start=False)
+            self.thread.block(self._storing_ms)
         if start.full:
+            self._first_rewrite = None
             self._earlier.clear()
         else:
             self._count_changes(start.data)
@@ -434,6 +463,11 @@ class Node:
         if self.load is None:
             self._link_comes_up()
 
+    @property
+    def _storing_ms(self) -> int:
+        """Before it loads a full copy, it makes that its dump, and closes its append-only file."""
+        return (REPLACE_FSYNCS + (self.disk.mode is Persistence.AOF)) * self.hardware.fsync_ms
+
     def _link_comes_up(self) -> None:
         self.link_up, self.never_linked, self.syncing = True, False, False
         self.linked_at_ms = self.world.now_ms
@@ -442,7 +476,7 @@ class Node:
     @property
     def reads_nothing(self) -> bool:
         """Whether data from the master has to wait."""
-        return self.frozen or self.loading
+        return self.frozen or self.loading or self.thread.is_blocked
 
     def _replica_cron(self) -> None:
         """Check the replication link and open it again."""
@@ -500,9 +534,44 @@ class Node:
         """BGREWRITEAOF"""
         self._rewrite = Rewrite(self.data, self.stream.offset)
 
+    def _begin_first_rewrite(self) -> None:
+        """Valkey 9.1 needs no child process: the copy becomes the base of the file."""
+        self._first_rewrite = self._rewrite
+        length_ms = 0 if self.valkey else self._hardware_for(self.data).aof_rewrite_ms
+        if length_ms:
+            self.world.after(length_ms, self._end_first_rewrite, self._rewrite)
+        else:
+            self._end_first_rewrite(self._rewrite)
+
+    def _end_first_rewrite(self, rewrite: Rewrite) -> None:
+        if rewrite is self._first_rewrite:
+            self._first_rewrite = None
+            self.save()
+            self.thread.block(MANIFEST_FSYNCS * self.hardware.fsync_ms)
+
+    @property
+    def _can_save(self) -> bool:
+        return self.load is None and not self.rewrites_aof
+
+    def _save_in_background(self) -> None:
+        """The fsync of each second, or BGSAVE. The file gets the data of this moment when that is done."""
+        is_aof = self.disk.mode is Persistence.AOF
+        length_ms = self.hardware.fsync_ms if is_aof else self._hardware_for(self.data).save_ms
+        if not length_ms:
+            (self.save if is_aof else self.save_dump)()
+        elif self._can_save:
+            now_ms = self.world.now_ms
+            self.disk.saved_at_ms = now_ms + (max(0, length_ms - CRON_MS) if is_aof else length_ms)
+            self.world.after(length_ms, self._saved, self._dump(), self.disk.writes, self.life, self._unsaved_changes)
+
+    def _saved(self, dump: Dump, writes: int, life: int, changes: int) -> None:
+        if self.up and life == self.life and self.disk.put_if_newer(dump, writes):
+            if self.disk.mode is not Persistence.AOF:
+                self._dumped_at_ms, self._unsaved_changes = self.world.now_ms, self._unsaved_changes - changes
+
     def save(self) -> None:
-        """Bring the file up to date. A server that loads cannot."""
-        if self.load is None:
+        """Bring the file up to date. A server cannot while it loads, or has no append-only file for its data yet."""
+        if self._can_save:
             self.disk.put(self._dump())
             self.disk.saved_at_ms = self.world.now_ms
 
@@ -534,7 +603,7 @@ class Node:
         if self.loading:
             self.condition = Condition.WELL
         if not load.at_start and self.disk.mode is Persistence.AOF:
-            self.save()
+            self._begin_first_rewrite()
         if feed is not None and self.feed is feed:
             self._link_comes_up()
 
@@ -548,10 +617,10 @@ class Node:
         if life != self.life or not self.up:
             return
         self.world.after(CRON_MS, self.cron, life)
-        if self.frozen:
+        if not self.responds:
             return
         if self.disk.is_due(self.world.now_ms):
-            (self.save if self.disk.mode is Persistence.AOF else self.save_dump)()
+            self._save_in_background()
         if self.master is not None:
             self._replica_cron()
         elif self.load is None:
@@ -566,7 +635,8 @@ class Node:
             self.save()
         self._saw_exit = not with_host if self.up else self._saw_exit
         self.up, self.host_up, self.frozen, self._load = False, not with_host, False, None
-        self.touched_at_ms = self.world.now_ms
+        self.touched_at_ms, self._first_rewrite = self.world.now_ms, None
+        self.thread.end()
         for feed in self.feeds.values():
             feed.source_dies(quietly=with_host)
         self.feeds.clear()
@@ -575,8 +645,27 @@ class Node:
         if self.feed is not None:
             self.feed.close()
 
-    def shut_down(self) -> None:
-        """SIGTERM: save, unless persistence is off, and exit. It does not wait for replicas that lag."""
+    def shut_down(self, then: Callable[[], object] | None = None) -> None:
+        """SIGTERM: save, unless persistence is off, and exit. It does not wait for replicas that lag. On slow
+        `hardware` it is still up when this returns. `then` is called after the exit, unless it is killed before."""
+        if self.rewrites_aof:  # a real server refuses, and is asked again
+            self.world.after(CRON_MS, self._shut_down_again, self.life, then)
+            return
+        if self.runs and self.load is None and self.disk.mode is not Persistence.NONE:
+            flush_ms = self.hardware.fsync_ms * (self.disk.mode is Persistence.AOF)
+            self.thread.block(flush_ms + self._hardware_for(self.data).save_ms)  # the default `save` adds a dump
+        self.thread.finish(self._exit_and, then)
+
+    def _shut_down_again(self, life: int, then: Callable[[], object] | None) -> None:
+        if self.up and life == self.life:
+            self.shut_down(then)
+
+    def _exit_and(self, then: Callable[[], object] | None) -> None:
+        self._exit_cleanly()
+        if then is not None:
+            then()
+
+    def _exit_cleanly(self) -> None:
         saves = self.up and self.load is None and self.disk.mode is not Persistence.NONE
         if saves:
             self.save()
@@ -587,7 +676,8 @@ class Node:
     @metered(Change.START)
     def restart(self, run_id: str, *, empty: bool = False, loading_ms: int = 0, unsaved: int = 0) -> None:
         """Start again with the role in its configuration file and the data in its data file. `empty`: that file is
-        lost. `unsaved`: the file was saved that many writes before the end, or fewer if the process had no more."""
+        lost. `unsaved`: the file was saved that many writes before the end, or fewer if the process had no more.
+        It loads for `loading_ms`, or for as long as its `hardware` needs if that is longer."""
         if empty:
             self.disk.file = None
         elif unsaved:
@@ -596,7 +686,8 @@ class Node:
                 self.disk.put(older)
         now_ms = self.world.now_ms
         self.up, self.host_up, self.frozen, self.run_id = True, True, False, run_id
-        self.life += 1
+        self.life, self._first_rewrite = self.life + 1, None
+        self.thread.end()
         self.condition, self._load, self.handing_over = Condition.WELL, None, False
         self.started_at_ms = self.touched_at_ms = self.link_lost_at_ms = now_ms
         self._backlog_used_at_ms = self._pinged_at_ms = self.disk.saved_at_ms = self._dumped_at_ms = now_ms
@@ -604,7 +695,7 @@ class Node:
         self._close_feed()
         self.never_linked = True
         self._read_file()
-        if loading_ms:
+        if loading_ms := max(loading_ms, self._hardware_for(self.data).load_ms):
             self._begin_load(loading_ms, self._new_stream(), at_start=True)
         self.start_cron()
         self.plan_sync()

@@ -51,9 +51,22 @@ class Disk:
     write."""
     file: Dump | None = None
     saved_at_ms: int = 0
+    writes: int = 0
+    """How often the file was replaced, apart from saves in the background."""
 
     def put(self, dump: Dump) -> None:
-        """Replace the file. An append-only file has no replication position."""
+        """Replace the file."""
+        self.writes += 1
+        self._store(dump)
+
+    def put_if_newer(self, dump: Dump, writes: int) -> bool:
+        """End a save in the background, unless the file was replaced since it began, at `writes`."""
+        if writes == self.writes:
+            self._store(dump)
+        return writes == self.writes
+
+    def _store(self, dump: Dump) -> None:
+        """An append-only file has no replication position."""
         self.file = dump._replace(position=None) if self.mode is Persistence.AOF else dump
 
     def is_due(self, now_ms: int) -> bool:

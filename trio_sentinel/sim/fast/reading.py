@@ -92,6 +92,7 @@ def reading(server: FakeServer, shown: Shown) -> InfoReading:
         replid2_until=-1 if shown.former is None else shown.former[1] + 1,
         keys=shown.keys,
         aof_bytes=shown.aof_bytes,
+        aof_rewriting=server.rewrites_aof,
         master_silent_ms=(server.world.now_ms - server.master_seen_at_ms) // 1000 * 1000 if server.link_up else 0,
         good_replicas=server.good_replicas() if server.min_replicas else None,
         loaded_keys=server.loaded_keys,

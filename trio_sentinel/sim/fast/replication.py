@@ -2,7 +2,7 @@
 
 1. What the master has sent arrives, even when the master dies then. What meets a cut waits until the master's host
    sends it again, and is lost when the master dies.
-2. A frozen or loading replica reads its data later.
+2. A frozen, blocked or loading replica reads its data later.
 """
 
 from __future__ import annotations
@@ -28,8 +28,10 @@ class Start:
     replid: str
     repl_offset: int
     full: bool
+    sending_ms: int = 0
+    """How long the master needs to send a full copy ..."""
     loading_ms: int = 0
-    """How long the replica needs to load a full copy."""
+    """... and the replica to load it."""
 
 
 class Progress(NamedTuple):

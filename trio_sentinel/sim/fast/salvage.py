@@ -123,7 +123,7 @@ class Salvaging:
         here, there = self._sentinel.address.host, self._server.address.host
         until_ms = self._world.now_ms + timeout_ms
         yield self._network.delay_ms(here, there) + self._network.delay_ms(there, here)
-        while not (self._server.runs and self._network.connects(here, there)):
+        while not (self._server.responds and self._network.connects(here, there)):
             if self._world.now_ms >= until_ms or (self._server.host_up and not self._server.up):
                 return False
             yield POLL_MS

@@ -86,7 +86,7 @@ class Saver:
         if process.dies_at(SAVE_BEGINS):
             return
         self.writing = snapshot
-        takes_ms = world.random.randint(*process.save_ms)
+        takes_ms = world.random.randint(*process.save_ms) + process.fsyncs_ms
         world.after(takes_ms, self._written, version, snapshot, takes_ms)
 
     def _waited(self) -> None:

@@ -18,6 +18,7 @@ from trio_sentinel.model.snapshot import Snapshot
 from trio_sentinel.model.state import Master, SendingPromotion
 from trio_sentinel.model.values import Address, Channel, Epoch, Hello, LinkId, PeerLink, Proof, RunId, ServerLink
 from trio_sentinel.sim.fast.crash_points import PlannedCrash
+from trio_sentinel.sim.fast.hardware import INSTANT, REPLACE_FSYNCS, Hardware
 from trio_sentinel.sim.fast.name_service import DEADLINE_MS
 from trio_sentinel.sim.fast.network import REFUSED, Connection, Delivery
 from trio_sentinel.sim.fast.salvage import Salvaging
@@ -60,6 +61,10 @@ class SimSentinel:
         self.refuses_questions = False
         """An ACL refuses SENTINEL is-master-down-by-addr: peers get an error."""
         self.save_ms = (1, 4)
+        """How long a save takes, apart from its fsyncs."""
+        self.fsyncs_per_save = REPLACE_FSYNCS
+        self.hardware: Hardware | None = None
+        """None: that of the server on its host, if there is one."""
         self.computes_us = 0
         """How long it computes for each input that matters, in microseconds. Inputs and timers wait meanwhile."""
         self.up = False
@@ -655,6 +660,12 @@ class SimSentinel:
     def kept(self) -> Snapshot:
         """The content of the file after the worst power failure."""
         return self.file.durable
+
+    @property
+    def fsyncs_ms(self) -> int:
+        """How long the fsyncs of one save take."""
+        here = (one.hardware for one in self.cluster.servers.values() if one.address.host == self.address.host)
+        return self.fsyncs_per_save * (self.hardware or next(here, INSTANT)).fsync_ms
 
     def settle(self) -> bool:
         """Sync the file at a start, before anything in it is used. Returns False when the disk refuses."""

@@ -93,7 +93,7 @@ class ServedServer(FakeServer):
     def _keep_files(self, master: Address) -> None:
         """Salvage the files, unless the master is known to have all their data (``serve/salvage.py``)."""
         server, info = self._cluster.servers.get(master), {}
-        if server is not None and server.runs and self.network.connects(self.address.host, master.host):
+        if server is not None and server.responds and self.network.connects(self.address.host, master.host):
             reading = server.info()
             info = {
                 "master_replid": reading.replid or "",
@@ -142,8 +142,8 @@ class ServedServer(FakeServer):
             until_ms = self.world.now_ms + REPLACED_MS
             self._later(LAUNCH_MS // 10, lambda: self._see_to_replacement(until_ms))
 
-    def shut_down(self) -> None:
-        """The server saves and exits, without a switchover."""
+    def _exit_cleanly(self) -> None:
+        """The server has saved, and exits without a switchover."""
         if self.up and self.disk.mode is not Persistence.NONE:
             self.save()
             self._is_clean = True
@@ -255,7 +255,7 @@ class ServedServer(FakeServer):
         drained = is_drained(sentinel.engine.state, address, sentinel.clock_ms())
         if (
             server is not None
-            and server.runs
+            and server.responds
             and not is_down
             and self.network.connects(self.address.host, address.host)
         ):

@@ -103,7 +103,7 @@ class FakeServer(Node):
     @property
     def writable(self) -> bool:
         """Whether a client that reaches it can write now."""
-        return self.runs and self.master is None and self.condition is Condition.WELL and not self.paused
+        return self.responds and self.master is None and self.condition is Condition.WELL and not self.paused
 
     @property
     def accepts_writes(self) -> bool:
@@ -132,7 +132,11 @@ class FakeServer(Node):
         self.ping_ms = 1000 * ping_s
 
     def rewrite_config(self) -> None:
-        """CONFIG REWRITE."""
+        """CONFIG REWRITE. Nothing is answered until the file is on disk."""
+        self._save_config()
+        self.thread.block(self.hardware.config_rewrite_ms)
+
+    def _save_config(self) -> None:
         self.configured_master = self.master
         if self.saved_settings is not None:
             self.saved_settings = self.settings
@@ -143,6 +147,11 @@ class FakeServer(Node):
         """Carry out one command. The reply goes back over the same connection."""
         link = connection.link
         kind = type(item)
+        if self.thread.is_blocked:
+            if not connection.is_unread:
+                connection.is_unread = True
+                self.thread.read_later(self.network.deliver_unread, connection)
+            return Delivery.BLOCKED
         if self.old and self.paused:
             return Delivery.BLOCKED
         if kind is fx.SendPing:
@@ -243,6 +252,7 @@ class FakeServer(Node):
                 self.end_handover()
             if item.restore:
                 self.obey_replicaof(None)
+                self.thread.block(self.hardware.config_rewrite_ms)
             elif not self.old:
                 self.pause(0)
             return
@@ -252,7 +262,9 @@ class FakeServer(Node):
             if self.handing_over:
                 return
             self.obey_replicaof(Address(item.host, item.port) if isinstance(item, fx.Repoint) else None)
-        if isinstance(item, fx.Repoint) or item.saves_role:
+        if isinstance(item, fx.Promote) and item.keeps_clients and item.saves_role:
+            self._save_config()  # the wait for the disk comes with `KillClients`
+        elif isinstance(item, fx.Repoint) or item.saves_role:
             self.rewrite_config()
         if isinstance(item, fx.KillClients):
             if item.keeps_clients:
@@ -308,10 +320,11 @@ class FakeServer(Node):
         then(offset)
 
     def kill_clients(self, caller: Connection | None) -> None:
-        """CLIENT KILL TYPE normal and pubsub: close all connections but that of the caller."""
+        """CLIENT KILL TYPE normal and pubsub: close all connections but that of the caller. After CONFIG REWRITE,
+        this spares those that were opened during the wait: the server has not accepted them yet."""
         for connection in list(self.connections.values()):
             if connection is not caller:
-                self.network.hang_up(connection)
+                self.thread.finish(self.network.hang_up, connection)
 
     # ------------------------------------------------------------ writes
 
@@ -360,7 +373,7 @@ class FakeServer(Node):
     def _hand_over_step(self, replica: FakeServer, life: int, forced: bool) -> None:
         if not self.handing_over or life != self.life or not self.up:
             return
-        ready = replica.runs and replica.link_up and replica._reaches_master()
+        ready = replica.responds and replica.link_up and replica._reaches_master()
         late = self.world.now_ms >= self.handover_began_ms + FORCED_AFTER_MS
         level = (forced and late) or (replica.replid, replica.stream.offset) == (self.replid, self.stream.offset)
         if self.frozen or not (ready and level):

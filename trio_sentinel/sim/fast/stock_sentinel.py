@@ -2,7 +2,7 @@
 saves.
 
 Stock writes its file in the middle of a turn and waits for it. Here the write itself takes no time. Then the process is
-frozen for as long as the disk would have needed.
+frozen for as long as the disk would have needed, and what it sends in that turn waits for the fsyncs.
 """
 
 from __future__ import annotations
@@ -43,6 +43,7 @@ class StockSentinel(SimSentinel):
         self.kind = flavour.value
         self.checker = cluster.stock_checker  # type: ignore[assignment]  # other properties, with the same methods
         self.flavour = flavour
+        self.fsyncs_per_save += flavour is not Flavour.VALKEY_9  # Redis 7.0 syncs the new file once more
         self.effect_handlers = STOCK_EFFECT_HANDLERS
         self.lost_writes = 0
         """How many writes of the file failed, restarts included."""
@@ -78,11 +79,18 @@ class StockSentinel(SimSentinel):
         view = server_view_of(self.stock_engine, ServerLink(master, address))
         return 0 if view is None else view.link_down_ms
 
+    def _hold_output(self, until_ms: int) -> None:
+        """Stock writes to its sockets only when it is back in its event loop."""
+        for line in (*(one.out for one in self.links.values()), *(one.back for one in self.connections.values())):
+            line.free_at_ms, line.packet = max(line.free_at_ms, until_ms), None
+
     def _write(self, snapshot: Snapshot) -> None:
         """Write the whole file. A crash leaves the old one or the new one."""
         if self.dies_at(SAVE_BEGINS):
             raise _Died
-        self._stall_ms += self.world.random.randint(*self.save_ms)
+        self._stall_ms += self.world.random.randint(*self.save_ms) + self.fsyncs_ms
+        if self.fsyncs_ms:
+            self._hold_output(self.world.now_ms + self._stall_ms)
         if self.disk_fails:
             self.lost_writes += 1
             return

@@ -200,7 +200,7 @@ class VirtualStore:
         await self._alive(SAVE_BEGINS)
         before = disk.read(CONF) if CONF in disk.files else b""
         content = self._rewriter.rewrite(before, self._configuration, snapshot, resolved=self._engine.state.names.get)
-        length_ms = rng.randint(*sentinel.save_ms)
+        length_ms = rng.randint(*sentinel.save_ms) + sentinel.fsyncs_ms
         renamed_ms = rng.randint(0, length_ms)
         save: VirtualSave = (InPlace if sentinel.cluster.extra.in_place else ByRename)(disk, content)
         save.begin()

@@ -34,6 +34,7 @@ def info_text(server: FakeServer) -> bytes:
         *map("{}:{}".format, ("rdb_last_save_time", "rdb_changes_since_last_save"), reading.changes or ()),
         f"rdb_last_load_keys_loaded:{reading.loaded_keys or 0}",
         f"rdb_last_load_keys_expired:{server.expired_at_load}",
+        *(["aof_rewrite_in_progress:1"] if reading.aof_rewriting else []),
         *([] if reading.aof_bytes is None else [f"aof_current_size:{reading.aof_bytes}"]),
         *([] if reading.aof_bytes is None else [f"aof_base_size:{reading.aof_base_bytes}"]),
         "",

@@ -93,7 +93,7 @@ class RespServer(FakeServer):
         """CLIENT KILL TYPE. Returns how many connections were closed."""
         closing = [client for client in self.clients.values() if client.kind is kind and client is not caller]
         for client in closing:
-            client.leave()
+            self.thread.finish(client.leave)
         return len(closing)
 
 
@@ -112,6 +112,7 @@ class ClientConnection:
         self._out = bytearray()
         self._todo: deque[Argv] = deque()
         self._retry_ms = 0
+        self._is_unread = False
 
     @property
     def kind(self) -> Channel:
@@ -123,7 +124,8 @@ class ClientConnection:
     def changed(self) -> None:
         """See `full/network.py`."""
         if self.end.broken:
-            self.leave()
+            if not self._is_unread:
+                self.leave()
             return
         self.end.flush(self._out)
         self._in += self.end.read(len(self.end.inbox))
@@ -141,16 +143,27 @@ class ClientConnection:
 
     def _work(self) -> None:
         """Carry out the commands that have arrived, unless the server is frozen or the next one has to wait."""
-        if self.asks_retry:
+        if self.asks_retry or self._is_unread:
             return
         while self._todo and not self.end.closed:
+            if self.server.thread.is_blocked:
+                self._is_unread = True
+                self.server.thread.read_later(self._read_late)
+                return
             if self.server.frozen or (self.server.paused and _waits(self, self._todo[0])):
                 self._retry_ms = min(2 * self._retry_ms or RETRY_MS[0], RETRY_MS[1])
                 self.asks_retry = True
                 self.server.world.after(self._retry_ms, self._try_again)
                 return
             self._retry_ms = 0
-            self.say(answer(self, self._todo.popleft()))
+            self.server.thread.finish(self.say, answer(self, self._todo.popleft()))
+
+    def _read_late(self) -> None:
+        """The commands in the socket's buffer run, even if the client has closed the connection since."""
+        self._is_unread = False
+        self._work()
+        if not self.end.closed:
+            self.changed()
 
     def _try_again(self) -> None:
         self.asks_retry = False
@@ -383,6 +396,7 @@ def _role(client: ClientConnection, argv: Argv) -> Reply:
 
 def _save(client: ClientConnection, argv: Argv) -> Reply:
     client.server.save_dump()
+    client.server.thread.block(client.server.hardware.save_ms)
     return OK
 
 
