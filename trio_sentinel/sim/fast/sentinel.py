@@ -93,6 +93,8 @@ class SimSentinel:
         self.pongs: dict[LinkId, int] = {}
         """For the checkers: when the last valid reply to a PING arrived over each link, on the clock of this
         process."""
+        self.loading: set[LinkId] = set()
+        """For the checkers: the servers whose last reply was that they are loading."""
         self.down_reports: dict[tuple[str, Address], dict[RunId, int]] = {}
         """For the checkers: when each peer last reported that a master is down."""
         self.following: dict[LinkId, Following] = {}
@@ -151,7 +153,7 @@ class SimSentinel:
         self.up, self.host_up, self.frozen = True, True, False
         self.life += 1
         self.started_at_ms = self.world.now_ms
-        self.pongs, self.down_reports, self.following = {}, {}, {}
+        self.pongs, self.down_reports, self.following, self.loading = {}, {}, {}, set()
         self._start_process()
 
     def _start_process(self) -> None:
@@ -314,6 +316,7 @@ class SimSentinel:
         if type(heard) is i.PingAnswered:
             if heard.text.startswith(("PONG", "LOADING", "MASTERDOWN")):
                 self.pongs[heard.link] = now_ms
+            (self.loading.add if heard.text.startswith("LOADING") else self.loading.discard)(heard.link)
         elif type(heard) is i.OpinionHeard and heard.down is not None:
             down_reports = self.down_reports.setdefault((heard.master, heard.address), {})
             if heard.down:
@@ -322,6 +325,7 @@ class SimSentinel:
                 down_reports.pop(heard.peer.run_id, None)
         elif type(heard) is i.InfoHeard and heard.reading is not None:
             note_following(self.following, heard.link, heard.reading, now_ms)
+            (self.loading.add if heard.reading.loading else self.loading.discard)(heard.link)
 
     def ask(self, make: Callable[[int], i.Request], on_answer: Callable[[Any], None] = lambda answer: None) -> None:
         self.requests += 1

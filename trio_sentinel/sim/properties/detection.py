@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any, Final
 
 from trio_sentinel.model import events as e
+from trio_sentinel.model.servers.data.ranking import WAIT_MS
 from trio_sentinel.model.state import Master, SentinelState
 from trio_sentinel.model.values import Address, PeerLink, Role, is_ip
 from trio_sentinel.sim.properties.broken import abstain, require
@@ -13,6 +14,7 @@ from trio_sentinel.sim.properties.records import History, ReplayedSentinel, Rule
 
 if TYPE_CHECKING:
     from trio_sentinel.sim.fast.sentinel import SimSentinel
+    from trio_sentinel.sim.fast.server import FakeServer
 
 
 def _went_down(history: History, sentinel: SimSentinel, replayed: ReplayedSentinel, event: e.WentDown) -> None:
@@ -25,14 +27,18 @@ def _went_down(history: History, sentinel: SimSentinel, replayed: ReplayedSentin
         if event.crashed:
             _is_gone(history, sentinel, master)
             return
-        if (why := _answers_in_vain(history, sentinel, master)) is not None:
+        if _is_misdirected(sentinel, master.address) or _is_elsewhere(sentinel, master):
+            abstain(26, "the name of the master has resolved to another server")
+            return
+        # Without `why`, the sentinel claims silence, and no state of the master excuses a wrong claim.
+        if event.why and (why := _answers_in_vain(history, sentinel, master)) is not None:
             abstain(26, why)
             return
-    elif event.address is not None and event.run_id is None:
-        observed = sentinel.engine.observations.servers.get((master.name, event.address))
-        if observed is not None and observed.foreign_reason:
-            abstain(26, "the replica looks like a server of another deployment")
-            return
+    elif (
+        event.address is not None and event.run_id is None and _may_be_foreign(history, sentinel, master, event.address)
+    ):
+        abstain(26, "the replica looks like a server of another deployment")
+        return
     link = PeerLink(event.run_id) if event.run_id is not None else master.link(event.address)
     heard_ms = sentinel.pongs.get(link)
     if heard_ms is not None:
@@ -42,7 +48,8 @@ def _went_down(history: History, sentinel: SimSentinel, replayed: ReplayedSentin
 
 
 def _answers_in_vain(history: History, sentinel: SimSentinel, master: Master) -> str | None:
-    """Why a master may be marked as down although it answers PING."""
+    """Why a master may be marked as down although it answers PING. A restart or a loading reply stays a reason if the
+    master fails again: the sentinel cannot know of that yet."""
     cluster = history.cluster
     place = sentinel.place_of(master.address)
     server = cluster.servers.get(place)
@@ -50,19 +57,33 @@ def _answers_in_vain(history: History, sentinel: SimSentinel, master: Master) ->
         return "the master reports that it is a replica"
     if cluster.extras.confirmations(master.name) and _was_unsettled(history, master):
         return "in durable mode, a server has not replicated from the master"
-    just_ms = cluster.world.now_ms - 1000  # it may have died again while the INFO of a replica was in flight
-    restarted = server is not None and server.life > 1 and (server.runs or server.touched_at_ms > just_ms)
-    if master.rebooting_since_ms is not None or restarted:
+    if master.rebooting_since_ms is not None or (server is not None and _counts_as_restarted(sentinel, server)):
         return "the master was restarted, and may have lost data"
-    heard_loading = sentinel.engine.observations.servers[master.name, master.address].loading
-    if server is not None and (server.loading or (heard_loading and server.touched_at_ms > just_ms)):
+    if master.link(master.address) in sentinel.loading:
         return "the master is loading"
-    if (not is_ip(master.address.host) and place != master.address) or _is_elsewhere(sentinel, master):
-        return "the name of the master has resolved to another server"
     if sentinel.engine.observations.servers[master.name, master.address].foreign_reason:
         if place in cluster.tenants or history.duplicate_ids or _looks_foreign(history, sentinel, master):
             return "the master looks like that of another deployment"
     return None
+
+
+def _counts_as_restarted(sentinel: SimSentinel, server: FakeServer) -> bool:
+    """A sentinel's file has no run IDs. So to a restarted sentinel, a young first process that has changed its role,
+    and thereby its replication ID, looks exactly like a restarted one."""
+    is_young = 0 < sentinel.started_at_ms - server.started_at_ms <= WAIT_MS
+    return server.life > 1 or (is_young and bool(server.history))
+
+
+def _is_misdirected(sentinel: SimSentinel, address: Address) -> bool:
+    """Whether a name leads this sentinel to another server."""
+    return not is_ip(address.host) and sentinel.place_of(address) != address
+
+
+def _may_be_foreign(history: History, sentinel: SimSentinel, master: Master, replica: Address) -> bool:
+    """The observations alone do not show it: a switch that follows from the same input resets them."""
+    observed = sentinel.engine.observations.servers.get((master.name, replica))
+    is_foreign = _is_misdirected(sentinel, replica) or replica in history.cluster.tenants
+    return is_foreign or (observed is not None and bool(observed.foreign_reason))
 
 
 def _was_unsettled(history: History, master: Master) -> bool:
