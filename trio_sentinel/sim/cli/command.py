@@ -20,9 +20,11 @@ from trio_sentinel.sim.cli.arguments import (
     span,
     whole,
 )
+from trio_sentinel.sim.cli.days import search_days, show_day
 from trio_sentinel.sim.cli.plans import DEFAULT_LATENCY_MS, DEFAULT_RUNS, try_deployment
 from trio_sentinel.sim.cli.screen import open_screen
 from trio_sentinel.sim.cli.seeds import DEFAULT_SECONDS, compare_seeds, search_seeds, show_both_runs, show_run
+from trio_sentinel.sim.days.day import SET_UPS
 from trio_sentinel.sim.search.options import PROFILES
 from trio_sentinel.sim.search.soaks import FAST_SIMULATION, full_simulation
 
@@ -44,6 +46,8 @@ def _run(args: argparse.Namespace) -> int:
         with open_screen(plain=args.plain) as screen:
             if args.config is not None:
                 return try_deployment(args, screen)
+            if args.paired_days is not None:
+                return (search_days if args.seed is None else show_day)(args, screen)
             simulation = full_simulation() if args.full else FAST_SIMULATION
             if args.profile is not None:
                 simulation = simulation.with_profile(args.profile)
@@ -74,7 +78,7 @@ ONLY_WITH: dict[str, tuple[str, ...]] = {
 NOT_WITH: dict[str, tuple[str, ...]] = {
     **dict.fromkeys(("seconds", "runs", "seeds", "first"), ("seed", "replay")),
     **dict.fromkeys(("no_shrink", "coverage"), MODES),
-    **dict.fromkeys(("profile", "against_stock"), ("config", "replay")),
+    **dict.fromkeys(("profile", "against_stock", "paired_days"), ("config", "replay")),
     "full": ("config",),
 }
 
@@ -96,6 +100,9 @@ def _parsed(argv: Sequence[str]) -> argparse.Namespace:
     for option in ("full", "coverage"):
         if {"against_stock", option} <= given:
             parser.error(f"argument --against-stock: not allowed with --{option}")
+    for option in ("full", "coverage", "profile", "against_stock", "no_shrink"):
+        if {"paired_days", option} <= given:
+            parser.error(f"argument --paired-days: not allowed with {_option(option)}")
     for option, profiles in (("full", ("serve", "init")), ("against_stock", ("init",))):
         if args.profile in profiles and option in given:
             parser.error(f"argument {_option(option)}: not allowed with --profile {args.profile}")
@@ -172,6 +179,14 @@ def _add_search(group: argparse._ArgumentGroup) -> None:
         "--against-stock",
         action="store_true",
         help="run each seed with trio-sentinel and with Redis Sentinel, and compare the data loss; also with --seed",
+    )
+    add(
+        "--paired-days",
+        nargs="+",
+        choices=SET_UPS,
+        metavar="SETUP",
+        help="run days with slow disks, full servers and hosts that stay dead, with Redis Sentinel and with "
+        "trio-sentinel, and compare the time without writes; SETUP is default, serve or durable; also with --seed",
     )
     add("--no-shrink", action="store_true", help="do not shrink a failing run to a shorter one")
     add(

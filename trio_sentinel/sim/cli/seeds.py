@@ -76,8 +76,8 @@ def _results(report: Report) -> Iterable[tuple[str, str]]:
 
 def search_seeds(simulation: Simulation, args: argparse.Namespace, screen: Screen) -> int:
     """Run seeds until all are done or the time is over, and show what was found. Returns the exit status."""
-    seeds, first, number = _seeds(args)
-    limit_s = _limit_s(args, number)
+    seeds, first, number = chosen_seeds(args)
+    limit_s = time_limit_s(args, number)
     lasting = "" if limit_s is None else f" for {limit_s:.0f} s"
     screen.note(
         f"Simulating random deployments with random faults{lasting}, in {counted(args.jobs, 'process')}, from seed "
@@ -115,11 +115,11 @@ def search_seeds(simulation: Simulation, args: argparse.Namespace, screen: Scree
 def compare_seeds(simulation: Simulation, args: argparse.Namespace, screen: Screen) -> int:
     """Run each seed with our sentinels and with stock ones, and compare the data loss. Returns the exit status, which
     is that of a search with our sentinels."""
-    seeds, first, number = _seeds(args)
+    seeds, first, number = chosen_seeds(args)
     screen.note(f"Simulating each seed from {first} twice: with trio-sentinel, and with Redis Sentinel.")
     comparison, status = Comparison(), 0
     try:
-        for ours, stock in in_parallel(partial(run_pair, simulation), seeds, args.jobs, seconds=_limit_s(args, number)):
+        for ours, stock in in_parallel(partial(run_pair, simulation), seeds, args.jobs, seconds=time_limit_s(args, number)):
             comparison.add(ours, stock)
             if ours.broken is not None:
                 status = FOUND
@@ -136,11 +136,12 @@ def compare_seeds(simulation: Simulation, args: argparse.Namespace, screen: Scre
     return status
 
 
-def _limit_s(args: argparse.Namespace, number: int | None) -> float | None:
+def time_limit_s(args: argparse.Namespace, number: int | None) -> float | None:
+    """How long a search of `number` seeds may take."""
     return DEFAULT_SECONDS if args.seconds is None and number is None else args.seconds
 
 
-def _seeds(args: argparse.Namespace) -> tuple[Iterable[int], int, int | None]:
+def chosen_seeds(args: argparse.Namespace) -> tuple[Iterable[int], int, int | None]:
     """The seeds, the first of them, and how many there are; None for endless ones."""
     if args.seeds is not None:
         first, last = args.seeds

@@ -217,6 +217,8 @@ class Options:
     """How many replicas must confirm a write in durable mode. 0: it is off."""
     serve: bool = False
     """Whether the servers run under ``serve``."""
+    shares_hosts: bool = False
+    """Whether each sentinel runs on the host of a server, as it always does if `is_recommended`."""
     unannounced: bool = False
     """Whether each master's first replica has ``replica-announced no``."""
     old_servers: bool = False

@@ -47,6 +47,16 @@ def build(options: Options) -> Cluster:
 
 def populate(cluster: Cluster, options: Options) -> None:
     """Start the deployment of `options`."""
+    add_sentinels(cluster, options, add_servers(cluster, options))
+    set_up_servers(cluster, options)
+    cluster.add_meter()
+    if options.write_ms:
+        for n, name in enumerate(cluster.settings):
+            cluster.add_writer(name, options.write_ms, f"{CLIENTS}.{n + 1}")
+
+
+def add_servers(cluster: Cluster, options: Options) -> dict[str, Address]:
+    """Configure the cluster, and start its servers. Returns the masters by name."""
     cluster.pings_a_second, cluster.many_masters = options.pings_a_second, options.many_masters
     if options.crash_after_ms:
         cluster.extras = ExtraSettings(detect=Detect(crash_after=options.crash_after_ms / 1000))
@@ -70,6 +80,11 @@ def populate(cluster: Cluster, options: Options) -> None:
         replicas = [cluster.add_server(host, first.address, master_name=name) for host in hosts[1:]]
         for replica in replicas[:1]:
             replica.announced = not options.unannounced
+    return masters
+
+
+def add_sentinels(cluster: Cluster, options: Options, masters: dict[str, Address]) -> None:
+    """Start the sentinels, which monitor `masters`."""
     settings = MasterSettings(
         quorum=options.quorum,
         down_after_ms=options.down_after_ms,
@@ -82,11 +97,6 @@ def populate(cluster: Cluster, options: Options) -> None:
         sentinel = cluster.add_sentinel(sentinel_host(options, n + 1), masters, settings, stock=stock)
         sentinel.save_ms = options.save_ms
         sentinel.clock_ppm = options.clock_ppm[n] if n < len(options.clock_ppm) else 0
-    set_up_servers(cluster, options)
-    cluster.add_meter()
-    if options.write_ms:
-        for n, name in enumerate(masters):
-            cluster.add_writer(name, options.write_ms, f"{CLIENTS}.{n + 1}")
 
 
 def server_ip(group: int, number: int) -> str:
@@ -101,7 +111,7 @@ def server_host(options: Options, group: int, number: int) -> str:
 
 def sentinel_host(options: Options, number: int) -> str:
     """The host of a sentinel. The first has the number 1."""
-    return server_ip(0, number) if options.is_recommended else f"10.9.1.{number}"
+    return server_ip(0, number) if options.is_recommended or options.shares_hosts else f"10.9.1.{number}"
 
 
 def run(seed: int) -> Report:

@@ -1,0 +1,138 @@
+"""Plays a day on both sides, and judges ours against stock from ground truth."""
+
+from __future__ import annotations
+
+import enum
+from collections import Counter
+from collections.abc import Sequence
+from typing import Final
+
+from attrs import frozen
+
+from trio_sentinel.sim.days.day import Day, SetUp, draw_day
+from trio_sentinel.sim.days.side import MORNING_WRITE_MS, Outcome, Side
+from trio_sentinel.sim.search.report import past_findings
+from trio_sentinel.sim.search.soaks import without_collector
+
+MARGIN_MS: Final = 3000
+"""Smaller differences in the time without writes are noise."""
+FAR_OLDER_MS: Final = 10_000
+"""A dataset that lacks the writes of this long is stale. A power failure loses those of about a second."""
+REPLACED_MS: Final = 30_000
+"""If no finding is possible, our side gets this long to recover, besides `down-after-milliseconds`."""
+
+
+class Protection(enum.Enum):
+    """What justifies a wait."""
+
+    DATASET = "a dataset that Redis Sentinel erases"
+    CONFIRMED = "a confirmed write"
+    FENCE = "the fence"
+
+
+@frozen(kw_only=True)
+class Verdict:
+    """One day in one set-up."""
+
+    seed: int
+    set_up: SetUp
+    ours_ms: int
+    stock_ms: int
+    """The time without writes."""
+    is_writable: bool
+    is_stock_writable: bool
+    """At the end of the day."""
+    protection: Protection | None
+    faults: str
+    cause: str
+    """What had hit last, and what our sentinels waited for, during most of the time in which only stock had writes."""
+    broken: str | None
+    """A safety property that our side broke, or an error on either side."""
+
+    @property
+    def is_finding(self) -> bool:
+        """Whether only stock is writable again, and our wait protects nothing."""
+        return self.is_stock_writable and not self.is_writable and self.protection is None
+
+    @property
+    def is_slower(self) -> bool:
+        return self.ours_ms - self.stock_ms > MARGIN_MS
+
+    @property
+    def is_faster(self) -> bool:
+        return self.stock_ms - self.ours_ms > MARGIN_MS
+
+
+def judge_seed(set_ups: Sequence[SetUp], seed: int) -> list[Verdict]:
+    """The verdict for each set-up. Those with the same day share its stock side."""
+    drawn, stock, verdicts = draw_day(seed), dict[tuple[Day, bool], Outcome](), []
+    with without_collector():
+        for set_up in set_ups:
+            day = drawn.under(set_up)
+            if (key := (day, set_up == "durable")) not in stock:
+                stock[key] = play_stock(day, set_up)
+            verdicts.append(judge(set_up, play_ours(day, set_up, stock[key]), stock[key]))
+    return verdicts
+
+
+def play_stock(day: Day, set_up: SetUp) -> Outcome:
+    """Against durable mode, it goes on until it shows whether a replica can follow the master."""
+    needed = day.options_of(set_up).durable
+    with past_findings():
+        return Side(day, None).play(lambda side: side.is_idle or (side.is_settled and side.replicas >= needed))
+
+
+def play_ours(day: Day, set_up: SetUp, stock: Outcome) -> Outcome:
+    """It gets the whole day if a finding is possible, and otherwise at least as long as stock had."""
+    can_be_found = stock.is_writable and stock.replicas >= day.options_of(set_up).durable
+
+    def is_over(side: Side) -> bool:
+        is_late = side.world.now_ms >= stock.ended_at_ms and side.quiet_ms >= day.options.down_after_ms + REPLACED_MS
+        return side.is_settled or (is_late and (side.is_writable and side.is_idle or not can_be_found))
+
+    with past_findings():
+        return Side(day, set_up).play(is_over)
+
+
+def judge(set_up: SetUp, ours: Outcome, stock: Outcome) -> Verdict:
+    """Compare both sides until the later one has ended."""
+    until_ms = max(ours.ended_at_ms, stock.ended_at_ms)
+    our_outages, stock_outages = ours.outages(until_ms), stock.outages(until_ms)
+    waits = [one for one in ours.waits if _is_within(one.at_ms, our_outages)]
+    excess = [one for one in waits if not _is_within(one.at_ms, stock_outages)] or waits
+    faults, cause = next(iter(Counter((one.faults, one.cause) for one in excess).most_common(1)), (("", ""), 0))[0]
+    return Verdict(
+        seed=ours.report.options.seed,
+        set_up=set_up,
+        ours_ms=sum(end - begin for begin, end in our_outages),
+        stock_ms=sum(end - begin for begin, end in stock_outages),
+        is_writable=ours.is_writable,
+        is_stock_writable=stock.is_writable,
+        protection=_protection(ours, stock),
+        faults=faults,
+        cause=cause,
+        broken=ours.report.broken or (stock.report.broken and f"with Redis Sentinel: {stock.report.broken}"),
+    )
+
+
+def _is_within(at_ms: int, outages: Sequence[tuple[int, int]]) -> bool:
+    return any(begin <= at_ms <= end for begin, end in outages)
+
+
+def _protection(ours: Outcome, stock: Outcome) -> Protection | None:
+    if _saved_ms(ours.kept_at_ms, stock.lost_at_ms) >= FAR_OLDER_MS:
+        return Protection.DATASET
+    needed = ours.report.options.durable
+    if needed and not ours.is_writable:
+        if ours.awaits_confirmed:
+            return Protection.CONFIRMED
+        if stock.replicas < needed:
+            return Protection.FENCE
+    return None
+
+
+def _saved_ms(kept_at_ms: Sequence[int], lost_at_ms: Sequence[int]) -> int:
+    """The length of the time whose writes our side has kept, and stock has lost. The sides' writes differ, so they are
+    compared in periods of two seconds, each of which has a write while the client is served."""
+    kept, lost = ({at_ms // MORNING_WRITE_MS for at_ms in times} for times in (kept_at_ms, lost_at_ms))
+    return MORNING_WRITE_MS * len(kept & lost)
