@@ -562,9 +562,11 @@ class Node:
         elif self._can_save:
             now_ms = self.world.now_ms
             self.disk.saved_at_ms = now_ms + (max(0, length_ms - CRON_MS) if is_aof else length_ms)
-            self.world.after(length_ms, self._saved, self._dump(), self.disk.writes, self.life, self._unsaved_changes)
+            self.world.after(
+                length_ms, self._end_save, self._dump(), self.disk.writes, self.life, self._unsaved_changes
+            )
 
-    def _saved(self, dump: Dump, writes: int, life: int, changes: int) -> None:
+    def _end_save(self, dump: Dump, writes: int, life: int, changes: int) -> None:
         if self.up and life == self.life and self.disk.put_if_newer(dump, writes):
             if self.disk.mode is not Persistence.AOF:
                 self._dumped_at_ms, self._unsaved_changes = self.world.now_ms, self._unsaved_changes - changes
