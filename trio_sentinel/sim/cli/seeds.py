@@ -119,7 +119,9 @@ def compare_seeds(simulation: Simulation, args: argparse.Namespace, screen: Scre
     screen.note(f"Simulating each seed from {first} twice: with trio-sentinel, and with Redis Sentinel.")
     comparison, status = Comparison(), 0
     try:
-        for ours, stock in in_parallel(partial(run_pair, simulation), seeds, args.jobs, seconds=time_limit_s(args, number)):
+        for ours, stock in in_parallel(
+            partial(run_pair, simulation), seeds, args.jobs, seconds=time_limit_s(args, number)
+        ):
             comparison.add(ours, stock)
             if ours.broken is not None:
                 status = FOUND

@@ -27,7 +27,10 @@ REPLACED_MS: Final = 30_000
 DATA_WAIT_MS: Final = 20_000
 """How much longer that may take while a server that cannot be promoted may have the newest data."""
 SLOW_SAVE_MS: Final = 1000
-"""A sentinel whose saves take longer does not count as one that works."""
+"""A sentinel whose saves take longer, apart from their fsyncs, does not count as one that works."""
+FAILOVER_FSYNCS: Final = 40
+"""On slow disks a failover may take this many fsyncs longer. An attempt needs ten in a row: two each for the
+candidacy, the vote, the promotion, its save, and a peer's switch. Three attempts may fail before it."""
 
 
 @frozen
@@ -90,6 +93,7 @@ class Availability:
         waited_ms = now_ms - gap.since_ms
         text = f"{name} has had no writable master for {waited_ms} ms; usable: {', '.join(map(str, usable))}"
         limit_ms = down_after_ms + REPLACED_MS + (DATA_WAIT_MS if self.may_wait_for_data(name, usable) else 0)
+        limit_ms += FAILOVER_FSYNCS * max(one.hardware.fsync_ms for one in self.cluster.servers.values())
         require(waited_ms <= limit_ms, 35, text)
 
     def may_wait_for_data(self, name: str, usable: list[Address]) -> bool:
