@@ -18,6 +18,7 @@ from trio_sentinel.sim.fast.network import Connection
 from trio_sentinel.sim.search.runs import CLIENTS
 
 NAME: Final = "mymaster"
+ADDRESS: Final = Address(f"{CLIENTS}.1", 0)
 WRITE_MS, RETRY_MS = 500, 250
 """The pause after a write, and after a failure."""
 TIMEOUT_MS: Final = 3000
@@ -40,7 +41,7 @@ class Client:
     writes: list[Acknowledged] = Factory(list)
     confirmed: list[Write] = Factory(list)
     """Those that a replica had before the next one was sent."""
-    address: Address = Address(f"{CLIENTS}.1", 0)
+    address: Address = ADDRESS
     life: int = 1
     renews_attempts: bool = False
     _connection: Connection | None = None

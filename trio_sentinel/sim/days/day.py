@@ -181,7 +181,8 @@ def draw_day(seed: int) -> Day:
     )
     faults = [_fault(rng, rng.randint(1, 3000))]
     for _ in range(rng.choice((0, 0, 1, 1, 2))):
-        faults.append(_fault(rng, 0 if rng.random() < TOGETHER_SHARE else _between(rng, PAUSE_MS)))
+        after_ms = 0 if rng.random() < TOGETHER_SHARE else _between(rng, PAUSE_MS)
+        faults.append(_fault(rng, after_ms))
     return Day(options=options, hardware=hardware, faults=tuple(faults), shares_disk=rng.random() < 0.3)
 
 

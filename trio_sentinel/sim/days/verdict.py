@@ -88,7 +88,7 @@ def play_ours(day: Day, set_up: SetUp, stock: Outcome) -> Outcome:
 
     def is_over(side: Side) -> bool:
         is_late = side.world.now_ms >= stock.ended_at_ms and side.quiet_ms >= day.options.down_after_ms + REPLACED_MS
-        return side.is_settled or (is_late and (side.is_writable and side.is_idle or not can_be_found))
+        return side.is_settled or (is_late and ((side.is_writable and side.is_idle) or not can_be_found))
 
     with past_findings():
         return Side(day, set_up).play(is_over)
