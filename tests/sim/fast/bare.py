@@ -35,7 +35,7 @@ def written(master: FakeServer) -> Write:
 class Caller:
     """One connection from a sentinel's host. Opening it and each `send` take a round trip."""
 
-    address, life, renews_attempts = Address("10.0.1.1", 26379), 1, False
+    address, life, renews_attempts, kind = Address("10.0.1.1", 26379), 1, False, "ours"
 
     def __init__(self, cluster: Cluster, server: FakeServer) -> None:
         self._cluster = cluster

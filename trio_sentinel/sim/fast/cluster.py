@@ -83,7 +83,7 @@ class Writer:
 
     def _arrive(self, server: FakeServer) -> None:
         network, there = self.cluster.network, server.address.host
-        write = server.write() if network.connects(self.host, there) else None
+        write = server.write() if network.connects(self.host, there) and server.serves(self.host) else None
         if write is None:
             self.refused += 1
         else:

@@ -6,6 +6,7 @@ writes of each branch. So a few numbers show whether it has an acknowledged writ
 
 from __future__ import annotations
 
+import math
 from collections.abc import Mapping
 from typing import NamedTuple
 
@@ -42,9 +43,11 @@ class Dataset(NamedTuple):
     expiring: int = 0
     """Further keys, with a time to live. They are a cache, so no `Write` stands for them ..."""
     expires_at_ms: int = 0
-    """... and all expire together."""
+    """... and the last one expires then."""
     expiry_commands: int = 0
     """How many commands have set or deleted such keys."""
+    expiry_gap_ms: float = 0
+    """The time from the expiry of one key to that of the next."""
 
     @classmethod
     def empty(cls, branch: int) -> Dataset:
@@ -88,4 +91,7 @@ class Dataset(NamedTuple):
 
     def expired(self, now_ms: int) -> int:
         """How many keys a master would delete now."""
-        return self.expiring if now_ms >= self.expires_at_ms else 0
+        left_ms = self.expires_at_ms - now_ms
+        if left_ms <= 0:
+            return self.expiring
+        return max(0, self.expiring - math.ceil(left_ms / self.expiry_gap_ms)) if self.expiry_gap_ms else 0

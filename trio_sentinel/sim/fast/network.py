@@ -12,10 +12,12 @@ from __future__ import annotations
 
 import enum
 from collections import deque
+from collections.abc import Iterable
 from typing import Any, Protocol
 
 from attrs import Factory, define, field
 
+from trio_sentinel.model.inputs import AccessDenied
 from trio_sentinel.model.values import Address, Channel, LinkId
 from trio_sentinel.sim.fast.name_service import Names
 from trio_sentinel.sim.fast.world import World
@@ -33,6 +35,7 @@ RESEND_MS = 200
 MOST_RESENDS = 6
 REFUSED = "refused"
 """Why an attempt fails where no process listens."""
+TURNED_AWAY = "ERR max number of clients reached"
 NO_PROCESS = -1
 """A process number that no process has."""
 RECORDED = 50
@@ -97,6 +100,9 @@ class Connection:
     target: Address
     far: Any = None
     far_life: int = 0
+    accepted_at_ms: int = 0
+    is_turned_away: bool = False
+    """Whether a server at ``maxclients`` has accepted it only to send an error."""
     open: bool = False
     closed: bool = False
     orphan_until_ms: int = 0
@@ -129,6 +135,8 @@ class Network:
         it."""
         self.rejecting: set[tuple[str, str]] = set()
         """Pairs of hosts between which a firewall refuses new connections. Those that are open stay."""
+        self.forgotten_at_ms: dict[str, int] = {}
+        """See `forget_connections`."""
         self.full: set[str] = set()
         """Hosts whose processes accept no new connections, because too many wait. New packets are dropped."""
         self.refusals: dict[tuple[str, Address], Refusals] = {}
@@ -167,14 +175,36 @@ class Network:
         """Whether two hosts reach each other in both directions."""
         return self.reaches(one, other) and self.reaches(other, one)
 
+    def opens(self, here: str, there: str) -> bool:
+        """Whether no firewall refuses or drops a new connection."""
+        return (here, there) not in self.rejecting and (here, there) not in self.hanging
+
+    def block_new_connections(self, there: str, sources: Iterable[str], *, silently: bool = False) -> None:
+        """A firewall refuses or drops new connections to a host, also those of replicas and clients. Open ones work."""
+        (self.hanging if silently else self.rejecting).update((here, there) for here in sources if here != there)
+
+    def forget_connections(self, host: str) -> None:
+        """The firewall of a host loses its connection tracking. All its open connections to other hosts go silent in
+        both directions, without a reset. New ones work."""
+        self.forgotten_at_ms[host] = self.world.now_ms
+
+    def has_forgotten(self, one: str, other: str, opened_at_ms: int) -> bool:
+        """Whether a connection between two hosts is silent because of `forget_connections`."""
+        known = self.forgotten_at_ms
+        return bool(known) and one != other and opened_at_ms <= max(known.get(one, -1), known.get(other, -1))
+
+    def _is_silent(self, connection: Connection) -> bool:
+        return self.has_forgotten(connection.here, connection.there, connection.accepted_at_ms)
+
     @property
     def has_faults(self) -> bool:
         """Whether anything is cut, slow or lost."""
-        return bool(self.cut or self.slow or self.lossy or self.hanging or self.rejecting or self.full)
+        return any((self.cut, self.slow, self.lossy, self.hanging, self.rejecting, self.full, self.forgotten_at_ms))
 
     def is_clear(self, one: str, other: str) -> bool:
         """Whether two hosts reach each other without any fault."""
-        return not (one in self.full or other in self.full) and not any(
+        is_hindered = any(host in hosts for host in (one, other) for hosts in (self.full, self.forgotten_at_ms))
+        return not is_hindered and not any(
             pair in hindered
             for pair in ((one, other), (other, one))
             for hindered in (self.cut, self.slow, self.lossy, self.hanging, self.rejecting)
@@ -188,6 +218,7 @@ class Network:
         self.hanging.clear()
         self.rejecting.clear()
         self.full.clear()
+        self.forgotten_at_ms.clear()
         arrives_ms = self.world.now_ms + self.latency_ms[1]
         moved = self.world.bring_forward((self._arrive, self._syn_answered, self.reset), arrives_ms)
         for line in (arguments[1] for arguments in moved if len(arguments) > 1):
@@ -216,8 +247,13 @@ class Network:
             return
         assert process is not None
         if self.accepts(here, process, listens=process.up):
-            connection.far, connection.far_life = process, process.life
-            process.connections[connection.number] = connection
+            connection.far, connection.accepted_at_ms = process, self.world.now_ms
+            turn_away = getattr(process, "turn_away", None)  # only servers have a limit
+            if turn_away is not None and turn_away():
+                connection.is_turned_away, connection.far_life = True, NO_PROCESS
+            else:
+                connection.far_life = process.life
+                process.connections[connection.number] = connection
         self.world.after(self.delay_ms(there, here), self._syn_answered, connection)
 
     def _repeat(self, connection: Connection, tries: int, *, hangs: bool) -> None:
@@ -252,6 +288,9 @@ class Network:
             self.refusals.pop((connection.here, connection.target), None)
             connection.open = True
             connection.owner.opened(connection)
+            if connection.is_turned_away and not self._is_over(connection):
+                connection.owner.hear(connection, AccessDenied(connection.link, TURNED_AWAY))
+                self.reset(connection)
 
     def _is_over(self, connection: Connection) -> bool:
         if not connection.closed and connection.owner.life == connection.owner_life:
@@ -292,7 +331,7 @@ class Network:
 
     def _send_reset(self, connection: Connection) -> bool:
         """The other end resets a connection. Returns whether that reaches the owner."""
-        reaches = self.reaches(connection.there, connection.here)
+        reaches = self.reaches(connection.there, connection.here) and not self._is_silent(connection)
         if reaches:
             self.world.after(self.delay_ms(connection.there, connection.here), self.reset, connection)
         return reaches
@@ -342,6 +381,8 @@ class Network:
 
     def _hand_over(self, connection: Connection, line: Direction, item: Any) -> Delivery:
         here, there = connection.here, connection.there
+        if self.forgotten_at_ms and self._is_silent(connection):
+            return Delivery.BLOCKED
         if line is connection.back:
             if self.cut and not self.reaches(there, here):
                 return Delivery.BLOCKED

@@ -16,6 +16,7 @@ from attrs import Factory, define, evolve, field, frozen
 from trio_sentinel.model.values import Address, Epoch, Marker, Position
 from trio_sentinel.sim.fast.data import Dataset, Write
 from trio_sentinel.sim.fast.hardware import INSTANT, MANIFEST_FSYNCS, REPLACE_FSYNCS, Hardware
+from trio_sentinel.sim.fast.limits import Limits
 from trio_sentinel.sim.fast.main_thread import MainThread
 from trio_sentinel.sim.fast.network import Network
 from trio_sentinel.sim.fast.persistence import Disk, Dump, Persistence, Rewrite
@@ -96,6 +97,7 @@ class Node:
     disk: Disk = Factory(Disk)
     hardware: Hardware = INSTANT
     """It can be replaced at any time. What has begun keeps its length."""
+    limits: Limits = Factory(Limits)
     thread: MainThread = Factory(MainThread, takes_self=True)
     stream: Stream = Factory(lambda self: self._new_stream(), takes_self=True)
     valkey: bool = False
@@ -251,16 +253,18 @@ class Node:
         self._apply(self.data.written(self.key_range))
         return Write(self.world.now_ms, self.branch, self.offset)
 
-    def set_expiring_keys(self, count: int, ttl_ms: int) -> None:
-        """A client sets `count` more keys with a time to live."""
+    def set_expiring_keys(self, count: int, ttl_ms: int, *, spread_ms: int = 0) -> None:
+        """A client sets `count` more keys with a time to live. All such keys then expire one after the other, within
+        the `spread_ms` that begin in `ttl_ms`."""
         data = self.data.with_expiring(self.data.expiring + count)
-        self._apply(data._replace(expires_at_ms=self.world.now_ms + ttl_ms))
+        gap_ms = spread_ms / max(1, data.expiring)
+        self._apply(data._replace(expires_at_ms=self.world.now_ms + ttl_ms + spread_ms, expiry_gap_ms=gap_ms))
 
     def _expire_keys(self) -> None:
         """A master does not count its own deletions as changes, but its replicas do."""
-        if self.master is None and self.data.expired(self.world.now_ms):
-            unsaved, self.expired_keys = self._unsaved_changes, self.expired_keys + self.data.expiring
-            self._apply(self.data.with_expiring(0))
+        if self.master is None and (count := self.data.expired(self.world.now_ms)):
+            unsaved, self.expired_keys = self._unsaved_changes, self.expired_keys + count
+            self._apply(self.data.with_expiring(self.data.expiring - count))
             self._unsaved_changes = unsaved
 
     def _apply(self, data: Dataset) -> None:
@@ -295,10 +299,24 @@ class Node:
             self.rewrite_aof()
         for feed in self.feeds.values():
             feed.send(progress, idle=idle)
+        if (most := self.limits.output_buffer_writes) is not None:
+            for address in [address for address, feed in self.feeds.items() if self.offset - feed.read_to > most]:
+                self.heard_at_ms.pop(address, None)
+                self.feeds.pop(address).overflow()
 
     def _count_changes(self, data: Dataset) -> None:
         if data is not self.data:
             self._unsaved_changes += max(0, data.changes - self.data.changes)
+
+    def turn_away(self) -> bool:
+        """A new connection arrives. Returns whether it is refused because of ``maxclients``."""
+        is_full = self.limits.is_full(self.world.now_ms)
+        self.limits.rejected_connections += is_full
+        return is_full
+
+    def accepts_from(self, host: str) -> bool:
+        """A new connection from a host that reaches it. Returns whether that can be used."""
+        return self.network.opens(host, self.address.host) and not self.turn_away()
 
     def answer_psync(self, replica: Node) -> Start:
         """The answer to PSYNC. A replica gets only what it has missed when it has a beginning of this stream, and the
@@ -308,6 +326,7 @@ class Node:
         if stream.continues(replica.stream) and self.offset - replica.offset <= self.backlog_writes:
             return Start(self.data, stream.replid, stream.offset, full=False)
         stream.ensure_backlog()
+        self.limits.full_syncs += 1
         self.thread.block(self._hardware_for(self.data).fork_ms)
         drawn_ms = self.world.random.randint(*replica.resync_ms) // LOADING_SHARE
         hardware = replica._hardware_for(self.data)
@@ -400,6 +419,8 @@ class Node:
                 return
         if master is None or master is self or not self._reaches_master() or master.loading or self.loading:
             return  # the cron tries again
+        if not master.accepts_from(self.address.host):
+            return
         if master.master is not None and not master.link_up:
             return  # -NOMASTERLINK
         master._expire_keys()  # a real one does that ten times a second, so usually before a replica is back
@@ -432,7 +453,8 @@ class Node:
 
     def _acknowledge(self) -> None:
         feed = self.feed
-        if feed is not None and self.link_up and feed.life == feed.source.life:
+        is_online = self.link_up or (self.load is not None and self.hardware.data_bytes > 0)  # it sends newlines then
+        if feed is not None and is_online and feed.life == feed.source.life and not feed.is_forgotten:
             if feed.source.feeds.get(self.address) is feed:
                 feed.source.hear_acknowledgement(self)
 
@@ -483,7 +505,7 @@ class Node:
         feed = self.feed
         if feed is None:
             self.plan_sync()
-        elif self._reaches_master():
+        elif self._reaches_master() and not feed.is_forgotten:
             if feed.life != feed.source.life:
                 self.lose_link()
             else:
@@ -689,6 +711,7 @@ class Node:
         now_ms = self.world.now_ms
         self.up, self.host_up, self.frozen, self.run_id = True, True, False, run_id
         self.life, self._first_rewrite = self.life + 1, None
+        self.limits.restart(now_ms)
         self.thread.end()
         self.condition, self._load, self.handing_over = Condition.WELL, None, False
         self.started_at_ms = self.touched_at_ms = self.link_lost_at_ms = now_ms
@@ -741,5 +764,5 @@ class Node:
     def _drop_expired_keys(self) -> None:
         """A master adds a DEL to its stream for each expired key of its dump. A replica keeps those keys."""
         if self.master is None and (count := self.data.expired(self.world.now_ms)):
-            self.data, self.expired_at_load = self.data.with_expiring(0), count
+            self.data, self.expired_at_load = self.data.with_expiring(self.data.expiring - count), count
             self.stream.offset += count * WRITE_BYTES

@@ -41,10 +41,16 @@ class Shown(NamedTuple):
     backlog_from: int | None
 
 
+def _is_listed(replica: FakeServer) -> bool:
+    """A replica does not learn that its master has closed a connection that a firewall has forgotten."""
+    feed = replica.feed
+    return feed is None or not feed.is_forgotten or feed.source.feeds.get(replica.address) is feed
+
+
 def look(server: FakeServer) -> Shown:
     """What `server` reports now."""
     now_ms, load = server.world.now_ms, server.load
-    linked = [other for other in server.replicas() if other.link_up or other.syncing]
+    linked = [other for other in server.replicas() if (other.link_up or other.syncing) and _is_listed(other)]
     lags_ms = [(now_ms - other.master_seen_at_ms) // 1000 * 1000 if other.link_up else 0 for other in linked]
     stream, keys = server.stream, server.data.all_keys
     if load is not None:
@@ -70,6 +76,7 @@ def reading(server: FakeServer, shown: Shown) -> InfoReading:
     """The INFO of `server` with the replicas and the data of `shown`, as `wire/readings.py` reads it: it has one of the
     two offsets, by the role."""
     following = server.master is not None
+    counts_syncs = server.limits.output_buffer_writes is not None and not following
     down_ms = 0
     if following and not server.link_up:
         down_ms = NEVER_MS if server.never_linked else (server.world.now_ms - server.link_lost_at_ms) // 1000 * 1000
@@ -95,6 +102,7 @@ def reading(server: FakeServer, shown: Shown) -> InfoReading:
         aof_rewriting=server.rewrites_aof,
         master_silent_ms=(server.world.now_ms - server.master_seen_at_ms) // 1000 * 1000 if server.link_up else 0,
         good_replicas=server.good_replicas() if server.min_replicas else None,
+        full_syncs=server.limits.full_syncs if counts_syncs else None,
         loaded_keys=server.loaded_keys,
         changes=shown.changes if following else server.changes,
         acknowledged_offset=shown.acknowledged_offset,

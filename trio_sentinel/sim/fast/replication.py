@@ -59,6 +59,9 @@ class Feed:
     life: int
     """The number of the source's process when the connection was opened."""
     open: bool = True
+    opened_at_ms: int = Factory(lambda self: self.source.world.now_ms, takes_self=True)
+    read_to: int = Factory(lambda self: self.source.offset, takes_self=True)
+    """The number of the last write that has left the source's output buffer, or is part of the answer to PSYNC."""
     _on_its_way: deque[tuple[int, ReplicationData]] = Factory(deque)
     _free_at_ms: int = 0
     _left_at_ms: int = 0
@@ -92,14 +95,19 @@ class Feed:
         self._on_its_way.clear()
         if self.source.feeds.get(self.replica.address) is self:
             del self.source.feeds[self.replica.address]
-            if self.replica.host_up and self.source.network.reaches(
-                self.replica.address.host, self.source.address.host
-            ):
+            reaches = self.source.network.reaches(self.replica.address.host, self.source.address.host)
+            if self.replica.host_up and reaches and not self.is_forgotten:
                 self.source.heard_at_ms.pop(self.replica.address, None)
 
     def end(self) -> None:
         """The source closes the connection."""
         self._break_off()
+        self.send(END)
+
+    def overflow(self) -> None:
+        """The source drops its output buffer, and closes the connection."""
+        self._on_its_way.clear()
+        self._free_at_ms = self._left_at_ms = 0
         self.send(END)
 
     def source_dies(self, *, quietly: bool) -> None:
@@ -142,13 +150,21 @@ class Feed:
                 self._plan(now_ms + self._retry_ms)
                 return
             self._retry_ms = 0
-            self.replica.receive(line.popleft()[1])
+            data = line.popleft()[1]
+            if type(data) is Progress:
+                self.read_to = data.data.offset
+            self.replica.receive(data)
         if line:
             self._plan(line[0][0])
 
     @property
+    def is_forgotten(self) -> bool:
+        """Whether a firewall drops its packets, although the hosts reach each other."""
+        return self.source.network.has_forgotten(self.source.address.host, self.replica.address.host, self.opened_at_ms)
+
+    @property
     def _is_cut(self) -> bool:
-        return not self.source.network.reaches(self.source.address.host, self.replica.address.host)
+        return self.is_forgotten or not self.source.network.reaches(self.source.address.host, self.replica.address.host)
 
     @property
     def _is_sent_again(self) -> bool:

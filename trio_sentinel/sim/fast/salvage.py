@@ -70,7 +70,8 @@ class Salvaging:
 
     def _salvage_and_demote(self) -> Iterator[int]:
         server = self._server
-        if not ((yield from self._request(ANSWER_MS)) and self._is_unchanged()):
+        is_connected = (yield from self._request(ANSWER_MS)) and server.accepts_from(self._sentinel.address.host)
+        if not (is_connected and self._is_unchanged()):
             self._report(SalvageResult(problem="the server is not responding, or has changed"))
             return
         yield from self._salvage()

@@ -12,6 +12,7 @@ from attrs import Factory, define, frozen
 from trio_sentinel.model import effects as fx
 from trio_sentinel.model import inputs as i
 from trio_sentinel.model.values import Address, Channel, Hello, InfoReading, Proof, ServerLink
+from trio_sentinel.sim.fast import limits
 from trio_sentinel.sim.fast.data import Write
 from trio_sentinel.sim.fast.network import Connection, Delivery
 from trio_sentinel.sim.fast.node import Condition, Copy, Node
@@ -77,12 +78,30 @@ class FakeServer(Node):
     """Its last handover."""
     handover_began_ms: int = 0
     handover_until_ms: int = 0
+    client_hosts: set[str] = Factory(set)
+    """The hosts of the applications that have a connection."""
     _shown: Shown | None = None
 
     @property
     def obeys(self) -> bool:
         """Whether it carries out the commands of sentinels."""
         return self.condition is Condition.WELL and not self.refuses_orders
+
+    @property
+    def is_out_of_memory(self) -> bool:
+        """Whether it refuses writes with OOM."""
+        return self.limits.above_maxmemory and self.master is None
+
+    @property
+    def refuses_transactions(self) -> bool:
+        """Whether it refuses every command after MULTI with OOM."""
+        return self.is_out_of_memory and self.release <= (7, 2) and not self.valkey
+
+    def serves(self, host: str) -> bool:
+        """An application that reaches it uses its connection, or opens one. Returns whether it has one."""
+        if host not in self.client_hosts and self.up and self.accepts_from(host):
+            self.client_hosts.add(host)
+        return host in self.client_hosts
 
     def move_in(self) -> None:
         """Become the process that answers at the address."""
@@ -107,8 +126,17 @@ class FakeServer(Node):
 
     @property
     def accepts_writes(self) -> bool:
-        """Whether it is writable, and has the replicas that ``min-replicas-to-write`` requires."""
+        """Whether it is writable, has the replicas that ``min-replicas-to-write`` requires, and has memory."""
+        return self.accepts_deletions and not self.is_out_of_memory
+
+    @property
+    def accepts_deletions(self) -> bool:
+        """The same without the memory. The marker's script begins with DEL, and may write after that."""
         return self.writable and (not self.min_replicas or self.good_replicas() >= self.min_replicas)
+
+    def _expire_keys(self) -> None:
+        if not self.paused:
+            super()._expire_keys()
 
     # ------------------------------------------------------------ CONFIG
 
@@ -159,7 +187,8 @@ class FakeServer(Node):
         elif kind is fx.PollInfo:
             assert isinstance(link, ServerLink)
             silent = self.condition in (Condition.BUSY, Condition.LOCKED)
-            self.network.send(connection, i.InfoHeard(link, None if silent else self.info(), b""), back=True)
+            heard = i.InfoHeard(link, None, b"") if silent else i.InfoHeard(link, self.info(), limits.info_text(self))
+            self.network.send(connection, heard, back=True)
         elif kind is fx.SayHello:
             if self.paused:
                 return Delivery.BLOCKED
@@ -197,7 +226,8 @@ class FakeServer(Node):
         elif kind is fx.KillScript:
             self.condition = Condition.WELL if self.condition is Condition.BUSY else self.condition
         elif self.condition in (Condition.WELL, Condition.STALE) and not self.refuses_orders:
-            self._obey(connection, item)
+            if not (self.refuses_transactions and limits.obey_above_maxmemory(self, connection, item)):
+                self._obey(connection, item)
         return Delivery.DONE
 
     @property
@@ -210,14 +240,15 @@ class FakeServer(Node):
         return f"{self.template} {marker.start_note(position, was_clean=self.started_clean)}".strip().encode()
 
     def _read_marker(self, connection: Connection, item: fx.ReadMarker) -> None:
-        refused = not self.obeys or self.refuses_marker
+        refused = not self.obeys or self.refuses_marker or self.refuses_transactions
         found = None if refused or self.data.marker is None else marker.with_note(self.data.marker, self.title)
         self.network.send(connection, i.MarkerHeard(item.link, found), back=True)
 
     def _write_marker(self, connection: Connection, item: fx.WriteMarker) -> Delivery:
         if self.paused:
             return Delivery.BLOCKED
-        if not self.refuses_marker and (self.writable and self.obeys if item.fence else self.accepts_writes):
+        lifts_fence = self.writable and self.obeys and not self.refuses_transactions
+        if not self.refuses_marker and (lifts_fence if item.fence else self.accepts_deletions):
             self.write_marker(item.epoch, is_promoted=item.is_promoted)
         if not item.fence:
             error = "NOPERM No permissions to run the 'eval' command" if self.refuses_marker else ""
@@ -325,12 +356,19 @@ class FakeServer(Node):
         for connection in list(self.connections.values()):
             if connection is not caller:
                 self.thread.finish(self.network.hang_up, connection)
+        self.thread.finish(self.drop_applications)
+
+    def drop_applications(self) -> None:
+        """Their connections are closed, and so are those that a leak holds."""
+        self.client_hosts.clear()
+        self.limits.lose_clients(self.world.now_ms)
 
     # ------------------------------------------------------------ writes
 
     def write(self) -> Write | None:
         """Accept a write of a client, or return None. Replicas get it after the delay of the network."""
         if not self.accepts_writes:
+            self.limits.oom_errors += self.is_out_of_memory and self.writable
             return None
         write = self._apply_write()
         self.unconfirmed.append(write)
@@ -396,6 +434,7 @@ class FakeServer(Node):
     def kill(self, *, with_host: bool = False) -> None:
         """SIGKILL, or a power failure of the host."""
         self.network.die(self, quietly=with_host)
+        self.client_hosts.clear()
         super().kill(with_host=with_host)
 
     def restart(self, run_id: str, *, empty: bool = False, loading_ms: int = 0, unsaved: int = 0) -> None:

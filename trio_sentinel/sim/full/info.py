@@ -6,6 +6,7 @@ from collections.abc import Iterator
 from typing import Final
 
 from trio_sentinel.model.values import InfoReading, Role
+from trio_sentinel.sim.fast.limits import info_lines
 from trio_sentinel.sim.fast.server import FakeServer
 
 NO_REPLID: Final = "0" * 40
@@ -16,6 +17,7 @@ def info_text(server: FakeServer) -> bytes:
     reading = server.info()
     offset = server.shown().offset if reading.written_offset is None else reading.written_offset
     backlog = server.stream.has_backlog if server.load is None else server.master is None
+    limits = info_lines(server) if server.limits.are_reported else {}
     lines = [
         "# Server",
         "redis_version:{}.{}.15".format(*server.release),
@@ -26,9 +28,10 @@ def info_text(server: FakeServer) -> bytes:
         f"uptime_in_seconds:{(reading.uptime_ms or 0) // 1000}",
         "",
         "# Clients",
-        "connected_clients:1",
+        *limits.get("Clients", ["connected_clients:1"]),
         "blocked_clients:0",
         "",
+        *(["# Memory", *limits["Memory"], ""] if limits else []),
         "# Persistence",
         f"loading:{int(bool(reading.loading))}",
         *map("{}:{}".format, ("rdb_last_save_time", "rdb_changes_since_last_save"), reading.changes or ()),
@@ -39,6 +42,8 @@ def info_text(server: FakeServer) -> bytes:
         *([] if reading.aof_bytes is None else [f"aof_base_size:{reading.aof_base_bytes}"]),
         "",
         "# Stats",
+        *limits.get("Stats", []),
+        *([] if reading.full_syncs is None else [f"sync_full:{reading.full_syncs}"]),
         f"expired_keys:{server.expired_keys}",
         "",
         "# Replication",
@@ -51,6 +56,7 @@ def info_text(server: FakeServer) -> bytes:
         "# CPU",
         "used_cpu_sys:0.000000",
         "",
+        *(["# Errorstats", *limits["Errorstats"], ""] if limits else []),
         "# Keyspace",
         *([f"db0:keys={reading.keys},expires={reading.expiring_keys},avg_ttl=0"] if reading.keys else []),
     ]
@@ -64,8 +70,9 @@ def _replication(reading: InfoReading, offset: int, *, syncing: bool) -> Iterato
         yield "role:master"
     yield f"connected_slaves:{len(reading.replicas)}"
     acknowledged = offset if reading.acknowledged_offset is None else reading.acknowledged_offset
-    for number, replica in enumerate(reading.replicas):
-        yield f"slave{number}:ip={replica.host},port={replica.port},state=online,offset={acknowledged},lag=0"
+    for number, (replica, ago_ms) in enumerate(zip(reading.replicas, reading.heard_ago_ms, strict=True)):
+        address = f"ip={replica.host},port={replica.port}"
+        yield f"slave{number}:{address},state=online,offset={acknowledged},lag={ago_ms // 1000}"
     if reading.good_replicas is not None:
         yield f"min_slaves_good_slaves:{reading.good_replicas}"
     if reading.failover_state is not None:  # servers before Redis 6.2 have no such line

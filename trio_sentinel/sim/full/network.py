@@ -95,6 +95,7 @@ class Endpoint:
     vanished: bool = False
     """Whether its host has lost its power."""
     flow: Flow = Factory(Flow)
+    made_at_ms: int = Factory(lambda self: self.network.world.now_ms, takes_self=True)
 
     @property
     def dead(self) -> bool:
@@ -308,6 +309,8 @@ class StreamNetwork(Network):
         flow, far = end.flow, end.far
         assert far is not None
         here, there = end.local.host, end.remote.host
+        if self.has_forgotten(here, there, max(end.made_at_ms, far.made_at_ms)):
+            return False
         while flow.waiting:
             if not self.reaches(here, there) or not far.process.host_up:
                 return False

@@ -13,7 +13,8 @@ from typing import Any, ClassVar, Final, TypeAlias
 from attrs import Factory, define
 
 from trio_sentinel.model.values import Address, Channel, Hello
-from trio_sentinel.sim.fast.network import RETRY_MS, Process
+from trio_sentinel.sim.fast.limits import OUT_OF_MEMORY
+from trio_sentinel.sim.fast.network import RETRY_MS, TURNED_AWAY, Process
 from trio_sentinel.sim.fast.server import Condition, FakeServer, Write
 from trio_sentinel.sim.full.info import info_text
 from trio_sentinel.sim.full.network import Endpoint, StreamNetwork
@@ -65,7 +66,11 @@ class RespServer(FakeServer):
 
     def accepted(self, end: Endpoint) -> None:
         """See `full/network.py`."""
-        self.clients[end.number] = end.user = ClientConnection(self, end)
+        if self.turn_away():
+            end.flush(bytearray(error(TURNED_AWAY)))
+            end.close()
+        else:
+            self.clients[end.number] = end.user = ClientConnection(self, end)
 
     def kill(self, *, with_host: bool = False) -> None:
         """SIGKILL, or a power failure of the host."""
@@ -94,6 +99,8 @@ class RespServer(FakeServer):
         closing = [client for client in self.clients.values() if client.kind is kind and client is not caller]
         for client in closing:
             self.thread.finish(client.leave)
+        if kind is Channel.COMMAND:
+            self.thread.finish(self.drop_applications)
         return len(closing)
 
 
@@ -235,6 +242,10 @@ def refusal(client: ClientConnection, argv: Argv) -> str | None:
         return f"NOPERM User default has no permissions to run the '{decode(word)}' command"
     if word == b"set" and client.server.master is not None:
         return READONLY
+    is_queued = client.queue is not None and word not in (b"exec", b"discard")
+    if (word == b"set" and client.server.is_out_of_memory) or (is_queued and client.server.refuses_transactions):
+        client.server.limits.oom_errors += 1
+        return OUT_OF_MEMORY
     return None
 
 
@@ -427,7 +438,7 @@ def _get(client: ClientConnection, argv: Argv) -> Reply:
 
 def _eval(client: ClientConnection, argv: Argv) -> Reply:
     """The only script is the one that writes the position marker."""
-    if not client.server.accepts_writes:
+    if not client.server.accepts_deletions:
         return error(NO_REPLICAS if client.server.master is None else READONLY)
     client.server.write_marker(int(argv[4]), is_promoted=len(argv) > 5)
     return integer(1)
