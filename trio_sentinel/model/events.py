@@ -579,6 +579,8 @@ class FailoverAborted(Struct, frozen=True, kw_only=True):
     retry_at_ms: Millis | None = None
     why: str = ""
     """Details that `reason` does not give."""
+    timed_out: bool = False
+    """Whether more time might have saved the attempt. The next one gets more."""
     at_ms: Millis
 
 
@@ -738,6 +740,8 @@ class ReconfSent(Struct, frozen=True, kw_only=True):
     subject: Subject
     address: Address
     best_effort: bool
+    is_attached: bool = False
+    """Durable mode: it got the command with the promotion. Another one would only block it for a second save."""
     at_ms: Millis
 
 

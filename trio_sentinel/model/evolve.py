@@ -105,7 +105,7 @@ def _start_afresh(master: Master, at_ms: Millis) -> None:
     master.voted_for = None
     master.attempt_at_ms = None
     master.stand_at_ms = None
-    master.failed_attempts = 0
+    master.failed_attempts = master.timeouts = 0
     master.failover = None
     master.run_id = None
     master.role = Role.MASTER
@@ -311,10 +311,15 @@ def _went_down(state: SentinelState, event: e.WentDown) -> None:
     instance = _instance(state, event)
     instance.s_down = True
     instance.s_down_since_ms = event.at_ms
+    if isinstance(instance, Master):
+        instance.timeouts = 0
 
 
 def _came_back(state: SentinelState, event: e.CameBack) -> None:
-    _instance(state, event).s_down = False
+    instance = _instance(state, event)
+    instance.s_down = False
+    if isinstance(instance, Master):
+        instance.timeouts = 0
 
 
 def _agreed_down(state: SentinelState, event: e.AgreedDown) -> None:
@@ -390,6 +395,7 @@ def _failover_aborted(state: SentinelState, event: e.FailoverAborted) -> None:
         replica.failed_at_ms, replica.failures = event.at_ms, replica.failures + 1
     master.failover = None
     master.changing_since_ms = None
+    master.timeouts += event.timed_out
     if running.mode is FailoverMode.AUTOMATIC and event.retry_at_ms is not None:
         master.stand_at_ms = event.retry_at_ms
         master.failed_attempts += 1

@@ -24,7 +24,7 @@ from trio_sentinel.model.effects import (
     SetFence,
     UnpauseWriters,
 )
-from trio_sentinel.model.servers import identity
+from trio_sentinel.model.servers import identity, role_changes
 from trio_sentinel.model.servers.data import salvage
 from trio_sentinel.model.servers.durable import detach_address, fence, markers
 from trio_sentinel.model.situation import Situation
@@ -54,7 +54,10 @@ def _leader_elected(s: Situation, event: e.LeaderElected) -> Iterator[Effect]:
 def _promotion_sent(s: Situation, event: e.PromotionSent) -> Iterator[Effect]:
     master = _master(s, event)
     if event.handover_ms is None:
-        yield Promote(master.link(event.address), keeps_clients=event.caught_up, saves_role=not s.confirmations(master))
+        # A second CONFIG REWRITE would be as late as the first one.
+        is_saved = role_changes.is_promoted_late(s, master, master.replicas[event.address])
+        saves_role = not (is_saved or s.confirmations(master))
+        yield Promote(master.link(event.address), keeps_clients=event.caught_up, saves_role=saves_role)
         if master.failover is not None and not event.caught_up:
             yield from _marker(s, master, event.address, master.failover.epoch)
     else:
@@ -160,7 +163,7 @@ def _repoint(s: Situation, master: Master, replica: Address, to: Address) -> Eff
 def _follow_promoted(s: Situation, event: e.ReconfSent | e.ReconfTimedOut) -> Iterator[Effect]:
     master = _master(s, event)
     assert master.failover is not None and master.failover.promoted is not None
-    if isinstance(event, e.ReconfSent) or event.repeated:
+    if not event.is_attached if isinstance(event, e.ReconfSent) else event.repeated:
         yield _repoint(s, master, event.address, master.failover.promoted)
 
 

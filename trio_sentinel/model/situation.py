@@ -38,6 +38,8 @@ LISTENED_PERIODS: Final = 4
 LEAST_ELECTION_MS: Final = 5000
 """An election needs two saves, one after the other, and losers ask again soon. A shorter `failover-timeout` makes
 neither disks nor links faster: with less time, voters would stand while the losers ask them."""
+MOST_DOUBLINGS: Final = 5
+"""A time limit grows to 32 times its usual length. That of a promotion is then near stock's three minutes."""
 RECENT_MS: Final = 30_000
 """A master that is down for longer has not fallen just now."""
 NO_MASTERS: Final[tuple[str, ...]] = ()
@@ -206,10 +208,16 @@ class Situation(Struct, eq=False):
         silent_ms = max((master.settings.down_after_ms for master in self.state.masters.values()), default=0)
         return min(timing.tilt_period_ms, max(silent_ms, LISTENED_PERIODS * timing.publish_period_ms))
 
+    def limit_ms(self, master: Master, usual_ms: Millis) -> Millis:
+        """A time limit that can make an attempt fail. `usual_ms` suits quick disks and links; as a fixed limit, it
+        would fail every attempt on slow ones. So it doubles with each attempt that has run out of time, and allows for
+        two saves: this sentinel's own, and that of a peer (decisions/0023)."""
+        return (usual_ms << min(master.timeouts, MOST_DOUBLINGS)) + 2 * self.observations.save_ms
+
     def election_ms(self, master: Master) -> Millis:
         """How long an election may take (protocol/failover.md 3.2)."""
         longest_ms = max(master.settings.failover_timeout_ms, LEAST_ELECTION_MS)
-        return min(self.state.timing.election_timeout_ms, longest_ms)
+        return self.limit_ms(master, min(self.state.timing.election_timeout_ms, longest_ms))
 
     def is_healthy(self, master: Master) -> bool:
         """Whether the master is well enough to order others to follow it (protocol/monitoring.md 5.3)."""

@@ -230,6 +230,9 @@ class Master(Struct, kw_only=True):
     Kept after the switch; None after an aborted failover and after a reset."""
     failed_attempts: int = 0
     """This sentinel's consecutive failed attempts; 0 again after a vote for another, a switch or a reset."""
+    timeouts: int = 0
+    """How many of this sentinel's attempts have run out of time since the master last changed, went down or came back
+    (``Situation.limit_ms``)."""
     run_id: str | None = None
     role: Role = Role.MASTER
     role_since_ms: Millis = 0

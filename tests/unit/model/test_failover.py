@@ -23,10 +23,10 @@ from tests.unit.model.given import (
 from trio_sentinel.model import effects as fx
 from trio_sentinel.model import events as e
 from trio_sentinel.model import inputs as i
-from trio_sentinel.model.decide.attempt import PROMOTION_MS
 from trio_sentinel.model.decide.election import RIVALS_MS
 from trio_sentinel.model.decide.failover import LOST_MS
 from trio_sentinel.model.reasons.reason import Code, because
+from trio_sentinel.model.servers.role_changes import PROMOTION_MS
 from trio_sentinel.model.state import (
     FailoverMode,
     Reconf,

@@ -4,16 +4,13 @@ from __future__ import annotations
 
 from trio_sentinel.model.events import Abort, FailoverAborted
 from trio_sentinel.model.peers import candidacy
+from trio_sentinel.model.servers import role_changes
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Failover, FailoverMode, Master, WaitingForPromotion
 from trio_sentinel.model.values import Millis
 
-PROMOTION_MS = 5000
-"""A replica that was told to become the master of a dead one, and does not say so after this time, hangs or refuses:
-another one is tried. If it is promoted late all the same, it is told to follow the other one."""
 
-
-def abort(s: Situation, master: Master, reason: Abort, why: str = "") -> FailoverAborted:
+def abort(s: Situation, master: Master, reason: Abort, why: str = "", *, timed_out: bool = False) -> FailoverAborted:
     """End the running attempt. After an automatic one, the event says when to retry."""
     running = master.failover
     automatic = running is not None and running.mode is FailoverMode.AUTOMATIC
@@ -24,6 +21,7 @@ def abort(s: Situation, master: Master, reason: Abort, why: str = "") -> Failove
         unpause=s.unpause(master),
         retry_at_ms=candidacy.after_failed_promotion_ms(s, master, tried=tried) if automatic else None,
         why=why,
+        timed_out=timed_out,
         at_ms=s.now_ms,
     )
 
@@ -36,18 +34,19 @@ def is_urgent(master: Master, failover: Failover) -> bool:
     return failover.mode is FailoverMode.AUTOMATIC or master.s_down
 
 
-def ends_ms(master: Master, failover: Failover) -> Millis:
-    """Until when a phase before the promotion may last."""
-    end_ms = failover.phase_since_ms + _timeout_ms(master, failover)
+def ends_ms(s: Situation, master: Master, failover: Failover) -> Millis:
+    """Until when a phase before the promotion may last. While the master is dead, a single replica is not waited for,
+    unless it is busy with the promotion."""
+    timeout_ms, candidate = master.settings.failover_timeout_ms, failover.promoted
+    if not is_urgent(master, failover):
+        end_ms = failover.phase_since_ms + timeout_ms
+    else:
+        end_ms = failover.phase_since_ms + s.limit_ms(master, min(timeout_ms, role_changes.PROMOTION_MS))
+        if candidate is not None and role_changes.is_busy(s, master, observed := s.server(master, candidate)):
+            end_ms = max(end_ms, role_changes.busy_until_ms(s, master, observed))
     return end_ms if failover.order is None else min(end_ms, failover.order.until_ms)
-
-
-def _timeout_ms(master: Master, failover: Failover) -> Millis:
-    """How long a phase may take before the promotion. While the master is dead, a single replica is not waited for."""
-    timeout_ms = master.settings.failover_timeout_ms
-    return min(timeout_ms, PROMOTION_MS) if is_urgent(master, failover) else timeout_ms
 
 
 def out_of_time(s: Situation, master: Master, failover: Failover) -> bool:
     """Whether a phase before the promotion has timed out."""
-    return s.now_ms > ends_ms(master, failover)
+    return s.now_ms > ends_ms(s, master, failover)

@@ -30,7 +30,7 @@ from trio_sentinel.model.events import (
 )
 from trio_sentinel.model.observations import ServerObservation, lag_bytes
 from trio_sentinel.model.peers import candidacy, trust
-from trio_sentinel.model.servers import identity
+from trio_sentinel.model.servers import identity, role_changes
 from trio_sentinel.model.servers.data import restarts
 from trio_sentinel.model.servers.durable import choice, detach_address, fence, membership, originals
 from trio_sentinel.model.servers.overrides import pause_of
@@ -42,7 +42,7 @@ from trio_sentinel.model.values import Address, Millis
 STRAGGLER_MS: Final = 300
 """How long a leader that has detached enough servers waits for the others."""
 ANSWERS_MS: Final = 3000
-"""How long it waits for enough servers, and for the voters."""
+"""How long it waits for the voters, and for enough servers unless they are busy with being detached."""
 REINSTATED_MS: Final = 1000
 """A master that was reinstated has this long to report that it is one, before another election."""
 REFUSED_MS: Final = 30_000
@@ -69,7 +69,8 @@ def due(s: Situation, master: Master) -> Iterator[Millis]:
     """When a leader stops waiting."""
     running = master.failover
     if running is not None and isinstance(running.phase, SelectingReplica) and s.confirmations(master):
-        waits = (running.phase_since_ms + STRAGGLER_MS, running.phase_since_ms + ANSWERS_MS)
+        waits = [running.phase_since_ms + length_ms for length_ms in (STRAGGLER_MS, s.limit_ms(master, ANSWERS_MS))]
+        waits += [role_changes.busy_until_ms(s, master, one) for one in _busy(s, master)]
         fenced_at_ms = fence.closed_at_ms(s, master, _still_detached(s, master, running, running.phase.frozen))
         yield from (at_ms for at_ms in (*waits, fenced_at_ms) if at_ms > s.now_ms)
 
@@ -81,13 +82,15 @@ def _select(s: Situation, master: Master, running: Failover, phase: SelectingRep
     ours = (observed for one in membership.members(master) if identity.is_ours(observed := s.server(master, one)))
     newer = any((detach_address.detached_in(observed, running.epoch) or 0) > running.epoch for observed in ours)
     if newer or master.leader_epoch > running.epoch:
-        yield _abort(s, master, running, Abort.NOT_ELECTED, "a newer leader has been elected")
+        # If it was still waiting for a server, the voters have run out of patience with it.
+        is_slow = s.now_ms - running.phase_since_ms >= ANSWERS_MS
+        yield _abort(s, master, running, Abort.NOT_ELECTED, "a newer leader has been elected", timed_out=is_slow)
     elif not phase.frozen:
         yield from _detach(s, master, running)
     elif _has_been_confirmed(s, master, running):
         yield from _promote(s, master, running, _still_detached(s, master, running, phase.frozen))
-    elif s.now_ms - running.phase_since_ms >= ANSWERS_MS:
-        yield _abort(s, master, running, Abort.NOT_ELECTED, "too few sentinels confirmed their votes")
+    elif s.now_ms - running.phase_since_ms >= s.limit_ms(master, ANSWERS_MS):
+        yield _abort(s, master, running, Abort.NOT_ELECTED, "too few sentinels confirmed their votes", timed_out=True)
 
 
 def _detach(s: Situation, master: Master, running: Failover) -> Iterator[Event]:
@@ -104,11 +107,17 @@ def _detach(s: Situation, master: Master, running: Failover) -> Iterator[Event]:
     if unsent:
         return
     done, waited_ms = [one.address for one in servers if one not in waiting], s.now_ms - running.phase_since_ms
-    found = _choose(s, master, running, done)
-    if found.address is not None and (not waiting or waited_ms >= STRAGGLER_MS):
+    found, busy = _choose(s, master, running, done), _busy(s, master)
+    if found.address is not None and (not (waiting or busy) or waited_ms >= STRAGGLER_MS):
         yield PositionsFrozen(subject=s.state.subject_of_master(master), servers=tuple(done), at_ms=s.now_ms)
-    elif waited_ms >= (ANSWERS_MS if waiting else STRAGGLER_MS):
-        yield _refuse(s, master, running, found)
+    elif not busy and waited_ms >= (s.limit_ms(master, ANSWERS_MS) if waiting else STRAGGLER_MS):
+        yield _refuse(s, master, running, found, timed_out=waited_ms >= ANSWERS_MS)
+
+
+def _busy(s: Situation, master: Master) -> list[ServerObservation]:
+    """The servers that may still be saving their new role. The next leader would only send them the same command."""
+    servers = (s.server(master, one) for one in membership.members(master))
+    return [one for one in servers if role_changes.is_busy(s, master, one)]
 
 
 def _still_detached(s: Situation, master: Master, running: Failover, frozen: tuple[Address, ...]) -> list[Address]:
@@ -157,16 +166,21 @@ def _promotion(s: Situation, master: Master, running: Failover, found: choice.Ch
     )
 
 
-def _refuse(s: Situation, master: Master, running: Failover, found: choice.Choice) -> Event:
-    return _abort(s, master, running, Abort.NO_GOOD_REPLICA, "" if found.refusal is None else found.refusal.text)
+def _refuse(s: Situation, master: Master, running: Failover, found: choice.Choice, *, timed_out: bool = False) -> Event:
+    why = "" if found.refusal is None else found.refusal.text
+    return _abort(s, master, running, Abort.NO_GOOD_REPLICA, why, timed_out=timed_out)
 
 
-def _abort(s: Situation, master: Master, running: Failover, reason: Abort, why: str) -> Event:
+def _abort(
+    s: Situation, master: Master, running: Failover, reason: Abort, why: str, *, timed_out: bool = False
+) -> Event:
     """Detached servers stay detached: only the next leader can know which master they belong to."""
     automatic = running.mode is FailoverMode.AUTOMATIC
     retry_at_ms = candidacy.after_failed_promotion_ms(s, master, tried=False) if automatic else None
     subject = s.state.subject_of_master(master)
-    return FailoverAborted(subject=subject, reason=reason, retry_at_ms=retry_at_ms, why=why, at_ms=s.now_ms)
+    return FailoverAborted(
+        subject=subject, reason=reason, retry_at_ms=retry_at_ms, why=why, timed_out=timed_out, at_ms=s.now_ms
+    )
 
 
 def _attach_to_promoted(s: Situation, master: Master, running: Failover, promoted: Address) -> Iterator[Event]:
@@ -177,7 +191,7 @@ def _attach_to_promoted(s: Situation, master: Master, running: Failover, promote
     for address in membership.members(master):
         observed = s.server(master, address)
         handing_over = running.is_switchover and address == master.address
-        if observed.durability.attached_in != running.epoch and observed.run_id != target.run_id and not handing_over:
+        if not (membership.is_attached(s, master, address) or observed.run_id == target.run_id or handing_over):
             if not observed.durability.as_master and identity.may_follow(s, master, address, promoted):
                 yield _attach(s, master, observed, promoted, running.epoch)
 

@@ -26,9 +26,8 @@ from trio_sentinel.model.events import (
 )
 from trio_sentinel.model.observations import NEVER_MS, Opinion
 from trio_sentinel.model.peers import candidacy, silence, trust
-from trio_sentinel.model.peers.silence import UNREACHABLE_MS
 from trio_sentinel.model.reasons.reason import Code
-from trio_sentinel.model.servers import selection
+from trio_sentinel.model.servers import role_changes, selection
 from trio_sentinel.model.servers.data.ranking import awaited
 from trio_sentinel.model.servers.durable import choice, membership
 from trio_sentinel.model.servers.overrides import pause_of
@@ -123,6 +122,8 @@ def _turn_at_ms(s: Situation, master: Master) -> Millis:
     """When this sentinel's turn comes. Those ahead of it may be arbitrarily busy: their requests for votes must be read
     first, and while one of them keeps asking for votes for other masters, it will come to this one."""
     stand_at_ms, voted_at_ms = master.stand_at_ms or 0, s.observations.voted_at_ms
+    if role_changes.late_promotion_ms(s, master) > (master.attempt_at_ms or 0):
+        return s.now_ms  # the pause after failed promotions has lost its reason
     sees_a_successor, place = selection.sees_a_successor(s, master), candidacy.place(s, master)
     if sees_a_successor and place > 0:
         stand_at_ms = min(stand_at_ms, candidacy.passes_over_at_ms(s, master))
@@ -356,7 +357,14 @@ def check_election(s: Situation, master: Master) -> Iterator[Event]:
         yield _not_elected(s, master, failover, s.now_ms)  # since voted for another: do not overtake that one
     elif votes + _undecided(s, master, failover) < master.votes_needed or s.now_ms > election_deadline_ms(s, master):
         retry_at_ms = candidacy.after_lost_election_ms(s, master, failover, *_most_votes(s, master, failover))
-        yield _not_elected(s, master, failover, retry_at_ms)
+        yield _not_elected(s, master, failover, retry_at_ms, timed_out=_misses_slow_votes(s, master, failover))
+
+
+def _misses_slow_votes(s: Situation, master: Master, failover: Failover) -> bool:
+    """Whether the votes that have not come could have elected this sentinel, and are from peers that are alive. A dead
+    one must not lengthen the next election."""
+    slow = [one for one in _unheard(s, master, failover) if not master.peers[one].s_down]
+    return votes_for_me(s, master, failover) + len(slow) >= master.votes_needed
 
 
 def _awaited_rivals(s: Situation, master: Master, failover: Failover) -> Iterator[Millis]:
@@ -386,7 +394,9 @@ def _votes_for_others(s: Situation, master: Master, failover: Failover) -> Itera
             yield opinion.voted_for
 
 
-def _not_elected(s: Situation, master: Master, failover: Failover, retry_at_ms: Millis) -> Event:
+def _not_elected(
+    s: Situation, master: Master, failover: Failover, retry_at_ms: Millis, *, timed_out: bool = False
+) -> Event:
     """A request is retried only if it met another candidate: two operators may have requested a switchover
     concurrently."""
     met_another = master.leader_epoch > failover.epoch or any(_votes_for_others(s, master, failover))
@@ -396,6 +406,7 @@ def _not_elected(s: Situation, master: Master, failover: Failover, retry_at_ms: 
         reason=Abort.NOT_ELECTED,
         retry_at_ms=retry_at_ms if tries_again else None,
         why=_missing_votes(s, master, failover) if failover.order is not None else "",
+        timed_out=timed_out,
         at_ms=s.now_ms,
     )
 
@@ -410,7 +421,8 @@ def _missing_votes(s: Situation, master: Master, failover: Failover) -> str:
 
 def _undecided(s: Situation, master: Master, failover: Failover) -> int:
     """How many peers may still vote for this sentinel under this epoch."""
-    return sum(not silence.will_not_vote(s, one, failover.phase_since_ms) for one in _unheard(s, master, failover))
+    unheard = _unheard(s, master, failover)
+    return sum(s.now_ms < silence.gives_up_at_ms(s, master, one, failover.phase_since_ms) for one in unheard)
 
 
 def _unheard(s: Situation, master: Master, failover: Failover) -> Iterator[RunId]:
@@ -424,7 +436,9 @@ def _unheard(s: Situation, master: Master, failover: Failover) -> Iterator[RunId
 def _refuses(opinion: Opinion, failover: Failover) -> bool:
     """Whether a peer that sees the master as down still gives no vote after several requests: it cannot save one, or
     has seen a higher epoch."""
-    return opinion.master_down and opinion.answered_at_ms - failover.phase_since_ms >= REFUSAL_MS
+    was_asked = opinion.asked_about is not None and opinion.asked_about[1] == failover.epoch
+    has_answered = was_asked and not opinion.asking.in_flight  # a slow peer may still be answering an older question
+    return opinion.master_down and has_answered and opinion.answered_at_ms - failover.phase_since_ms >= REFUSAL_MS
 
 
 def _most_votes(s: Situation, master: Master, failover: Failover) -> tuple[int, int]:
@@ -441,8 +455,8 @@ def due(s: Situation, master: Master) -> Iterator[Millis]:
     if running is not None and isinstance(running.phase, WaitingForVotes) and running.phase.vote_saved:
         yield election_deadline_ms(s, master) + 1
         for run_id in master.peers:
-            if (since_ms := s.peer(run_id).silent_since_ms) is not None and s.now_ms <= since_ms + UNREACHABLE_MS:
-                yield since_ms + UNREACHABLE_MS + 1
+            if s.now_ms < (at_ms := silence.gives_up_at_ms(s, master, run_id, running.phase_since_ms)) < NEVER_MS:
+                yield at_ms
         if running.mode is FailoverMode.FORCED:
             yield from _awaited_rivals(s, master, running)
     if master.o_down:

@@ -27,9 +27,9 @@ from trio_sentinel.model.events import (
     ReplicaSelected,
     Unpause,
 )
-from trio_sentinel.model.observations import lag_bytes
+from trio_sentinel.model.observations import NEVER_MS, lag_bytes
 from trio_sentinel.model.reasons.reason import Reason
-from trio_sentinel.model.servers import identity
+from trio_sentinel.model.servers import identity, role_changes
 from trio_sentinel.model.servers.data import evidence, restarts
 from trio_sentinel.model.servers.data.ranking import (
     Ranking,
@@ -64,7 +64,7 @@ NOTICED_MS = 2200
 ATTACH_MS = 2000
 """How long a promoted replica may take to get its W replicas in durable mode, before it is published without them."""
 LOST_MS = 2000
-"""A candidate that answers nothing for longer is taken for dead."""
+"""A candidate that answers nothing for longer is taken for dead, unless it is busy with the promotion."""
 SETTLING_MS = 3000
 """How long a move waits for replicas that are connecting to the master, as after the last move."""
 EXCHANGED = "has a new run ID, and may no longer have the data it was chosen for"
@@ -173,7 +173,7 @@ def _can_wait(s: Situation, master: Master, failover: Failover, ranking: Ranking
     busy machine is no reason to give up, and no writer is held back for a replica that hangs."""
     if failover.mode is not FailoverMode.COORDINATED or failover.order is None or master.s_down:
         return False
-    if s.now_ms >= ends_ms(master, failover) - handover.HANDOVER_MIN_MS:
+    if s.now_ms >= ends_ms(s, master, failover) - handover.HANDOVER_MIN_MS:
         return False
     to, refused = failover.order.to, ranking.refused
     chosen = ranking.best if to is None else to
@@ -236,7 +236,7 @@ def _send_promotion(s: Situation, master: Master, failover: Failover, phase: Sen
     elif identity.is_ours(s.server(master, phase.candidate)):
         yield PromotionSent(subject=subject, address=phase.candidate, handover_ms=None, at_ms=s.now_ms)
     elif out_of_time(s, master, failover):
-        yield abort(s, master, Abort.REPLICA_TIMEOUT)
+        yield abort(s, master, Abort.REPLICA_TIMEOUT, timed_out=True)
 
 
 def _not_a_direct_replica(s: Situation, master: Master, failover: Failover, phase: SendingPromotion) -> Reason | None:
@@ -247,18 +247,30 @@ def _not_a_direct_replica(s: Situation, master: Master, failover: Failover, phas
 def _await_promotion(s: Situation, master: Master, failover: Failover, phase: WaitingForPromotion) -> Iterator[Event]:
     if identity.run_id_changed(s, master, phase.candidate, failover.phase_since_ms):
         yield abort(s, master, Abort.REPLICA_TIMEOUT, f"{phase.candidate} {EXCHANGED}")
-    elif out_of_time(s, master, failover) or _is_lost(s, master, failover, phase):
-        yield abort(s, master, Abort.REPLICA_TIMEOUT)
+    elif out_of_time(s, master, failover) or s.now_ms > _lost_at_ms(s, master, failover, phase.candidate):
+        observed = s.server(master, phase.candidate)
+        is_slow = observed.silent_since_ms is not None and not observed.durability.refuses_connections
+        yield abort(s, master, Abort.REPLICA_TIMEOUT, timed_out=is_slow)
+    elif failover.mode is FailoverMode.AUTOMATIC and _is_overtaken(s, master, failover, phase.candidate):
+        yield abort(s, master, Abort.REPLICA_TIMEOUT, "an earlier promotion has succeeded")
     elif (
         failover.mode is FailoverMode.COORDINATED and not phase.demoted and handover.gave_up(s, master, failover, phase)
     ):
         yield abort(s, master, Abort.MASTER_TIMEOUT)
 
 
-def _is_lost(s: Situation, master: Master, failover: Failover, phase: WaitingForPromotion) -> bool:
-    """Whether the candidate no longer answers."""
-    since_ms = s.server(master, phase.candidate).silent_since_ms
-    return is_urgent(master, failover) and since_ms is not None and s.now_ms - since_ms > LOST_MS
+def _lost_at_ms(s: Situation, master: Master, failover: Failover, candidate: Address) -> Millis:
+    """When a silent candidate is given up on; NEVER_MS while it answers, or while the master works."""
+    observed = s.server(master, candidate)
+    if observed.silent_since_ms is None or not is_urgent(master, failover):
+        return NEVER_MS
+    return max(observed.silent_since_ms + s.limit_ms(master, LOST_MS), role_changes.busy_until_ms(s, master, observed))
+
+
+def _is_overtaken(s: Situation, master: Master, failover: Failover, candidate: Address) -> bool:
+    """Whether the candidate of an earlier attempt has become a master meanwhile. The next attempt will use it."""
+    is_waited_for = master.replicas[candidate].role is not Role.MASTER
+    return is_waited_for and role_changes.late_promotion_ms(s, master) > failover.phase_since_ms
 
 
 def _reconfigure(s: Situation, master: Master, failover: Failover, phase: ReconfiguringReplicas) -> Iterator[Event]:
@@ -339,6 +351,7 @@ def _reconf_sent(s: Situation, master: Master, replica: Replica, *, best_effort:
         subject=s.state.subject_of_replica(master, replica.address),
         address=replica.address,
         best_effort=best_effort,
+        is_attached=membership.is_attached(s, master, replica.address),
         at_ms=s.now_ms,
     )
 
@@ -476,10 +489,9 @@ def due(s: Situation, master: Master) -> Iterator[Millis]:
         case SendingPromotion() if failover.mode is FailoverMode.COORDINATED:
             yield from handover.due(s, master, failover, failover.phase)
         case SendingPromotion() | WaitingForPromotion():
-            yield ends_ms(master, failover) + 1
-            silent_since_ms = s.server(master, failover.phase.candidate).silent_since_ms
-            if silent_since_ms is not None and s.now_ms <= silent_since_ms + LOST_MS:
-                yield silent_since_ms + LOST_MS + 1
+            yield ends_ms(s, master, failover) + 1
+            if s.now_ms <= (lost_at_ms := _lost_at_ms(s, master, failover, failover.phase.candidate)) < NEVER_MS:
+                yield lost_at_ms + 1
         case ReconfiguringReplicas(promoted, published):
             if not published:
                 return

@@ -43,14 +43,16 @@ def hand_over(s: Situation, master: Master, failover: Failover, phase: SendingPr
     Without the pause, the master would wait for the acknowledgement that its replica sends once a second, and writers
     would wait with it. While writes are paused, the replica has everything after a millisecond, and its INFO says so.
     """
-    left_ms = ends_ms(master, failover) - s.now_ms
+    left_ms = ends_ms(s, master, failover) - s.now_ms
     observed, linked = s.server(master), s.server(master, phase.candidate).master_link_up
     is_replica = master.role is not Role.MASTER and phase.demoted_at_ms is None
     if master.o_down or (is_replica and not _may_be_restored(s, master, failover)):
         yield abort(s, master, Abort.MASTER_TIMEOUT, "it went down" if master.o_down else "it is a replica")
     elif left_ms < HANDOVER_MIN_MS:
         why = _why_not_pause(s, master, phase.candidate) if _is_careful(failover) else ""
-        yield abort(s, master, Abort.MASTER_TIMEOUT, why if linked else f"{phase.candidate} had no link to it")
+        yield abort(
+            s, master, Abort.MASTER_TIMEOUT, why if linked else f"{phase.candidate} had no link to it", timed_out=True
+        )
     elif is_replica or (phase.demoted_at_ms is None and not (observed.command.open and linked)):
         return  # A master aborts a FAILOVER to a replica that has not finished its synchronisation.
     elif _is_careful(failover) and (risks := _risks_before_handover(s, master, phase)):
@@ -85,7 +87,7 @@ def _order_handover(
         yield PromotionSent(
             subject=s.state.subject_of_replica(master, phase.candidate),
             address=phase.candidate,
-            handover_ms=ends_ms(master, failover) - s.now_ms,
+            handover_ms=ends_ms(s, master, failover) - s.now_ms,
             caught_up=has_all and not waited,
             at_ms=s.now_ms,
         )
@@ -108,7 +110,7 @@ def _exchange_roles(s: Situation, master: Master, phase: SendingPromotion, pause
         elif s.now_ms >= paused_at_ms + _catch_up_ms(master):
             yield abort(s, master, Abort.MASTER_TIMEOUT, f"{phase.candidate} did not catch up in time")
         return
-    written = observed.stopped_at_offset
+    written, is_late = observed.stopped_at_offset, s.now_ms - phase.demoted_at_ms >= s.limit_ms(master, DEMOTION_MS)
     if written is not None and candidate.repl_offset >= written:
         yield PromotionSent(
             subject=s.state.subject_of_replica(master, phase.candidate),
@@ -117,16 +119,17 @@ def _exchange_roles(s: Situation, master: Master, phase: SendingPromotion, pause
             caught_up=True,
             at_ms=s.now_ms,
         )
-    elif (observed.stopped and not candidate.master_link_up) or s.now_ms - phase.demoted_at_ms >= DEMOTION_MS:
+    elif (observed.stopped and not candidate.master_link_up) or is_late:
         why = "it did not become a replica" if written is None else f"{phase.candidate} had not caught up"
-        yield abort(s, master, Abort.MASTER_TIMEOUT, why)
+        yield abort(s, master, Abort.MASTER_TIMEOUT, why, timed_out=is_late)
 
 
 def gave_up(s: Situation, master: Master, failover: Failover, phase: WaitingForPromotion) -> bool:
     """Whether the master says that it is not handing over, and the candidate that it was not promoted."""
-    since_ms = failover.phase_since_ms + GAVE_UP_MS
+    since_ms = failover.phase_since_ms + s.limit_ms(master, GAVE_UP_MS)
     observed, candidate = s.server(master), s.server(master, phase.candidate)
     heard = all(one.info_at_ms is not None and one.info_at_ms >= since_ms for one in (observed, candidate))
+    heard = heard and observed.info_asked_at_ms >= failover.phase_since_ms  # a slow link delivers older ones this late
     handed_over = master.role is Role.REPLICA and s.follows(observed, phase.candidate)
     as_before = not handed_over and master.replicas[phase.candidate].role is Role.REPLICA
     return heard and as_before and not observed.handing_over
@@ -196,9 +199,9 @@ def _catch_up_ms(master: Master) -> Millis:
 
 def due(s: Situation, master: Master, failover: Failover, phase: SendingPromotion) -> Iterator[Millis]:
     """When a step of the handover runs out of time."""
-    yield max(failover.phase_since_ms, ends_ms(master, failover) - HANDOVER_MIN_MS) + 1
+    yield max(failover.phase_since_ms, ends_ms(s, master, failover) - HANDOVER_MIN_MS) + 1
     if phase.demoted_at_ms is not None:
-        yield phase.demoted_at_ms + DEMOTION_MS
+        yield phase.demoted_at_ms + s.limit_ms(master, DEMOTION_MS)
     elif phase.paused_at_ms is not None and not _knows_failover(s, master):
         yield phase.paused_at_ms + _catch_up_ms(master)
     elif phase.paused_at_ms is not None and s.now_ms < phase.paused_at_ms + CATCH_UP_MS:

@@ -37,7 +37,7 @@ def begin(
     reason = next(rescue_blockers(s, master), None)
     if reason is not None:
         return Refused(reason)
-    until_ms = s.now_ms + WITHIN_MS if before is None else before.until_ms
+    until_ms = s.now_ms + s.limit_ms(master, WITHIN_MS) if before is None else before.until_ms
     order = Switchover(to=best(s, master), until_ms=until_ms, origin=asked.origin, rescue=True)
     return tuple(start(s, master, FailoverMode.FORCED, order))
 

@@ -72,7 +72,9 @@ def evacuate(s: Situation, master: Master, start: Start) -> Iterator[Event]:
     if not waits and next(switchover_blockers(s, master, None), None) is None:
         assert isinstance(drained.order.what, Drain)
         order = Switchover(
-            until_ms=s.now_ms + LEAVE_MS, origin=drained.order.origin, drained=drained.order.what.machine
+            until_ms=s.now_ms + s.limit_ms(master, LEAVE_MS),
+            origin=drained.order.origin,
+            drained=drained.order.what.machine,
         )
         yield from start(s, master, FailoverMode.COORDINATED, order)
 
@@ -90,7 +92,7 @@ def honour_priority(s: Situation, master: Master, start: Start) -> Iterator[Even
         and next(switchover_blockers(s, master, to), None) is None
     ):
         origin = Origin(name=f"the sentinel {s.state.my_id[:8]}", reason="its replica-priority is better")
-        order = Switchover(to=to, until_ms=s.now_ms + LEAVE_MS, origin=origin)
+        order = Switchover(to=to, until_ms=s.now_ms + s.limit_ms(master, LEAVE_MS), origin=origin)
         yield from start(s, master, FailoverMode.COORDINATED, order)
 
 

@@ -25,6 +25,7 @@ from trio_sentinel.model.observe import links, pace
 from trio_sentinel.model.observe.history import lineage
 from trio_sentinel.model.observe.probes.hellos import make_hellos_due
 from trio_sentinel.model.observe.probes.info import expect_info
+from trio_sentinel.model.servers import role_changes
 from trio_sentinel.model.servers.durable import fence
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import (
@@ -363,8 +364,16 @@ def _voted(s: Situation, event: e.VoteCast) -> Iterator[Effect]:
     return iter(())
 
 
+def _expect_role_change(s: Situation, name: str, address: Address) -> None:
+    """A server is sent a change of role, and INFO after it."""
+    observed = s.observations.servers[name, address]
+    if role_changes.is_prompt(s, s.state.masters[name], observed):
+        observed.role_change_at_ms = s.now_ms
+    expect_info(s, name, address)
+
+
 def _corrected(s: Situation, event: e.ReplicaConverted | e.ReplicaRepointed | e.ServerAttached) -> Iterator[Effect]:
-    expect_info(s, event.subject.master, event.address)
+    _expect_role_change(s, event.subject.master, event.address)
     observed = s.observations.servers[event.subject.master, event.address]
     least_ms, most_ms = CORRECTION_GAP_MS
     again = observed.corrected_at_ms is not None and s.now_ms - observed.corrected_at_ms < 2 * most_ms
@@ -375,8 +384,8 @@ def _corrected(s: Situation, event: e.ReplicaConverted | e.ReplicaRepointed | e.
 
 def _ordered(s: Situation, event: e.PromotionSent | e.ReconfSent | e.ReconfTimedOut) -> Iterator[Effect]:
     match event:
-        case e.PromotionSent(handover_ms=None) | e.ReconfSent() | e.ReconfTimedOut(repeated=True):
-            expect_info(s, event.subject.master, event.address)
+        case e.PromotionSent(handover_ms=None) | e.ReconfSent(is_attached=False) | e.ReconfTimedOut(repeated=True):
+            _expect_role_change(s, event.subject.master, event.address)
     return iter(())
 
 
@@ -404,7 +413,7 @@ def _positions_frozen(s: Situation, event: e.PositionsFrozen) -> Iterator[Effect
 
 
 def _server_detached(s: Situation, event: e.ServerDetached) -> Iterator[Effect]:
-    expect_info(s, event.subject.master, event.address)
+    _expect_role_change(s, event.subject.master, event.address)
     s.observations.servers[event.subject.master, event.address].durability.commanded_in = event.epoch
     return iter(())
 
@@ -416,7 +425,7 @@ def _server_attached(s: Situation, event: e.ServerAttached) -> Iterator[Effect]:
 
 def _copy_ordered(s: Situation, event: e.CopyOrdered) -> Iterator[Effect]:
     for address in (event.source, event.address):
-        expect_info(s, event.subject.master, address)
+        _expect_role_change(s, event.subject.master, address)
     return iter(())
 
 

@@ -35,6 +35,12 @@ def note_unknown_master(s: Situation, candidate: RunId, address: Address) -> Non
     s.observations.note_vain_question(candidate, s.state.address_key(address), s.now_ms)
 
 
+def note_vote_request(s: Situation, master: Master, candidate: RunId, epoch: Epoch) -> None:
+    """A candidate asks for a vote. If it has that vote already, this shows that it is still at work."""
+    if (master.voted_for, master.leader_epoch) == (candidate, epoch) and candidate in master.peers:
+        s.opinion(master, candidate).asked_for_vote_at_ms = s.now_ms
+
+
 def note_refused_vote(s: Situation, master: Master, epoch: Epoch) -> None:
     """A candidate gets no vote because of a pause. Others may still elect it."""
     observed = s.observations.masters[master.name]

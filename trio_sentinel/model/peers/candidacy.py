@@ -6,7 +6,8 @@ How long to wait follows from what is known, and not from `failover-timeout` as 
    and those that still see the master as up get less time.
 2. After an election that no candidate can have won, the losers retry in that order. If a candidate may have won it,
    they first give that one the time to announce the new master.
-3. A sentinel that got votes is left to work for as long as an election may take, or until it no longer answers.
+3. A sentinel that got votes is left to work for as long as an election may take, or until it no longer answers. While
+   it keeps asking for the vote, it also gets the time that a slow server needs for a change of role.
 4. An attempt with no replica to promote, or without enough voters, only produces events. So it comes last, and
    as rarely as in stock. As soon as one could succeed, it is made.
 """
@@ -17,7 +18,7 @@ from typing import Final
 
 from trio_sentinel.model.observations import NEVER_MS
 from trio_sentinel.model.peers import silence
-from trio_sentinel.model.servers import selection
+from trio_sentinel.model.servers import role_changes, selection
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Failover, FailoverMode, Master, WaitingForVotes
 from trio_sentinel.model.values import Millis, RunId
@@ -81,7 +82,7 @@ def stand_delay_ms(s: Situation, master: Master) -> Millis:
     """
     if not master.peers:
         return 0
-    step_ms = max(STAND_STEP_MS, min(_vote_ms(s, master), MOST_STAND_STEP_MS))
+    step_ms = max(STAND_STEP_MS, min(_vote_ms(s, master), s.limit_ms(master, MOST_STAND_STEP_MS)))
     others = max(0, len(s.fallen()) - 1)
     step_ms += min(CROWD_STEP_MS * others, MOST_CROWD_STEP_MS)
     batch_ms = min(BATCH_WAIT_MS * others, MOST_BATCH_WAIT_MS)
@@ -156,9 +157,17 @@ def next_attempt_at_ms(s: Situation, master: Master) -> Millis:
         return 0
     wait_ms = 0 if could_succeed(s, master) else 2 * master.settings.failover_timeout_ms
     if master.voted_for not in (None, s.state.my_id):
-        patience_ms = s.election_ms(master) if silence.answers(s, master.voted_for) else GONE_MS
+        patience_ms = _patience_ms(s, master, master.voted_for, attempt_at_ms)
         wait_ms = max(wait_ms, patience_ms + _after(s, master, master.voted_for) * STAND_STEP_MS)
     return attempt_at_ms + wait_ms
+
+
+def _patience_ms(s: Situation, master: Master, leader: RunId, voted_at_ms: Millis) -> Millis:
+    """How long after this sentinel's vote `leader` is left to work. A second leader would promote a second replica."""
+    patience_ms = s.election_ms(master) if silence.answers(s, leader) else GONE_MS
+    asked_at_ms = s.opinion(master, leader).asked_for_vote_at_ms if leader in master.peers else 0
+    at_work_ms = asked_at_ms + s.limit_ms(master, GONE_MS) - voted_at_ms
+    return max(patience_ms, min(at_work_ms, s.election_ms(master) + role_changes.longest_ms(s, master)))
 
 
 def least_patience_ms(s: Situation, master: Master) -> Millis:
@@ -186,12 +195,12 @@ def after_lost_election_ms(s: Situation, master: Master, failover: Failover, vot
     """When this sentinel retries after losing an election, in which another candidate got `votes`, and at most
     `most_votes` with the unknown ones."""
     vote_ms = _vote_ms(s, master)
-    step_ms = min(max(RETRY_MS, vote_ms) << min(master.failed_attempts, 5), MOST_RETRY_STEP_MS)
+    step_ms = min(max(RETRY_MS, vote_ms) << min(master.failed_attempts, 5), s.limit_ms(master, MOST_RETRY_STEP_MS))
     known_at_ms = s.now_ms
     if votes >= master.votes_needed:
         known_at_ms += s.election_ms(master)  # it leads: as if it had this sentinel's vote
     elif most_votes >= master.votes_needed:
-        known_at_ms += min(TELLING_MS + vote_ms, MOST_TELLING_MS)
+        known_at_ms += min(TELLING_MS + vote_ms, s.limit_ms(master, MOST_TELLING_MS))
     return known_at_ms + RETRY_MS + turn(s, master) * step_ms + s.rng.below(STAND_JITTER_MS)
 
 

@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Final
 
+from trio_sentinel.model.observations import NEVER_MS
 from trio_sentinel.model.peers import trust
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master, Peer
@@ -31,13 +32,13 @@ def is_reachable(s: Situation, run_id: RunId) -> bool:
     return is_trusted and _silent_ms(s, run_id) <= UNREACHABLE_MS
 
 
-def will_not_vote(s: Situation, run_id: RunId, asked_at_ms: Millis) -> bool:
-    """Whether a candidate stops waiting for a peer's vote. One that was silent before the request has often died with
-    the master. One that fell silent since may be saving its vote, and gets more time."""
+def gives_up_at_ms(s: Situation, master: Master, run_id: RunId, asked_at_ms: Millis) -> Millis:
+    """When a candidate stops waiting for a peer's vote; NEVER_MS while the peer answers. One that was silent before the
+    request has often died with the master. One that fell silent since may be saving its vote, and gets more time."""
     since_ms = s.peer(run_id).silent_since_ms
-    if since_ms is None or answers(s, run_id):
-        return False
-    return since_ms <= asked_at_ms or _silent_ms(s, run_id) > UNREACHABLE_MS
+    if since_ms is None:
+        return NEVER_MS
+    return since_ms + s.limit_ms(master, SKIPPED_MS if since_ms <= asked_at_ms else UNREACHABLE_MS) + 1
 
 
 def is_missing(s: Situation, peer: Peer) -> bool:

@@ -19,7 +19,7 @@ from trio_sentinel.model.observations import NEVER_SYNCED_MS, ServerObservation
 from trio_sentinel.model.reasons.reason import Code, Reason, because, length, with_error
 from trio_sentinel.model.records.ledger import NO_END, NO_REPLID, Point, Position, Timeline
 from trio_sentinel.model.records.override_kinds import Drain
-from trio_sentinel.model.servers import identity, overrides, zones
+from trio_sentinel.model.servers import identity, overrides, role_changes, zones
 from trio_sentinel.model.servers.comparison import replicas as comparison
 from trio_sentinel.model.servers.comparison.rules import LAG_BYTES
 from trio_sentinel.model.servers.data import positions
@@ -296,7 +296,8 @@ def _rank_of(s: Situation, master: Master, replica: Replica, timeline: Timeline)
     if replica.role is Role.MASTER and observed.replid is not None:
         point = point._replace(offset=NO_END)  # it has all that its own replicas have, whichever INFO is newer
     streaming = in_sync and observed.master_link_up and _is_writing(s, master)  # its offset is out of date
-    failures = replica.failures if s.now_ms - (replica.failed_at_ms or -FAILED_MS) < FAILED_MS else 0
+    has_failed = s.now_ms - (replica.failed_at_ms or -FAILED_MS) < FAILED_MS
+    failures = replica.failures if has_failed and not role_changes.is_promoted_late(s, master, replica) else 0
     stray = replica.role is Role.MASTER and (observed.replid is None or not timeline.places(point))
     position = timeline.position(None if stray else point)
     return Rank(

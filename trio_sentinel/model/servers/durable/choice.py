@@ -56,10 +56,10 @@ class Choice(Struct, frozen=True):
 
 def reachable(s: Situation, master: Master) -> list[Address]:
     """The servers that a leader could detach now."""
-    found = []
+    found, silent_ms = [], s.limit_ms(master, SILENT_MS)
     for address in membership.members(master):
         observed = s.server(master, address)
-        answers = observed.silent_since_ms is None or s.now_ms - observed.silent_since_ms <= SILENT_MS
+        answers = observed.silent_since_ms is None or s.now_ms - observed.silent_since_ms <= silent_ms
         obeys = not (observed.loading or observed.denied_commands or observed.ping_error)
         if answers and obeys and identity.is_ours(observed) and observed.data is not None:
             found.append(address)
@@ -251,7 +251,7 @@ def unsettled_at_ms(s: Situation, master: Master) -> Millis:
         since_ms = membership.stray_since_ms(master, stray)
         if (detach_address.detached_in(stray, master.config_epoch) or 0) > master.config_epoch:
             at_ms = min(at_ms, since_ms + UNFINISHED_MS)
-        elif not writable:
+        elif not writable and stray.address in reachable(s, master):  # a silent one may be busy with being attached
             at_ms = min(at_ms, since_ms + STRAY_MS)
     return NEVER_MS if at_ms < NEVER_MS and writable and expected(s, master).address is None else at_ms
 

@@ -136,6 +136,15 @@ def may_attach(s: Situation, master: Master, server: Address, to: Address) -> bo
     return fence.is_writable(s, master, target) and target.info_asked_at_ms >= stray_since_ms(master, observed)
 
 
+def is_attached(s: Situation, master: Master, server: Address) -> bool:
+    """Whether the running failover has sent a server to its promoted replica, or the server is known to follow that."""
+    observed, running = s.server(master, server), master.failover
+    if not s.confirmations(master) or running is None or running.promoted is None:
+        return False
+    follows = observed.identified and not observed.durability.as_master and s.follows(observed, running.promoted)
+    return follows or observed.durability.attached_in == running.epoch
+
+
 def _has_handed_over(s: Situation, master: Master, to: Address) -> bool:
     running = master.failover
     return running is not None and running.is_switchover and s.server(master, to).durability.as_master
