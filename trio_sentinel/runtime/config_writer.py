@@ -27,8 +27,8 @@ FIRST_SAVE_S: Final = 3.0
 """When the file is saved after the start, if nothing has asked for it before: the first save builds every line,
 which takes a tenth of a second with a thousand masters, and a vote should not wait for that."""
 HANGS_S: Final = 5.0
-"""A disk that takes longer for a save counts as hung. A file server that is gone gives no error, and every vote waits
-for it."""
+"""A disk counts as hung if a save takes longer than this, and than twice the last one. A file server that is gone gives
+no error, and every vote waits for it."""
 BUSY_FACTOR: Final = 12
 """While this process gets too little time, a save may take this many times as long: its thread gets no more, either."""
 LAST_SAVE_S: Final = 3.0
@@ -84,7 +84,7 @@ class ConfigWriter:
         Returns what the model does not hear: the disk does not answer, or saves are of no use.
         """
         if self._saving_since_s is not None:
-            patience_s = HANGS_S * (BUSY_FACTOR if self._engine.is_overloaded else 1)
+            patience_s = max(HANGS_S * (BUSY_FACTOR if self._engine.is_overloaded else 1), 2 * self.took_s)
             return HostProblemKind.DISK if trio.current_time() - self._saving_since_s >= patience_s else None
         if self._wanted > self._saved:
             return None  # a save is on its way, or fails and is retried every second

@@ -148,3 +148,18 @@ async def test_the_first_save_does_not_wait_for_the_first_vote(
         await trio.sleep(100)
         nursery.cancel_scope.cancel()
     assert [at_s - began_s for at_s in disk.saved_at_s] == pytest.approx(expected)
+
+
+async def test_a_disk_that_is_as_slow_as_before_does_not_count_as_hung(autojump_clock: trio.testing.MockClock) -> None:
+    disk = HangingDisk()
+    config_writer = ConfigWriter(Engine(ZeroRandom(), 0), disk, lambda heard: None)
+    config_writer.took_s = 10
+    async with trio.open_nursery() as nursery:
+        nursery.start_soon(config_writer.serve)
+        config_writer.request_save(1, urgent=True)
+        await trio.sleep(10)
+        assert await config_writer.check() is None
+        await trio.sleep(11)
+        assert await config_writer.check() is HostProblemKind.DISK
+        disk.back.set()
+        nursery.cancel_scope.cancel()

@@ -21,21 +21,29 @@ from trio_sentinel.wire.replies import ErrorReply
 from trio_sentinel.wire.server_commands import TRIED
 
 CHECK_S: Final = 2.0
-"""The deadline of a check, and the shortest time between two checks of a server that has not passed."""
+"""The shortest time between two checks of a server that has not passed."""
 BEGIN: Final = (("MULTI",), ("PING",), ("EXEC",), ("MULTI",), ("PING",))
 """A whole transaction, which does nothing, and the beginning of the one that never ends."""
+ROUND_TRIPS: Final = 5
+"""For TCP, TLS, the login, and two batches of commands."""
+
+
+def deadline_s(model: Model, link: ServerLink) -> float:
+    """How long a short conversation may take. A server that is not down has ``down-after-milliseconds`` per reply."""
+    master = model.state.masters.get(link.master)
+    return max(CHECK_S, 0 if master is None else ROUND_TRIPS * master.settings.down_after_ms / 1000)
 
 
 async def check_permissions(model: Model, link: ServerLink, server: Conversation) -> None:
     """Report OrdersTried to the model, or nothing if the server neither accepts nor denies the commands."""
-    with trio.move_on_after(CHECK_S):
-        with suppress(ConversationError):
-            denied = await _find_denials(model, link, server)
-            if denied is not None:
-                model.hear(OrdersTried(link, denied))
-            if denied == ():
-                return
-        await trio.sleep_forever()  # the model asks again with each INFO; no second check starts while this one runs
+    again_at = trio.current_time() + CHECK_S
+    with trio.move_on_after(deadline_s(model, link)), suppress(ConversationError):
+        denied = await _find_denials(model, link, server)
+        if denied is not None:
+            model.hear(OrdersTried(link, denied))
+        if denied == ():
+            return
+    await trio.sleep_until(again_at)  # the model asks again with each INFO; no second check starts while this one runs
 
 
 async def _find_denials(model: Model, link: ServerLink, server: Conversation) -> tuple[str, ...] | None:

@@ -38,7 +38,7 @@ from trio_sentinel.wire.replication_stream import Count
 from trio_sentinel.wire.replies import ErrorReply
 
 ANSWER_S: Final = 2.0
-"""How long a server may take to accept the pause, and to accept the demotion."""
+"""How long a server may take to accept the demotion after the deadline. Then the model retries it."""
 POLL_S: Final = 0.02
 READER_S: Final = 0.2
 ATTEMPTS: Final = 5
@@ -99,6 +99,7 @@ class Salvaging:
     """The server's replication ID, with the changes that this task has caused."""
     _is_taken_over: bool = field(init=False, default=False)
     _killed_clients: bool = field(init=False, default=False)
+    _is_copied: bool = field(init=False, default=False)
 
     async def run(self) -> None:
         """Salvage and demote. The model hears the result before the demotion, and again if that does not happen."""
@@ -141,6 +142,10 @@ class Salvaging:
             with trio.move_on_at(self._deadline):
                 await _retried(self._salvage)
                 return
+            if self._is_copied:
+                problem += (
+                    ", but the copy is complete, and appears in the salvage directory once the disk has flushed it"
+                )
         except OSError as error:
             problem = f"{error.filename}: {error.strerror}" if error.filename else error.strerror or str(error)
         except (ConversationError, _Refused) as error:
@@ -156,10 +161,7 @@ class Salvaging:
 
     async def _salvage(self) -> None:
         async with self.connect() as server:
-            with trio.move_on_after(ANSWER_S) as waiting:
-                reading, text = await self._fence(server)
-            if waiting.cancelled_caught:
-                raise _Refused("the server is not responding")
+            reading, text = await self._fence(server)
             fork, point = salvage.fork_of(self.plan, reading), _point(reading)
             if self._is_demoted(reading) or (fork.offset >= point.offset if fork else reading.keys == 0):
                 return
@@ -223,10 +225,13 @@ class Salvaging:
                 await self._in_thread(draft.write, FILE_NAMES[record.kind], batch)
                 size -= len(batch)
                 unread.clear()
+            self._is_copied = True
             path = await self._in_thread(draft.commit)
-        except BaseException:
-            with trio.move_on_after(POLL_S, shield=True):  # the thread goes on; the demotion must not wait for it
-                await self._in_thread(draft.discard)
+        except BaseException as error:
+            is_flushing = self._is_copied and isinstance(error, trio.Cancelled)  # its thread completes the salvage
+            if not is_flushing:
+                with trio.move_on_after(POLL_S, shield=True):  # the thread goes on; the demotion must not wait for it
+                    await self._in_thread(draft.discard)
             raise
         self._result = replace(self._result, path=path)
         if record.kind == "stream":

@@ -12,16 +12,16 @@ from trio_sentinel.interfaces import Model
 from trio_sentinel.model.inputs import UsersHeard
 from trio_sentinel.model.values import ServerLink
 from trio_sentinel.runtime.links.conversation import Conversation, ConversationError
+from trio_sentinel.runtime.links.permission_check import deadline_s
 from trio_sentinel.wire.replies import LINK, ErrorReply
 from trio_sentinel.wire.server_users import MAX_USERS, read_users
 
-DEADLINE_S: Final = 5.0
 LIMITS: Final = replace(LINK, elements=MAX_USERS)
 
 
 async def list_users(model: Model, link: ServerLink, server: Conversation) -> None:
     """Report UsersHeard to the model, or nothing if the server neither lists its users nor denies that."""
-    with trio.move_on_after(DEADLINE_S), suppress(ConversationError):
+    with trio.move_on_after(deadline_s(model, link)), suppress(ConversationError):
         async with server:
             server.accept(LIMITS)
             await server.send(("ACL", "LIST"))

@@ -13,7 +13,7 @@ from trio_sentinel.model.settings import MasterSettings
 from trio_sentinel.model.state import Master
 from trio_sentinel.model.values import Address, Channel, RunId, ServerLink
 from trio_sentinel.runtime.links.conversation import Conversation
-from trio_sentinel.runtime.links.permission_check import CHECK_S, check_permissions
+from trio_sentinel.runtime.links.permission_check import check_permissions
 from trio_sentinel.wire import server_commands
 
 LINK = ServerLink("m", Address("10.0.0.1", 6379))
@@ -94,7 +94,12 @@ async def test_a_server_that_says_neither_yes_nor_no_says_nothing(it: World, moc
 
 
 async def test_a_silent_server_is_left_at_the_deadline(it: World, mock_clock: MockClock) -> None:
-    mock_clock.jump(CHECK_S)
+    """The deadline follows from ``down-after-milliseconds``, so that a check can succeed on a slow network."""
+    down_after_s = MasterSettings(quorum=1).down_after_ms / 1000
+    mock_clock.jump(down_after_s)
+    await wait_all_tasks_blocked()
+    assert not it.transport.closed
+    mock_clock.jump(4 * down_after_s)
     await wait_all_tasks_blocked()
     assert it.model.heard == []
     assert it.transport.closed

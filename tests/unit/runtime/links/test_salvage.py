@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
+from functools import partial
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
@@ -41,7 +42,10 @@ class Connection:
             if (reply := self.server.answer(b" ".join(argv).decode())) is None:
                 self.handler.lost("reset")
                 return
-            self.handler.received(reply)
+            if self.server.is_blocked:
+                self.server.unsent.append(partial(self.handler.received, reply))
+            else:
+                self.handler.received(reply)
 
     def close(self) -> None:
         pass
@@ -58,6 +62,8 @@ class OldMaster:
         self.psync: list[bytes | None] = [b"+CONTINUE\r\n" + LOST + stream("PING")]
         """The answers to PSYNC; None closes the connection."""
         self.keyspace: list[str] = []
+        self.is_blocked = False
+        self.unsent: list[Callable[[], None]] = []
         self.replies: dict[str, bytes] = {}
         engine = self.kit.engine
         model: Any = SimpleNamespace(state=engine.state, observations=engine.observations, hear=self.heard.append)
@@ -236,3 +242,32 @@ async def test_another_process_at_the_address_gets_no_command(server: OldMaster,
     await server.salvaging.run()
     assert not server.commands
     assert server.heard[-1].unreachable
+
+
+async def test_a_server_that_an_fsync_blocks_is_salvaged(server: OldMaster, autojump_clock: MockClock) -> None:
+    server.is_blocked = True
+    async with trio.open_nursery() as nursery:
+        nursery.start_soon(server.salvaging.run)
+        await trio.sleep(5)
+        server.is_blocked = False
+        for send in server.unsent:
+            send()
+    assert (server.heard[0].result.commands, server.is_demoted) == (2, True)
+
+
+async def test_a_complete_copy_outlasts_the_deadline(
+    server: OldMaster, autojump_clock: MockClock, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    abandoned: list[Callable[..., object]] = []
+
+    async def flush_slowly(self: Salvaging, work: Callable[..., object], *args: object) -> object:
+        if work.__name__ == "commit":
+            abandoned.append(work)
+            await trio.sleep_forever()
+        return work(*args)
+
+    monkeypatch.setattr(Salvaging, "_in_thread", flush_slowly)
+    await server.salvaging.run()
+    assert server.is_demoted
+    assert await trio.Path(str(abandoned[0]()), "stream.resp").read_bytes() == LOST
+    assert "the copy is complete" in server.heard[0].result.problem
