@@ -46,6 +46,11 @@ class NoAnswer(SentinelError):
         super().__init__(f"{where}: {reason.text}" + (f"\n{reason.hint}" if reason.hint else ""))
 
     @property
+    def is_timeout(self) -> bool:
+        """Whether the time was up. A command that was sent may still take effect."""
+        return self.reason.code == Code.TIMEOUT.code
+
+    @property
     def error_code(self) -> str:
         """The code of a refusal that the command line acts on; otherwise empty."""
         return self.reason.fields.get("error_code", "")
@@ -139,7 +144,7 @@ async def open_connection(
     `longest` bytes. Raises NoAnswer, also when the block takes far too long, unless it is `endless`."""
     stream = None
     with trio.move_on_after(access.timeout_s) as connecting:
-        stream = await _connect(where, access)
+        stream = await _connect(where, access, connecting)
         try:
             connection = Connection(where, stream, access, connecting, longest)
             if check is not None:
@@ -167,7 +172,8 @@ async def at_once(ask: Callable[[T], Awaitable[R]], everybody: Iterable[T]) -> l
     return [answers[number] for number in range(len(answers))]
 
 
-async def _connect(where: Where, access: Access) -> trio.abc.Stream:
+async def _connect(where: Where, access: Access, scope: trio.CancelScope) -> trio.abc.Stream:
+    began = trio.current_time()
     try:
         stream: trio.abc.Stream
         if isinstance(where, str):
@@ -175,6 +181,7 @@ async def _connect(where: Where, access: Access) -> trio.abc.Stream:
         else:
             stream = await trio.open_tcp_stream(where.host, where.port)
         if access.tls is not None and isinstance(where, Address):
+            scope.deadline += 3 * (trio.current_time() - began)  # that was a round trip, and TLS needs up to two more
             stream = trio.SSLStream(stream, access.tls, server_hostname=where.host, https_compatible=True)
             await stream.do_handshake()
     except (OSError, trio.BrokenResourceError, RuntimeError, ValueError) as error:

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import os
 import re
+import time
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 from itertools import islice
@@ -23,7 +24,8 @@ from trio_sentinel.wire import marker
 from trio_sentinel.wire.replication_stream import Words, is_marker_command
 
 TIMEOUT_S: Final = 5.0
-"""After this long, the server starts without a count."""
+"""After this much CPU time, the server starts without a count. Waiting for the disk is free, because the server is
+about to read the same bytes."""
 CHUNK_BYTES: Final = 1024 * 1024
 MAX_WORD: Final = 256
 """Longer arguments are skipped, and longer lines are damage."""
@@ -54,11 +56,21 @@ class _Truncated(Exception):
 
 async def position_note(conf: ServerConf, *, saw_exit: bool = False) -> str:
     """The note for the title of a server that is about to load its files; empty if their position is unknown."""
-    with trio.move_on_after(TIMEOUT_S):
-        tail = await trio.to_thread.run_sync(read_tail, conf, trio.from_thread.check_cancelled, abandon_on_cancel=True)
-        if tail is not None:
-            return marker.title_note(*tail, is_whole=is_whole(conf, marker.title_note(*tail), saw_exit=saw_exit))
-    return ""
+    tail = await trio.to_thread.run_sync(_read_tail_in_time, conf, abandon_on_cancel=True)
+    if tail is None:
+        return ""
+    return marker.title_note(*tail, is_whole=is_whole(conf, marker.title_note(*tail), saw_exit=saw_exit))
+
+
+def _read_tail_in_time(conf: ServerConf) -> Tail | None:
+    deadline = time.thread_time() + TIMEOUT_S
+
+    def checkpoint() -> None:
+        trio.from_thread.check_cancelled()
+        if time.thread_time() >= deadline:
+            raise TimeoutError  # an OSError, so `read_tail` returns None
+
+    return read_tail(conf, checkpoint)
 
 
 def read_tail(conf: ServerConf, checkpoint: Callable[[], None] = lambda: None) -> Tail | None:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from functools import partial
 from typing import Final
 
@@ -13,7 +14,7 @@ from trio_sentinel.interfaces import Log
 from trio_sentinel.model.values import Level
 from trio_sentinel.serve.machine import is_here
 from trio_sentinel.serve.rules import Standing, can_take_over
-from trio_sentinel.serve.sentinels import Sentinels, wait_named
+from trio_sentinel.serve.sentinels import LATE, Sentinels, wait_named
 from trio_sentinel.serve.server_conf import ServerConf
 from trio_sentinel.serve.start import blocked_by_pause
 from trio_sentinel.wire.fields import number
@@ -25,7 +26,7 @@ UNAVAILABLE: Final = ("err unknown", "err wrong number", "err syntax", "noperm",
 AGAIN_S: Final = 0.3
 """The time between two attempts."""
 SWITCH_S: Final = 10.0
-"""A failover that has begun is over by then, or has failed."""
+"""The time limit of the first attempt. It doubles after each attempt that has used it up."""
 CAUGHT_UP_S: Final = 1.0
 """How long paused writers wait, at most, for replicas to catch up."""
 ACKNOWLEDGED_S: Final = 0.01
@@ -40,7 +41,7 @@ async def hand_over(sentinels: Sentinels, conf: ServerConf, log: Log) -> None:
     named = sentinels.told.named
     if named is None or not await is_here(named, conf):
         return
-    said = ""
+    said, limit_s = "", SWITCH_S
     while sentinels.told.named in (None, named):
         standing = await _wait_standing(sentinels)
         reason = "no sentinel is responding" if standing is None else _reason_against(standing)
@@ -49,14 +50,16 @@ async def hand_over(sentinels: Sentinels, conf: ServerConf, log: Log) -> None:
             if standing is not None and standing.durable and standing.paused and standing.replicas:
                 log(Level.WARNING, f"Unless you are restoring a backup: {blocked_by_pause(sentinels.name)}")
             return
-        problem = ""
+        problem, began = "", trio.current_time()
         async with move_on_when(partial(wait_named, sentinels, other_than=named)):
-            problem = await _order(sentinels, conf, standing)
-        if problem and problem != said and not problem.startswith("INPROG"):
+            problem = await _order(sentinels, conf, standing, limit_s)
+        if problem not in ("", said, LATE) and not problem.startswith("INPROG"):
             log(Level.WARNING, f"The sentinels refused a switchover: {problem}")
             said = problem
-        with trio.move_on_after(AGAIN_S if problem else SWITCH_S):
+        with trio.move_on_after(AGAIN_S if problem else limit_s):
             await wait_named(sentinels, other_than=named)
+        if trio.current_time() - began >= limit_s:
+            limit_s *= 2
     log(Level.NOTICE, f"Switched over to {sentinels.told.named}. Stopping the server")
     await sentinels.drain(named)  # the new master may be about to stop, too
     with trio.move_on_after(LED_S):
@@ -74,27 +77,26 @@ def _reason_against(standing: Standing) -> str:
 
 
 async def _wait_standing(sentinels: Sentinels) -> Standing | None:
-    """What a sentinel knows of the master; None if none answers for some time, as when everything is stopped."""
-    with trio.move_on_after(2 * ANSWER_S):
-        while True:
-            if (standing := await sentinels.standing()) is not None:
-                return standing
-            await trio.sleep(AGAIN_S)
-    return None
+    """What a sentinel knows of the master; None if none answers for some time, as when everything is stopped. A
+    query in flight is not cancelled: each of its steps has a limit, and it may be waiting for a blocked replica."""
+    deadline = trio.current_time() + 2 * ANSWER_S
+    while (standing := await sentinels.standing()) is None and trio.current_time() < deadline:  # noqa: ASYNC110
+        await trio.sleep(AGAIN_S)
+    return standing
 
 
-async def _order(sentinels: Sentinels, conf: ServerConf, standing: Standing) -> str:
+async def _order(sentinels: Sentinels, conf: ServerConf, standing: Standing, limit_s: float) -> str:
     """Request a switchover by the best method that these sentinels support. Returns their error, if any."""
     for words in (
-        ("SWITCHOVER", sentinels.name, "TIMEOUT", str(int(SWITCH_S * 1000)), "REASON", "the server is shutting down"),
+        ("SWITCHOVER", sentinels.name, "TIMEOUT", str(int(limit_s * 1000)), "REASON", "the server is shutting down"),
         ("FAILOVER", sentinels.name, "COORDINATED"),
     ):
-        problem = await sentinels.order(*words, within_s=2 * SWITCH_S)
+        problem = await sentinels.order(*words, within_s=2 * limit_s)
         if not problem.lower().startswith(UNAVAILABLE):
             return problem
     if not await _pause_writers(sentinels, conf, standing):
         return "no replica has caught up"  # a forced failover would promote one regardless
-    return await sentinels.order("FAILOVER", sentinels.name)
+    return await sentinels.order("FAILOVER", sentinels.name, within_s=limit_s)
 
 
 async def _pause_writers(sentinels: Sentinels, conf: ServerConf, standing: Standing) -> bool:
@@ -103,8 +105,11 @@ async def _pause_writers(sentinels: Sentinels, conf: ServerConf, standing: Stand
     linked = [one.address for one in standing.replicas if can_take_over(one) and one.linked]
     if not linked:
         return False
+    # The pause must last until the server stops: if it ended during a slow failover, the writes after it would be lost.
+    left_s = trio.current_effective_deadline() - trio.current_time()
+    pause_s = SWITCH_S + (left_s if math.isfinite(left_s) else 0)
     try:
-        await sentinels.tell(conf.here, "CLIENT", "PAUSE", str(int(SWITCH_S * 1000)), "WRITE")
+        await sentinels.tell(conf.here, "CLIENT", "PAUSE", str(int(pause_s * 1000)), "WRITE")
     except NoAnswer:
         return True
     caught_up: list[bool] = []

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import threading
 from datetime import UTC, datetime
 from pathlib import Path
 
@@ -33,12 +34,18 @@ async def keep_files(sentinels: Sentinels, master: Address, conf: ServerConf, se
         offset=saved.offset if saved.history else None,
     )
     drafts: list[Draft] = []
+    copied = threading.Event()
     problem = f"timed out after {settings.timeout:g} s"
     try:
         with trio.move_on_after(settings.timeout):
             directory = SalvageDirectory(settings)
-            path = await trio.to_thread.run_sync(_keep, directory, record, conf, drafts, abandon_on_cancel=True)
+            path = await trio.to_thread.run_sync(_keep, directory, record, conf, drafts, copied, abandon_on_cancel=True)
             log(Level.WARNING, f"The server's files may have writes that the master lacks. Salvaged them to {path}")
+            return
+        if copied.is_set():  # the server may change its files now, and the thread completes the salvage
+            drafts.clear()
+            text = "The server's files may have writes that the master lacks. Their salvage is still being flushed to"
+            log(Level.WARNING, f"{text} {settings.dir}")
             return
     except OSError as error:
         problem = f"{error.filename}: {error.strerror}" if error.filename else error.strerror or str(error)
@@ -49,9 +56,13 @@ async def keep_files(sentinels: Sentinels, master: Address, conf: ServerConf, se
     log(Level.WARNING, f"Cannot salvage the server's files, which may have writes that the master lacks: {problem}")
 
 
-def _keep(directory: SalvageDirectory, record: SalvageRecord, conf: ServerConf, drafts: list[Draft]) -> str:
+def _keep(
+    directory: SalvageDirectory, record: SalvageRecord, conf: ServerConf, drafts: list[Draft], copied: threading.Event
+) -> str:
     files = {name_of(conf, path): path for path in data_paths(conf)}
     drafts.append(draft := directory.begin(record, sum(path.stat().st_size for path in files.values())))
     for name, path in files.items():  # a server appends to its log; it replaces dumps and base files by renaming
         draft.add(name, path, is_immutable=path == Path(conf.dump) or name.endswith((".base.rdb", ".base.aof")))
-    return draft.commit(datetime.fromtimestamp(max(path.stat().st_mtime for path in files.values()), UTC))
+    changed_at = datetime.fromtimestamp(max(path.stat().st_mtime for path in files.values()), UTC)
+    copied.set()
+    return draft.commit(changed_at)

@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import AsyncIterator, Sequence
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, closing
 from itertools import islice
 from typing import Any, Final
 
 import trio
 from attrs import evolve
 from msgspec import ValidationError
+from msgspec.structs import replace
 
 from trio_sentinel.client.access import PASSWORD_VARIABLES, Access
 from trio_sentinel.client.connection import FOUND_SERVER, WRONG_LOGIN, NoAnswer, at_once, denial, open_connection
@@ -48,16 +49,22 @@ MAX_REPLICAS: Final = 16
 """At most this many are asked for INFO."""
 STOPPING: Final = "serve is stopping this server"
 """The reason of the drains that `serve` sets, by which it recognises them."""
+LATE: Final = "the reply is late"
+"""In place of an error: the sentinel has the command, and may still be saving it."""
+OWN_SERVER_S: Final = 30.0
+"""How long the supervised server may take to answer. While an fsync blocks it, it would not handle a signal either."""
 
 
 class Sentinels:
     """Made by `open_sentinels`."""
 
-    def __init__(self, known: Known, sentinels: Access, servers: Access) -> None:
+    def __init__(self, known: Known, sentinels: Access, servers: Access, here: Address | None = None) -> None:
         self.name = known.settings.name
         self._known = known
         self._sentinels = sentinels
         self._servers = servers
+        self._here = here
+        self._waiting: set[trio.Event] = set()
         self._places = list(known.settings.sentinels)
         """Those that do not answer are at the end."""
 
@@ -69,9 +76,28 @@ class Sentinels:
     async def changed(self, told: Told) -> None:
         """Wait until that view differs from `told`."""
         news, token = trio.Event(), trio.lowlevel.current_trio_token()
-        with self._known.ringing(lambda: token.run_sync_soon(news.set)):
-            if self.told is told:
-                await news.wait()
+        self._waiting.add(news)
+        try:
+            with self._known.ringing(lambda: token.run_sync_soon(news.set)):
+                if self.told is told:
+                    await news.wait()
+        finally:
+            self._waiting.remove(news)
+
+    def close(self) -> None:
+        """End the combined view."""
+        hub.leave(self._known)
+
+    def _note_answer(self, took_s: float) -> None:
+        """A sentinel has answered over a new connection. The combined view has one time limit for connecting and
+        asking, so on a slow network it would stay empty forever. Then it is built again with enough time."""
+        settings = self._known.settings
+        if self.told.named is None and 2 * took_s > settings.answer_timeout:
+            self.close()
+            self._known = Known(evolve(settings, answer_timeout=4 * took_s))
+            hub.join(self._known)
+            for news in self._waiting:
+                news.set()
 
     async def standing(self, *, thorough: bool = False, ask_replicas: bool = True) -> Standing | None:
         """What is known about the master and its replicas, from a sentinel that agrees with the majority; None if none
@@ -163,8 +189,7 @@ class Sentinels:
 
     async def _problem_of(self, sentinel: Address) -> Reason | None:
         try:
-            async with open_connection(sentinel, self._sentinels) as connection:
-                replies = await connection.ask_all([["SENTINEL", word, self.name] for word in ("MASTER", "REPLICAS")])
+            replies = await self._query(sentinel, [["SENTINEL", word, self.name] for word in ("MASTER", "REPLICAS")])
         except NoAnswer as error:
             return error.reason
         return next(filter(None, (denial(one) for one in replies if isinstance(one, ErrorText))), None)
@@ -187,18 +212,25 @@ class Sentinels:
 
     async def tell(self, server: Address, *words: str) -> Any:
         """Send a command to a server; its reply, which may be an ErrorText. Raises NoAnswer."""
-        async with open_connection(server, self._servers, resp3=False, longest=FOUND_SERVER) as connection:
+        access = replace(self._servers, timeout_s=OWN_SERVER_S) if server == self._here else self._servers
+        async with open_connection(server, access, resp3=False, longest=FOUND_SERVER) as connection:
             return await connection.ask(*words)
 
     async def order(self, *words: str, within_s: float = 5.0) -> str:
         """Send ``SENTINEL words...`` to one sentinel after another, until one accepts it or is busy with a failover.
-        Returns the last error, or an empty string on success."""
+        Returns the last error, or an empty string on success. After `LATE` no other sentinel gets the command, because
+        two failovers would compete."""
         problem = "no sentinel is responding"
         for sentinel in tuple(self._places):
+            is_sent = False
             try:
                 async with open_connection(sentinel, self._sentinels, endless=True) as connection:
+                    is_sent = True
                     reply = await connection.ask_and_wait(["SENTINEL", *words], within_s)
-            except NoAnswer:
+            except NoAnswer as error:
+                self._places.sort(key=sentinel.__eq__)
+                if is_sent and error.is_timeout:
+                    return LATE
                 continue
             if not isinstance(reply, ErrorText):
                 return ""
@@ -208,10 +240,11 @@ class Sentinels:
         return problem
 
     async def drain(self, server: Address) -> bool:
-        """Keep a server that is about to stop from being promoted. Returns whether a sentinel accepted that."""
-        with trio.move_on_after(self._sentinels.timeout_s):
-            return not await self.order("DRAIN", str(server), "REASON", STOPPING)
-        return False
+        """Keep a server that is about to stop from being promoted. Returns whether that may be in effect."""
+        return await self.order("DRAIN", str(server), "REASON", STOPPING, within_s=self._sentinels.timeout_s) in (
+            "",
+            LATE,
+        )
 
     async def drained_by_serve(self) -> list[Address]:
         """The servers for which `drain` is active."""
@@ -230,11 +263,18 @@ class Sentinels:
 
     async def _ask(self, sentinel: Address, *questions: Sequence[str]) -> list[Any] | None:
         try:
-            async with open_connection(sentinel, self._sentinels) as connection:
-                return await connection.ask_all(questions)
+            return await self._query(sentinel, questions)
         except NoAnswer:
             self._places.sort(key=sentinel.__eq__)
             return None
+
+    async def _query(self, sentinel: Address, questions: Sequence[Sequence[str]]) -> list[Any]:
+        """Raises NoAnswer."""
+        began = trio.current_time()
+        async with open_connection(sentinel, self._sentinels) as connection:
+            answers = await connection.ask_all(questions)
+        self._note_answer(trio.current_time() - began)
+        return answers
 
 
 async def wait_named(sentinels: Sentinels, *, other_than: Address | None = None) -> Address:
@@ -272,11 +312,11 @@ def _explained(reason: Reason) -> str:
 
 
 @asynccontextmanager
-async def open_sentinels(settings: Settings, sentinels: Access, servers: Access) -> AsyncIterator[Sentinels]:
-    """Stay connected to the sentinels while the block runs."""
+async def open_sentinels(
+    settings: Settings, sentinels: Access, servers: Access, here: Address | None = None
+) -> AsyncIterator[Sentinels]:
+    """Stay connected to the sentinels while the block runs. `here` is the supervised server."""
     known = Known(settings)
     hub.join(known)
-    try:
-        yield Sentinels(known, sentinels, servers)
-    finally:
-        hub.leave(known)
+    with closing(Sentinels(known, sentinels, servers, here)) as opened:
+        yield opened

@@ -11,7 +11,7 @@ from trio_sentinel.model.values import Address, Level
 from trio_sentinel.serve.data_files import SIGNAL_FILE, exists, path_of, saved_data
 from trio_sentinel.serve.machine import is_here
 from trio_sentinel.serve.rules import AwaitMajority, Lead, Replica, Standing, Start, next_step
-from trio_sentinel.serve.sentinels import Sentinels, wait_named
+from trio_sentinel.serve.sentinels import LATE, Sentinels, wait_named
 from trio_sentinel.serve.server_conf import ServerConf
 
 AGAIN_S: Final = 1.0
@@ -32,6 +32,7 @@ async def find_master(
     mode that is `starting` waits only for a majority of the sentinels; their master gets the address that marks a
     detached server."""
     since_s, said, warn_at = None, "", trio.current_time() + PATIENCE_S
+    is_requested = False
     while True:
         saved = saved_data(conf)
         standing = await wait_standing(sentinels, conf, log, thorough=not saved.any)
@@ -53,8 +54,9 @@ async def find_master(
             text = _why_it_waits(sentinels.name, conf, standing, step.replica, step.lead, empty=not saved.any)
             if text != said:
                 log(Level.WARNING if step.lead is Lead.CERTAIN else Level.NOTICE, said := text)
-            if step.requests_failover:
-                await _request_failover(sentinels, log)
+            if step.requests_failover and not is_requested:
+                # If it has failed after all, the sentinels notice the dead master by themselves.
+                is_requested = await _request_failover(sentinels, log) == LATE
         if told.named == named:
             with trio.move_on_after(POLL_S if isinstance(step, AwaitMajority) else AGAIN_S):
                 await sentinels.changed(told)
@@ -127,10 +129,12 @@ async def wait_standing(
             said, tell_at = problems, trio.current_time() + (PATIENCE_S if problems != said else TELL_S)
 
 
-async def _request_failover(sentinels: Sentinels, log: Log) -> None:
-    """Report the master as dead, so that the sentinels need not wait for ``down-after-milliseconds``."""
+async def _request_failover(sentinels: Sentinels, log: Log) -> str:
+    """Report the master as dead, so that the sentinels need not wait for ``down-after-milliseconds``. Returns their
+    error, if any."""
     problem = await sentinels.order("FAILOVER", sentinels.name)
-    if not problem:
+    if problem in ("", LATE):
         log(Level.NOTICE, "Requested a failover")
     elif not problem.startswith("INPROG"):
         log(Level.WARNING, f"The sentinels refused a failover: {problem}")
+    return problem

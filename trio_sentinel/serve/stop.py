@@ -31,8 +31,7 @@ async def step_down(sentinels: Sentinels, conf: ServerConf, log: Log) -> None:
     async with move_on_when(wait_named, sentinels):
         await _wait_unanswered(sentinels)
     if not await _is_named(sentinels, conf):
-        with trio.move_on_after(LINGER_S):
-            await _linger(sentinels, conf)
+        await _linger(sentinels, conf)
     if await _is_named(sentinels, conf):  # also a replica that was promoted just now
         await hand_over(sentinels, conf, log)
 
@@ -59,7 +58,8 @@ async def _linger(sentinels: Sentinels, conf: ServerConf) -> None:
         info, standing = await sentinels.info(conf.here) or {}, await sentinels.standing(ask_replicas=False)
         linked = info.get("master_link_status") == "up"
         if standing is None:
-            is_needed = linked or (is_drained and info.get("role") == "master")
+            may_be_needed = linked or (is_drained and info.get("role") == "master")
+            is_needed = may_be_needed and trio.current_time() - began < LINGER_S
         else:
             is_needed = standing.failing_over or (linked and trio.current_time() - began < TOGETHER_S)
         if not is_needed:
@@ -78,17 +78,15 @@ async def _own_address(sentinels: Sentinels, conf: ServerConf) -> Address | None
 
 async def pause_if_master(sentinels: Sentinels, conf: ServerConf) -> None:
     """A master that stops without a successor must not accept writes that its replicas will never get."""
-    with trio.move_on_after(ANSWER_S), suppress(NoAnswer):
+    with suppress(NoAnswer):
         if (await sentinels.info(conf.here) or {}).get("role") == "master":
             await sentinels.tell(conf.here, "CLIENT", "PAUSE", str(int(SWITCH_S * 1000)), "WRITE")
 
 
 async def is_appending(sentinels: Sentinels, conf: ServerConf) -> bool:
     """Whether the server writes its append-only file. It exits with 0 even if it does not."""
-    with trio.move_on_after(ANSWER_S):
-        info = await sentinels.info(conf.here) or {}
-        return (info.get("aof_enabled"), info.get("aof_last_write_status")) == ("1", "ok")
-    return False
+    info = await sentinels.info(conf.here) or {}
+    return (info.get("aof_enabled"), info.get("aof_last_write_status")) == ("1", "ok")
 
 
 async def end_drain(sentinels: Sentinels, conf: ServerConf) -> None:

@@ -98,7 +98,7 @@ class Supervisor:
             # Without this, a live master would be replaced as if it had crashed.
             self._log(Level.WARNING, f"A server is already listening on {plan.conf.here}. Stop it first")
             return REFUSED
-        async with open_sentinels(plan.settings, plan.sentinels, plan.servers) as sentinels:
+        async with open_sentinels(plan.settings, plan.sentinels, plan.servers, plan.conf.here) as sentinels:
             try:
                 with self._preparing:
                     saw_exit, was_clean = was_stop_noted(plan.conf), was_stop_clean(plan.conf)
@@ -186,7 +186,7 @@ class Supervisor:
     async def _shut_down(self, server: trio.Process) -> int:
         """Stop the server without losing a write. Returns its exit code."""
         plan = self._plan
-        async with open_sentinels(plan.settings, plan.sentinels, plan.servers) as sentinels:
+        async with open_sentinels(plan.settings, plan.sentinels, plan.servers, plan.conf.here) as sentinels:
             is_saving = False
             async with move_on_when(wait_any, server.wait, self._hurry.wait):
                 with trio.move_on_after(plan.handover_timeout_s) as scope:
@@ -206,7 +206,7 @@ class Supervisor:
         """Tell the sentinels that the server is dead, if it was the master."""
         plan = self._plan
         with trio.move_on_after(REPLACED_S):
-            async with open_sentinels(plan.settings, plan.sentinels, plan.servers) as sentinels:
+            async with open_sentinels(plan.settings, plan.sentinels, plan.servers, plan.conf.here) as sentinels:
                 await find_master(sentinels, plan.conf, plan.failover_timeout_s, self._log)
 
 

@@ -6,9 +6,10 @@ import ssl
 
 import pytest
 import trio
+from trio.testing import MockClock
 
 from trio_sentinel.client.access import Access
-from trio_sentinel.client.connection import Connection, NoAnswer, reason_of
+from trio_sentinel.client.connection import Connection, NoAnswer, open_connection, reason_of
 from trio_sentinel.model.values import Address
 from trio_sentinel.runtime.sockets.tls import reason_of_tls
 
@@ -58,3 +59,20 @@ def test_whose_certificate_is_refused_is_told() -> None:
     expired.verify_code, expired.verify_message = 10, "certificate has expired"
     assert "Renew its certificate" in reason_of(expired).hint
     assert reason_of_tls(expired) == "TLS: certificate has expired"
+
+
+async def test_a_tls_handshake_gets_more_time_on_a_slow_network(
+    autojump_clock: MockClock, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    async def connect(host: str, port: int) -> Gone:
+        await trio.sleep(1)
+        return Gone(b"")
+
+    async def shake_hands(stream: trio.SSLStream[Gone]) -> None:
+        await trio.sleep(2)
+
+    monkeypatch.setattr(trio, "open_tcp_stream", connect)
+    monkeypatch.setattr(trio.SSLStream, "do_handshake", shake_hands)
+    access = Access(tls=ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT), timeout_s=2)
+    async with open_connection(Address("far.example", 6379), access, resp3=False):
+        assert trio.current_time() == 3

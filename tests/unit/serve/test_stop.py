@@ -43,7 +43,7 @@ async def test_a_replica_is_drained_and_outlasts_a_master_that_stops_too(autojum
 async def test_without_sentinels_a_replica_stays_while_it_has_its_link(autojump_clock: MockClock) -> None:
     sentinels = as_replica()
     sentinels.now = None
-    assert await seconds(sentinels) == LINGER_S
+    assert LINGER_S <= await seconds(sentinels) < LINGER_S + 1
     sentinels.infos = {}
     assert await seconds(sentinels) == 0
 

@@ -186,9 +186,10 @@ def who() -> str:
 
 async def ask(connection: Connection, *words: str, wait_s: float = 0) -> Any:
     """What a sentinel answers. Raises NoAnswer with its error."""
-    roll_call_s = majority_checks.LONGEST_MS / 1000 if words[0].lower() in WITH_ACTION else 0
+    # An action is answered after a roll call and a save. If we gave up on a slow disk, it would still take effect.
+    action_s = majority_checks.LONGEST_MS / 1000 + 5 * connection.timeout_s if words[0].lower() in WITH_ACTION else 0
     connection.wait_longer()
-    reply = await connection.ask_and_wait(("SENTINEL", *words), wait_s + connection.timeout_s + roll_call_s)
+    reply = await connection.ask_and_wait(("SENTINEL", *words), wait_s + connection.timeout_s + action_s)
     if isinstance(reply, ErrorText):
         if "No such master" in reply.text:
             await require_master(connection, words[1])
