@@ -27,6 +27,7 @@ def sections(seed: int) -> dict[str, Callable[[], str]]:
         "default-mode": partial(programs.default_mode, seed),
         "init": partial(programs.recommended, seed),
         "on-call": partial(programs.on_call, seed),
+        "paired-days": partial(programs.paired_days, seed),
         "load-balancers": programs.load_balancers,
         "kubernetes": programs.kubernetes,
         "clients": benchmarks.python_clients,

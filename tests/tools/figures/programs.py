@@ -35,6 +35,17 @@ ON_CALL: Final = {
     "runs with a `rescue`": r"(\d+) had a rescue",
     "of those, with a loss of confirmed writes": r"lost confirmed writes in (\d+)",
 }
+DAYS: Final = 2000
+PAIRED_DAYS: Final = {
+    "days on which Redis Sentinel is writable in the end": r"Redis Sentinel ends writable +(.*)",
+    "of those, trio-sentinel is not, and its wait protects nothing": r"\n  findings +(.*)",
+    "of those, trio-sentinel is not, and its wait protects a dataset": r"protective waits to the end +(.*)",
+    "days on which only trio-sentinel is writable in the end": r"only trio-sentinel ends writable +(.*)",
+    "days on which trio-sentinel is more than 3 s slower": r"more than 3 s slower +(.*)",
+    "the same, without the days on which it protects a dataset": r"protecting nothing +(.*)",
+    "days on which it is more than 3 s faster": r"more than 3 s faster +(.*)",
+    "days with a broken [property](protocol/safety-properties.md)": r"broken properties +(.*)",
+}
 """The rows of each table, with the pattern that finds the figure."""
 HISTORY: Final = (
     "rounds; faults",
@@ -107,6 +118,13 @@ def on_call(seed: int) -> str:
     """The simulated operator."""
     output = _output(f"tests.tools.on_call --seed {seed} --runs {RUNS // 2}")
     return table((f"{RUNS // 2:,} runs from seed {seed}", ""), _rows(ON_CALL, output))
+
+
+def paired_days(seed: int) -> str:
+    """The default mode against stock. The classes of slower days are in the output on stderr."""
+    output = _output(f"trio_sentinel simulate --plain --paired-days default serve --seeds {seed}..{seed + DAYS - 1}")
+    head = (f"{DAYS:,} days from seed {seed}", "default mode", "with `serve`")
+    return table(head, _rows(PAIRED_DAYS, *output.split("== Set-up ")[1:]))
 
 
 def history(seed: int) -> str:

@@ -69,6 +69,10 @@ def _facts(day: Day) -> Iterable[tuple[str, str]]:
     yield "failover-timeout", str(options.failover_timeout_ms)
     yield "data", f"{hardware.data_bytes / 1e6:,.0f} MB, loaded in {_seconds(hardware.load_ms)}"
     yield "fsync", f"{hardware.fsync_ms} ms{', also for the sentinels' if day.shares_disk else ''}"
+    if day.output_buffer_writes is not None:
+        yield "replica output buffer", f"{day.output_buffer_writes} writes"
+    if day.expiring_keys:
+        yield "expiring keys", str(day.expiring_keys)
     for fault in day.faults:
         yield "fault", f"after {_seconds(fault.after_ms)}: {fault.text}"
 

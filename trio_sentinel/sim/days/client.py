@@ -12,6 +12,7 @@ from attrs import Factory, define, frozen
 
 from trio_sentinel.model import effects as fx
 from trio_sentinel.model.events import Event, MasterSwitched
+from trio_sentinel.model.inputs import PingAnswered
 from trio_sentinel.model.values import Address, Channel, ServerLink
 from trio_sentinel.sim.fast.cluster import Cluster, FakeServer, SimSentinel, Write
 from trio_sentinel.sim.fast.network import Connection
@@ -110,7 +111,7 @@ class Client:
             self._close()
 
     def hear(self, connection: Connection, item: Any) -> None:
-        if connection is not self._connection:
+        if connection is not self._connection or type(item) is not PingAnswered:
             return
         self._asked_at_ms = None
         if self.write(connection.far):

@@ -5,6 +5,7 @@ from __future__ import annotations
 import enum
 import math
 import random
+from collections.abc import Iterable
 from typing import Final, Literal, TypeAlias, get_args
 
 from attrs import evolve, frozen
@@ -56,6 +57,8 @@ class Fault:
     """Of a power failure: the host that does not boot again."""
     with_sentinel: bool = False
     """Of a crash or a stall: whether it hits the host's sentinel too."""
+    is_silent: bool = False
+    """Of a firewall: whether it drops new connections. Otherwise it refuses them."""
     fsync_ms: int = 0
     """Of a disk that becomes slow."""
     replica: int = 0
@@ -72,7 +75,8 @@ class Fault:
         """With its numbers."""
         fsync = f", {self.fsync_ms} ms for an fsync" if self.fsync_ms else ""
         length = "" if self.length_ms is None else f", for {self.length_ms / 1000:.1f} s"
-        return f"{self.name}{', with the sentinel' if self.with_sentinel else ''}{fsync}{length}"
+        how = ", with the sentinel" * self.with_sentinel + ", silently" * self.is_silent
+        return f"{self.name}{how}{fsync}{length}"
 
 
 @frozen(kw_only=True)
@@ -85,6 +89,10 @@ class Day:
     faults: tuple[Fault, ...]
     shares_disk: bool = False
     """Whether a sentinel's file is on the disk of its server. Otherwise it is on a quick one."""
+    output_buffer_writes: int | None = None
+    """See `Limits`."""
+    expiring_keys: int = 0
+    """How many keys expire during the day, one after the other."""
 
     def under(self, set_up: SetUp) -> Day:
         """With the servers' settings of a set-up. Those of ``init`` apply to both sides."""
@@ -108,8 +116,8 @@ class Day:
 
     @property
     def patience_ms(self) -> int:
-        """How long after its last change the day ends. Stock has time for a second attempt, and the servers for a
-        start and two full resynchronisations."""
+        """How long after its last change the day ends. Stock has time for a second attempt, and the servers for
+        three full resyncs."""
         options = self.options
         failover_ms = 3 * options.down_after_ms + 2 * options.failover_timeout_ms + 60_000
         return failover_ms + 3 * self.hardware.resync_ms + 40 * self.fsync_ms
@@ -136,11 +144,13 @@ TARGETS: Final = {
     Kind.STALL: (_M, _M, _R, _RS, _RS),
     Kind.SLOW_DISK: (_ALL, _RS),
     Kind.MAXCLIENTS: (_M, _M, _M),
-    Kind.MAXMEMORY: (_M,),
+    Kind.MAXMEMORY: (_M, _ALL),
     Kind.FIREWALL: (_M, _ALL),
     Kind.NO_CONNECTIONS: (_M, _R),
 }
 """Each entry is equally likely."""
+LATENT, LATENT_SHARE = (Kind.SLOW_DISK, Kind.MAXCLIENTS, Kind.NO_CONNECTIONS), 0.25
+"""Nobody notices these until another fault hits, so this many of the days with several faults begin with one."""
 LENGTH_MS: Final = {
     Kind.CRASH: (500, 5000),
     Kind.REBOOT: (2000, 30_000),
@@ -179,15 +189,23 @@ def draw_day(seed: int) -> Day:
         disk_bytes_per_s=_between(rng, DISK_BYTES_PER_S),
         fsync_ms=_between(rng, FSYNC_MS),
     )
-    faults = [_fault(rng, rng.randint(1, 3000))]
-    for _ in range(rng.choice((0, 0, 1, 1, 2))):
+    more = rng.choice((0, 0, 1, 1, 2))
+    faults = [_fault(rng, rng.randint(1, 3000), LATENT if more and rng.random() < LATENT_SHARE else TARGETS)]
+    for _ in range(more):
         after_ms = 0 if rng.random() < TOGETHER_SHARE else _between(rng, PAUSE_MS)
-        faults.append(_fault(rng, after_ms))
-    return Day(options=options, hardware=hardware, faults=tuple(faults), shares_disk=rng.random() < 0.3)
+        faults.append(_fault(rng, after_ms, TARGETS))
+    return Day(
+        options=options,
+        hardware=hardware,
+        faults=tuple(faults),
+        shares_disk=rng.random() < 0.3,
+        output_buffer_writes=60 if options.backlog_writes < 60 and rng.random() < 0.5 else None,
+        expiring_keys=rng.choice((0, 0, 500)),
+    )
 
 
-def _fault(rng: random.Random, after_ms: int) -> Fault:
-    kind, role = rng.choice([(kind, role) for kind, roles in TARGETS.items() for role in roles])
+def _fault(rng: random.Random, after_ms: int, kinds: Iterable[Kind]) -> Fault:
+    kind, role = rng.choice([(kind, role) for kind in kinds for role in TARGETS[kind]])
     ends = kind in LENGTH_MS and rng.random() >= LASTING_SHARE.get(kind, 0)
     is_blackout = (kind, role) == (Kind.POWER_FAILURE, Role.ALL)
     return Fault(
@@ -197,6 +215,7 @@ def _fault(rng: random.Random, after_ms: int) -> Fault:
         length_ms=_between(rng, LENGTH_MS[kind]) if ends else None,
         stays_off=rng.choice((None, Role.MASTER, Role.REPLICA)) if is_blackout else None,
         with_sentinel=kind in (Kind.CRASH, Kind.STALL) and rng.random() < 0.3,
+        is_silent=kind is Kind.NO_CONNECTIONS and rng.random() < 0.5,
         fsync_ms=_between(rng, SLOW_FSYNC_MS) if kind is Kind.SLOW_DISK else 0,
         replica=rng.randrange(12),
     )

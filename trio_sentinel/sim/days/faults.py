@@ -189,10 +189,16 @@ class Schedule:
         self._equip(server, evolve(self.day.hardware, fsync_ms=max(fault.fsync_ms, self.day.hardware.fsync_ms)))
 
     def _fill_clients(self, server: FakeServer, fault: Fault) -> None:
-        pass
+        server.limits.at_maxclients = True
 
     def _fill_memory(self, server: FakeServer, fault: Fault) -> None:
-        pass
+        def free() -> None:
+            self.cluster.note(f"{server.address.host} has memory again")
+            server.limits.above_maxmemory = False
+
+        server.limits.above_maxmemory = True
+        if fault.length_ms is not None:
+            self._later(fault.length_ms, free)
 
     # ------------------------------------------------------------ the network
 
@@ -209,10 +215,13 @@ class Schedule:
             self._later(fault.length_ms, change, -1)
 
     def _forget_connections(self, server: FakeServer, fault: Fault) -> None:
-        pass
+        self.cluster.network.forget_connections(server.address.host)
 
     def _refuse_connections(self, server: FakeServer, fault: Fault) -> None:
-        self.cluster.network.hanging.update(link for link in self._links(server) if link[1] == server.address.host)
+        """From the other hosts, but not from the client."""
+        self.cluster.network.block_new_connections(
+            server.address.host, self.cluster.sentinels, silently=fault.is_silent
+        )
 
 
 ACTIONS: Final[dict[Kind, Callable[[Schedule, FakeServer, Fault], None]]] = {

@@ -111,9 +111,13 @@ class Side:
         set_up_servers(cluster, self.options)
         rng = random.Random(f"dumps {self.options.seed}")
         for server in cluster.servers.values():
+            server.limits.output_buffer_writes = self.day.output_buffer_writes
             server.disk.saved_at_ms -= rng.randrange(MORNING_MS - 2 * MORNING_WRITE_MS)
+        master = cluster.servers[masters[NAME]]
+        if self.day.expiring_keys:
+            master.set_expiring_keys(self.day.expiring_keys, MORNING_MS, spread_ms=self.day.patience_ms)
         for _ in range(MORNING_MS // MORNING_WRITE_MS):
-            self.client.write(cluster.servers[masters[NAME]])
+            self.client.write(master)
             world.run_for(MORNING_WRITE_MS)
         add_sentinels(cluster, self.options, masters)
         cluster.add_meter()
