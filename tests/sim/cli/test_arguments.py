@@ -56,6 +56,8 @@ def test_a_plan_without_its_file_is_no_search(option: str, capsys: pytest.Captur
         ("--seed 1 --seeds 1..3", "argument --seeds: not allowed with --seed"),
         ("--seeds 5..4", "argument --seeds: must be A..B, with 0 <= A <= B, not '5..4'"),
         ("--seeds 5..x", "argument --seeds: must be A..B, with 0 <= A <= B, not '5..x'"),
+        ("--paired-days serve --full", "argument --paired-days: not allowed with --full"),
+        ("--paired-days serve --config x", "argument --paired-days: not allowed with --config"),
         ("--config x --full", "argument --full: not allowed with --config"),
         ("--seed 3 --coverage", "argument --coverage: not allowed with --seed"),
         ("--jobs 0", "argument --jobs: must be 1 or more"),

@@ -92,7 +92,9 @@ class Deadlines:
                 )
 
     def _reaches(self, sentinel: SimSentinel, process: Process) -> bool:
-        well = process.up and process.host_up and not process.frozen
+        server = self.cluster.servers.get(process.address)
+        is_full = server is not None and server.limits.is_full(self.cluster.world.now_ms)
+        well = process.up and process.host_up and not process.frozen and not is_full
         return well and self.cluster.network.is_clear(sentinel.address.host, process.address.host)
 
     # ------------------------------------------------------------ opinions

@@ -1,0 +1,191 @@
+"""Paired days: what is a finding, what excuses a wait, and how the time without writes is counted."""
+
+from __future__ import annotations
+
+import re
+from functools import cache
+
+import pytest
+from attrs import evolve
+
+from tests.tools.figures.programs import PAIRED_DAYS
+from trio_sentinel.model.decide import election
+from trio_sentinel.model.situation import Situation
+from trio_sentinel.model.state import Master
+from trio_sentinel.sim.cli.command import main
+from trio_sentinel.sim.cli.seeds import FOUND
+from trio_sentinel.sim.days.day import Day, Fault, Kind, Role, SetUp, draw_day
+from trio_sentinel.sim.days.faults import ACTIONS
+from trio_sentinel.sim.days.side import Outcome, Side
+from trio_sentinel.sim.days.verdict import Protection, Verdict, judge, judge_seed, play_ours, play_stock
+from trio_sentinel.sim.fast.hardware import Hardware
+from trio_sentinel.sim.search.options import Options
+
+pytestmark = pytest.mark.slow
+
+DEATH = Fault(kind=Kind.DEATH, role=Role.MASTER, after_ms=100)
+CRASH = Fault(kind=Kind.CRASH, role=Role.MASTER, after_ms=100, length_ms=500)
+
+
+def a_day(*faults: Fault, hosts: int = 3, persistence: str = "aof", data_bytes: int = 0) -> Day:
+    options = Options(
+        seed=1,
+        shares_hosts=True,
+        sentinels=hosts,
+        replicas=hosts - 1,
+        quorum=hosts // 2 + 1,
+        down_after_ms=3000,
+        persistence=(persistence,),
+        dump_ms=1000,
+        repl_timeout_ms=60_000,
+    )
+    return Day(options=options, hardware=Hardware(data_bytes=data_bytes), faults=faults)
+
+
+stock_side = cache(play_stock)
+
+
+def sides(day: Day, set_up: SetUp = "default") -> tuple[Outcome, Outcome]:
+    stock = stock_side(day, set_up)
+    return play_ours(day, set_up, stock), stock
+
+
+def verdict_on(day: Day, set_up: SetUp = "default") -> Verdict:
+    return judge(set_up, *sides(day, set_up))
+
+
+def delay_elections(patch: pytest.MonkeyPatch, delay_ms: int) -> None:
+    due_ms = election.election_due_ms
+
+    def planted(s: Situation, master: Master) -> int | None:
+        at_ms = due_ms(s, master)
+        return None if at_ms is None else max(at_ms, (master.o_down_since_ms or 0) + delay_ms)
+
+    patch.setattr(election, "election_due_ms", planted)
+
+
+# ---------------------------------------------------------------- the verdict
+
+
+def test_both_sides_replace_a_dead_master_in_about_the_same_time() -> None:
+    verdict = verdict_on(a_day(DEATH))
+    assert 3000 <= verdict.ours_ms < 6000
+    assert 3000 <= verdict.stock_ms < 6000
+    assert (verdict.is_finding, verdict.is_slower, verdict.broken) == (False, False, None)
+
+
+def test_a_failover_that_never_comes_is_a_finding(monkeypatch: pytest.MonkeyPatch) -> None:
+    delay_elections(monkeypatch, 10**9)
+    verdict = verdict_on(a_day(DEATH))
+    assert verdict.is_finding
+    assert verdict.faults == "host death (the master)"
+    assert str(verdict.broken).startswith("property 35")
+
+
+def test_a_late_failover_is_only_slower(monkeypatch: pytest.MonkeyPatch) -> None:
+    delay_elections(monkeypatch, 10_000)
+    verdict = verdict_on(a_day(DEATH))
+    assert (verdict.is_slower, verdict.is_finding, verdict.protection) == (True, False, None)
+
+
+def test_a_day_that_stock_does_not_survive_is_not_judged() -> None:
+    verdict = verdict_on(a_day(DEATH, Fault(kind=Kind.DEATH, role=Role.REPLICA)))
+    assert not (verdict.is_stock_writable or verdict.is_writable or verdict.is_finding or verdict.is_slower)
+
+
+def test_a_wait_is_excused_if_it_keeps_a_dataset_that_stock_erases() -> None:
+    ours, stock = sides(a_day(CRASH, persistence="none"))
+    waiting = evolve(ours, is_writable=False)
+    assert judge("default", waiting, stock).protection is Protection.DATASET
+    assert not judge("default", waiting, stock).is_finding
+    assert judge("default", evolve(waiting, kept_at_ms=()), stock).is_finding
+
+
+def test_the_last_second_before_a_power_failure_is_no_excuse() -> None:
+    ours, stock = sides(a_day(Fault(kind=Kind.POWER_FAILURE, role=Role.ALL, after_ms=100, length_ms=1000)))
+    assert stock.lost_at_ms
+    assert judge("default", evolve(ours, is_writable=False, kept_at_ms=stock.lost_at_ms), stock).is_finding
+
+
+def test_the_fence_is_an_excuse_only_if_no_replica_follows_stock_either() -> None:
+    ours, stock = sides(a_day(Fault(kind=Kind.DEATH, role=Role.REPLICAS, after_ms=100)), "durable")
+    assert (stock.is_writable, ours.is_writable) == (True, False)
+    assert judge("durable", evolve(ours, awaits_confirmed=False), stock).protection is Protection.FENCE
+    assert judge("durable", evolve(ours, awaits_confirmed=False), evolve(stock, replicas=1)).is_finding
+
+
+def test_a_confirmed_write_is_an_excuse_only_in_durable_mode_and_if_no_reachable_server_has_it() -> None:
+    ours, stock = sides(a_day(DEATH), "durable")
+    assert judge("durable", evolve(ours, is_writable=False), stock).is_finding
+    day = a_day(evolve(DEATH, role=Role.ALL))
+    assert judge("durable", sides(day, "durable")[0], stock).protection is Protection.CONFIRMED
+    assert judge("default", sides(day)[0], stock).is_finding
+
+
+# ---------------------------------------------------------------- a fair comparison
+
+
+def test_writes_that_a_replaced_master_accepts_in_vain_are_time_without_writes() -> None:
+    for side in sides(a_day(Fault(kind=Kind.PARTITION, role=Role.MASTER, after_ms=100))):
+        ((begin_ms, end_ms),) = side.outages(side.ended_at_ms)
+        assert side.report.lost >= 5
+        assert end_ms - begin_ms >= 3000
+
+
+def test_a_fault_waits_until_there_is_a_master_to_hit() -> None:
+    for side in sides(a_day(DEATH, DEATH, hosts=5)):
+        first, second = (text for _, text in side.report.notes)
+        assert first != second
+        assert side.is_writable
+
+
+def test_a_day_outlasts_a_long_load() -> None:
+    day = a_day(evolve(CRASH, role=Role.ALL), data_bytes=6_000_000_000)
+    stock = stock_side(day, "default")
+    assert stock.is_writable
+    assert sum(end - begin for begin, end in stock.outages(stock.ended_at_ms)) > day.hardware.load_ms > 90_000
+
+
+def test_a_verdict_does_not_depend_on_the_other_set_ups() -> None:
+    assert judge_seed(("durable", "default", "serve"), 2)[2:] == judge_seed(("serve",), 2)
+
+
+def test_every_kind_of_fault_is_drawn_and_has_an_action() -> None:
+    assert {fault.kind for seed in range(200) for fault in draw_day(seed).faults} == set(Kind) == set(ACTIONS)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("seed", range(1, 5))
+def test_nothing_happens_after_a_side_has_ended_early(seed: int) -> None:
+    day = draw_day(seed)
+    for set_up, early in zip(("default", None), sides(day), strict=True):
+        whole = Side(day, set_up).play(lambda _: False)
+        assert whole.ended_at_ms > early.ended_at_ms or not early.is_writable
+        assert whole.outages(whole.ended_at_ms) == early.outages(whole.ended_at_ms)
+
+
+# ---------------------------------------------------------------- the command
+
+
+def test_a_small_search_finds_nothing_and_has_the_figures_of_the_manual(capsys: pytest.CaptureFixture[str]) -> None:
+    assert main(["--paired-days", "default", "serve", "--seeds", "1..6", "--jobs", "1"]) == 0
+    _, *set_ups = capsys.readouterr().out.split("== Set-up ")
+    assert len(set_ups) == 2
+    for output in set_ups:
+        assert all(re.search(pattern, output) for pattern in PAIRED_DAYS.values())
+        assert re.search(r"after an outage +[1-6] ", output)
+
+
+def test_a_search_names_the_day_of_an_injected_bug_and_that_day_shows_both_sides(
+    monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    delay_elections(monkeypatch, 10**9)
+    for module in ("days.verdict", "cli.days"):
+        monkeypatch.setattr(f"trio_sentinel.sim.{module}.draw_day", lambda _: a_day(DEATH))
+    assert main(["--paired-days", "default", "--seeds", "1", "--jobs", "1"]) == FOUND
+    assert "host death (the master): seed 1" in capsys.readouterr().out
+    assert main(["--paired-days", "default", "--seed", "1"]) == FOUND
+    stock, ours = capsys.readouterr().out.split("== With trio-sentinel")
+    assert "SWITCHES" in stock
+    assert "SWITCHES" not in ours
+    assert "only Redis Sentinel is writable again" in ours
