@@ -40,7 +40,7 @@ class Client:
 
     cluster: Cluster
     writes: list[Acknowledged] = Factory(list)
-    confirmed: list[Write] = Factory(list)
+    confirmed: set[Write] = Factory(set)
     """Those that a replica had before the next one was sent."""
     address: Address = ADDRESS
     life: int = 1
@@ -58,9 +58,9 @@ class Client:
 
     def write(self, server: FakeServer) -> bool:
         """Returns whether `server` has accepted a write."""
-        if self.writes and (last := self.writes[-1]).server is server and last.write not in self.confirmed[-1:]:
+        if self.writes and (last := self.writes[-1]).server is server:
             if any(feed.replica.has(last.write) for feed in server.feeds.values()):
-                self.confirmed.append(last.write)
+                self.confirmed.add(last.write)
         if (write := server.write()) is None:
             return False
         self.writes.append(Acknowledged(write, server, server.life))

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import random
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from itertools import pairwise
 from typing import Final
 
@@ -63,7 +63,7 @@ class Outcome:
     replicas: int
     """How many replicas acknowledge the master's writes at the end."""
     lost_at_ms: tuple[int, ...]
-    """The times of the writes that the named master lacks, without those of a replaced master."""
+    """The times of the writes that the named master lacks."""
     kept_at_ms: tuple[int, ...]
     """The times of the writes that the master has, or, if there is none, the best server or file."""
     awaits_confirmed: bool
@@ -205,17 +205,17 @@ class Side:
     # ------------------------------------------------------------ the result
 
     def _cause(self) -> str:
-        """What the leader of a failover waits for, or else the diagnosis of the sentinel that reaches most others."""
-        cluster, master = self.cluster, named_master(self.cluster)
+        """What the leader of a failover waits for, or else the diagnosis of the best informed sentinel."""
+        master = named_master(self.cluster)
         if master.up and master.loading:
             return "the master is loading"
         serve = "serve holds the master back; " if isinstance(master, ServedServer) and master.is_waiting else ""
-        if not (running := cluster.each_up()):
+        if not (running := self.cluster.each_up()):
             return "no sentinel runs"
 
-        def rank(one: SimSentinel) -> tuple[int, bool]:
-            reached = sum(cluster.network.connects(one.name, other.name) for other in running)
-            return reached, one.engine.state.masters[NAME].failover is not None
+        def rank(one: SimSentinel) -> tuple[bool, bool, int]:
+            view = one.engine.state.masters[NAME]
+            return view.failover is not None, view.o_down, sum(not peer.s_down for peer in view.peers.values())
 
         sentinel = max(running, key=rank)
         engine = sentinel.engine
@@ -237,22 +237,23 @@ class Side:
             is_writable=self.is_writable,
             served_at_ms=(self._began_ms, *(one.at_ms for one in writes if one.at_ms > self._began_ms)),
             replicas=self.replicas,
-            lost_at_ms=tuple(one.at_ms for one in writes if not master.has(one)),
+            lost_at_ms=tuple(one.write.at_ms for one in self.client.writes if not master.has(one.write)),
             kept_at_ms=tuple(kept),
-            awaits_confirmed=any(True for _ in self._out_of_reach()),
+            awaits_confirmed=self._awaits_confirmed(),
             waits=tuple(self._waits),
         )
 
     def _is_stale(self, one: Acknowledged) -> bool:
-        """Whether its server was replaced while it lived. A write that only a crash has lost is not stale."""
-        return one.write in self._unnamed or one.write.at_ms <= self._replaced_at_ms.get((one.server, one.life), 0)
+        """Whether it was not replicated, and its server was replaced while it lived. A write that only a crash has
+        lost is not stale."""
+        was_replaced = one.write.at_ms <= self._replaced_at_ms.get((one.server, one.life), 0)
+        return one.write in self._unnamed or (was_replaced and one.write not in self.client.confirmed)
 
-    def _out_of_reach(self) -> Iterator[Write]:
+    def _awaits_confirmed(self) -> bool:
         servers = self.cluster.servers.values()
         reachable = [one for one in servers if is_reachable(GroundTruth(self.cluster), one)]
-        for write in self.client.confirmed:
-            if not any(one.has(write) for one in reachable) and any(_holds(one, write) for one in servers):
-                yield write
+        missing = (write for write in self.client.confirmed if not any(one.has(write) for one in reachable))
+        return any(_holds(one, write) for write in missing for one in servers)
 
 
 def _holds(server: FakeServer, write: Write) -> bool:
