@@ -50,7 +50,7 @@ class Fault:
     kind: Kind
     role: Role
     after_ms: int = 0
-    """The time since the fault before it, or since the warm-up. 0: both hit at once, and find the same roles."""
+    """The time since the fault before it, or since the warm-up. 0: both hit together, and find the same roles."""
     length_ms: int | None = None
     """None: it is never repaired."""
     stays_off: Role | None = None
@@ -132,7 +132,7 @@ DISK_BYTES_PER_S: Final = (5e7, 1e9)
 FSYNC_MS: Final = (1, 3000)
 SLOW_FSYNC_MS: Final = (300, 5000)
 PAUSE_MS: Final = (1000, 20_000)
-"""Between two faults that do not hit at once."""
+"""Between two faults that do not hit together."""
 TOGETHER_SHARE: Final = 0.25
 _M, _R, _RS, _ALL = Role
 TARGETS: Final = {
@@ -150,7 +150,7 @@ TARGETS: Final = {
 }
 """Each entry is equally likely."""
 LATENT, LATENT_SHARE = (Kind.SLOW_DISK, Kind.MAXCLIENTS, Kind.NO_CONNECTIONS), 0.25
-"""Nobody notices these until another fault hits, so this many of the days with several faults begin with one."""
+"""These do no harm until another fault hits, so this many of the days with several faults begin with one."""
 LENGTH_MS: Final = {
     Kind.CRASH: (500, 5000),
     Kind.REBOOT: (2000, 30_000),
