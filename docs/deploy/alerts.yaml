@@ -28,6 +28,34 @@ groups:
           summary: "{{ $labels.master_name }} is down, and no replica has replaced it"
           description: "`trio-sentinel explain {{ $labels.master_name }}` shows why there is no failover."
 
+      - alert: MasterRefusesClients
+        expr: >
+          max by (master_name, code)
+          (trio_sentinel_member_problem{role="master", code=~"maxmemory|maxclients|not-writable|writers-paused|loading"})
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.master_name }} is up, but refuses writes or connections: {{ $labels.code }}"
+          description: "`trio-sentinel status {{ $labels.master_name }}` shows the next step."
+
+      - alert: WritesNotReplicated
+        expr: max by (master_name) (trio_sentinel_member_problem{code="not-replicated"})
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "No replica receives the writes of {{ $labels.master_name }}"
+          description: "`trio-sentinel status {{ $labels.master_name }}` shows the cause."
+
+      - alert: ReplicationOrDnsFailing
+        expr: >
+          max by (master_name, address, code)
+          (trio_sentinel_member_problem{code=~"link-down|link-silent|cut-off|resync-loop|name-unresolved"})
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.address }} of {{ $labels.master_name }} has a problem: {{ $labels.code }}"
+          description: "`trio-sentinel explain {{ $labels.master_name }}` shows how to fix it."
+
       - alert: FailoverNotPossible
         expr: >
           max by (master_name) (redis_sentinel_master_ckquorum_status) == 0

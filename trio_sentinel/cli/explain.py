@@ -13,8 +13,8 @@ if TYPE_CHECKING:
 
 EPILOG: Final = """\
 Exit status: 0 a failover would work; 1 a failover is blocked, or the deployment is
-degraded; 2 the master is down or refuses writes; 3 no sentinel could be
-queried.
+degraded; 2 the master is down, or refuses writes or connections; 3 no sentinel
+could be queried.
 """
 
 

@@ -14,9 +14,10 @@ if TYPE_CHECKING:
 
 EPILOG: Final = """\
 Exit status: 0 healthy; 1 the masters are up, but degraded, or a
-certificate expires soon; 2 a master is down or refuses writes; 3 no sentinel
-could be queried. The other sentinels are discovered through the first one, and
-queried with the same credentials. With a profile, all its groups are shown.
+certificate expires soon; 2 a master is down, or refuses writes or connections;
+3 no sentinel could be queried. The other sentinels are discovered through the
+first one, and queried with the same credentials. With a profile, all its
+groups are shown.
 """
 
 

@@ -253,6 +253,17 @@ class Marker(NamedTuple):
     """Whether the file was rewritten after the marker, so that only the writes since then were counted."""
 
 
+class RefusalCounts(NamedTuple):
+    """How often a server has refused a client, by the limit that it had reached."""
+
+    maxmemory: int = 0
+    """`errorstat_OOM`"""
+    maxclients: int = 0
+    """`rejected_connections`"""
+    min_replicas: int = 0
+    """`errorstat_NOREPLICAS`"""
+
+
 class InfoReading(Struct, frozen=True, kw_only=True):
     """What a sentinel reads in an INFO reply; None where the line is absent (protocol/monitoring.md 5.1)."""
 
@@ -308,7 +319,7 @@ class InfoReading(Struct, frozen=True, kw_only=True):
     full_syncs: int | None = None
     """Of a master: how many full resynchronisations it has begun (`sync_full`)."""
     readers: tuple[Address, ...] = ()
-    """Of a master: the online replicas with port 0. They are tools that read the stream, and WAIT counts them."""
+    """Of a master: the online replicas with port 0 that have acknowledged something: tools that WAIT counts."""
     acknowledged_offset: int | None = None
     """Of a master: the lowest offset that an online replica has acknowledged."""
     backlog_from: int | None = None
@@ -321,3 +332,5 @@ class InfoReading(Struct, frozen=True, kw_only=True):
     """How many keys the process has expired or evicted, also while it loaded them."""
     aof_base_bytes: int = 0
     """The length of its append-only file after the last rewrite (`aof_base_size`)."""
+    refusal_counts: RefusalCounts | None = None
+    """Of a master. Servers before Redis 6.2 count only connections."""

@@ -120,6 +120,8 @@ def _rediagnosed(master: MasterReport, first: OwnReport, asked: Sequence[AskedSe
     if is_alone(asked) and not (found is not None and found.minority):
         is_down = master.state in ("sdown", "odown") or (found is not None and found.outage)
         found = outage.from_minority(because(Code.NOBODY_ELSE), [one.address for one in asked], outage=is_down)
+        if all(one.reason is not None and one.reason.code == Code.NO_NAME.code for one in asked):
+            found = outage.from_dns([one.address.rpartition(":")[0] for one in asked], outage=is_down)
     return diagnosed(master, found if found is not None and found.is_incident else None, of_sentinels)
 
 
@@ -152,7 +154,8 @@ def _with_reports(report: StatusReport, master: MasterReport, answers: Sequence[
         return best
     alive = partitions.alive(views)
     sentinels = tuple(_reached_elsewhere(one) if one.address in alive else one for one in best.sentinels)
-    if best.diagnosis is not None and best.diagnosis.minority and is_majority(len(reports), len(best.sentinels)):
+    is_vague = best.diagnosis is not None and best.diagnosis.cause.code != Code.NAME_UNRESOLVED.code
+    if best.diagnosis and best.diagnosis.minority and is_vague and is_majority(len(reports), len(best.sentinels)):
         # A majority has answered, and none of them reaches one. Only their connections need to be repaired.
         best = replace(best, diagnosis=replace(causes.from_hint(found[0]), outage=best.diagnosis.outage, minority=True))
     return replace(best, problems=(*best.problems, *found), degraded=True, sentinels=sentinels)
@@ -164,15 +167,18 @@ def best_informed(reports: Mapping[str, MasterReport]) -> MasterReport:
 
     missed = Counter(one.id for report in reports.values() for one in report.sentinels[1:] if one.state != "ok")
 
-    def knowledge(report: MasterReport) -> tuple[int, tuple[bool, bool], bool, bool, bool, tuple[int, int], bool]:
+    def knowledge(report: MasterReport) -> tuple[int | tuple[int, ...], ...]:
         own = report.sentinels[0].reasons if report.sentinels else ()
         stuck = any(one.code == Code.STUCK_LEADER.value for one in report.problems)  # that one says it is at work
         reaches = viewpoint(report).reaches
         reached = sum(reaches.values()), len(reaches)  # a new sentinel does not know the members that are down
         at_work = report.state in ("odown", "failover")
+        if report.state == "sdown" and any(one.code == Code.MAXCLIENTS.code for one in report.problems):
+            reached = reached[0] - 1, reached[1]  # it gets no INFO
         is_reached = not any(is_majority(missed[one.id], len(report.sentinels)) for one in report.sentinels[:1])
         in_majority = report.reaches_majority, is_reached
-        return report.config_epoch, in_majority, stuck, at_work, report.durable > 0, reached, not own
+        sees_refusals = report.state == "ok" and bool(report.next_step)  # the others will with their next INFO
+        return report.config_epoch, in_majority, stuck, at_work, report.durable > 0, reached, not own, sees_refusals
 
     by_id = sorted(reports.values(), key=lambda report: report.sentinels[0].id if report.sentinels else "")
     return max(by_id, key=knowledge)

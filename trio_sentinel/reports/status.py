@@ -40,6 +40,7 @@ class ReplicaReport(Struct, frozen=True, kw_only=True):
     state: InstanceState
     """``ok``, ``disconnected`` or ``down``, as seen by this sentinel."""
     link: Literal["up", "down"]
+    """``up`` if it reports a link to its master, and the master hears it."""
     lag_bytes: int | None = None
     """Replication lag as of both servers' last INFO; None if unknown."""
     priority: int | None = None
@@ -353,10 +354,12 @@ def _replica(
     zone: str | None,
 ) -> ReplicaReport:
     observed = observations.servers.get((master.name, replica.address))
+    is_linked = observed is not None and observed.master_link_up and replica.role is Role.REPLICA
+    is_heard = all(one.code != Code.LINK_SILENT.code for one in (*outlook.refused, *outlook.problems))
     return ReplicaReport(
         address=shown(state, replica.address),
         state=_state(replica.s_down, not views.unlinked(observed)),
-        link="up" if observed is not None and observed.master_link_up and replica.role is Role.REPLICA else "down",
+        link="up" if is_linked and is_heard else "down",
         lag_bytes=None
         if replica.s_down
         else lag_bytes(observations.servers.get((master.name, master.address)), observed),

@@ -8,13 +8,13 @@ from typing import Final, TypeAlias
 from msgspec.structs import replace
 
 from trio_sentinel.model.diagnosis import partitions
-from trio_sentinel.model.diagnosis.causes import ON_PURPOSE
+from trio_sentinel.model.diagnosis.causes import ON_PURPOSE, codes
 from trio_sentinel.model.reasons.reason import Code, Reason, noted
 from trio_sentinel.model.reasons.wording import Note
 from trio_sentinel.reports.old_reasons import with_fields
 from trio_sentinel.reports.status import MasterReport
 
-ANSWERS: Final = frozenset({Code.MASTER_IS_REPLICA.value, Code.MASTER_LOST_DATA.value, Code.FOREIGN_MASTER.value})
+ANSWERS: Final = codes(Code.MASTER_IS_REPLICA, Code.MASTER_LOST_DATA, Code.FOREIGN_MASTER, Code.MAXCLIENTS)
 """Why a master counts as down although it is reached."""
 OF_REACH: Final = frozenset({Code.MASTER_SILENT.value, Code.MASTER_GONE.value, Code.NO_SPARE_SENTINEL.value})
 """Problems of a master that a sentinel also reports when only its own connections have failed."""

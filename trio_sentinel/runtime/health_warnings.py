@@ -1,4 +1,4 @@
-"""Logs whatever would block a failover, usually before one is needed. Each reason is logged once while it lasts.
+"""Logs whatever would block a failover or refuses clients. Each reason is logged once while it lasts.
 
 Problems that the log already shows (a dead sentinel, failed authentication, a full disk) are not repeated.
 """
@@ -32,7 +32,10 @@ TOLD: Final = frozenset(
         Code.NO_MORE_EPOCHS,
         Code.NO_REPLICA,
         Code.NO_GOOD_REPLICA,
+        Code.MAXMEMORY,
+        Code.MAXCLIENTS,
         Code.LINK_DOWN,
+        Code.LINK_SILENT,
         Code.CUT_OFF,
         Code.INFO_TOO_OLD,
         Code.FOREIGN_LOOPBACK,

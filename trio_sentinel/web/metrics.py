@@ -15,6 +15,7 @@ from typing import Final, NamedTuple, TypeAlias
 from prometheus_client import CollectorRegistry, Histogram, generate_latest
 from prometheus_client.metrics_core import Metric
 
+from trio_sentinel.model.diagnosis.causes import ON_PURPOSE
 from trio_sentinel.model.values import RunId
 from trio_sentinel.model.views import QuorumView
 from trio_sentinel.reports.failovers import FailoverReader
@@ -77,6 +78,9 @@ FAMILIES: Final = {
     "trio_sentinel_data_loss_bytes_total": Family("Bytes of replication stream known to be lost", _NAME, "counter"),
     "trio_sentinel_replica_difference": Family(
         "1 for each difference between a replica and its master", (*_NAME, "replica_address", "code", "severity")
+    ),
+    "trio_sentinel_member_problem": Family(
+        "1 for each problem of a master, a replica or another sentinel", (*_NAME, "role", "address", "code")
     ),
     "trio_sentinel_master_ping_seconds": Family("Round-trip time of the last PING", _MASTER),
     "trio_sentinel_problem": Family("1 for each problem with this sentinel itself", ("code",)),
@@ -208,6 +212,7 @@ def families(
     yield from _of_masters(list(figures), list(figures.values()))
     yield from _of_failovers(counters, figures, reports)
     yield _of_differences(reports)
+    yield _of_members(reports)
     yield from _of_losses(counters, figures)
     yield generate_latest(counters)
 
@@ -270,6 +275,19 @@ def _of_differences(reports: Sequence[MasterReport]) -> bytes:
         for one in replica.differences
     }
     return _family("trio_sentinel_replica_difference", [*labels])
+
+
+def _of_members(reports: Sequence[MasterReport]) -> bytes:
+    """Only problems that exist have a series."""
+    labels: dict[str, None] = {}
+    for report in (one for one in reports if one.degraded):
+        members = [("master", report.address, report.problems)]
+        members += [("replica", one.address, (*one.reasons, *one.problems)) for one in report.replicas]
+        members += [("sentinel", one.address, one.reasons) for one in report.sentinels[1:]]
+        for role, address, reasons in members:
+            place = f'master_name="{_escaped(report.name)}",role="{role}",address="{_escaped(address)}"'
+            labels |= {f'{{{place},code="{one.code}"}}': None for one in reasons if one.code not in ON_PURPOSE}
+    return _family("trio_sentinel_member_problem", [*labels])
 
 
 def _of_losses(counters: Counters, names: Iterable[str]) -> Iterator[bytes]:

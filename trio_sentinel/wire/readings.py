@@ -14,7 +14,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from trio_sentinel.model.reasons.hosts import shown
-from trio_sentinel.model.values import MAX_EPOCH, Address, Epoch, Hello, InfoReading, Marker, Role, RunId
+from trio_sentinel.model.values import MAX_EPOCH, Address, Epoch, Hello, InfoReading, Marker, RefusalCounts, Role, RunId
 from trio_sentinel.wire import marker
 from trio_sentinel.wire.replies import ErrorReply, Reply
 
@@ -38,6 +38,8 @@ _COUNT: Final = re.compile(rb"[0-9]{1,19}")
 _PORT: Final = re.compile(rb"[0-9]{1,5}")
 _KEYS: Final = re.compile(rb"\r\ndb[0-9]{1,9}:keys=([0-9]{1,18}),(?:expires=([0-9]{1,18}))?")
 _ACKNOWLEDGED: Final = re.compile(rb",state=online,offset=([0-9]{1,19})")
+_NO_ACKNOWLEDGEMENT: Final = b",offset=0,"
+"""Such a reader, like a salvage or a backup, has confirmed no write."""
 _REPLICA: Final = re.compile(rb"ip=([^,]*),port=([^,]*)")
 _REWRITES: Final = re.compile(rb"\ncmdstat_config\|rewrite:calls=([0-9]+),[^\n]{0,200},failed_calls=([0-9]+)")
 _SECOND_CHANNEL: Final = b",type=rdb-channel"
@@ -56,6 +58,9 @@ _LOADED_KEY: Final = b"\r\nrdb_last_load_keys_loaded:"
 _SAVED_KEY: Final = b"\r\nrdb_last_save_time:"
 _CHANGES_KEY: Final = b"\r\nrdb_changes_since_last_save:"
 _FULL_SYNCS_KEY: Final = b"\r\nsync_full:"
+_REJECTED_KEY: Final = b"\r\nrejected_connections:"
+_OOM_KEY: Final = b"\nerrorstat_OOM:count="
+_NOREPLICAS_KEY: Final = b"\nerrorstat_NOREPLICAS:count="
 _PERSISTENCE_SECTION: Final = 4096  # bytes, at most, with the first lines of ``# Stats``
 _KEYSPACE: Final = b"# Keyspace\r\n"
 _RUN_ID_KEY: Final = b"run_id:"
@@ -95,9 +100,10 @@ def info(text: bytes, max_replicas: int = MAX_REPLICAS) -> InfoReading:
             if address is None:
                 unusable[_shown_replica(value)] = None
             elif len(replicas) < max_replicas:
-                replicas[address] = _lag_ms(value)
+                lag_ms = _lag_ms(value)
+                replicas[address] = min(lag_ms, replicas.get(address, lag_ms))  # a dead connection stays listed
                 acknowledged += map(int, _ACKNOWLEDGED.findall(value))
-                if not address.port and b",state=online," in value:
+                if not address.port and b",state=online," in value and _NO_ACKNOWLEDGEMENT not in value:
                     readers[address] = None
     reading = _reading(fields, replicas, min(acknowledged, default=None), text)
     if unusable or readers:
@@ -190,11 +196,22 @@ def _reading(
         removed_keys=sum(_persisted(text, persistence, key) or 0 for key in _REMOVED_KEYS),
         aof_base_bytes=(aof_bytes and _persisted(text, persistence, _AOF_BASE_KEY)) or 0,
         aof_pending_bytes=(aof_bytes and _persisted(text, persistence, _AOF_PENDING_KEY)) or 0,
+        refusal_counts=None if host is not None else _refusal_counts(text, persistence),
     )
 
 
+def _refusal_counts(text: bytes, persistence: int) -> RefusalCounts | None:
+    """``# Errorstats`` is near the end, and lists only the errors that have occurred."""
+    rejected = _persisted(text, persistence, _REJECTED_KEY)
+    if rejected is None:
+        return None
+    section = text.rfind(b"# Errorstats")
+    memory, replicas = _persisted(text, section, _OOM_KEY), _persisted(text, section, _NOREPLICAS_KEY)
+    return RefusalCounts(memory or 0, rejected, replicas or 0)
+
+
 def _persisted(text: bytes, section: int, key: bytes) -> int | None:
-    """A number in ``# Persistence``, whose first line is at `section`."""
+    """A number in the section whose first line is at `section`, usually ``# Persistence``."""
     at = -1 if section < 0 else text.find(key, section, section + _PERSISTENCE_SECTION)
     found = None if at < 0 else _COUNT.match(text, at + len(key))
     return None if found is None else int(found[0])
@@ -376,7 +393,7 @@ def position_marker(reply: Reply) -> Marker | None:
             return None
 
 
-_PASSING: Final = (b"NOREPLICAS", b"READONLY", b"MISCONF", b"LOADING", b"BUSY")
+_PASSING: Final = (b"NOREPLICAS", b"READONLY", b"MISCONF", b"LOADING", b"BUSY", b"OOM")
 
 
 def marker_error(reply: Reply) -> str:

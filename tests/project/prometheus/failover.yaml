@@ -130,3 +130,49 @@ tests:
             exp_annotations:
               summary: "r:1 cannot safely replace m: low-maxmemory"
               description: "`trio-sentinel explain m` shows how it differs from the master."
+
+  - name: a full master is reported with its cause; a loading replica and a short refusal are not
+    interval: 15s
+    input_series:
+      - series: 'trio_sentinel_member_problem{instance="a", master_name="m", role="master", address="h:1", code="maxmemory"}'
+        values: 1x12
+      - series: 'trio_sentinel_member_problem{instance="b", master_name="m", role="master", address="h:1", code="maxmemory"}'
+        values: 1x12
+      - series: 'trio_sentinel_member_problem{instance="a", master_name="m", role="replica", address="r:1", code="loading"}'
+        values: 1x12
+      - series: 'trio_sentinel_member_problem{instance="a", master_name="n", role="master", address="h:2", code="maxclients"}'
+        values: _x6 1 1 stale
+    alert_rule_test:
+      - alertname: MasterRefusesClients
+        eval_time: 2m
+        exp_alerts:
+          - exp_labels: {severity: critical, master_name: m, code: maxmemory}
+            exp_annotations:
+              summary: "m is up, but refuses writes or connections: maxmemory"
+              description: "`trio-sentinel status m` shows the next step."
+      - {alertname: WritesNotReplicated, eval_time: 2m, exp_alerts: []}
+
+  - name: the master does not hear its only replica
+    interval: 1m
+    input_series:
+      - series: 'trio_sentinel_member_problem{master_name="m", role="master", address="h:1", code="not-replicated"}'
+        values: 1x8
+      - series: 'trio_sentinel_member_problem{master_name="m", role="replica", address="r:1", code="link-silent"}'
+        values: 1x8
+    alert_rule_test:
+      - alertname: WritesNotReplicated
+        eval_time: 2m
+        exp_alerts:
+          - exp_labels: {severity: critical, master_name: m}
+            exp_annotations:
+              summary: No replica receives the writes of m
+              description: "`trio-sentinel status m` shows the cause."
+      - {alertname: ReplicationOrDnsFailing, eval_time: 2m, exp_alerts: []}
+      - alertname: ReplicationOrDnsFailing
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: {severity: warning, master_name: m, address: "r:1", code: link-silent}
+            exp_annotations:
+              summary: "r:1 of m has a problem: link-silent"
+              description: "`trio-sentinel explain m` shows how to fix it."
+      - {alertname: MasterRefusesClients, eval_time: 6m, exp_alerts: []}

@@ -113,6 +113,7 @@ class Operator:
             Step.START_SOMEHOW: self._start_server,
             Step.WAKE_SERVER: self._wake,
             Step.RECONNECT: self._reconnect,
+            Step.CHECK_LINK: self._reconnect,
             Step.CHECK_NETWORK: self._reconnect,
             Code.SENTINEL_DOWN: self._start_host,
             Code.UNCONNECTED: self._start_host,
@@ -136,6 +137,8 @@ class Operator:
     def _type(self, sentinel: SimSentinel, words: list[str]) -> None:
         self.cluster.note(f"the operator at {sentinel.name} types {shlex.join(words)}")
         match words:
+            case ["ss", *_] | [*_, "maxmemory", "SIZE"]:
+                pass  # the application is not the operator's to repair
             case ["systemctl", "start", _]:
                 pass  # the sentence has said where
             case ["trio-sentinel", *_] if not sentinel.runs:

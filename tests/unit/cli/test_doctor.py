@@ -40,6 +40,28 @@ def codes(findings: Iterable[Finding]) -> list[str]:
     return [finding.code for finding in findings]
 
 
+@pytest.mark.parametrize(
+    ("profile", "found"),
+    [
+        (Profile(maxmemory=10**9, used_memory=10**9, eviction_policy="noeviction"), [("problem", "maxmemory")]),
+        (Profile(maxmemory=10**9, used_memory=95 * 10**7, eviction_policy="volatile-ttl"), [("warning", "maxmemory")]),
+        (Profile(maxmemory=10**9, used_memory=10**9, eviction_policy="allkeys-lru"), []),
+        (Profile(maxclients=100, connections=95), [("warning", "maxclients")]),
+        (Profile(maxclients=100, connections=50, maxmemory=0, used_memory=10**9, eviction_policy="noeviction"), []),
+    ],
+)
+def test_a_master_near_a_limit_is_reported(profile: Profile, found: list[tuple[str, str]]) -> None:
+    servers = [evolve(MASTER, profile=profile), evolve(REPLICA, profile=profile)]
+    assert [(one.level, one.code) for one in preflight.about_limits(servers)] == found
+
+
+def test_a_replica_that_the_master_does_not_hear_is_a_problem() -> None:
+    reading = InfoReading(role=Role.MASTER, replicas=(B, C), heard_ago_ms=(1000, 9000), good_replicas=1)
+    servers = [evolve(MASTER, reading=reading, config={"min-replicas-to-write": "2"}), *GOOD[1:]]
+    assert [(one.about, one.code) for one in preflight.about_silent_links(servers)] == [(str(C), "link-silent")]
+    assert codes(preflight.about_limits(servers)) == ["not-writable"]
+
+
 def test_good_servers_give_no_findings() -> None:
     assert codes(preflight.about_data(MM, GOOD)) == []
     assert [codes(preflight.about_server(MM, server)) for server in GOOD] == [[], [], []]

@@ -113,6 +113,22 @@ def test_a_name_that_one_sentinel_cannot_look_up_is_no_cut_line() -> None:
     assert found == noted(unresolved, Note.AT, address=B)
 
 
+def test_sentinels_that_cannot_look_up_each_other_are_not_partitioned() -> None:
+    def nameless(where: str) -> MasterReport:
+        report = told_by(where, missing=(A, B, C))
+        own, *others = report.sentinels
+        failed = (replace(one, reasons=(because(Code.NAME_UNRESOLVED, host=f"n{one.address[7]}"),)) for one in others)
+        return replace(report, sentinels=(own, *failed))
+
+    (found,) = cuts({where: nameless(where) for where in (A, B, C)})
+    assert (found.code, found.fields["host"]) == (Code.NAME_UNRESOLVED.code, "n1, n2, n3")
+
+
+def test_a_sentinel_that_finds_no_room_at_the_master_is_not_partitioned() -> None:
+    refused = replace(told_by(B, master="sdown"), problems=(because(Code.SENTINEL_TURNED_AWAY),))
+    assert cuts({A: told_by(A), B: refused}) == []
+
+
 def test_a_sentinel_with_another_secret_is_not_cut_off() -> None:
     stranger = told_by(A, missing=(B,))
     rows = (replace(one, proven=False) if one.address == B else one for one in stranger.sentinels)

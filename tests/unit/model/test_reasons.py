@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from tests.unit.model import comparison_situations, durable_situations, test_zones
+from tests.unit.model import comparison_situations, durable_situations, test_serving, test_zones
 from tests.unit.model.given import (
     DOWN_AFTER_MS,
     MASTER,
@@ -57,6 +57,7 @@ from trio_sentinel.reports.switchover import plan_of
 SITUATIONS: dict[Code, tuple[str, Callable[[], Given]]] = {
     **comparison_situations.SITUATIONS,
     **durable_situations.SITUATIONS,
+    **test_serving.SITUATIONS,
     **test_zones.SITUATIONS,
 }
 """What the operator reads, with its place, and what has happened."""

@@ -115,6 +115,8 @@ async def _about_master(
     found += preflight.about_differences(master, known)
     found += preflight.about_masterauth(master, known, refused)
     found += preflight.about_data(master, known, durable=durable > 0)
+    found += preflight.about_limits(known, durable=durable > 0)
+    found += preflight.about_silent_links(known)
     found += preflight.about_backlog(master, known, rate)
     found += await about_files(master.name, known, durable=durable > 0)
     found += await about_inventory(Path(checked.path).parent, master.name, known, login)

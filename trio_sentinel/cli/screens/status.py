@@ -46,9 +46,18 @@ def is_locked_out(master: MasterReport) -> bool:
     return any(reason.code in LOGIN for reason in master.failover.reasons)
 
 
-def _is_loading(master: MasterReport) -> bool:
-    """Whether the master answers, and serves no client before it has its data again."""
-    return master.state == "ok" and any(problem.code == Code.LOADING.value for problem in master.problems)
+def _has(master: MasterReport, code: Code) -> bool:
+    return master.state == "ok" and any(problem.code == code.code for problem in master.problems)
+
+
+def _refusal(master: MasterReport) -> str:
+    """How a master that answers fails its clients."""
+    if _has(master, Code.LOADING):
+        return "LOADING"
+    is_only_full = _has(master, Code.MAXCLIENTS) and not (
+        _has(master, Code.NOT_WRITABLE) or _has(master, Code.MAXMEMORY)
+    )
+    return "REFUSES CONNECTIONS" if is_only_full else "REFUSES WRITES"
 
 
 def _refuses_writes(master: MasterReport) -> bool:
@@ -160,9 +169,11 @@ def heading(report: ClusterReport, master: MasterReport) -> Text:
     if master.diagnosis is not None and master.diagnosis.minority:
         return _title(master, "unknown: no majority", BAD)
     if _refuses_writes(master):
-        word, style = "LOADING" if _is_loading(master) else "REFUSES WRITES", BAD
+        word, style = _refusal(master), BAD
     elif master.state == "ok" and not master.failover.possible:
         word, style = "no failover possible", POOR
+    elif _has(master, Code.NOT_REPLICATED):
+        word, style = "NOT REPLICATED", BAD
     elif master.state == "ok" and _severity(report, master) != GOOD:
         word, style = "degraded", POOR
     title = _title(master, word, style)
@@ -270,6 +281,8 @@ def _verdict(master: MasterReport) -> Text | None:
         return say(f"It is about to be replaced{successor}", POOR) if is_due else None
     if not failover.possible:
         return say("A failover would NOT work now.", BAD)
+    if _has(master, Code.NOT_REPLICATED):
+        return say(f"A failover now would lose the latest writes{successor}", BAD)
     if _is_successor_unsafe(master):
         return say(
             f"A failover now could lose data: {failover.successor} is next, and is not fit to be the master.", BAD

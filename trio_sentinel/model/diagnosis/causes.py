@@ -25,7 +25,11 @@ def codes(*rows: Code) -> frozenset[str]:
 
 ROOTS: Final = LOGIN | codes(Code.SAYS_MASTER, Code.CUT_LINK, Code.REACHES_NOBODY, Code.NAME_UNRESOLVED)
 """These come first: they lose writes now, or make healthy servers and sentinels look dead."""
-OF_REPLICAS: Final = codes(Code.NO_GOOD_REPLICA, Code.MISSING_REPLICA, Code.NO_SPARE_REPLICA, Code.NOT_WRITABLE)
+LIMITS: Final = codes(Code.MAXCLIENTS, Code.MAXMEMORY)
+"""These come even before them: a master at such a limit refuses clients now."""
+OF_REPLICAS: Final = codes(
+    Code.NO_GOOD_REPLICA, Code.MISSING_REPLICA, Code.NO_SPARE_REPLICA, Code.NOT_WRITABLE, Code.NOT_REPLICATED
+)
 OF_SENTINELS: Final = codes(Code.NO_MAJORITY, Code.NO_QUORUM, Code.NO_SPARE_SENTINEL)
 """These only count the members that have a problem, so that problem is the cause."""
 TEMPORARY: Final = codes(
@@ -39,8 +43,8 @@ TEMPORARY: Final = codes(
     Code.VOTED_FOR_ANOTHER,
 )
 """These blockers end without an operator."""
-NO_WRITES: Final = codes(Code.LOADING, Code.NOT_WRITABLE)
-"""A master with these problems answers, and serves no writer."""
+NO_WRITES: Final = LIMITS | codes(Code.LOADING, Code.NOT_WRITABLE)
+"""A master with these problems answers, and serves no new writer."""
 ON_PURPOSE: Final = codes(Code.PRIORITY_ZERO, Code.DRAINED, Code.ZONE_EXCLUDED)
 """Why a replica may not be promoted, by order of an operator."""
 PROMISES: Final = TEMPORARY - codes(Code.TILT)
@@ -94,7 +98,7 @@ def first_cause(of_master: Sequence[Reason], replicas: Sequence[Reason], sentine
     that says what to do."""
     replicas = sorted(replicas, key=lambda one: (one.code in ON_PURPOSE, not one.hint))
     sentinels = sorted(sentinels, key=lambda one: not one.hint)
-    roots = (one for one in of_master if one.code in ROOTS)
+    roots = (one for wanted in (LIMITS, ROOTS) for one in of_master if one.code in wanted)
     unwanted = (one for one in (*replicas, *sentinels) if one.code not in ON_PURPOSE)
     found = next(iter([*roots, *sorted(of_master, key=lambda one: not one.hint), *unwanted]), None)
     if found is None:

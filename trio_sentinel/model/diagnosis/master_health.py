@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from msgspec.structs import replace
 
 from trio_sentinel.model.decide import conflicts, liveness
-from trio_sentinel.model.diagnosis import advice, durability, votes
+from trio_sentinel.model.diagnosis import advice, durability, limits, replication, votes
 from trio_sentinel.model.diagnosis.members import RECENT_MS, is_elsewhere, unresolved
 from trio_sentinel.model.diagnosis.steps import shown
 from trio_sentinel.model.reasons.reason import (
@@ -36,12 +36,14 @@ _FOLLOWS_FROM = {Code.MASTER_SILENT: Code.MASTER_GONE, Code.MASTER_IS_REPLICA: C
 
 def problems(s: Situation, master: Master, found: QuorumView) -> Iterator[Reason]:
     """The problems of the master itself come first."""
+    yield from limits.reached(s, master)
     yield from _of_master(s, master)
     for replica in master.replicas.values() if master.failover is None else ():
         yield from _takes_writes(s, master, replica)
     if (loop := comparison.resync_loop(s, master)) is not None:
         yield loop
     yield from durability.problems(s, master)
+    yield from replication.problems(s, master)
     yield from _stuck_leaders(s, master)
     yield from _of_addresses(s, master)
     yield from votes.no_spare(s, master, found)

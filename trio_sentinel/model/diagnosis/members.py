@@ -8,7 +8,7 @@ from typing import Final
 from msgspec import Struct
 from msgspec.structs import replace
 
-from trio_sentinel.model.diagnosis import advice
+from trio_sentinel.model.diagnosis import advice, limits, replication
 from trio_sentinel.model.diagnosis.steps import bring_back, shown, with_step
 from trio_sentinel.model.observations import MOVES_KEPT, NEVER_SYNCED_MS, Opinion
 from trio_sentinel.model.peers import trust
@@ -103,28 +103,36 @@ def of_replica(s: Situation, master: Master, replica: Replica, ranking: Ranking,
         *(one.reason for one in differences if one.severity != "minor"),
         *refusals(s.server(master, address), master),
         *_of_place(s, master, address, Code.REPLICA_ON_LOOPBACK),
-        *(_with_cause(one, differences) for one in _of_replication(s, master, replica)),
+        *(_with_cause(s, master, one, differences) for one in _of_replication(s, master, replica)),
         *_of_data(s, master, replica),
     )
     refused = ranking.refused.get(address)
     if refused is not None:
-        if s.server(master, address).refuses_login:
-            refused = replace(refused, hint="")  # the login has the right one
+        if s.server(master, address).refuses_login or not s.state.ip(address.host):
+            refused = replace(refused, hint="")  # the login or the DNS lookup has the right one
         if replica.s_down and address in leaving:
             refused = _until_forgotten(refused, s, *leaving[address])
         elif refused.code in UNANSWERED and refused.hint and "error" not in refused.fields:
             refused = with_step(refused, bring_back(s, master, [address]))
         more = [one for one in causes if one != refused and (refused.code, one.code) != SAME_CAUSE]
         return ReplicaOutlook(
-            refused=(_with_cause(refused, differences), *more), behind=None, problems=(), differences=differences
+            refused=(_with_cause(s, master, refused, differences), *more),
+            behind=None,
+            problems=(),
+            differences=differences,
         )
     return ReplicaOutlook(refused=(), behind=ranking.behind.get(address), problems=causes, differences=differences)
 
 
-def _with_cause(reason: Reason, differences: tuple[Difference, ...]) -> Reason:
-    """A replica that is too old for its master fails to synchronise, whatever its password and its network."""
-    if reason.code in NOT_SYNCED and any(one.reason.code == Code.OLDER_VERSION.code for one in differences):
+def _with_cause(s: Situation, master: Master, reason: Reason, differences: tuple[Difference, ...]) -> Reason:
+    """A replica that is too old for its master, or finds no room there, fails to synchronise whatever its password and
+    its network."""
+    if reason.code not in NOT_SYNCED:
+        return reason
+    if any(one.reason.code == Code.OLDER_VERSION.code for one in differences):
         return noted(reason, Note.VERSION_IS_CAUSE)
+    if reason != because(Code.SYNCING) and any(one.code == Code.MAXCLIENTS.code for one in limits.reached(s, master)):
+        return noted(reason, Note.MAXCLIENTS_IS_CAUSE)
     return reason
 
 
@@ -151,6 +159,8 @@ def _of_replication(s: Situation, master: Master, replica: Replica) -> Iterator[
     elif not observed.master_link_up:
         for_ms = observed.master_link_down_ms
         yield because(Code.NEVER_LINKED if for_ms == NEVER_SYNCED_MS else Code.LINK_DOWN, since=length(for_ms))
+    elif (reason := replication.unheard(s, master, replica)) is not None:
+        yield reason
 
 
 def is_unproven(s: Situation, peer: Peer) -> bool:
@@ -170,6 +180,8 @@ def of_peer(s: Situation, master: Master, peer: Peer, found: QuorumView, leaving
         reason = because(Code.SENTINEL_DOWN, silent=length(s.now_ms - observed.last_ok_at_ms))
         if peer.run_id in leaving:
             yield _until_forgotten(with_error(reason, observed.ping_error), s, *leaving[peer.run_id])
+        elif not s.state.ip(peer.address.host):
+            yield replace(reason, hint="")  # the DNS lookup has the right one
         elif observed.ping_error:
             yield with_error(reason, observed.ping_error)
         elif advice.is_heard(s, master, peer.run_id):

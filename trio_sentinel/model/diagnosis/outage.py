@@ -13,13 +13,14 @@ from typing import Final
 from msgspec.structs import replace
 
 from trio_sentinel.model.decide import liveness, rescue
-from trio_sentinel.model.diagnosis import steps
+from trio_sentinel.model.diagnosis import replication, steps
 from trio_sentinel.model.diagnosis.causes import TEMPORARY, Diagnosis, codes, diagnosis, from_hint
 from trio_sentinel.model.diagnosis.steps import NextStep, bring_back, joined, shown, step
 from trio_sentinel.model.peers import reach, silence
 from trio_sentinel.model.reasons.reason import LOGIN, Code, Reason, because, length, listed
 from trio_sentinel.model.reasons.wording import Step
 from trio_sentinel.model.records.override_kinds import Drain, Pause
+from trio_sentinel.model.servers.comparison.replicas import profile_of
 from trio_sentinel.model.servers.data.ranking import awaited
 from trio_sentinel.model.servers.durable import choice, detach_address, membership
 from trio_sentinel.model.servers.overrides import active, drain_of
@@ -33,6 +34,7 @@ OVERDUE_MS: Final = 30_000
 CONNECTING_MS: Final = 5000
 """A replica that has restarted, or was pointed at the master, has this long to begin its synchronisation."""
 WHY_DOWN: Final = codes(
+    Code.MAXCLIENTS,
     Code.MASTER_GONE,
     Code.MASTER_SILENT,
     Code.FOREIGN_MASTER,
@@ -49,7 +51,7 @@ Reasons = Mapping[str, Reason]
 
 
 def diagnose(s: Situation, master: Master, blockers: Sequence[Reason], problems: Sequence[Reason]) -> Diagnosis | None:
-    """None if clients can write. `blockers` prevent a failover, and `problems` is what else is wrong."""
+    """None if clients can connect and write. `blockers` prevent a failover, and `problems` is what else is wrong."""
     if master.current_address != master.address:
         return None  # its successor is published
     rules = _while_down if master.s_down else _while_up
@@ -61,6 +63,9 @@ def look_elsewhere(s: Situation, master: Master, *, outage: bool) -> Diagnosis:
     """The only diagnosis of a sentinel that reaches no majority."""
     present = reach.reachable(s, master)
     missing = [shown(s.state, peer.address) for run_id, peer in master.peers.items() if run_id not in present]
+    hosts = [peer.address.host for run_id, peer in master.peers.items() if run_id not in present]
+    if nameless := [host for host in dict.fromkeys(hosts) if not s.state.ip(host)]:  # it has not tried the network
+        return from_dns(nameless, outage=outage)
     return from_minority(
         because(Code.PARTITIONED, usable=1 + len(present), voters=master.voters), missing, outage=outage
     )
@@ -69,6 +74,13 @@ def look_elsewhere(s: Situation, master: Master, *, outage: bool) -> Diagnosis:
 def from_minority(cause: Reason, missing: Sequence[str], *, outage: bool) -> Diagnosis:
     """The advice to ask the `missing` sentinels."""
     found = diagnosis(cause, step(Step.CHECK_ELSEWHERE, sentinels=listed(sorted(missing))), step(Step.RESTORE_MAJORITY))
+    return replace(found, outage=outage, minority=True)
+
+
+def from_dns(hosts: Sequence[str], *, outage: bool) -> Diagnosis:
+    """The diagnosis where no majority is reached because these names do not resolve."""
+    names = listed(sorted(hosts))
+    found = diagnosis(because(Code.NAME_UNRESOLVED, host=names), step(Step.FIX_DNS, hosts=names))
     return replace(found, outage=outage, minority=True)
 
 
@@ -91,21 +103,34 @@ def _while_up(s: Situation, master: Master, blockers: Reasons, problems: Reasons
         yield diagnosis(cause, step(Step.WAIT_FOR_LOAD))
     if master.failover is None and (cause := problems.get(Code.WRITERS_PAUSED.code)):
         yield diagnosis(cause, _at_master(Step.UNPAUSE, s, master))
+    if cause := problems.get(Code.MAXCLIENTS.code):  # it keeps out replicas too, and the operator's own commands
+        yield diagnosis(cause, _at_master(Step.FREE_SLOTS, s, master))
+    if cause := problems.get(Code.MAXMEMORY.code):
+        yield diagnosis(cause, _at_master(Step.FREE_MEMORY, s, master))
     if cause := problems.get(Code.NOT_WRITABLE.code):
+        count = profile_of(s.server(master)).good_replicas
+        fallback = _at_master(Step.LOWER_MIN_REPLICAS, s, master, count=count)
+        fallback = step(Step.RUN_UNCONFIRMED) if s.confirmations(master) else fallback
         found = _get_replicas(s, master)
-        yield diagnosis(cause, found, step(Step.RUN_UNCONFIRMED) if found.needs_operator else None)
+        yield diagnosis(cause, found, fallback if found.needs_operator else None)
 
 
 def _get_replicas(s: Situation, master: Master) -> NextStep:
-    """What gives a master the replicas that durable mode requires."""
+    """What gives a master the replicas that ``min-replicas-to-write`` requires."""
     answering = [one for one in choice.reachable(s, master) if one != master.address]
-    coming = [one for one in answering if _is_connecting(s, master, one)]
-    if len(coming) >= s.confirmations(master):
+    unheard = [one for one in answering if replication.unheard(s, master, master.replicas[one])]
+    lacking = [one for one in answering if one not in unheard]
+    if not s.confirmations(master):  # only the master knows how many it requires
+        lacking = [one for one in lacking if not replication.replicates(s, master, master.replicas[one])]
+    coming = [one for one in lacking if _is_connecting(s, master, one)]
+    if len(coming) >= max(1, s.confirmations(master)):
         return step(Step.WAIT_FOR_REPLICA, servers=_listed(s, coming))
-    unlinked = [one for one in answering if one not in coming]
-    work = []
-    if unlinked:
-        work.append(step(Step.RECONNECT, servers=_listed(s, unlinked), master=shown(s.state, master.address)))
+    unlinked = [one for one in lacking if one not in coming]
+    work = [
+        step(row, servers=_listed(s, servers), master=shown(s.state, master.address))
+        for row, servers in ((Step.CHECK_LINK, unheard), (Step.RECONNECT, unlinked))
+        if servers
+    ]
     if away := [one for one in membership.members(master) if one != master.address and one not in answering]:
         work.append(bring_back(s, master, away))
     return joined(work) if work else step(Step.ADD_REPLICA, master=shown(s.state, master.address))
@@ -126,8 +151,12 @@ def _while_down(s: Situation, master: Master, blockers: Reasons, problems: Reaso
     observed = s.server(master)
     lasting = {code: one for code, one in blockers.items() if code not in TEMPORARY}
     why_down = _first(problems, WHY_DOWN) or because(Code.MASTER_SILENT, since=length(liveness.failing_ms(s, master)))
+    if not s.state.ip(master.address.host):
+        why_down = because(Code.NAME_UNRESOLVED, host=master.address.host)
     if lasting and observed.command.open and (cause := _first({**problems, **blockers}, LOGIN)):
         yield diagnosis(cause, _at_sentinel(Step.SET_PASSWORD, s, master))
+    if lasting and (cause := problems.get(Code.MAXCLIENTS.code)):  # the master works for the clients that it has
+        yield diagnosis(cause, _at_master(Step.FREE_SLOTS, s, master))
     if observed.loading and observed.command.open and Code.PAUSED.code in lasting:
         yield diagnosis(why_down, step(Step.WAIT_FOR_LOAD))  # it may be a restore, which a failover would undo
     if master.peers or master.replicas:  # else the master is the only way to discover them
@@ -151,6 +180,8 @@ def _without_election(s: Situation, master: Master, blockers: Reasons) -> Iterat
     if cause := _first(blockers, codes(Code.DISK, Code.DISK_SILENT, Code.DESCRIPTORS, Code.NO_MORE_EPOCHS)) or too_few:
         yield from_hint(cause)
     if cause := blockers.get(Code.NOT_AGREED.code):
+        if not s.state.ip(host := master.address.host):
+            yield diagnosis(because(Code.NAME_UNRESOLVED, host=host), step(Step.FIX_DNS, hosts=host))
         yield diagnosis(cause, step(Step.CHECK_NETWORK, address=shown(s.state, master.address)))
 
 

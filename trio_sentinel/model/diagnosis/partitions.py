@@ -38,16 +38,15 @@ def cuts(views: Mapping[str, Viewpoint]) -> Iterator[Reason]:
     """What one sentinel does not reach and others do. `views` are those of the sentinels that answer, by address."""
     living = alive(views)
     hosts: set[tuple[str, ...]] = set()
+    nameless = {sentinel: _unresolved(view) for sentinel, view in views.items()}
+    yield from _failed_lookups(nameless, living)
     for sentinel, view in sorted(views.items()):
         others = {place: answers for place, answers in view.reaches.items() if place != sentinel}
         missing = {place for place, answers in others.items() if not answers and place in living}
         if missing and (refusal := _refused_login(sentinel, view, missing)) is not None:
             yield refusal
             continue
-        for reason in view.reasons:
-            if reason.code == Code.NAME_UNRESOLVED.value and view.master in missing:
-                yield noted(reason, Note.AT, address=sentinel)
-                missing.discard(view.master)
+        missing -= nameless[sentinel].keys()
         if len(missing) > 1 and not any(others.values()):
             yield _isolated(sentinel, view)
             continue
@@ -57,6 +56,24 @@ def cuts(views: Mapping[str, Viewpoint]) -> Iterator[Reason]:
         yield from _hidden(sentinel, view, {place for place in missing if _host(place) not in whole})
     if hosts:  # in one sentence, whichever of them could be asked
         yield _between(sorted(hosts))
+
+
+def _unresolved(view: Viewpoint) -> dict[str, str]:
+    """The places that a sentinel does not reach and cannot look up, with their host names."""
+    return {
+        place: one.fields.get("host", _host(place))
+        for place, reasons in {view.master: view.reasons, **view.replicas, **view.peers}.items()
+        for one in reasons
+        if one.code == Code.NAME_UNRESOLVED.code and view.reaches.get(place) is False
+    }
+
+
+def _failed_lookups(nameless: Mapping[str, Mapping[str, str]], living: set[str]) -> Iterator[Reason]:
+    """One sentence for all sentinels. `nameless` has the result of `_unresolved` for each."""
+    failed = [(one, name) for one, places in nameless.items() for place, name in places.items() if place in living]
+    if failed:
+        sentinels, names = (listed(sorted(set(column))) for column in zip(*failed, strict=True))
+        yield noted(because(Code.NAME_UNRESOLVED, host=names), Note.AT, address=sentinels)
 
 
 def _between(pairs: Sequence[tuple[str, ...]]) -> Reason:

@@ -9,12 +9,13 @@ from typing import Final, Literal, TypeAlias
 from attrs import frozen
 from msgspec.structs import replace
 
-from trio_sentinel.model.diagnosis import zone_loss
-from trio_sentinel.model.reasons.reason import LOGIN, Code, Reason, because, hint_about, noted, size
+from trio_sentinel.model.diagnosis import limits, zone_loss
+from trio_sentinel.model.reasons.reason import LOGIN, Code, Reason, because, hint_about, length, noted, size
 from trio_sentinel.model.reasons.wording import Note
 from trio_sentinel.model.records.profile import UNKNOWN, Profile, Users, Version
 from trio_sentinel.model.servers import zones
 from trio_sentinel.model.servers.comparison import rules
+from trio_sentinel.model.servers.data.positions import MAX_LAG_MS
 from trio_sentinel.model.servers.durable import detach_address
 from trio_sentinel.model.settings import ExtraSettings
 from trio_sentinel.model.snapshot import MasterSnapshot
@@ -220,6 +221,31 @@ def about_data(master: MasterSnapshot, servers: Sequence[Server], *, durable: bo
             yield finding("warning", server.address, because(Code.NO_PERSISTENCE))
     if len(servers) > 1 and not durable and (hasty := [str(one.address) for one in reached if _syncs_immediately(one)]):
         yield finding("warning", master.name, because(Code.NO_SYNC_DELAY, addresses=", ".join(hasty)))
+
+
+def about_limits(servers: Sequence[Server], *, durable: bool = False) -> Iterator[Finding]:
+    """Whether the master refuses writes or connections, or soon will."""
+    for server in (one for one in servers if one.is_master and not one.reading.loading):
+        profile, reading = server.profile, server.reading
+        if profile.is_near_maxmemory and not limits.can_be_evicted(profile, reading.keys, reading.expiring_keys):
+            is_full = limits.is_at_maxmemory(profile)
+            reason = limits.about_memory(Code.MAXMEMORY if is_full else Code.NEAR_MAXMEMORY, profile)
+            yield finding("problem" if is_full else "warning", server.address, reason)
+        if profile.is_near_maxclients:  # at the limit, this connection would have been rejected
+            reason = because(Code.NEAR_MAXCLIENTS, count=profile.connections, limit=profile.maxclients)
+            yield finding("warning", server.address, reason)
+        least, count = (server.config or {}).get("min-replicas-to-write", ""), reading.good_replicas
+        if not durable and count is not None and count < (int(least) if least.isdecimal() else 1):
+            yield finding("problem", server.address, because(Code.TOO_FEW_REPLICAS, count=count))
+
+
+def about_silent_links(servers: Sequence[Server]) -> Iterator[Finding]:
+    """The replicas that report a link which their master does not hear."""
+    linked = {one.address for one in servers if one.reading.master_link_up}
+    for reading in (one.reading for one in servers if one.is_master):
+        for address, lag_ms in zip(reading.replicas, reading.heard_ago_ms, strict=False):  # empty without any lag
+            if lag_ms > MAX_LAG_MS and address in linked:
+                yield finding("problem", address, because(Code.LINK_SILENT, since=length(lag_ms)))
 
 
 def about_backlog(master: MasterSnapshot, servers: Sequence[Server], rate: float) -> Iterator[Finding]:

@@ -82,6 +82,8 @@ def _remedy(s: Situation, master: Master, address: Address) -> tuple[Step, str]:
     observed = s.observations.servers.get((master.name, address))
     if observed is None:  # only another sentinel knows it
         return Step.START_HOST, ""
+    if not s.state.ip(address.host):
+        return Step.FIX_DNS, ""
     hangs = observed.command.opening and s.now_ms - (observed.command.wanted_at_ms or 0) > REFUSED_WITHIN_MS
     if observed.durability.refuses_connections and not (observed.command.open or hangs):
         return Step.START_SERVER if _service(s, master) else Step.START_SOMEHOW, ""

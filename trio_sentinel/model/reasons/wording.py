@@ -36,6 +36,10 @@ _MAKE_WRITABLE: Final = (
     "Make its configuration file and that directory writable, and allow CONFIG REWRITE. Mount the directory, not the "
     "single file. A replica then saves within 30 s; a master needs a switchover")
 _MAY_BE_PARTITIONED: Final = "This host may be partitioned, and the others may have another master"
+_FREE_SLOTS: Final = (
+    "Restart the application that holds the most connections, then raise maxclients if they are all needed")
+_FREE_MEMORY: Final = "Delete keys, or raise maxmemory on every server if the hosts have the memory"
+_MEMORY: Final = "{used} of its maxmemory of {limit}, and finds no key to evict ({policy})"
 _ALIVE: Final = ", and the master is alive: it only rejects this sentinel's password"
 
 
@@ -185,6 +189,16 @@ class Code(enum.Enum):
     WRITERS_PAUSED = ("writers-paused",
         "The master answers, but writes have been paused for {since} (CLIENT PAUSE)",
         "Unless the pause is intended, run CLIENT UNPAUSE on the master")
+    MAXMEMORY = ("maxmemory", "The master refuses writes (OOM): it uses " + _MEMORY, _FREE_MEMORY)
+    NEAR_MAXMEMORY = ("maxmemory/near", "The master will soon refuse writes: it uses " + _MEMORY)
+    MAXCLIENTS = ("maxclients",
+        "The master refuses new connections, also from replicas: it has reached maxclients ({limit})", _FREE_SLOTS)
+    SENTINEL_TURNED_AWAY = ("maxclients/sentinel",
+        "The master refuses new connections, also from sentinels and replicas: it has reached maxclients")
+    NEAR_MAXCLIENTS = ("maxclients/near",
+        "The master will soon refuse new connections: it has {count}, and maxclients is {limit}")
+    NOT_REPLICATED = ("not-replicated",
+        "No replica receives the master's writes, so a failover would lose them", _REPAIR)
     FOREIGN_MASTER = ("foreign-master",
         "A different server has been at the master's address for {since}",
         "Find out which server took over the address. Meanwhile, a replica replaces the master")
@@ -312,6 +326,11 @@ class Code(enum.Enum):
     NEVER_LINKED = ("link-down/never", "It has never had a link to the master")
     SYNCING = ("link-down/syncing",
         "It is copying the master's data (full resynchronisation)", "Wait until the copy is complete")
+    LINK_SILENT = ("link-silent",
+        "The master has not heard from it for {since}. It still reports its link as up",
+        "The sentinels make it reconnect. If this persists, check the replica's load, and the firewalls and NAT on its "
+        "path to the master")
+    LINK_UNLISTED = ("link-silent/unlisted", "The master has no connection from it. It still reports its link as up")
     FOLLOWS_ANOTHER = ("follows-another",
         "It replicates from {leader}, not the master",
         "The sentinels will point it at the master after failover-timeout")
@@ -441,6 +460,8 @@ class Code(enum.Enum):
     NOT_WRITABLE = ("not-writable",
         "The master refuses writes: it has {count} of the {needed} replicas that durable mode requires",
         "Start or reconnect a replica")
+    TOO_FEW_REPLICAS = ("not-writable/own",
+        "The master refuses writes (NOREPLICAS): min-replicas-to-write requires more replicas than the {count} in sync")
     NO_SPARE_REPLICA = ("no-spare-replica",
         "The master has only as many replicas as durable mode requires ({needed}). Losing any server stops writes",
         "Add a replica, or repair one that is down")
@@ -798,6 +819,7 @@ class Note(enum.Enum):
     SEE_EXPLAIN = ("{text}", "{hint}" + _EXPLAIN)
     CANNOT_TAKE_OVER = ("{address} cannot take over: {text}",)
     VERSION_IS_CAUSE = ("{text}", "The likely cause is its version: upgrade it (docs/upgrades.md)")
+    MAXCLIENTS_IS_CAUSE = ("{text}", "It cannot reconnect while the master is at maxclients")
     KNOWN_MACHINES = ("{text}", "Known hosts: {known}")
     KNOWN_SERVERS = ("{text}", "Known servers: {known}")
 
@@ -871,6 +893,10 @@ class Step(enum.Enum):
     GRANT_ACCESS = ("Give the sentinels their credentials and permissions on {servers} (docs/security.md)",)
     EVICT_STRANGER = ("Find out which server took over {servers}, and start yours there",)
     RECONNECT = ("Reconnect {servers} to the master: check its log, its masterauth, and the network to {master}",)
+    CHECK_LINK = (
+        "The sentinels make {servers} reconnect. If this lasts, check the load there, and the firewalls and NAT on the "
+        "path to {master}",)
+    FIX_DNS = ("Repair the DNS records of {hosts}, or the name server. If a record needs a running host, start that",)
     ADD_REPLICA = ("Start a replica of {master}",)
     START_SENTINELS = ("Start {sentinels}, or repair the network. Run there",
         "systemctl start trio-sentinel")
@@ -887,7 +913,14 @@ class Step(enum.Enum):
     UNPAUSE = ("Unless a client has paused writes on purpose, resume them",
         "redis-cli -h {host} -p {port} CLIENT UNPAUSE")
 
+    # ---- Making room on the master
+    FREE_MEMORY = (_FREE_MEMORY, "redis-cli -h {host} -p {port} CONFIG SET maxmemory SIZE")
+    FREE_SLOTS = (_FREE_SLOTS + ". To list them, run on {host}", "ss -tn sport = :{port}")
+
     # ---- Accepting a risk
+    LOWER_MIN_REPLICAS = (
+        "If that is impossible, lower the requirement. This can lose writes in a failover",
+        "redis-cli -h {host} -p {port} CONFIG SET min-replicas-to-write {count}")
     RESCUE = (
         "Promote the server with the best data. This can lose writes: add --plan to see how many",
         "trio-sentinel rescue {master}")

@@ -16,6 +16,8 @@ REDIS: Final = "Redis"
 VALKEY: Final = "Valkey"
 FORK: Final = (7, 2)
 """The last release that Redis and Valkey have in common."""
+NEAR: Final = 0.9
+"""From this share of a limit on, a server is near it."""
 _PRODUCTS: Final = {VALKEY: b"valkey", "Kvrocks": b"kvrocks", "Dragonfly": b"dragonfly", REDIS: b"redis"}
 """Redis comes last, because the others also report a ``redis_version``."""
 _RDB_FORMATS: Final = (((8, 8), 14), ((8, 6), 13), ((7, 4), 12), ((7, 2), 11), ((7, 0), 10), ((0, 0), 9))
@@ -80,11 +82,25 @@ class Profile(Struct, frozen=True, kw_only=True):
     eviction_policy: str | None = None
     maxclients: int | None = None
     clients: int = 0
+    connections: int = 0
+    """What counts against ``maxclients``: its clients and its replicas."""
+    good_replicas: int | None = None
+    """How many replicas count for ``min-replicas-to-write``; None where that is not set."""
     appendonly: bool | None = None
     modules: Mapping[str, int] | None = None
     """Their versions, by name."""
     rejected: int = 0
     """How many replicated commands have failed there since its start."""
+
+    @property
+    def is_near_maxmemory(self) -> bool:
+        """Whether a few writes can take it to that limit."""
+        return bool(self.maxmemory) and self.used_memory >= NEAR * (self.maxmemory or 0)
+
+    @property
+    def is_near_maxclients(self) -> bool:
+        """The same for connections."""
+        return bool(self.maxclients) and self.connections >= NEAR * (self.maxclients or 0)
 
 
 UNKNOWN: Final = Profile()
@@ -108,6 +124,8 @@ def read_profile(info: bytes) -> Profile:
     clients, maxclients = find(b"\nconnected_clients:"), find(b"\nmaxclients:")
     used, maxmemory, policy = find(b"\nused_memory:"), find(b"\nmaxmemory:"), find(b"\nmaxmemory_policy:", _WORD)
     not_counted, appendonly = find(b"\nmem_not_counted_for_evict:"), find(b"\naof_enabled:")
+    rejected, replicas = find(b"\nunexpected_error_replies:"), find(b"\nconnected_slaves:")
+    good_replicas = find(b"\nmin_slaves_good_slaves:")
     return Profile(
         version=_version(info),
         maxmemory=None if maxmemory is None else int(maxmemory),
@@ -115,8 +133,10 @@ def read_profile(info: bytes) -> Profile:
         eviction_policy=None if policy is None else policy.decode(),
         maxclients=None if maxclients is None else int(maxclients),
         clients=int(clients or 0),
+        connections=int(clients or 0) + int(replicas or 0),
+        good_replicas=None if good_replicas is None else int(good_replicas),
         appendonly=None if appendonly is None else appendonly != b"0",
-        rejected=int(find(b"\nunexpected_error_replies:") or 0),
+        rejected=int(rejected or 0),
         modules=_modules(info),
     )
 

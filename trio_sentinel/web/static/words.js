@@ -6,11 +6,13 @@ export const CONDITIONS = {
   lost: { word: "Down, failover blocked", icon: "cross", tone: "bad" },
   minority: { word: "Unknown: no majority", icon: "warning", tone: "bad" },
   refusing: { word: "Refuses writes", icon: "cross", tone: "bad" },
+  full: { word: "Refuses connections", icon: "cross", tone: "bad" },
   down: { word: "Down", icon: "cross", tone: "bad" },
   loading: { word: "Loading data", icon: "cross", tone: "bad" },
   failover: { word: "Failover in progress", icon: "swap", tone: "busy" },
   silent: { word: "Down from here", icon: "cross", tone: "warn" },
   risk: { word: "Failover not possible", icon: "warning", tone: "warn" },
+  unreplicated: { word: "Not replicated", icon: "warning", tone: "bad" },
   partial: { word: "Degraded", icon: "warning", tone: "warn" },
   ok: { word: "OK", icon: "check", tone: "calm" },
 };
@@ -24,8 +26,9 @@ export function conditionOf(master) {
   if (master.state === "failover") return blocked ? "lost" : "failover";
   if (master.state !== "ok" && blocked && !failover.possible) return "lost";
   if (master.state !== "ok") return master.state === "odown" ? "down" : "silent";
-  if (diagnosis?.outage) return diagnosis.cause.code === "loading" ? "loading" : "refusing";
+  if (diagnosis?.outage) return { loading: "loading", maxclients: "full" }[diagnosis.cause.code] ?? "refusing";
   if (!master.failover.possible) return "risk";
+  if (master.problems.some((one) => one.code === "not-replicated")) return "unreplicated";
   return master.degraded ? "partial" : "ok";
 }
 

@@ -53,6 +53,20 @@ spec:
           annotations:
             summary: The master of {{ $release }} is down and has not been replaced
             description: "Run: {{ $run }} explain {{ .Values.sentinel.masterSet }}"
+        - alert: MasterRefusesClients
+          expr: max by (namespace, service, code) (trio_sentinel_member_problem{{ trimSuffix "}" $of }}, role="master", code=~"maxmemory|maxclients|not-writable|writers-paused|loading"})
+          for: 1m
+          labels: {severity: critical}
+          annotations:
+            summary: "The master of {{ $release }} is up, but refuses writes or connections: {{ `{{ $labels.code }}` }}"
+            description: "Run: {{ $run }} status"
+        - alert: WritesNotReplicated
+          expr: max by (namespace, service) (trio_sentinel_member_problem{{ trimSuffix "}" $of }}, code="not-replicated"})
+          for: 1m
+          labels: {severity: critical}
+          annotations:
+            summary: No replica of {{ $release }} receives the master's writes
+            description: "Run: {{ $run }} status"
         - alert: FailoverNotPossible
           expr: max by (namespace, service) (trio_sentinel_failover_possible{{ $of }}) == 0
           for: 2m

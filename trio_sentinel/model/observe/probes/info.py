@@ -18,11 +18,12 @@ from trio_sentinel.model.observations import (
     ServerObservation,
 )
 from trio_sentinel.model.observe import links, names, pace
-from trio_sentinel.model.observe.history import datasets, durability, holdings, lineage, resyncs, starts
+from trio_sentinel.model.observe.history import datasets, durability, holdings, lineage, refusals, resyncs, starts
 from trio_sentinel.model.observe.probes import users
 from trio_sentinel.model.servers import crash
 from trio_sentinel.model.servers.data.ranking import WAIT_MS
 from trio_sentinel.model.servers.durable import membership
+from trio_sentinel.model.servers.durable.fence import OVERDUE_MS
 from trio_sentinel.model.situation import NO_MASTERS, Situation
 from trio_sentinel.model.state import (
     Master,
@@ -131,6 +132,7 @@ def _info_period_ms(s: Situation, master: Master, observed: ServerObservation) -
             return CATCHING_UP_INFO_MS
         well = master.role is Role.MASTER and observed.identified and not s.confirmations(master)
         well = well and not (observed.handing_over or observed.restart is not None or _may_be_switched(s, master))
+        well = well and not _is_troubled(observed)
         return info_period_ms if well else min(FAST_INFO_MS, info_period_ms)
     eager_since_ms = _eager_since_ms(s, master, observed)
     if eager_since_ms is not None:
@@ -149,6 +151,15 @@ def _info_period_ms(s: Situation, master: Master, observed: ServerObservation) -
     if replica is not None and replica.role is Role.MASTER and not s.same_server(replica, master):
         return min(FAST_INFO_MS, info_period_ms)  # it may take writes that will be lost
     return info_period_ms
+
+
+def _is_troubled(observed: ServerObservation) -> bool:
+    """Whether a master refuses clients, or has missed an acknowledgement of a replica. Reports must follow that
+    closely. A tool, which has port 0, may never acknowledge."""
+    if observed.recent_refusals is not None:
+        return True
+    lags = observed.heard_ago_ms
+    return bool(lags) and any(one.port and ms >= OVERDUE_MS for one, ms in zip(observed.listed, lags, strict=True))
 
 
 def _may_be_switched(s: Situation, master: Master) -> bool:
@@ -206,6 +217,7 @@ def answered(s: Situation, heard: i.InfoHeard) -> tuple[str, ...] | None:
         durability.note_fence(s, master, observed, reading)
     if reading.loading is not None:
         observed.set_loading(reading.loading, s.now_ms)
+    refusals.note(s, observed, reading, heard.text)
     lineage.note_info(s, master, observed, reading)
     # 2. The reading replaces the previous one.
     _note_reading(s, master, observed, reading, heard.text)
@@ -234,7 +246,7 @@ def _note_reading(s: Situation, master: Master, observed: ServerObservation, rea
     """The fields that are neither about its own master nor about its data."""
     observed.started_at_ms = None if reading.uptime_ms is None else s.now_ms - reading.uptime_ms
     observed.info_text, observed.profile = text, None
-    observed.listed, observed.zone = reading.replicas, reading.zone
+    observed.listed, observed.heard_ago_ms, observed.zone = reading.replicas, reading.heard_ago_ms, reading.zone
     if observed.denied:
         links.allow(observed, "info")
     if observed.is_configured_master:
