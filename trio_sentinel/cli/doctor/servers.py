@@ -146,7 +146,7 @@ def _is_refusal(reply: Any) -> bool:
     """The arguments that are tried are invalid on purpose, and some servers check them before EXEC."""
     if not isinstance(reply, ErrorText):
         return bool(reply != "QUEUED")
-    is_permitted = reply.text.startswith(("ERR", "READONLY", "NOREPLICAS"))
+    is_permitted = reply.text.startswith(("ERR", "READONLY", "NOREPLICAS", "OOM"))
     return not is_permitted or reply.text.startswith("ERR unknown command")
 
 

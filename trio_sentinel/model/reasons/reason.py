@@ -121,5 +121,5 @@ def told_of(address: Address | str, reason: Reason) -> str:
 
 
 def lowered(text: str) -> str:
-    """A sentence that follows other words."""
-    return text[:1].lower() + text[1:]
+    """A sentence that follows other words. An acronym stays."""
+    return text if text[1:2].isupper() else text[:1].lower() + text[1:]

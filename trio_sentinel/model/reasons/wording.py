@@ -36,8 +36,6 @@ _MAKE_WRITABLE: Final = (
     "Make its configuration file and that directory writable, and allow CONFIG REWRITE. Mount the directory, not the "
     "single file. A replica then saves within 30 s; a master needs a switchover")
 _MAY_BE_PARTITIONED: Final = "This host may be partitioned, and the others may have another master"
-_FREE_SLOTS: Final = (
-    "Restart the application that holds the most connections, then raise maxclients if they are all needed")
 _FREE_MEMORY: Final = "Delete keys, or raise maxmemory on every server if the hosts have the memory"
 _MEMORY: Final = "{used} of its maxmemory of {limit}, and finds no key to evict ({policy})"
 _ALIVE: Final = ", and the master is alive: it only rejects this sentinel's password"
@@ -192,7 +190,8 @@ class Code(enum.Enum):
     MAXMEMORY = ("maxmemory", "The master refuses writes (OOM): it uses " + _MEMORY, _FREE_MEMORY)
     NEAR_MAXMEMORY = ("maxmemory/near", "The master will soon refuse writes: it uses " + _MEMORY)
     MAXCLIENTS = ("maxclients",
-        "The master refuses new connections, also from replicas: it has reached maxclients ({limit})", _FREE_SLOTS)
+        "The master refuses new connections, also from replicas: it has reached maxclients ({limit})",
+        "Restart the application that leaks connections, or raise maxclients")
     SENTINEL_TURNED_AWAY = ("maxclients/sentinel",
         "The master refuses new connections, also from sentinels and replicas: it has reached maxclients")
     NEAR_MAXCLIENTS = ("maxclients/near",
@@ -915,7 +914,9 @@ class Step(enum.Enum):
 
     # ---- Making room on the master
     FREE_MEMORY = (_FREE_MEMORY, "redis-cli -h {host} -p {port} CONFIG SET maxmemory SIZE")
-    FREE_SLOTS = (_FREE_SLOTS + ". To list them, run on {host}", "ss -tn sport = :{port}")
+    FREE_SLOTS = (
+        "Restart the application that holds the most connections. If all are needed, raise maxclients. To list them, "
+        "run on {host}", "ss -tn sport = :{port}")
 
     # ---- Accepting a risk
     LOWER_MIN_REPLICAS = (
