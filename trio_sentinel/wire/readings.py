@@ -408,6 +408,11 @@ _DENIALS: Final = (
 )
 
 
+def is_out_of_memory(reply: ErrorReply) -> bool:
+    """Whether a server has refused a command because it is above ``maxmemory``."""
+    return reply.text.startswith(b"OOM ")
+
+
 def denial(reply: ErrorReply) -> str | None:
     """The text of an error that refuses us, our login or a command; None for any other error."""
     if not reply.text.startswith(_DENIALS):

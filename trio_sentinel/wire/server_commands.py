@@ -7,6 +7,7 @@
    it, because sentinels have no renamed commands (defect Q12).
 3. A transaction has only the commands that redis-sentinel sends: if the ACL of a server refused one more, the whole
    transaction would fail.
+4. Above ``maxmemory``, Redis before 7.4 refuses every command in a transaction. A change of role then has a `Fallback`.
 """
 
 from __future__ import annotations
@@ -71,7 +72,15 @@ class Sequel(NamedTuple):
     replies: int
 
 
-Expected: TypeAlias = Awaited | Sequel | SayHello | AskPeer | SendOverrides | SendMembers
+class Fallback(NamedTuple):
+    """The reply to EXEC. If the transaction was refused for lack of memory, `commands` are sent without one. They leave
+    in one packet, which a server executes without serving another client in between."""
+
+    commands: bytes
+    expected: tuple[Awaited, ...]
+
+
+Expected: TypeAlias = Awaited | Sequel | Fallback | SayHello | AskPeer | SendOverrides | SendMembers
 """The reply to a hello or a question is expected as that effect, because the model needs its values."""
 PROVEN: Final = (SayHello, AskPeer, SendOverrides, SendMembers)
 """What has a proof, and gets one with the reply, where sentinels authenticate."""
@@ -199,9 +208,16 @@ def promote(renamed: Renamed | None, *, keeps_clients: bool = False, saves_role:
     """Make the server a master, save that, and close the connections of its clients. INFO follows, to see the new role
     immediately. With `keeps_clients`, `kill_clients` saves it later."""
     if keeps_clients:
-        return _followed_by_info(renamed, (("SLAVEOF", "NO", "ONE"), ("INFO",)))
-    lines = (("MULTI",), ("SLAVEOF", "NO", "ONE"), *_saved(saves_role), *_KILL_CLIENTS, ("EXEC",), ("INFO",))
-    return _followed_by_info(renamed, lines)
+        return Order(commands(renamed, ("SLAVEOF", "NO", "ONE"), ("INFO",)), (Awaited.NOTHING, Awaited.INFO))
+    return _role_change(renamed, (("SLAVEOF", "NO", "ONE"), *_saved(saves_role), *_KILL_CLIENTS), with_info=True)
+
+
+def _role_change(renamed: Renamed | None, lines: tuple[tuple[str, ...], ...], *, with_info: bool) -> Order:
+    """`lines` as a transaction, which takes effect above ``maxmemory`` too."""
+    after, answers = ((("INFO",),), (Awaited.INFO,)) if with_info else ((), ())
+    fallback = Fallback(commands(renamed, *lines, *after), (*_NOTHING * len(lines), *answers))
+    expected = (*_NOTHING * (1 + len(lines)), fallback, *answers)
+    return Order(commands(renamed, ("MULTI",), *lines, ("EXEC",), *after), expected)
 
 
 def _saved(saves: bool) -> tuple[tuple[str, ...], ...]:
@@ -246,12 +262,7 @@ def repoint(effect: Repoint, renamed: Renamed | None) -> Order:
     """Make the server follow another one; with `abort_handover` after FAILOVER ABORT. INFO follows."""
     abort = (("FAILOVER", "ABORT"),) if effect.abort_handover else ()
     follow = ("SLAVEOF", effect.host, str(effect.port))
-    lines = (("MULTI",), *abort, follow, ("CONFIG", "REWRITE"), *_KILL_CLIENTS, ("EXEC",), ("INFO",))
-    return _followed_by_info(renamed, lines)
-
-
-def _followed_by_info(renamed: Renamed | None, lines: tuple[tuple[str, ...], ...]) -> Order:
-    return Order(commands(renamed, *lines), _NOTHING * (len(lines) - 1) + (Awaited.INFO,))
+    return _role_change(renamed, (*abort, follow, ("CONFIG", "REWRITE"), *_KILL_CLIENTS), with_info=True)
 
 
 def pause_writers(effect: PauseWriters, renamed: Renamed | None) -> Order:
@@ -302,8 +313,7 @@ def kill_clients(
         return Order(commands(renamed, *first, ("CLIENT", "UNPAUSE")), (*_NOTHING * len(first), kill))
     if keeps_clients:
         return Order(commands(renamed, *_saved(saves_role)), _NOTHING * saves_role)
-    lines = (("MULTI",), *_saved(saves_role), *_KILL_CLIENTS, ("CLIENT", "UNPAUSE"), ("EXEC",))
-    return Order(commands(renamed, *lines), _NOTHING * len(lines))
+    return _role_change(renamed, (*_saved(saves_role), *_KILL_CLIENTS, ("CLIENT", "UNPAUSE")), with_info=False)
 
 
 def drop_replicas(renamed: Renamed | None) -> Order:

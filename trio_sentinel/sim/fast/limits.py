@@ -82,8 +82,11 @@ def info_text(server: FakeServer) -> bytes:
 
 
 def commands_of(effect: Any) -> Iterator[list[str]]:
-    """What the daemon sends for an effect, so that the simulation follows each change to that."""
-    words = iter(server_commands.ORDERS[type(effect)](effect, "", None).data.decode().split("\r\n")[:-1])
+    """What the daemon sends for an effect if its transaction is refused, so that the simulation follows each change to
+    that."""
+    order = server_commands.ORDERS[type(effect)](effect, "", None)
+    fallbacks = (one.commands for one in order.expected if isinstance(one, server_commands.Fallback))
+    words = iter(b"".join((order.data, *fallbacks)).decode().split("\r\n")[:-1])
     for head in words:
         yield [(next(words), next(words))[1] for _ in range(int(head[1:]))]
 
