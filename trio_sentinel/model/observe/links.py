@@ -132,7 +132,7 @@ def opened(s: Situation, heard: i.LinkOpened) -> tuple[str, ...] | None:
         if isinstance(observed, ServerObservation):
             observed.denied = tuple([error for error in observed.denied if is_login_error(error)])
             observed.writers_paused = observed.paused_at_offset = None
-            observed.identified = False
+            observed.identified, observed.answered_before_ms = False, observed.last_ok_at_ms
             observed.durability.begin_connection()
             observed.login_tried_at_ms, observed.next_login = s.now_ms, ""
             observed.permissions_checked_at_ms = None

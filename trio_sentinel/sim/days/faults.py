@@ -144,7 +144,7 @@ class Schedule:
         """The server has exited, or another fault has ended it meanwhile."""
         if (fault := self.stopping.pop(server, None)) is not None:
             self.cluster.note(f"{server.address.host} has shut down")
-            self._sentinel(server).crash()
+            self._sentinel(server).shut_down()
             server.host_up = self._sentinel(server).host_up = False
             self._plan_boot(server, fault)
 

@@ -110,7 +110,7 @@ class SimSentinel:
         """Names that are being resolved."""
         self._said: dict[str, tuple[Hello, Hello]] = {}
         """The last hello about each master, without and with the address of this process."""
-        self.started_at_ms = 0
+        self.started_at_ms, self.was_shut_down = 0, False
         self._saver = Saver(self)
 
     @property
@@ -166,7 +166,7 @@ class SimSentinel:
         self._carry_out(self._begin())
         self._plan_timer()
         if isinstance(self.engine, Engine):
-            self.feed(i.FormerMasters(self._journal()))
+            self.feed(i.FormerMasters(self._journal(), self.was_shut_down))
 
     def _journal(self) -> tuple[tuple[str, Address], ...]:
         """Who was a master before the start, as the daemon reads it in its journal."""
@@ -212,10 +212,17 @@ class SimSentinel:
             many_masters=self.cluster.many_masters,
         )
 
+    def shut_down(self) -> None:
+        """SIGTERM, which the journal records."""
+        if self.up:
+            self.crash()
+            self.was_shut_down = True
+
     def crash(self, *, with_host: bool = False) -> None:
         """The process ends. Everything that is not on disk is lost."""
         if not self.up:
             return
+        self.was_shut_down = False
         self.checker.ended(self)
         self.up, self.frozen, self.planned_crash = False, False, None
         self.host_up = not with_host

@@ -15,6 +15,7 @@ from trio_sentinel.model.effects import (
 )
 from trio_sentinel.model.observations import (
     NEVER_MS,
+    NEVER_SYNCED_MS,
     ServerObservation,
 )
 from trio_sentinel.model.observe import links, names, pace
@@ -343,6 +344,8 @@ def _note_restart(s: Situation, master: Master, observed: ServerObservation, rea
     if reading.run_id is not None and observed.run_id not in (None, reading.run_id):
         observed.run_id_changed_at_ms = observed.restarted_at_ms = s.now_ms
         resyncs.note_restart(s, master, observed)
+        if observed.master_link_down_ms != NEVER_SYNCED_MS:
+            observed.stopped_at_ms = observed.answered_before_ms if observed.master_link_up else None
         observed.users, observed.users_due_ms = None, s.now_ms
         if observed.started_at_ms is not None:
             observed.before_ran_ms = observed.run_id_at_ms - observed.started_at_ms

@@ -60,6 +60,20 @@ def is_in_sync(s: Situation, master: Master, replica: Replica) -> bool:
     return reached >= (last.offset if last is not None and last.replid == ledger.newest else ledger.head)
 
 
+def lacks_only_last_second(s: Situation, master: Master, replica: Replica) -> bool:
+    """Whether a replica was in sync until it failed together with the master, and has restarted from its append-only
+    file. The master's own file is then no better, except by chance. A dump may be minutes older than another."""
+    observed, at_master = s.server(master, replica.address), s.server(master)
+    start = observed.file_start
+    if start is None or not start.has_only_file or start.entry.epoch < master.config_epoch:
+        return False
+    if is_recorded_out_of_sync(master, replica):
+        return False
+    if at_master.info_at_ms is None and at_master.data is None:  # this sentinel has failed with them ...
+        return not s.observations.was_shut_down  # ... unless the hosts were shut down, perhaps one after the other
+    return observed.stopped_at_ms is not None and at_master.last_ok_at_ms - observed.stopped_at_ms <= LINK_MARGIN_MS
+
+
 def heard_replicas(s: Situation, master: Master, reading: InfoReading) -> set[Address]:
     """The replicas that acknowledge the master's stream, by its INFO."""
     lags = reading.heard_ago_ms or (0,) * len(reading.replicas)

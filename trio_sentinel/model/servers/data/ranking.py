@@ -363,7 +363,11 @@ def awaited(s: Situation, master: Master) -> tuple[Address, Millis] | None:
 
 
 def _may_have_more(s: Situation, master: Master, ranking: Ranking, best: Replica) -> Iterator[Address]:
-    in_sync = any(positions.is_in_sync(s, master, master.replicas[one]) for one in (best.address, *ranking.behind))
+    """A wait needs a gain: it is not worth the last second of a power failure."""
+    eligible = [master.replicas[one] for one in (best.address, *ranking.behind)]
+    in_sync = any(
+        positions.is_in_sync(s, master, one) or positions.lacks_only_last_second(s, master, one) for one in eligible
+    )
     if not in_sync and master.role is Role.MASTER and not s.server(master).foreign_reason:
         yield master.address
     timeline = positions.timeline_of(s, master)

@@ -66,7 +66,7 @@ def _shut_down(faults: Faults, server: FakeServer, boot: Callable[[], None]) -> 
             server.shut_down()
             server.host_up = False
             if (sentinel := _sentinel_of(faults, server)) is not None:
-                sentinel.crash()
+                sentinel.shut_down()
                 sentinel.host_up = False
             boot()
 
