@@ -127,6 +127,7 @@ EVENT_TEXTS: dict[str, Callable[[EventDescriber, str, list[str]], EventText]] = 
     "+vote-for-leader": _vote,
     "+elected-leader": _plain("is elected to lead the failover", Importance.MAJOR),
     "+detach": _about("detaches {} from the old master"),
+    "+reconnect-slave": _about("makes {} reconnect to the master"),
     "+attach": _about("attaches {} to the master"),
     "+selected-slave": _about("selects {} for promotion", Importance.MAJOR),
     "+failover-state-select-slave": _plain("compares the replicas", Importance.MINOR),

@@ -119,6 +119,13 @@ class DropReplicas(Struct, frozen=True):
     link: ServerLink
 
 
+class DropMasterLink(Struct, frozen=True):
+    """CLIENT KILL TYPE master, to a replica whose link carries nothing."""
+
+    audible: ClassVar[bool] = False
+    link: ServerLink
+
+
 class DropClients(Struct, frozen=True):
     """Durable mode: CLIENT KILL TYPE normal, to a fenced master whose address is withheld."""
 
@@ -363,6 +370,7 @@ Effect: TypeAlias = (
     | ReadMarker
     | WriteMarker
     | DropReplicas
+    | DropMasterLink
     | DropClients
     | KillScript
     | ResolveName

@@ -365,6 +365,14 @@ class ReplicaRepointed(Struct, frozen=True, kw_only=True):
     address: Address
 
 
+class ReplicaReconnected(Struct, frozen=True, kw_only=True):
+    """A replica was told to close a link that its master no longer hears, and so to open a new one."""
+
+    durable: ClassVar[bool] = False
+    subject: Subject
+    address: Address
+
+
 class MasterSwitched(Struct, frozen=True, kw_only=True):
     """The master's address changed. ``by`` is None for the leader, else the sentinel that announced it. ``replicas`` is
     the whole new list, including the old master."""
@@ -820,6 +828,7 @@ Event: TypeAlias = (
     | RoleReported
     | ReplicaConverted
     | ReplicaRepointed
+    | ReplicaReconnected
     | MasterSwitched
     | ConfigEpochAdopted
     | WentDown

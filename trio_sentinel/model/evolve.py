@@ -515,6 +515,7 @@ EVOLVE: dict[type[e.Event], Callable[[SentinelState, Any], None]] = {
     e.RoleReported: _role_reported,
     e.ReplicaConverted: _nothing,
     e.ReplicaRepointed: _nothing,
+    e.ReplicaReconnected: _nothing,
     e.MasterSwitched: _master_switched,
     e.ConfigEpochAdopted: _config_epoch_adopted,
     e.WentDown: _went_down,

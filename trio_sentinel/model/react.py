@@ -13,6 +13,7 @@ from trio_sentinel.model import events as e
 from trio_sentinel.model.effects import (
     Announce,
     Crash,
+    DropMasterLink,
     Effect,
     HandOver,
     KillClients,
@@ -172,6 +173,10 @@ def _follow_master(s: Situation, event: e.ReplicaConverted | e.ReplicaRepointed)
     yield _repoint(s, master, event.address, master.address)
 
 
+def _replica_reconnected(s: Situation, event: e.ReplicaReconnected) -> Iterator[Effect]:
+    yield DropMasterLink(_master(s, event).link(event.address))
+
+
 def _master_switched(s: Situation, event: e.MasterSwitched) -> Iterator[Effect]:
     if event.by is not None or event.follows:
         yield from _reconfig_script(s, _master(s, event), "observer", event.old, event.new)
@@ -193,6 +198,7 @@ REACT: dict[type[e.Event], Callable[[Situation, Any], Iterator[Effect]]] = {
     e.ReconfTimedOut: _follow_promoted,
     e.ReplicaConverted: _follow_master,
     e.ReplicaRepointed: _follow_master,
+    e.ReplicaReconnected: _replica_reconnected,
     e.MasterSwitched: _master_switched,
 }
 

@@ -161,6 +161,7 @@ FIELDS: Final[dict[type[e.Event], Callable[[Any], dict[str, Any]]]] = {
     e.FenceSet: _about,
     e.FenceFailed: _about,
     e.ReplicaRepointed: _about,
+    e.ReplicaReconnected: _about,
     e.MasterSwitched: _master_switched,
     e.ConfigEpochAdopted: lambda event: _about(
         event, config_epoch=event.epoch, reported_by=None if event.by is None else event.by.name

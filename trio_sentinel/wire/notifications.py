@@ -366,6 +366,7 @@ TABLE: Final[dict[type[e.Event], _Row]] = {
     e.RoleReported: _role_reported,
     e.ReplicaConverted: _about_subject((NOTICE, "+convert-to-slave")),
     e.ReplicaRepointed: _about_subject((NOTICE, "+fix-slave-config")),
+    e.ReplicaReconnected: _about_subject((NOTICE, "+reconnect-slave")),
     e.MasterSwitched: _master_switched,
     e.ConfigEpochAdopted: _epoch_adopted,
     e.WentDown: _went_down,

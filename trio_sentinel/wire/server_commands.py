@@ -20,6 +20,7 @@ from typing import Any, Final, NamedTuple, TypeAlias
 from trio_sentinel.model.effects import (
     AskPeer,
     DropClients,
+    DropMasterLink,
     DropReplicas,
     HandOver,
     KillClients,
@@ -321,6 +322,11 @@ def drop_replicas(renamed: Renamed | None) -> Order:
     return Order(commands(renamed, ("CLIENT", "KILL", "TYPE", "replica")), _NOTHING)
 
 
+def drop_master_link(renamed: Renamed | None) -> Order:
+    """Close a replica's connection to its master. It connects again."""
+    return Order(commands(renamed, ("CLIENT", "KILL", "TYPE", "master")), _NOTHING)
+
+
 def kill_script(renamed: Renamed | None) -> Order:
     """SCRIPT KILL."""
     return Order(commands(renamed, ("SCRIPT", "KILL")), _NOTHING)
@@ -353,6 +359,7 @@ ORDERS: Final[dict[type, Callable[[Any, str, Renamed | None], Order]]] = {
     WriteMarker: lambda effect, local_host, renamed: write_marker(effect, renamed),
     DropClients: lambda effect, local_host, renamed: Order(commands(renamed, _KILL_CLIENTS[0]), _NOTHING),
     DropReplicas: lambda effect, local_host, renamed: drop_replicas(renamed),
+    DropMasterLink: lambda effect, local_host, renamed: drop_master_link(renamed),
     KillScript: lambda effect, local_host, renamed: kill_script(renamed),
 }
 """Effect -> order, for every effect that is sent over an open connection. `local_host` is the address of our end."""

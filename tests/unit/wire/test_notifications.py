@@ -240,6 +240,7 @@ CASES: list[tuple[e.Event, list[Line]]] = [
     (e.HoldersChanged(subject=MASTER, superseded=(TWO,), readers=()), []),
     (e.MasterReinstated(subject=MASTER, epoch=1, retry_at_ms=0), [(W, "+reinstate-master", MASTER_TEXT)]),
     (e.ReplicaConverted(subject=REPLICA, address=TWO), [(N, "+convert-to-slave", REPLICA_TEXT)]),
+    (e.ReplicaReconnected(subject=REPLICA, address=TWO), [(N, "+reconnect-slave", REPLICA_TEXT)]),
     (e.ReplicaRepointed(subject=REPLICA, address=TWO), [(N, "+fix-slave-config", REPLICA_TEXT)]),
     (switched(None), SWITCH_LINES),  # type: ignore[list-item]
     (switched(PEER), [(W, "+config-update-from", PEER_TEXT), *SWITCH_LINES]),
@@ -337,6 +338,7 @@ OWN_CHANNELS = {
     "-failover-held",
     "+detach",
     "+attach",
+    "+reconnect-slave",
     "+reinstate-master",
 }
 

@@ -180,7 +180,7 @@ def restart_clocks(s: Situation, name: str, but: Address | None) -> None:
             observed.last_ok_at_ms = observed.last_pong_at_ms = s.now_ms
             if observed.ping_since_ms is not None:
                 observed.ping_since_ms = s.now_ms
-        observed.info_at_ms = observed.restart = None
+        observed.info_at_ms = observed.restart = observed.silent_link = None
         observed.polling.begin_anew()
         observed.conf_changed_at_ms = s.now_ms
         observed.master_host, observed.master_port = None, 0
@@ -382,6 +382,11 @@ def _corrected(s: Situation, event: e.ReplicaConverted | e.ReplicaRepointed | e.
     return iter(())
 
 
+def _replica_reconnected(s: Situation, event: e.ReplicaReconnected) -> Iterator[Effect]:
+    s.observations.servers[event.subject.master, event.address].silent_link = None
+    return iter(())
+
+
 def _ordered(s: Situation, event: e.PromotionSent | e.ReconfSent | e.ReconfTimedOut) -> Iterator[Effect]:
     match event:
         case e.PromotionSent(handover_ms=None) | e.ReconfSent(is_attached=False) | e.ReconfTimedOut(repeated=True):
@@ -492,6 +497,7 @@ OBSERVATION_UPDATES: dict[type[e.Event], Callable[[Situation, Any], Iterator[Eff
     e.VoteCast: _voted,
     e.ReplicaConverted: _corrected,
     e.ReplicaRepointed: _corrected,
+    e.ReplicaReconnected: _replica_reconnected,
     e.WritersPaused: _writers_paused,
     e.ServerDetached: _server_detached,
     e.PositionsFrozen: _positions_frozen,

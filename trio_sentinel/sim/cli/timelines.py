@@ -223,6 +223,7 @@ EVENT_TEXTS: dict[type[e.Event], Callable[[Names, Any], str]] = {
     e.FenceSet: lambda names, event: f"fences {names.server(event.address)}",
     e.FenceFailed: lambda names, event: f"cannot fence {names.server(event.address)}",
     e.ReplicaConverted: lambda names, event: f"demotes {names.server(event.address)} to a replica",
+    e.ReplicaReconnected: lambda names, event: f"makes {names.server(event.address)} reconnect to the master",
     e.ReplicaRepointed: lambda names, event: f"points {names.server(event.address)} back to the master",
     e.MasterSwitched: lambda names, event: (
         f"SWITCHES from {names.server(event.old)} to {names.server(event.new)}, epoch {event.config_epoch}"

@@ -721,6 +721,7 @@ EFFECT_HANDLERS: dict[type[fx.Effect], Callable[[SimSentinel, Any], None]] = {  
     fx.ReadMarker: SimSentinel._send,
     fx.WriteMarker: SimSentinel._send,
     fx.DropReplicas: SimSentinel._send,
+    fx.DropMasterLink: SimSentinel._send,
     fx.DropClients: SimSentinel._send,
     fx.KillScript: SimSentinel._send,
     fx.ResolveName: SimSentinel._resolve_name,

@@ -221,6 +221,10 @@ class FakeServer(Node):
         elif kind is fx.DropReplicas:
             if self.obeys:
                 self.dismiss_replicas()
+        elif kind is fx.DropMasterLink:
+            if self.obeys and self.link_up:
+                self.lose_link()
+                self.plan_sync()
         elif kind is fx.DropClients:
             self.kill_clients(connection)
         elif kind is fx.KillScript:

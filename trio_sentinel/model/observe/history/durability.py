@@ -6,6 +6,7 @@ from typing import Final
 
 from trio_sentinel.model.observations import NEVER_SYNCED_MS, Contact, ServerObservation, Stall
 from trio_sentinel.model.records.ledger import MAX_ENTRIES, NO_END, NOTHING
+from trio_sentinel.model.servers.data.positions import is_in_backlog
 from trio_sentinel.model.servers.durable import detach_address, membership
 from trio_sentinel.model.servers.durable.fence import MAX_LAG_S, OVERDUE_MS, ROUNDING_MS, SILENCE_MS
 from trio_sentinel.model.servers.durable.membership import ANNOUNCED_MS, has_reached, is_blank
@@ -93,12 +94,11 @@ def note_fence(s: Situation, master: Master, observed: ServerObservation, readin
 
 
 def _stall(reading: InfoReading, replicas: int) -> Stall | None:
-    """Hellos extend the stream until the replicas are back, so half of the backlog is a reserve."""
     best = sorted(reading.heard_ago_ms)[:replicas]
     if not best or best[-1] < OVERDUE_MS:
         return None
     behind = (reading.written_offset or 0) - (reading.acknowledged_offset or 0)
-    return Stall(best[-1], is_in_backlog=reading.backlog_bytes is None or 2 * behind <= reading.backlog_bytes)
+    return Stall(best[-1], is_in_backlog=is_in_backlog(reading, behind))
 
 
 def _contact(s: Situation, observed: ServerObservation, reading: InfoReading) -> Contact | None:

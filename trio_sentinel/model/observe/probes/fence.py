@@ -9,7 +9,7 @@ from trio_sentinel.model import inputs as i
 from trio_sentinel.model import views
 from trio_sentinel.model.effects import DropClients, DropReplicas, Effect, ReadSettings
 from trio_sentinel.model.majorities import is_majority
-from trio_sentinel.model.observations import NEVER_MS, ServerObservation
+from trio_sentinel.model.observations import NEVER_MS, ServerObservation, Stall
 from trio_sentinel.model.observe.support import support_of
 from trio_sentinel.model.peers import silence
 from trio_sentinel.model.servers import identity
@@ -46,27 +46,25 @@ def ask_title(observed: ServerObservation, effects: list[Effect]) -> None:
 
 def keep_closed(s: Situation, master: Master, observed: ServerObservation, effects: list[Effect]) -> None:
     """When a partition heals, TCP delivers the acknowledgements that replicas sent before they were detached. A master
-    would count them and accept writes again, so it is made to close those connections.
-
-    They may not reopen, as at ``maxclients``, so that needs an election: one that this sentinel knows of, or one that
-    it could miss. For the latter it also waits until the other side can have marked the master as down, if the backlog
-    cannot replace the replicas' output buffers."""
+    would count them and accept writes again, so it is made to close those connections. They may not reopen, as at
+    ``maxclients``, so that is done only for an election."""
     stall, observed.durability.stall = observed.durability.stall, None
-    if stall is None or not identity.is_ours(observed):
-        return
+    if stall is not None and identity.is_ours(observed) and _may_be_replaced(s, master, observed, stall):
+        effects.append(DropReplicas(observed.link))
+
+
+def _may_be_replaced(s: Situation, master: Master, observed: ServerObservation, stall: Stall) -> bool:
+    """Whether this sentinel knows of an election, or could miss one. If the backlog cannot replace the replicas' output
+    buffers, the latter counts only once the other side of a partition can have marked the master as down."""
     is_closed, settings = not fence.is_writable(s, master, observed), master.settings
     if not observed.is_configured_master:
-        is_needed = is_closed and master.replicas[observed.address].was_master and not master.failover
-    else:
-        may_be_down = (
-            stall.length_ms >= settings.down_after_ms - fence.ROUNDING_MS and support_of(s, master).in_minority
-        )
-        may_miss_election = is_majority(sum(not silence.answers(s, one) for one in master.peers), master.voters)
-        voted_at_ms = master.attempt_at_ms if master.leader_epoch > master.config_epoch else None
-        has_voted = voted_at_ms is not None and s.now_ms - voted_at_ms <= settings.failover_timeout_ms
-        is_needed = may_be_down or (is_closed and (has_voted or (may_miss_election and stall.is_in_backlog)))
-    if is_needed:
-        effects.append(DropReplicas(observed.link))
+        return is_closed and master.replicas[observed.address].was_master and master.failover is None
+    if stall.length_ms >= settings.down_after_ms - fence.ROUNDING_MS and support_of(s, master).in_minority:
+        return True
+    voted_at_ms = master.attempt_at_ms if master.leader_epoch > master.config_epoch else None
+    has_voted = voted_at_ms is not None and s.now_ms - voted_at_ms <= settings.failover_timeout_ms
+    could_miss_it = is_majority(sum(not silence.answers(s, one) for one in master.peers), master.voters)
+    return is_closed and (has_voted or (could_miss_it and stall.is_in_backlog))
 
 
 def drop_writers(s: Situation, master: Master, observed: ServerObservation, effects: list[Effect]) -> None:

@@ -19,7 +19,16 @@ from trio_sentinel.model.observations import (
     ServerObservation,
 )
 from trio_sentinel.model.observe import links, names, pace
-from trio_sentinel.model.observe.history import datasets, durability, holdings, lineage, refusals, resyncs, starts
+from trio_sentinel.model.observe.history import (
+    datasets,
+    durability,
+    holdings,
+    lineage,
+    refusals,
+    resyncs,
+    silent_links,
+    starts,
+)
 from trio_sentinel.model.observe.probes import users
 from trio_sentinel.model.servers import crash
 from trio_sentinel.model.servers.data.ranking import WAIT_MS
@@ -142,6 +151,8 @@ def _info_period_ms(s: Situation, master: Master, observed: ServerObservation) -
         return min(max((observed.info_at_ms - eager_since_ms) // 10, least_ms), FAST_INFO_MS)
     if master.o_down or master.s_down or master.failover is not None or observed.master_link_down_ms != 0:
         return min(FAST_INFO_MS, info_period_ms)
+    if observed.silent_link is not None:
+        return min(FAST_INFO_MS, info_period_ms)
     if master.role is Role.REPLICA and s.follows(s.server(master), observed.address):
         return min(FAST_INFO_MS, info_period_ms)  # it may be the master now
     if (restart := s.server(master).restart) is not None and s.now_ms - restart.seen_at_ms <= WAIT_MS:
@@ -229,6 +240,10 @@ def answered(s: Situation, heard: i.InfoHeard) -> tuple[str, ...] | None:
     if is_durable:
         durability.note_intact(s, master, observed)
         durability.note_readers(master, observed, reading)
+    if observed.is_configured_master:
+        silent_links.note_master(s, master, reading)
+    elif observed.silent_link is not None:
+        silent_links.note_replica(s, master, observed, observed.silent_link)
     return (master.name,) if is_durable or _concerns_the_rules(s, master, observed) else NO_MASTERS
 
 

@@ -74,10 +74,16 @@ def lacks_only_last_second(s: Situation, master: Master, replica: Replica) -> bo
     return observed.stopped_at_ms is not None and at_master.last_ok_at_ms - observed.stopped_at_ms <= LINK_MARGIN_MS
 
 
-def heard_replicas(s: Situation, master: Master, reading: InfoReading) -> set[Address]:
+def is_in_backlog(reading: InfoReading, behind: int) -> bool:
+    """Whether a replica that is `behind` the master by so many bytes could reconnect without a full resynchronisation.
+    The stream grows until it is back, so half of the backlog is a reserve."""
+    return reading.backlog_bytes is None or 2 * behind <= reading.backlog_bytes
+
+
+def heard_replicas(s: Situation, master: Master, reading: InfoReading, within_ms: Millis = MAX_LAG_MS) -> set[Address]:
     """The replicas that acknowledge the master's stream, by its INFO."""
     lags = reading.heard_ago_ms or (0,) * len(reading.replicas)
-    heard = {one for one, lag_ms in zip(reading.replicas, lags, strict=True) if lag_ms <= MAX_LAG_MS}
+    heard = {one for one, lag_ms in zip(reading.replicas, lags, strict=True) if lag_ms <= within_ms}
     if heard.issuperset(master.replicas):
         return heard
     places = {place for address in heard for place in s.state.address_keys(address)}  # by another name, perhaps
