@@ -197,6 +197,33 @@ def test_a_login_that_is_only_tried_refuses_nothing(reply: bytes, error: str) ->
     assert bool(heard.error) == bool(error)
 
 
+def _refused(error: bytes) -> bytes:
+    """The replies to a transaction of `repoint` whose commands are refused, and to its INFO."""
+    return b"+OK\r\n" + b"-%b\r\n" % error * 4 + b"-EXECABORT Transaction discarded\r\n-ERR no INFO\r\n"
+
+
+def _repoint(port: int) -> server_commands.Order:
+    return server_commands.repoint(fx.Repoint(LINK, "10.0.0.2", port, abort_handover=False), None)
+
+
+def test_the_newest_change_of_role_is_repeated_without_multi_above_maxmemory() -> None:
+    it = local_link()
+    for port in (7001, 7002):
+        it.connection.queue(_repoint(port))
+    it.heard(2 * _refused(b"OOM command not allowed when used memory > 'maxmemory'."))
+    sent = b"".join(it.transport.writes).rpartition(b"EXEC")[2]
+    assert (sent.count(b"SLAVEOF"), b"7002" in sent, b"MULTI" in sent) == (1, True, False)
+    assert it.heard(b"+OK\r\n+OK\r\n:0\r\n:0\r\n-ERR no INFO\r\n") == [inputs.InfoHeard(LINK, None, b"")]
+    assert it.connection.pending_replies == 0
+
+
+def test_a_transaction_that_is_refused_for_another_reason_is_not_repeated() -> None:
+    it = local_link()
+    it.connection.queue(_repoint(7001))
+    it.heard(_refused(b"NOPERM no permissions"))
+    assert it.connection.pending_replies == 0
+
+
 def test_a_single_pong_counts_only_as_the_reply_to_a_ping() -> None:
     it = local_link()
     it.connection.queue(server_commands.handshake(MY_ID, Channel.COMMAND, None, None, None))

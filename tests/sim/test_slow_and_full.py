@@ -1,0 +1,220 @@
+"""A slow disk, a slow link or a full server makes a failover slower, never impossible (decisions/0023)."""
+
+from __future__ import annotations
+
+import pytest
+from msgspec.structs import replace
+
+from tests.sim.test_durable import cut, happened, master, report, servers
+from trio_sentinel.model import events as e
+from trio_sentinel.sim import Deployment
+from trio_sentinel.sim.fast.hardware import Hardware
+from trio_sentinel.sim.fast.persistence import Persistence
+from trio_sentinel.sim.fast.server import FakeServer
+
+DOWN_AFTER_S = 5
+both_modes = pytest.mark.parametrize("durable", [0, 1], ids=["default", "durable"])
+
+
+def deployment(durable: int = 0, **options) -> Deployment:
+    made = Deployment(**{"down_after_s": DOWN_AFTER_S, "failover_timeout_s": 60, "durable": durable, **options})
+    made.start_writing()
+    made.advance(2)
+    return made
+
+
+def lose_master_host(made: Deployment) -> None:
+    made.kill(servers(made)[0].address, power=True)
+    made.kill("s1", power=True)
+
+
+def until_writable(made: Deployment, timeout_s: float) -> float:
+    return made.advance_until(lambda: master(made).accepts_writes and master(made).responds, timeout_s)
+
+
+def assert_one_master(made: Deployment) -> None:
+    """It stays the master, and all others follow it."""
+    chosen = master(made)
+    made.advance(120)
+    assert master(made) is chosen
+    assert chosen.accepts_writes
+    assert all(one.master == chosen.address and one.link_up for one in servers(made) if one.up and one is not chosen)
+
+
+# ---------------------------------------------------------------- time limits
+
+
+@both_modes
+@pytest.mark.parametrize("fsync_s", [1.5, 4])
+def test_a_server_that_saves_its_role_is_waited_for(durable: int, fsync_s: float) -> None:
+    made = deployment(durable)
+    for server in servers(made):
+        server.hardware = Hardware(fsync_ms=int(1000 * fsync_s))
+    lose_master_host(made)
+    rewrites = 2 if durable else 1  # to detach, and to attach
+    assert until_writable(made, 60) < DOWN_AFTER_S + rewrites * 2 * fsync_s + 1.5
+    assert (len(happened(made, e.LeaderElected)), len(happened(made, e.PromotionSent))) == (1, 1)
+    assert_one_master(made)
+
+
+@both_modes
+@pytest.mark.parametrize("fsync_s", [6, 15])
+def test_a_disk_that_outlasts_the_limit_costs_retries_but_not_the_failover(durable: int, fsync_s: int) -> None:
+    made = deployment(durable)
+    for server in servers(made):
+        server.hardware = Hardware(fsync_ms=1000 * fsync_s)
+    lose_master_host(made)
+    until_writable(made, 400)
+    assert any(one.timed_out for one in happened(made, e.FailoverAborted))
+    assert_one_master(made)
+
+
+def test_a_promotion_that_succeeds_late_is_used_at_once() -> None:
+    made = deployment()
+    for server in servers(made):
+        server.hardware = Hardware(fsync_ms=6000)
+    lose_master_host(made)
+    assert until_writable(made, 60) < DOWN_AFTER_S + 12 + 1.5
+    assert master(made).address == happened(made, e.PromotionSent)[0].address
+
+
+@both_modes
+@pytest.mark.parametrize("save_s", [3, 10])
+def test_sentinels_with_slow_disks_elect_a_leader(durable: int, save_s: int) -> None:
+    made = deployment(durable)
+    for sentinel in made.cluster.sentinels.values():
+        sentinel.save_ms = (1000 * save_s, 1000 * save_s)
+    lose_master_host(made)
+    until_writable(made, DOWN_AFTER_S + 12 * save_s)
+    assert_one_master(made)
+
+
+@both_modes
+def test_a_round_trip_of_three_seconds_does_not_prevent_a_failover(durable: int) -> None:
+    made = deployment(durable)
+    made.cluster.network.latency_ms = (1500, 1500)
+    made.advance(10)
+    lose_master_host(made)
+    until_writable(made, 120)
+
+
+# ---------------------------------------------------------------- connections
+
+
+@pytest.mark.parametrize("dead_sentinel", [False, True])
+def test_stalled_replicas_keep_their_connections_to_a_full_master(dead_sentinel: bool) -> None:
+    made = deployment(1)
+    first, *replicas = servers(made)
+    if dead_sentinel:
+        made.kill("s3", power=True)
+    first.limits.at_maxclients = True
+    for replica in replicas:
+        made.freeze(replica.address)
+    made.advance(8)
+    assert not first.accepts_writes
+    for replica in replicas:
+        made.thaw(replica.address)
+    made.advance(2)
+    assert first.accepts_writes
+
+
+@both_modes
+def test_replicas_reconnect_after_a_firewall_has_forgotten_their_links(durable: int) -> None:
+    made = deployment(durable)
+    first, *replicas = servers(made)
+    made.cluster.network.forget_connections(first.address.host)
+    made.advance(10 if durable else 20)  # the default mode asks the master for INFO every ten seconds
+    write = made.write(first.address)
+    made.advance(1)
+    assert all(replica.has(write) for replica in replicas)
+    assert {one.address for one in happened(made, e.ReplicaReconnected)} == {one.address for one in replicas}
+
+
+@both_modes
+@pytest.mark.parametrize("stalled", [0, 1])
+def test_a_link_is_not_closed_for_a_process_that_stalls(durable: int, stalled: int) -> None:
+    made = deployment(durable, down_after_s=30)
+    for _ in range(5):
+        made.freeze(servers(made)[stalled].address)
+        made.advance(12.3)
+        made.thaw(servers(made)[stalled].address)
+        made.advance(0.1)
+    assert happened(made, e.ReplicaReconnected) == []
+
+
+@pytest.mark.parametrize("obstacle", ["maxclients", "backlog"])
+def test_a_partitioned_link_is_kept_if_a_new_one_would_not_continue(obstacle: str, monkeypatch) -> None:
+    made = deployment()
+    first, replica, _ = servers(made)
+    if obstacle == "maxclients":
+        first.limits.at_maxclients = True
+    else:
+        info = FakeServer.info
+        monkeypatch.setattr(FakeServer, "info", lambda self: replace(info(self), backlog_bytes=100))
+    cut(made, first.address.host, replica.address.host)
+    made.advance(30)
+    made.heal()
+    assert replica.link_up
+    assert happened(made, e.ReplicaReconnected) == []
+
+
+def test_a_replaced_master_above_maxmemory_is_demoted() -> None:
+    made = deployment()
+    first = servers(made)[0]
+    first.limits.above_maxmemory, first.release, first.valkey = True, (7, 0), False
+    made.freeze(first.address)
+    made.advance(10)
+    made.thaw(first.address)
+    made.advance(3)
+    assert first.master == master(made).address
+
+
+# ---------------------------------------------------------------- waits
+
+
+def without_power(durable: int, mode: Persistence, stop: str = "power failure") -> Deployment:
+    """All hosts go down, and that of the master stays off."""
+    made = deployment(durable)
+    for server in servers(made):
+        server.disk.mode, server.disk.period_ms = mode, 1000
+    made.advance(15)
+    first, *replicas = servers(made)
+    for replica in replicas:
+        made.kill(replica.address, power=True)
+    if stop == "replicas first":
+        made.advance(4)
+    made.kill(first.address, power=True)
+    for sentinel in made.cluster.sentinels.values() if stop in ("power failure", "shutdown") else ():
+        sentinel.shut_down() if stop == "shutdown" else sentinel.crash(with_host=True)
+    made.advance(2)
+    for place in ("s2", "s3", *(replica.address for replica in replicas)):
+        made.restart(place)
+    return made
+
+
+@pytest.mark.parametrize(
+    ("mode", "stop", "waits"),
+    [
+        (Persistence.AOF, "power failure", False),
+        (Persistence.AOF, "servers only", False),
+        (Persistence.AOF, "replicas first", True),
+        (Persistence.AOF, "shutdown", True),
+        (Persistence.RDB, "power failure", True),
+    ],
+)
+def test_a_dead_master_is_waited_for_only_if_it_can_have_more_than_the_last_second(
+    mode: Persistence, stop: str, waits: bool
+) -> None:
+    took_s = until_writable(without_power(0, mode, stop), 60)
+    assert took_s > 20 if waits else took_s < DOWN_AFTER_S + 2
+
+
+def test_the_wait_of_durable_mode_says_when_it_ends_and_offers_no_rescue() -> None:
+    made = without_power(1, Persistence.AOF)
+    made.advance(DOWN_AFTER_S + 1)
+    found = report(made, "s2")
+    assert found.diagnosis.cause.code == "awaits-data"
+    assert 3 <= float(found.diagnosis.cause.fields["left"].split()[0]) <= 4.5
+    assert not found.diagnosis.needs_operator
+    assert "rescue" not in repr(found)
+    assert until_writable(made, 60) < 6
