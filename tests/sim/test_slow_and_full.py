@@ -18,6 +18,8 @@ both_modes = pytest.mark.parametrize("durable", [0, 1], ids=["default", "durable
 
 def deployment(durable: int = 0, **options) -> Deployment:
     made = Deployment(**{"down_after_s": DOWN_AFTER_S, "failover_timeout_s": 60, "durable": durable, **options})
+    for server in servers(made):
+        server.repl_timeout_ms = 60_000
     made.start_writing()
     made.advance(2)
     return made
@@ -142,20 +144,18 @@ def test_a_link_is_not_closed_for_a_process_that_stalls(durable: int, stalled: i
     assert happened(made, e.ReplicaReconnected) == []
 
 
-@pytest.mark.parametrize("obstacle", ["maxclients", "backlog"])
-def test_a_partitioned_link_is_kept_if_a_new_one_would_not_continue(obstacle: str, monkeypatch) -> None:
+@pytest.mark.parametrize("obstacle", ["maxclients", "backlog", None])
+def test_a_partitioned_link_is_kept_only_if_a_new_one_would_not_continue(obstacle: str, monkeypatch) -> None:
     made = deployment()
     first, replica, _ = servers(made)
     if obstacle == "maxclients":
         first.limits.at_maxclients = True
-    else:
+    elif obstacle == "backlog":
         info = FakeServer.info
         monkeypatch.setattr(FakeServer, "info", lambda self: replace(info(self), backlog_bytes=100))
     cut(made, first.address.host, replica.address.host)
     made.advance(30)
-    made.heal()
-    assert replica.link_up
-    assert happened(made, e.ReplicaReconnected) == []
+    assert replica.link_up == (obstacle is not None)
 
 
 def test_a_replaced_master_above_maxmemory_is_demoted() -> None:
@@ -218,3 +218,14 @@ def test_the_wait_of_durable_mode_says_when_it_ends_and_offers_no_rescue() -> No
     assert not found.diagnosis.needs_operator
     assert "rescue" not in repr(found)
     assert until_writable(made, 60) < 6
+
+
+def test_a_wait_for_a_loading_server_has_its_estimate() -> None:
+    made = without_power(1, Persistence.AOF)
+    servers(made)[0].restart(made.cluster.new_id(), loading_ms=60_000)
+    made.advance(DOWN_AFTER_S + 10)
+    observed = made._sentinel("s2").engine.observations.servers[made.name, made.servers[0]]
+    observed.info_text, observed.info_at_ms = b"\r\nloading_eta_seconds:45\r\n", made._sentinel("s2").clock_ms()
+    found = report(made, "s2")
+    assert found.diagnosis.step.endswith("(loading needs about 45 s more)")
+    assert "rescue" not in repr(found)

@@ -275,9 +275,10 @@ def _verdict(master: MasterReport) -> Text | None:
     if is_locked_out(master):
         return say("The master may be healthy, but this sentinel cannot check it.", BAD)
     if master.state != "ok":
-        if found is not None and found.needs_operator and not failover.possible:
+        is_temporary = all(one.code in TEMPORARY for one in failover.reasons)
+        if found is not None and found.needs_operator and not (failover.possible or is_temporary):
             return say("Failover is blocked.", BAD)
-        is_due = all(one.code in TEMPORARY for one in failover.reasons) and failover.successor != master.address
+        is_due = is_temporary and failover.successor != master.address
         return say(f"It is about to be replaced{successor}", POOR) if is_due else None
     if not failover.possible:
         return say("A failover would NOT work now.", BAD)

@@ -18,7 +18,7 @@ from trio_sentinel.model.diagnosis.causes import TEMPORARY, Diagnosis, codes, di
 from trio_sentinel.model.diagnosis.steps import NextStep, bring_back, joined, shown, step
 from trio_sentinel.model.peers import reach, silence
 from trio_sentinel.model.reasons.reason import LOGIN, Code, Reason, because, length, listed
-from trio_sentinel.model.reasons.wording import Step
+from trio_sentinel.model.reasons.wording import Phrase, Step
 from trio_sentinel.model.records.override_kinds import Drain, Pause
 from trio_sentinel.model.servers.comparison.replicas import profile_of
 from trio_sentinel.model.servers.data.ranking import awaited
@@ -56,6 +56,8 @@ def diagnose(s: Situation, master: Master, blockers: Sequence[Reason], problems:
         return None  # its successor is published
     rules = _while_down if master.s_down else _while_up
     found = next(rules(s, master, _by_code(blockers), _by_code(problems)), None)
+    if found is not None and not found.needs_operator and (left_ms := steps.loading_left_ms(s, master)):
+        found = replace(found, step=Phrase.LOADING_LEFT(step=found.step, left=length(left_ms)))
     return found and replace(found, outage=True)
 
 
@@ -215,9 +217,10 @@ def _without_replica(s: Situation, master: Master, cause: Reason) -> Diagnosis:
 
 def _waiting(s: Situation, master: Master, blockers: Reasons, why_down: Reason) -> Diagnosis:
     """Nothing blocks a failover for long."""
-    if (cause := blockers.get(Code.AWAITS_DATA.code)) and (better := awaited(s, master)) is not None:
+    better = None if s.confirmations(master) else awaited(s, master)
+    if (cause := blockers.get(Code.AWAITS_DATA.code)) and better is not None:
         return diagnosis(cause, bring_back(s, master, [better[0]]))
-    if cause := blockers.get(Code.COPYING.code):
+    if cause := _first(blockers, codes(Code.AWAITS_DATA, Code.COPYING)):
         return diagnosis(cause, step(Step.WAIT))
     if (down_ms := s.now_ms - (master.s_down_since_ms or s.now_ms)) > OVERDUE_MS:
         return diagnosis(because(Code.OVERDUE, since=length(down_ms)), step(Step.COMPARE_SENTINELS))

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import shlex
 from collections.abc import Iterable, Sequence
 from typing import Final
@@ -13,11 +14,12 @@ from trio_sentinel.model.reasons.reason import Reason, hint_about, listed, noted
 from trio_sentinel.model.reasons.wording import Note, Step
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master, SentinelState
-from trio_sentinel.model.values import Address
+from trio_sentinel.model.values import Address, Millis
 
 AND: Final = " && "
 """Joins the commands of a step that has several parts."""
 NEEDS_NOBODY: Final = frozenset({Step.WAIT, Step.WAIT_FOR_LOAD, Step.WAIT_FOR_SERVER, Step.WAIT_FOR_REPLICA})
+_LOADING_LEFT: Final = re.compile(rb"\nloading_eta_seconds:([0-9]{1,6})\r")
 REFUSED_WITHIN_MS: Final = 500
 """A host that is up refuses a connection sooner."""
 INSTALLED: Final = b"config_file:/var/lib/trio-sentinel-server/"
@@ -98,6 +100,14 @@ def _remedy(s: Situation, master: Master, address: Address) -> tuple[Step, str]:
     if s.now_ms - observed.last_ok_at_ms <= 2 * s.state.timing.ping_period_ms:
         return Step.WAIT_FOR_SERVER, ""
     return Step.WAKE_SERVER if _is_up(s, master, address.host) else Step.START_HOST, ""
+
+
+def loading_left_ms(s: Situation, master: Master) -> Millis:
+    """How long the slowest loading server still needs, by its own estimate; 0 if none has one."""
+    servers = (s.server(master, one) for one in (master.address, *master.replicas))
+    estimates = ((one, _LOADING_LEFT.search(one.info_text)) for one in servers if one.loading and one.command.open)
+    ends_ms = ((one.info_at_ms or 0) + 1000 * int(found[1]) for one, found in estimates if found)
+    return max((0, *(end_ms - s.now_ms for end_ms in ends_ms)))
 
 
 def _is_up(s: Situation, master: Master, host: str) -> bool:

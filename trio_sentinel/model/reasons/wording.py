@@ -215,6 +215,12 @@ class Code(enum.Enum):
     AWAITS_DATA = ("awaits-data",
         "{address} may have more data than any replica that could be promoted now. The failover waits {left} for it",
         "Start that server. To fail over now and risk data loss: SENTINEL FAILOVER {master}")
+    AWAITS_HOLDER = ("awaits-data/durable",
+        "Confirmed writes of the last second may be only on {servers}. The failover waits {left} more, then goes on",
+        "No action is needed")
+    AWAITS_LOAD = ("awaits-data/loading",
+        "Confirmed writes of the last second may be only on {servers}. The failover waits until loading has finished",
+        "No action is needed")
     RECENT_ATTEMPT = ("recent-attempt",
         "The last attempt was {ago} ago, and another one would fail now. It is retried in {left}, or as soon as it can "
         "succeed",
@@ -1040,6 +1046,7 @@ class Phrase(_Words):
     PAIR = "{one} and {other}"
     QUORUM_OF = "{quorum} for {sentinels}"
     NO_REPLICAS = "no replicas"
+    LOADING_LEFT = "{step} (loading needs about {left} more)"
 
     # ---- Why an address cannot be used
     NO_MACHINE = "it is a wildcard address"

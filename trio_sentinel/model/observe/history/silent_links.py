@@ -43,7 +43,7 @@ def note_replica(s: Situation, master: Master, replica: ServerObservation, link:
     is_linked = replica.master_link_up and s.follows(replica, master.address) and replica.replid == at_master.replid
     if not is_linked or replica.repl_offset >= link.master_offset:
         replica.silent_link = None
-    elif link.offset != replica.repl_offset:
+    elif link.offset != replica.repl_offset or s.now_ms - replica.info_asked_at_ms > ACKNOWLEDGED_MS:
         link.offset, link.since_ms = replica.repl_offset, s.now_ms
     elif at_master.info_asked_at_ms < link.since_ms + ACKNOWLEDGED_MS <= s.now_ms:
         at_master.polling.make_due()

@@ -19,7 +19,7 @@ from typing import Final
 from msgspec import Struct
 
 from trio_sentinel.model.observations import NEVER_MS, ServerObservation
-from trio_sentinel.model.reasons.reason import Code, Reason, because, listed, noted
+from trio_sentinel.model.reasons.reason import Code, Reason, because, length, listed, noted
 from trio_sentinel.model.reasons.wording import Note
 from trio_sentinel.model.servers import identity, zones
 from trio_sentinel.model.servers.data import positions, restarts
@@ -75,7 +75,7 @@ def choose(s: Situation, master: Master, detached: Collection[Address]) -> Choic
     """The choice among servers whose positions no longer change."""
     replicas, holders = s.confirmations(master), _holders(s, master, detached)
     conditions = _counted(holders, replicas)
-    if not detached or not rule.may_choose(conditions, replicas, waited=_has_waited(s, master, holders)):
+    if not detached or not rule.may_choose(conditions, replicas, waited=True):
         return Choice(None, _too_few(s, master, holders))
     away = [one for one in membership.everyone(s, master) if one not in detached]
     if len(away) > replicas and not fence.have_masters_stopped(s, master, detached):
@@ -84,7 +84,10 @@ def choose(s: Situation, master: Master, detached: Collection[Address]) -> Choic
     complete = _complete(s, master, detached)
     if not complete:
         return Choice(None, because(Code.DIVERGED, servers=listed([*map(str, detached)]), master=master.name))
-    return _best(s, master, detached, complete)
+    best, left_ms = _best(s, master, detached, complete), _waits_until_ms(s, master, holders) - s.now_ms
+    if best.address is not None and not rule.may_choose(conditions, replicas, waited=left_ms <= 0):
+        return Choice(None, _awaited(s, master, holders, left_ms))  # last, so that this refusal ends by itself
+    return best
 
 
 def _holders(s: Situation, master: Master, detached: Collection[Address]) -> dict[Address, Holder]:
@@ -110,15 +113,23 @@ def _counted(holders: Mapping[Address, Holder], replicas: int) -> list[Holder]:
     return [holder for one, holder in holders.items() for _ in range(membership.weight(one, replicas))]
 
 
-def _has_waited(s: Situation, master: Master, holders: Mapping[Address, Holder]) -> bool:
-    """Whether the missing servers have had their time to come back. It runs from when this sentinel saw the others:
-    after a partition, uptimes say nothing. For one that is connected again, it runs from the last sign of loading."""
+def _waits_until_ms(s: Situation, master: Master, holders: Mapping[Address, Holder]) -> Millis:
+    """When the missing servers have had their time to come back. It runs from when this sentinel saw the others: after
+    a partition, uptimes say nothing. For one that is connected again, it runs from the last sign of loading."""
     restarted = [s.server(master, one) for one, holder in holders.items() if holder is Holder.FROM_FILE]
     missing = [s.server(master, one) for one in membership.members(master) if holders.get(one) is Holder.MISSING]
     back = [one for one in missing if one.command.open]
     times_ms = [one.durability.seen_at_ms for one in (*restarted, *back)]
     times_ms += [one.last_ok_at_ms if one.loading else one.loading_changed_at_ms for one in back]
-    return all(s.now_ms - at_ms >= POWER_FAILURE_MS for at_ms in times_ms)
+    return max((at_ms + POWER_FAILURE_MS for at_ms in times_ms), default=0)
+
+
+def _awaited(s: Situation, master: Master, holders: Mapping[Address, Holder], left_ms: Millis) -> Reason:
+    missing = [one for one, holder in holders.items() if holder is Holder.MISSING]
+    servers = (s.server(master, one) for one in membership.members(master) if one in missing)
+    if loading := [str(one.address) for one in servers if one.loading and one.command.open]:
+        return because(Code.AWAITS_LOAD, servers=listed(loading))
+    return because(Code.AWAITS_HOLDER, servers=listed([*map(str, missing)]), left=length(left_ms))
 
 
 def _too_few(s: Situation, master: Master, holders: Mapping[Address, Holder]) -> Reason:
