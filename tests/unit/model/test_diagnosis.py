@@ -82,8 +82,10 @@ def test_a_running_replica_is_reconnected_instead_of_started() -> None:
     made.advance(10)
     for one in replicas:
         cut(made, master.address.host, one.address.host)
-    made.advance(8)
+    made.advance(4.5)
     assert report(made).next_step.startswith(Step.CHECK_LINK.text.partition("{")[0])
+    made.advance(5)
+    assert report(made).next_step.startswith(Step.RECONNECT.text.partition("{")[0])
 
 
 def test_a_server_that_is_loading_is_awaited_and_no_rescue_is_offered() -> None:

@@ -82,7 +82,9 @@ def test_probes() -> None:
 def test_the_promote_transaction_has_info_right_behind_it() -> None:
     order = server_commands.promote(None)
     assert lines(order) == ["MULTI", "SLAVEOF NO ONE", "CONFIG REWRITE", *KILLS, "EXEC", "INFO"]
-    assert order.expected == (Awaited.NOTHING,) * 6 + (Awaited.INFO,)
+    *ignored, executed, info = order.expected
+    assert (ignored, info) == ([Awaited.NOTHING] * 5, Awaited.INFO)
+    assert lines(server_commands.Order(*executed)) == [one for one in lines(order) if one not in ("MULTI", "EXEC")]
 
 
 def test_nobody_waits_for_the_file_of_a_server_that_keeps_its_clients() -> None:
@@ -132,7 +134,7 @@ def test_the_handover_and_what_follows_it() -> None:
     ]
     after = server_commands.kill_clients(None)
     assert lines(after) == ["MULTI", "CONFIG REWRITE", *KILLS, "CLIENT UNPAUSE", "EXEC"]
-    assert set(order.expected) == set(after.expected) == {Awaited.NOTHING}
+    assert set(order.expected) == set(after.expected[:-1]) == {Awaited.NOTHING}
     assert (len(order.expected), len(after.expected)) == (4, 6)
 
 
