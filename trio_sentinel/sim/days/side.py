@@ -37,17 +37,19 @@ IDLE_MS: Final = 25_000
 while it agrees on nothing."""
 ACKNOWLEDGED_MS: Final = 3000
 """A replica that the master has not heard for this long does not replicate."""
+SHARED_CAUSES = LOADING, NO_SENTINEL = "the master is loading", "no sentinel runs"
+"""These delay both sides."""
 
 
 @frozen(kw_only=True)
 class Wait:
-    """A second in which our side accepted no writes."""
+    """A second in which the named master accepted no writes, or was about to be replaced."""
 
     at_ms: int
     faults: str
     """Those that hit last."""
     cause: str
-    """In the words of the sentinels. It names a class of days, and never decides a verdict."""
+    """One of `SHARED_CAUSES`, or in the words of our sentinels. It never decides a verdict."""
 
 
 @frozen(kw_only=True)
@@ -138,7 +140,7 @@ class Side:
         self._unnamed.update(one.write for one in new if one.server is not master)
         if self._is_busy():
             self._busy_at_ms = self.world.now_ms
-        if self.set_up is not None and not (new and new[-1].server is master and self.schedule.has_master()):
+        if not (new and new[-1].server is master and self.schedule.has_master()):
             faults = " and ".join(sorted({fault.name for fault in self.schedule.last}))
             self._waits.append(Wait(at_ms=self.world.now_ms, faults=faults, cause=self._cause()))
 
@@ -208,10 +210,12 @@ class Side:
         """What the leader of a failover waits for, or else the diagnosis of the best informed sentinel."""
         master = named_master(self.cluster)
         if master.up and master.loading:
-            return "the master is loading"
+            return LOADING
         serve = "serve holds the master back; " if isinstance(master, ServedServer) and master.is_waiting else ""
         if not (running := self.cluster.each_up()):
-            return "no sentinel runs"
+            return NO_SENTINEL
+        if self.set_up is None:
+            return ""
 
         def rank(one: SimSentinel) -> tuple[bool, bool, int]:
             view = one.engine.state.masters[NAME]

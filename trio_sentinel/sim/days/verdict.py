@@ -10,7 +10,7 @@ from typing import Final
 from attrs import frozen
 
 from trio_sentinel.sim.days.day import Day, SetUp, draw_day
-from trio_sentinel.sim.days.side import MORNING_WRITE_MS, Outcome, Side
+from trio_sentinel.sim.days.side import MORNING_WRITE_MS, SHARED_CAUSES, Outcome, Side, Wait
 from trio_sentinel.sim.search.report import past_findings
 from trio_sentinel.sim.search.soaks import without_collector
 
@@ -45,7 +45,7 @@ class Verdict:
     protection: Protection | None
     faults: str
     cause: str
-    """What had hit last, and what our sentinels waited for, during most of the time in which only stock had writes."""
+    """What had hit last, and what our sentinels waited for, during most of the time by which they were slower."""
     broken: str | None
     """A safety property that our side broke, or an error on either side."""
 
@@ -98,9 +98,8 @@ def judge(set_up: SetUp, ours: Outcome, stock: Outcome) -> Verdict:
     """Compare both sides until the later one has ended."""
     until_ms = max(ours.ended_at_ms, stock.ended_at_ms)
     our_outages, stock_outages = ours.outages(until_ms), stock.outages(until_ms)
-    waits = [one for one in ours.waits if _is_within(one.at_ms, our_outages)]
-    excess = [one for one in waits if not _is_within(one.at_ms, stock_outages)] or waits
-    faults, cause = next(iter(Counter((one.faults, one.cause) for one in excess).most_common(1)), (("", ""), 0))[0]
+    excess = _excess(_within(ours.waits, our_outages), _within(stock.waits, stock_outages))
+    faults, cause = max(excess, key=excess.__getitem__, default=("", ""))
     return Verdict(
         seed=ours.report.options.seed,
         set_up=set_up,
@@ -115,8 +114,22 @@ def judge(set_up: SetUp, ours: Outcome, stock: Outcome) -> Verdict:
     )
 
 
-def _is_within(at_ms: int, outages: Sequence[tuple[int, int]]) -> bool:
-    return any(begin <= at_ms <= end for begin, end in outages)
+def _within(waits: Sequence[Wait], outages: Sequence[tuple[int, int]]) -> list[Wait]:
+    return [one for one in waits if any(begin <= one.at_ms <= end for begin, end in outages)]
+
+
+def _excess(ours: Sequence[Wait], stock: Sequence[Wait]) -> Counter[tuple[str, str]]:
+    """The seconds for which our side waited longer after the same faults, by those and the cause. Clock times cannot be
+    compared, because a fault may have waited for a master."""
+
+    def kind(wait: Wait) -> tuple[str, str]:
+        return wait.faults, wait.cause if wait.cause in SHARED_CAUSES else ""
+
+    spare, excess = Counter(map(kind, stock)), Counter[tuple[str, str]]()
+    for wait in ours:
+        spare[kind(wait)] -= 1
+        excess[wait.faults, wait.cause] += spare[kind(wait)] < 0
+    return excess
 
 
 def _protection(ours: Outcome, stock: Outcome) -> Protection | None:
