@@ -322,6 +322,14 @@ class ProcessesChanged(Struct, frozen=True, kw_only=True):
     processes: tuple[Process, ...]
 
 
+class PersistenceChanged(Struct, frozen=True, kw_only=True):
+    """The set of servers that have their data only in memory changed."""
+
+    durable: ClassVar[bool] = False
+    subject: Subject
+    memory_only: tuple[Address, ...]
+
+
 class DataLossAssessed(Struct, frozen=True, kw_only=True):
     """A resynced, restarted or replaced server was checked for data loss."""
 
@@ -822,6 +830,7 @@ Event: TypeAlias = (
     | HistoryFound
     | InSyncChanged
     | HoldersChanged
+    | PersistenceChanged
     | ProcessesChanged
     | DataLossAssessed
     | RebootOver
@@ -878,6 +887,7 @@ SAVED_SOON: frozenset[type[Event]] = frozenset(
         HistoryFound,
         InSyncChanged,
         HoldersChanged,
+        PersistenceChanged,
         ProcessesChanged,
         StandingOrderExpired,
     }

@@ -265,6 +265,11 @@ def _processes_changed(state: SentinelState, event: e.ProcessesChanged) -> None:
     master.ledger = replace(master.ledger, processes=event.processes)
 
 
+def _persistence_changed(state: SentinelState, event: e.PersistenceChanged) -> None:
+    master = _master(state, event)
+    master.ledger = replace(master.ledger, memory_only=event.memory_only)
+
+
 def _reboot_over(state: SentinelState, event: e.RebootOver) -> None:
     _master(state, event).rebooting_since_ms = None
 
@@ -509,6 +514,7 @@ EVOLVE: dict[type[e.Event], Callable[[SentinelState, Any], None]] = {
     e.HistoryFound: _history_found,
     e.InSyncChanged: _in_sync_changed,
     e.HoldersChanged: _holders_changed,
+    e.PersistenceChanged: _persistence_changed,
     e.ProcessesChanged: _processes_changed,
     e.DataLossAssessed: _nothing,
     e.RebootOver: _reboot_over,

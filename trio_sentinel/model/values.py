@@ -312,6 +312,8 @@ class InfoReading(Struct, frozen=True, kw_only=True):
     """Valkey's ``availability-zone``."""
     loaded_keys: int | None = None
     """How many keys it loaded from its last snapshot (`rdb_last_load_keys_loaded`, since Redis 7.0)."""
+    has_no_file: bool = False
+    """Whether it is known to have neither loaded nor written any data, and to have no append-only file."""
     changes: tuple[int, int] | None = None
     """`rdb_last_save_time` and `rdb_changes_since_last_save`. While both stay the same, it applies no write."""
     syncing: bool = False

@@ -22,6 +22,7 @@ from trio_sentinel.model.observations import Observations, ServerObservation, la
 from trio_sentinel.model.reasons.reason import Code, Reason
 from trio_sentinel.model.servers.comparison import replicas as comparison
 from trio_sentinel.model.servers.comparison.rules import Difference
+from trio_sentinel.model.servers.data.power_failures import is_wiped
 from trio_sentinel.model.servers.problems import problems_of
 from trio_sentinel.model.state import PHASE_WORDS, Master, Peer, Replica, SentinelState
 from trio_sentinel.model.values import Address, Millis, Role
@@ -55,6 +56,8 @@ class ReplicaReport(Struct, frozen=True, kw_only=True):
     version: str | None = None
     differences: tuple[Difference, ...] = ()
     """How it differs from the master, worst first. All but minor differences are also in `reasons` or `problems`."""
+    wiped: bool = False
+    """Whether it had its data only in memory, and seems to have lost power together with this sentinel."""
 
 
 class SentinelReport(Struct, frozen=True, kw_only=True):
@@ -371,6 +374,7 @@ def _replica(
         problems=outlook.problems,
         version=_version(observed),
         differences=outlook.differences,
+        wiped=observed is not None and is_wiped(observations, master, observed),
     )
 
 

@@ -248,16 +248,17 @@ class Journal:
 
     async def _remember(self, store: JournalStore) -> None:
         """Tell who was a master before: such a server may come back as one. And recall the last stop and losses."""
-        stops = [one for one in await self._in_thread(partial(store.entries, None, None, 1)) if one.event == STOPPED]
-        for entry in stops:
-            self._reader.read(entry, self._state.my_id)
-            self._keep([*map(self._reader.with_offline_time, self._records.values())])  # they may have ended by now
+        was_killed = False
+        for entry in await self._in_thread(partial(store.entries, None, None, 1)):
+            if not (was_killed := entry.event != STOPPED):
+                self._reader.read(entry, self._state.my_id)
+                self._keep([*map(self._reader.with_offline_time, self._records.values())])  # they may have ended by now
         for entry in await self._in_thread(partial(store.data_losses, None, MAX_LIMIT)):
             self._keep_loss(entry)
         records = await self._in_thread(partial(store.failovers, None, MAX_LIMIT))
         old = {(record.master, record.old_address) for record in records if record.old_address is not None}
         masters = tuple((name, address) for name, text in sorted(old) if (address := Address.read(text)))
-        self.on_remembered(FormerMasters(masters, was_shut_down=bool(stops)))
+        self.on_remembered(FormerMasters(masters, was_killed))
 
     def _begin(self, found: OpenedJournal, path: str) -> None:
         before, self._saved = self._saved, found.last_id

@@ -57,6 +57,10 @@ class Replica:
     reported_offset: int = 0
     """Its offset when a sentinel last asked, if it does not answer itself."""
     drained: bool = False
+    loading_left_s: int = 0
+    """Its own estimate, while it is loading."""
+    wiped: bool = False
+    """Whether a sentinel reports that it had no file, and has lost power."""
     away_s: float | None = None
     """If the sentinel does not reach it: for how long."""
 
@@ -77,6 +81,7 @@ def replica_of_info(address: Address, info: Fields) -> Replica:
         point=Point(str(info.get("master_replid", "")), number(info, "slave_repl_offset")),
         replid2=(str(info.get("master_replid2")), until) if until > 0 else None,
         loading=info.get("loading") == "1",
+        loading_left_s=number(info, "loading_eta_seconds"),
         full_sync=info.get("master_sync_in_progress") == "1",
         has_keys=any(name.startswith("db") and name[2:].isdecimal() for name in info),
     )
@@ -172,6 +177,8 @@ def _lead_over_nothing(standing: Standing, replica: Replica, mine: Point) -> Lea
     its = None if replica.loading or replica.is_master else replica.point
     if its is not None and mine.replid and its.replid == mine.replid and its.offset <= mine.offset:
         return Lead.NONE  # the keys were deleted on purpose
+    if replica.wiped and not replica.answers:
+        return Lead.POSSIBLE  # if it is only partitioned
     if replica.has_keys is not False or replica.loading:
         return Lead.CERTAIN
     could_take_over = is_in_sync(standing, replica) and not standing.paused
@@ -311,9 +318,19 @@ def next_step(
     better = max(leads, key=lambda one: (leads[one], bool(one.has_keys)))
     if since_s is None or leads[better] is Lead.CERTAIN:
         since_s = now_s
-    limit_s = timeout_s if better.away_s is None else min(timeout_s, AWAY_S)
-    if leads[better] is Lead.POSSIBLE and now_s - since_s >= limit_s:
+    limit_s = _limit_s(standing, better, saved, timeout_s)
+    # A wait for replicas that will still be loading at its end would only delay this server's own load.
+    if leads[better] is Lead.POSSIBLE and now_s - since_s + min(one.loading_left_s for one in leads) >= limit_s:
         return Start(master=None, waited_s=limit_s)
     return AwaitReplica(
         replica=better, lead=leads[better], since_s=since_s, requests_failover=may_force(standing, leads)
     )
+
+
+def _limit_s(standing: Standing, replica: Replica, saved: Saved, timeout_s: float) -> float:
+    """How long to wait for a replica that may have more."""
+    if replica.away_s is None:
+        return timeout_s
+    if saved.any:
+        return min(timeout_s, AWAY_S)
+    return timeout_s + standing.down_after_ms / 1000  # the other side of a partition has replaced this master by then

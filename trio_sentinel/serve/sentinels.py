@@ -22,7 +22,7 @@ from trio_sentinel.model.observations import is_login_error
 from trio_sentinel.model.reasons.reason import Code, Reason
 from trio_sentinel.model.values import Address
 from trio_sentinel.reports.standing import OrderReport, OrdersReport
-from trio_sentinel.reports.status import StatusReport
+from trio_sentinel.reports.status import MasterReport, StatusReport
 from trio_sentinel.serve.rules import (
     Replica,
     Standing,
@@ -119,6 +119,8 @@ class Sentinels:
             found += map(replica_of_sentinel, list(listed.values())[len(asked) :])
             overrides = _overrides(answers[2])
             drains = {one.order.removeprefix("drain ") for one in overrides if one.kind == "drain"}
+            wiped = {one.address for report in _explained_masters(answers[3]) for one in report.replicas if one.wiped}
+            found = [evolve(one, wiped=str(one.address) in wiped) for one in found]
             return standing_of(
                 master,
                 (evolve(one, drained=not drains.isdisjoint((one.address.host, str(one.address)))) for one in found),
@@ -286,12 +288,14 @@ async def wait_named(sentinels: Sentinels, *, other_than: Address | None = None)
 
 def _is_durable(reply: Any) -> bool:
     """Whether the reply to SENTINEL EXPLAIN shows durable mode."""
+    return any(one.durable for one in _explained_masters(reply))
+
+
+def _explained_masters(reply: Any) -> tuple[MasterReport, ...]:
     try:
-        return not isinstance(reply, ErrorText) and any(
-            one.durable for one in documents.read(StatusReport, reply).masters
-        )
+        return () if isinstance(reply, ErrorText) else documents.read(StatusReport, reply).masters
     except ValidationError:
-        return False
+        return ()
 
 
 def _overrides(reply: Any) -> tuple[OrderReport, ...]:

@@ -66,7 +66,7 @@ def _warning_for(start: Start, name: str) -> str:
     if start.blocked_by_pause:
         return blocked_by_pause(name)
     if start.waited_s is not None:
-        return f"No replica took over within {start.waited_s:g} s: this server continues with its own data"
+        return f"No replica can take over within {start.waited_s:g} s: this server continues with its own data"
     return "This master has no data and no known replicas. Starting it empty" if start.lost_data else ""
 
 

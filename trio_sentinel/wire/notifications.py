@@ -360,6 +360,7 @@ TABLE: Final[dict[type[e.Event], _Row]] = {
     e.HistoryFound: _history_found,
     e.InSyncChanged: _not_published,
     e.HoldersChanged: _not_published,
+    e.PersistenceChanged: _not_published,
     e.ProcessesChanged: _not_published,
     e.DataLossAssessed: _data_loss,
     e.RebootOver: _not_published,

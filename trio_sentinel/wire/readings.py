@@ -55,6 +55,7 @@ _AOF_PENDING_KEY: Final = b"\r\naof_buffer_length:"
 _REMOVED_KEYS: Final = (b"\r\nrdb_last_load_keys_expired:", b"\r\nexpired_keys:", b"\r\nevicted_keys:")
 _REWRITE_KEYS: Final = (b"\r\naof_rewrite_in_progress:", b"\r\naof_rewrite_scheduled:")
 _LOADED_KEY: Final = b"\r\nrdb_last_load_keys_loaded:"
+_SAVES_KEY: Final = b"\r\nrdb_saves:"
 _SAVED_KEY: Final = b"\r\nrdb_last_save_time:"
 _CHANGES_KEY: Final = b"\r\nrdb_changes_since_last_save:"
 _FULL_SYNCS_KEY: Final = b"\r\nsync_full:"
@@ -155,7 +156,7 @@ def _reading(
     host = fields.get(b"master_host")
     until = _number(fields.get(b"second_repl_offset"))
     persistence = text.find(_LOADING_KEY)
-    aof_bytes = _persisted(text, persistence, _AOF_KEY)
+    aof_bytes, loaded_keys = _persisted(text, persistence, _AOF_KEY), _persisted(text, persistence, _LOADED_KEY)
     saved, changes = _persisted(text, persistence, _SAVED_KEY), _persisted(text, persistence, _CHANGES_KEY)
     first_byte = _number(fields.get(b"repl_backlog_first_byte_offset"))
     keys, expiring_keys = _keys(text)
@@ -185,7 +186,8 @@ def _reading(
         good_replicas=_number(fields.get(b"min_slaves_good_slaves")),
         has_config_file=text.find(_NO_CONFIG_FILE, 0, SERVER_SECTION) < 0,
         zone=_zone(text),
-        loaded_keys=_persisted(text, persistence, _LOADED_KEY),
+        loaded_keys=loaded_keys,
+        has_no_file=aof_bytes is None and loaded_keys == 0 and _persisted(text, persistence, _SAVES_KEY) == 0,
         changes=None if saved is None or changes is None else (saved, changes),
         syncing=fields.get(b"master_sync_in_progress") == b"1",
         full_syncs=None if host is not None else _persisted(text, persistence, _FULL_SYNCS_KEY),

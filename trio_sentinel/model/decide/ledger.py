@@ -4,7 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from trio_sentinel.model.events import Event, HistoryFound, HoldersChanged, InSyncChanged, ProcessesChanged
+from trio_sentinel.model.events import (
+    Event,
+    HistoryFound,
+    HoldersChanged,
+    InSyncChanged,
+    PersistenceChanged,
+    ProcessesChanged,
+)
 from trio_sentinel.model.observations import NEVER_SYNCED_MS, ServerObservation
 from trio_sentinel.model.records.ledger import Point, ancestry
 from trio_sentinel.model.servers import identity
@@ -26,6 +33,8 @@ def hear_info(s: Situation, master: Master, observed: ServerObservation, reading
         return
     if s.confirmations(master) and (processes := membership.processes(master, observed)) != master.ledger.processes:
         yield ProcessesChanged(subject=s.state.subject_of_master(master), processes=processes)
+    if reading.has_no_file != (observed.address in master.ledger.memory_only) and master.ledger.entries:
+        yield from _record_persistence(s, master, observed, reading)
     if observed.is_configured_master and observed.data.as_master:
         yield from _record_holders(s, master, observed, reading)
     if s.confirmations(master) and master.ledger.entries and not fence.is_writable(s, master, observed):
@@ -80,6 +89,16 @@ def _record_replicas(s: Situation, master: Master, head: Point, reading: InfoRea
     now = {one.address: before.get(one.address, one.point) for one in left}
     if now.keys() != before.keys():
         yield InSyncChanged(subject=s.state.subject_of_master(master), out_of_sync=tuple(now.items()), head=head.offset)
+
+
+def _record_persistence(
+    s: Situation, master: Master, observed: ServerObservation, reading: InfoReading
+) -> Iterator[Event]:
+    """A server has written its first file, or has none. An empty one may be about to load or receive one."""
+    if reading.keys or not reading.has_no_file:
+        servers = {*master.ledger.memory_only} ^ {observed.address}
+        memory_only = tuple(sorted(servers.intersection(membership.members(master))))
+        yield PersistenceChanged(subject=s.state.subject_of_master(master), memory_only=memory_only)
 
 
 def _record_holders(s: Situation, master: Master, observed: ServerObservation, reading: InfoReading) -> Iterator[Event]:

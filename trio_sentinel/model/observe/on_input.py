@@ -178,7 +178,7 @@ def _master_stopped(s: Situation, heard: i.MasterStopped) -> tuple[str, ...] | N
 
 
 def _former_masters(s: Situation, heard: i.FormerMasters) -> None:
-    s.observations.was_shut_down = heard.was_shut_down
+    s.observations.was_killed = heard.was_killed
     for name, address in heard.addresses:
         observed = s.observations.servers.get((name, address))
         if observed is not None:

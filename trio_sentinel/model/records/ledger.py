@@ -74,6 +74,8 @@ class Ledger(Struct, frozen=True):
     """Durable mode: the tools with port 0 that may have confirmed a write which W replicas do not have yet."""
     processes: tuple[Process, ...] = ()
     """Durable mode: the last known process of each server."""
+    memory_only: tuple[Address, ...] = ()
+    """The servers that had nothing on disk when they last had keys."""
 
     @property
     def replids(self) -> tuple[str, ...]:

@@ -548,6 +548,11 @@ class Node:
         return (self.data.commands - self._rewrite.data.commands) * WRITE_BYTES
 
     @property
+    def has_dumped(self) -> bool:
+        """Whether ``rdb_saves`` is above 0."""
+        return self._dumped_at_ms > self.started_at_ms or self.disk.survives(power_failure=True)
+
+    @property
     def changes(self) -> tuple[int, int]:
         """``rdb_last_save_time`` and ``rdb_changes_since_last_save``"""
         return self._dumped_at_ms // 1000, self._unsaved_changes

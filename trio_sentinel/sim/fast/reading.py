@@ -104,6 +104,7 @@ def reading(server: FakeServer, shown: Shown) -> InfoReading:
         good_replicas=server.good_replicas() if server.min_replicas else None,
         full_syncs=server.limits.full_syncs if counts_syncs else None,
         loaded_keys=server.loaded_keys,
+        has_no_file=shown.aof_bytes is None and not (server.loaded_keys or server.has_dumped),
         changes=shown.changes if following else server.changes,
         acknowledged_offset=shown.acknowledged_offset,
         backlog_from=shown.backlog_from,

@@ -110,7 +110,7 @@ class SimSentinel:
         """Names that are being resolved."""
         self._said: dict[str, tuple[Hello, Hello]] = {}
         """The last hello about each master, without and with the address of this process."""
-        self.started_at_ms, self.was_shut_down = 0, False
+        self.started_at_ms, self.was_killed = 0, False
         self._saver = Saver(self)
 
     @property
@@ -166,7 +166,7 @@ class SimSentinel:
         self._carry_out(self._begin())
         self._plan_timer()
         if isinstance(self.engine, Engine):
-            self.feed(i.FormerMasters(self._journal(), self.was_shut_down))
+            self.feed(i.FormerMasters(self._journal(), self.was_killed))
 
     def _journal(self) -> tuple[tuple[str, Address], ...]:
         """Who was a master before the start, as the daemon reads it in its journal."""
@@ -216,13 +216,13 @@ class SimSentinel:
         """SIGTERM, which the journal records."""
         if self.up:
             self.crash()
-            self.was_shut_down = True
+            self.was_killed = False
 
     def crash(self, *, with_host: bool = False) -> None:
         """The process ends. Everything that is not on disk is lost."""
         if not self.up:
             return
-        self.was_shut_down = False
+        self.was_killed = True
         self.checker.ended(self)
         self.up, self.frozen, self.planned_crash = False, False, None
         self.host_up = not with_host

@@ -10,6 +10,7 @@ from attrs import define
 from trio_sentinel.model import inputs as i
 from trio_sentinel.model.records.ledger import Point
 from trio_sentinel.model.records.override_kinds import Drain
+from trio_sentinel.model.servers.data.power_failures import is_wiped
 from trio_sentinel.model.state import Master
 from trio_sentinel.model.values import Address
 from trio_sentinel.serve.rules import (
@@ -271,6 +272,9 @@ class ServedServer(FakeServer):
                 replid2=server.stream.former,
                 has_keys=bool(info.keys),
                 loading=server.loading,
+                loading_left_s=0
+                if (load := server.load) is None
+                else (load.began_ms + load.length_ms - self.world.now_ms) // 1000,
                 full_sync=server.syncing,
                 drained=drained,
             )
@@ -286,5 +290,6 @@ class ServedServer(FakeServer):
             priority=observed.priority,
             reported_offset=observed.repl_offset,
             drained=drained,
+            wiped=is_wiped(sentinel.engine.observations, master, observed),
             away_s=(sentinel.clock_ms() - observed.last_ok_at_ms) / 1000 if away else None,
         )

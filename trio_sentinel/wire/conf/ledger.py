@@ -6,12 +6,13 @@
     # trio-sentinel superseded: NAME HOST PORT REPLICA-HOST REPLICA-PORT
     # trio-sentinel reader: NAME HOST PORT TOOL-HOST 0
     # trio-sentinel process: NAME HOST PORT SERVER-HOST SERVER-PORT RUN-ID caught-up|restarted
+    # trio-sentinel memory only: NAME HOST PORT SERVER-HOST SERVER-PORT
 
 1. They are comments, which redis-sentinel and valkey-sentinel keep and ignore. These read a line in pieces of 1024
    bytes, so it must be shorter (as in ``wire/overrides.py``): the oldest IDs are left out.
 2. They hold for one address of the master. If an operator or another program has changed that since, they are ignored.
 3. The first line is all that format 2 has. It says which entries there are, and the second one adds to them.
-4. Earlier versions keep the last three unchanged. So a replica is superseded only while it is also out of sync.
+4. Earlier versions keep the last four unchanged. So a replica is superseded only while it is also out of sync.
 """
 
 from __future__ import annotations
@@ -29,7 +30,7 @@ from trio_sentinel.wire import lexer
 from trio_sentinel.wire.resp import decode
 
 IDS, TIMELINE, OUT_OF_SYNC = "replication ids", "timeline", "out of sync"
-SUPERSEDED, READER, PROCESS = "superseded", "reader", "process"
+SUPERSEDED, READER, PROCESS, MEMORY_ONLY = "superseded", "reader", "process", "memory only"
 CAUGHT_UP, RESTARTED = "caught-up", "restarted"
 _ID: Final = "[0-9a-f]{40}"
 _NUMBER: Final = "-?[0-9]{1,20}"
@@ -38,6 +39,7 @@ _FORMS: Final = {
     TIMELINE: re.compile(f"{_NUMBER}( {_ID}:{_NUMBER}(:{_ID}:{_NUMBER}:{_NUMBER})?)+"),
     OUT_OF_SYNC: re.compile(f"[^ ]+ [0-9]{{1,5}}( {_ID} {_NUMBER})?"),
     SUPERSEDED: re.compile("[^ ]+ [0-9]{1,5}"),
+    MEMORY_ONLY: re.compile("[^ ]+ [0-9]{1,5}"),
     READER: re.compile("[^ ]+ 0"),
     PROCESS: re.compile(f"[^ ]+ [0-9]{{1,5}} [^ ]+ ({CAUGHT_UP}|{RESTARTED})"),
 }
@@ -68,7 +70,8 @@ def lines(master: MasterSnapshot) -> Iterator[tuple[str, str, bytes]]:
     for address, point in ledger.out_of_sync:
         has = point if point is not None and point.replid else ()
         wanted.append((OUT_OF_SYNC, [*map(str, (*address, *has))], []))
-    for kind, addresses in ((SUPERSEDED, ledger.superseded), (READER, ledger.readers)):
+    lists = {SUPERSEDED: ledger.superseded, READER: ledger.readers, MEMORY_ONLY: ledger.memory_only}
+    for kind, addresses in lists.items():
         wanted += [(kind, [*map(str, address)], []) for address in addresses]
     for address, run_id, has_caught_up in ledger.processes:
         wanted.append((PROCESS, [*map(str, address), run_id, CAUGHT_UP if has_caught_up else RESTARTED], []))
@@ -116,8 +119,8 @@ def _with_ledger(master: MasterSnapshot, comments: Sequence[Comment]) -> MasterS
     if not histories or [*entries][-1:] != [histories[-1]]:  # a version without the ledger has run on this file since
         return replace(master, histories=histories)
     out_of_sync = tuple([_replica(*one.words) for one in comments if one.kind == OUT_OF_SYNC])
-    superseded, readers = (
-        [_replica(*one.words)[0] for one in comments if one.kind == kind] for kind in (SUPERSEDED, READER)
+    superseded, readers, memory_only = (
+        [_replica(*one.words)[0] for one in comments if one.kind == kind] for kind in (SUPERSEDED, READER, MEMORY_ONLY)
     )
     ledger = Ledger(
         entries=tuple([entries.get(replid, Entry(replid, 0)) for replid in histories]),
@@ -125,6 +128,7 @@ def _with_ledger(master: MasterSnapshot, comments: Sequence[Comment]) -> MasterS
         head=int(head),
         superseded=tuple([address for address, _ in out_of_sync if address in superseded]),
         readers=tuple(sorted(readers)),
+        memory_only=tuple(sorted(memory_only)),
         processes=tuple(sorted(_process(*one.words) for one in comments if one.kind == PROCESS)),
     )
     return replace(master, histories=histories, ledger=ledger)

@@ -60,20 +60,6 @@ def is_in_sync(s: Situation, master: Master, replica: Replica) -> bool:
     return reached >= (last.offset if last is not None and last.replid == ledger.newest else ledger.head)
 
 
-def lacks_only_last_second(s: Situation, master: Master, replica: Replica) -> bool:
-    """Whether a replica was in sync until it failed together with the master, and has restarted from its append-only
-    file. The master's own file is then no better, except by chance. A dump may be minutes older than another."""
-    observed, at_master = s.server(master, replica.address), s.server(master)
-    start = observed.file_start
-    if start is None or not start.has_only_file or start.entry.epoch < master.config_epoch:
-        return False
-    if is_recorded_out_of_sync(master, replica):
-        return False
-    if at_master.info_at_ms is None and at_master.data is None:  # this sentinel has failed with them ...
-        return not s.observations.was_shut_down  # ... unless the hosts were shut down, perhaps one after the other
-    return observed.stopped_at_ms is not None and at_master.last_ok_at_ms - observed.stopped_at_ms <= LINK_MARGIN_MS
-
-
 def is_in_backlog(reading: InfoReading, behind: int) -> bool:
     """Whether a replica that is `behind` the master by so many bytes could reconnect without a full resynchronisation.
     The stream grows until it is back, so half of the backlog is a reserve."""

@@ -22,7 +22,7 @@ from trio_sentinel.model.records.override_kinds import Drain
 from trio_sentinel.model.servers import identity, overrides, role_changes, zones
 from trio_sentinel.model.servers.comparison import replicas as comparison
 from trio_sentinel.model.servers.comparison.rules import LAG_BYTES
-from trio_sentinel.model.servers.data import positions
+from trio_sentinel.model.servers.data import positions, power_failures
 from trio_sentinel.model.servers.problems import denied_commands, refusal
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master, Replica
@@ -237,6 +237,8 @@ def _lacks_data(s: Situation, master: Master, replica: Replica) -> bool:
         return False
     if s.server(master).keys == 0 and not any(s.server(master, address).keys for address in master.replicas):
         return False
+    if power_failures.is_everything_wiped(s, master) and not positions.is_recorded_out_of_sync(master, replica):
+        return False
     follows = replica.role is Role.REPLICA and not positions.follows_another(s, master, observed)
     return not (follows and positions.is_in_sync(s, master, replica))
 
@@ -366,7 +368,8 @@ def _may_have_more(s: Situation, master: Master, ranking: Ranking, best: Replica
     """A wait needs a gain: it is not worth the last second of a power failure."""
     eligible = [master.replicas[one] for one in (best.address, *ranking.behind)]
     in_sync = any(
-        positions.is_in_sync(s, master, one) or positions.lacks_only_last_second(s, master, one) for one in eligible
+        positions.is_in_sync(s, master, one) or power_failures.lacks_only_last_second(s, master, one)
+        for one in eligible
     )
     if not in_sync and master.role is Role.MASTER and not s.server(master).foreign_reason:
         yield master.address
