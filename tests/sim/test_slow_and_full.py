@@ -172,11 +172,12 @@ def test_a_replaced_master_above_maxmemory_is_demoted() -> None:
 # ---------------------------------------------------------------- waits
 
 
-def without_power(durable: int, mode: Persistence, stop: str = "power failure") -> Deployment:
+def without_power(durable: int, mode: Persistence, stop: str = "power failure", of_master=None) -> Deployment:
     """All hosts go down, and that of the master stays off."""
     made = deployment(durable)
     for server in servers(made):
-        server.disk.mode, server.disk.period_ms = mode, 1000
+        server.disk.mode, server.disk.period_ms = (of_master or mode) if server.master is None else mode, 1000
+        server.disk.file = None
     made.advance(15)
     first, *replicas = servers(made)
     for replica in replicas:
@@ -207,6 +208,19 @@ def test_a_dead_master_is_waited_for_only_if_it_can_have_more_than_the_last_seco
 ) -> None:
     took_s = until_writable(without_power(0, mode, stop), 60)
     assert took_s > 20 if waits else took_s < DOWN_AFTER_S + 2
+
+
+def test_an_empty_replica_is_promoted_if_a_power_failure_has_left_no_data_anywhere() -> None:
+    assert until_writable(without_power(0, Persistence.NONE), 60) > 20
+
+
+@pytest.mark.parametrize(
+    ("stop", "of_master"), [("servers only", None), ("shutdown", None), ("power failure", Persistence.RDB)]
+)
+def test_an_empty_replica_is_not_promoted_while_the_master_may_have_data(stop: str, of_master) -> None:
+    made = without_power(0, Persistence.NONE, stop, of_master)
+    made.advance(120)
+    assert happened(made, e.PromotionSent) == []
 
 
 def test_the_wait_of_durable_mode_says_when_it_ends_and_offers_no_rescue() -> None:

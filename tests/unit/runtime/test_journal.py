@@ -321,3 +321,16 @@ async def test_a_failover_that_ends_before_the_file_is_open_gets_the_time_of_the
         await one.wait_kept(2)
     (record,) = one.store.records.values()
     assert record.offline_ms == pytest.approx(23_000, abs=2000)
+
+
+@pytest.mark.parametrize(("last", "was_killed"), [(None, False), (STOPPED, False), (STARTED, True)])
+async def test_the_last_entry_shows_whether_the_sentinel_was_killed(quick: None, last: str, was_killed: bool) -> None:
+    one, remembered = Recorder(), []
+    one.journal.on_remembered = remembered.append
+    if last is not None:
+        one.store.kept[1] = JournalEntry(id=1, at=datetime(2026, 12, 17, tzinfo=UTC), event=last)
+    async with running(one):
+        one.hear(1)
+        while not remembered:
+            await trio.sleep(0.01)
+    assert remembered[0].was_killed is was_killed

@@ -11,10 +11,13 @@ from trio_sentinel.serve.rules import (
     Lead,
     Replica,
     Standing,
+    Start,
+    Vote,
     can_take_over,
     lead_of,
     master_has,
     may_force,
+    next_step,
     replica_of_info,
     replica_of_sentinel,
     standing_of,
@@ -53,6 +56,24 @@ def test_after_a_power_failure_of_all_the_master_has_most() -> None:
 )
 def test_a_master_without_data_never_overwrites_a_replica_that_has_or_may_have_some(replica: Replica) -> None:
     assert lead(replica, Saved(any=False)) is Lead.CERTAIN
+
+
+def starts_after(replica: Replica, saved: Saved, waited_s: float) -> bool:
+    standing = Standing(address=MASTER, down_after_ms=5000, replicas=(replica,))
+    return isinstance(
+        next_step(standing, saved, votes=[Vote(master=MASTER)], now_s=waited_s, since_s=0, timeout_s=60), Start
+    )
+
+
+def test_a_replica_that_had_no_file_and_has_lost_power_is_not_awaited_forever() -> None:
+    wiped, nothing = evolve(AWAY, wiped=True), Saved(any=False)
+    assert [starts_after(wiped, nothing, waited_s) for waited_s in (64, 65)] == [False, True]
+    assert not starts_after(AWAY, nothing, 3600)
+
+
+def test_a_replica_that_will_still_be_loading_when_the_wait_ends_is_not_awaited() -> None:
+    loading = evolve(STARTED, loading=True)
+    assert [starts_after(evolve(loading, loading_left_s=left_s), DUMP, 2) for left_s in (50, 170)] == [False, True]
 
 
 def test_at_the_very_first_start_the_master_does_not_wait() -> None:

@@ -86,6 +86,20 @@ def test_keys_are_counted_in_all_databases(section: bytes, keys: int | None) -> 
     assert readings.info(MASTER + b"\r\n" + section).keys == keys
 
 
+@pytest.mark.parametrize(
+    ("lines", "has_no_file"),
+    [
+        (b"rdb_saves:0\r\nrdb_last_load_keys_loaded:0", True),
+        (b"rdb_saves:1\r\nrdb_last_load_keys_loaded:0", False),
+        (b"rdb_saves:0\r\nrdb_last_load_keys_loaded:7", False),
+        (b"rdb_saves:0\r\nrdb_last_load_keys_loaded:0\r\naof_current_size:0", False),
+        (b"rdb_changes_since_last_save:0", False),
+    ],
+)
+def test_a_server_has_no_file_only_if_it_says_so(lines: bytes, has_no_file: bool) -> None:
+    assert readings.info(MASTER + b"\r\n# Persistence\r\nloading:0\r\n%b\r\n" % lines).has_no_file is has_no_file
+
+
 def test_the_files_of_a_server_are_read() -> None:
     section = b"\r\n# Persistence\r\nloading:0\r\nasync_loading:1\r\nrdb_last_load_keys_loaded:7\r\n"
     without, found = readings.info(MASTER + section), readings.info(MASTER + section + b"aof_current_size:912\r\n")

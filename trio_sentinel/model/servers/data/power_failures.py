@@ -36,9 +36,11 @@ def is_wiped(observations: Observations, master: Master, observed: ServerObserva
     return observed.address in master.ledger.memory_only and _has_failed_with_us(observations, observed)
 
 
-def is_everything_wiped(s: Situation, master: Master) -> bool:
-    """Whether a power failure has left no server with any data, so that an empty one is as good as any."""
-    if not is_wiped(s.observations, master, s.server(master)):
+def is_everything_wiped(s: Situation, master: Master, empty: Replica) -> bool:
+    """Whether a power failure has left no server with any data, so that an `empty` one is as good as any. One that has
+    never had the data is no evidence of that."""
+    has_lost_data = empty.address in master.ledger.memory_only or not is_recorded_out_of_sync(master, empty)
+    if not (has_lost_data and is_wiped(s.observations, master, s.server(master))):
         return False
     replicas = (s.server(master, address) for address in master.replicas)
     return all(one.keys == 0 or is_wiped(s.observations, master, one) for one in replicas)

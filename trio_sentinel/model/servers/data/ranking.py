@@ -237,7 +237,7 @@ def _lacks_data(s: Situation, master: Master, replica: Replica) -> bool:
         return False
     if s.server(master).keys == 0 and not any(s.server(master, address).keys for address in master.replicas):
         return False
-    if power_failures.is_everything_wiped(s, master) and not positions.is_recorded_out_of_sync(master, replica):
+    if power_failures.is_everything_wiped(s, master, replica):
         return False
     follows = replica.role is Role.REPLICA and not positions.follows_another(s, master, observed)
     return not (follows and positions.is_in_sync(s, master, replica))
