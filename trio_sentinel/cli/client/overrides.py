@@ -186,7 +186,7 @@ def who() -> str:
 
 async def ask(connection: Connection, *words: str, wait_s: float = 0) -> Any:
     """What a sentinel answers. Raises NoAnswer with its error."""
-    # An action is answered after a roll call and a save. If we gave up on a slow disk, it would still take effect.
+    # An action is answered after a majority check and a save. Giving up on a slow disk would not undo it.
     action_s = majority_checks.LONGEST_MS / 1000 + 5 * connection.timeout_s if words[0].lower() in WITH_ACTION else 0
     connection.wait_longer()
     reply = await connection.ask_and_wait(("SENTINEL", *words), wait_s + connection.timeout_s + action_s)
