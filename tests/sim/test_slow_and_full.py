@@ -7,6 +7,8 @@ from msgspec.structs import replace
 
 from tests.sim.test_durable import cut, happened, master, report, servers
 from trio_sentinel.model import events as e
+from trio_sentinel.model import inputs as i
+from trio_sentinel.model.values import Origin
 from trio_sentinel.sim import Deployment
 from trio_sentinel.sim.fast.hardware import Hardware
 from trio_sentinel.sim.fast.persistence import Persistence
@@ -98,6 +100,25 @@ def test_a_round_trip_of_three_seconds_does_not_prevent_a_failover(durable: int)
     made.advance(10)
     lose_master_host(made)
     until_writable(made, 120)
+
+
+def test_a_slow_link_and_a_slow_disk_cost_no_second_promotion() -> None:
+    made = deployment()
+    made.cluster.network.latency_ms = (500, 500)
+    for server in servers(made):
+        server.hardware = Hardware(fsync_ms=1500)
+    made.advance(10)
+    lose_master_host(made)
+    until_writable(made, 60)
+    assert len(happened(made, e.PromotionSent)) == 1
+
+
+def test_a_switchover_whose_votes_are_late_is_retried() -> None:
+    made = deployment()
+    made.cluster.network.latency_ms = (1200, 1200)
+    made.advance(10)
+    made._sentinel("s1").ask(lambda n: i.SwitchoverAsked(n, made.name, None, 60_000, Origin()))
+    made.advance_until(lambda: master(made) is not servers(made)[0], 60)
 
 
 # ---------------------------------------------------------------- connections

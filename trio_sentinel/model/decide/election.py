@@ -397,10 +397,10 @@ def _votes_for_others(s: Situation, master: Master, failover: Failover) -> Itera
 def _not_elected(
     s: Situation, master: Master, failover: Failover, retry_at_ms: Millis, *, timed_out: bool = False
 ) -> Event:
-    """A request is retried only if it met another candidate: two operators may have requested a switchover
-    concurrently."""
+    """A request is retried only if its votes were late, or if it met another candidate: two operators may have
+    requested a switchover concurrently."""
     met_another = master.leader_epoch > failover.epoch or any(_votes_for_others(s, master, failover))
-    tries_again = failover.mode is FailoverMode.AUTOMATIC or (failover.order is not None and met_another)
+    tries_again = failover.mode is FailoverMode.AUTOMATIC or (failover.order is not None and (met_another or timed_out))
     return FailoverAborted(
         subject=s.state.subject_of_master(master),
         reason=Abort.NOT_ELECTED,

@@ -16,14 +16,15 @@ from trio_sentinel.model.values import Millis, Role
 PROMOTION_MS: Final = 5000
 """A server that answers, and has not changed its role this long after the command, has refused it."""
 PROMPT_MS: Final = 250
-"""A server that has left a probe unanswered for longer was hanging before it got the command."""
+"""A server whose reply to a probe is overdue by more than this was hanging before it got the command."""
 
 
 def is_prompt(s: Situation, master: Master, observed: ServerObservation) -> bool:
     """Whether a server answers at this moment, so that silence after a command is due to that command."""
     asked_at_ms = observed.polling.sent_at_ms if observed.polling.in_flight else None
     waits_ms = (s.now_ms - at_ms for at_ms in (observed.silent_since_ms, asked_at_ms) if at_ms is not None)
-    return max(waits_ms, default=0) <= s.limit_ms(master, PROMPT_MS)
+    round_trip_ms = 0 if observed.info_at_ms is None else max(0, observed.info_at_ms - observed.info_asked_at_ms)
+    return max(waits_ms, default=0) <= round_trip_ms + s.limit_ms(master, PROMPT_MS)
 
 
 def longest_ms(s: Situation, master: Master) -> Millis:
