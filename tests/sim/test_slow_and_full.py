@@ -102,6 +102,22 @@ def test_a_round_trip_of_three_seconds_does_not_prevent_a_failover(durable: int)
     until_writable(made, 120)
 
 
+def test_servers_that_have_started_long_before_the_sentinels_stay_members_when_they_are_detached() -> None:
+    """As when a sentinel's unit waits until its server has loaded."""
+    made = deployment(1)
+    for server in servers(made):
+        server.disk.mode = Persistence.AOF
+    made.advance(15)
+    for place in (*made.sentinels, *made.servers):
+        made.kill(place, power=True)
+    for place in made.servers:
+        made.restart(place)
+    made.advance(300)
+    for place in made.sentinels:
+        made.restart(place)
+    until_writable(made, 60)
+
+
 def test_a_slow_link_and_a_slow_disk_cost_no_second_promotion() -> None:
     made = deployment()
     made.cluster.network.latency_ms = (500, 500)

@@ -22,7 +22,13 @@ UNREACHABLE_MS: Final = 3000
 
 def answers(s: Situation, run_id: RunId) -> bool:
     """Whether a peer answers at this moment. For the order of candidates."""
-    return run_id in s.observations.peers and _silent_ms(s, run_id) <= SKIPPED_MS
+    return run_id in s.observations.peers and _silent_ms(s, run_id) <= _skipped_ms(s)
+
+
+def _skipped_ms(s: Situation) -> Millis:
+    """A peer's PONG waits behind the vote that it is saving, and its disk may be as slow as this sentinel's. If two
+    candidates skipped each other for that, both would come first, and split the vote in every epoch."""
+    return max(SKIPPED_MS, 2 * s.observations.save_ms)
 
 
 def is_reachable(s: Situation, run_id: RunId) -> bool:
@@ -50,8 +56,8 @@ def due(s: Situation, master: Master) -> Iterator[Millis]:
     """When `answers` becomes false for each peer with an outstanding reply."""
     for run_id in master.peers:
         since_ms = s.peer(run_id).silent_since_ms
-        if since_ms is not None and s.now_ms - since_ms <= SKIPPED_MS:
-            yield since_ms + SKIPPED_MS + 1
+        if since_ms is not None and s.now_ms - since_ms <= _skipped_ms(s):
+            yield since_ms + _skipped_ms(s) + 1
 
 
 def _silent_ms(s: Situation, run_id: RunId) -> Millis:
