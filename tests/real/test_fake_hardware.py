@@ -154,6 +154,7 @@ class Real(RealRig):
         self.line(replica).ask("SLAVEOF", LOOPBACK, str(self._relay.port))
         self.linked(replica)
         self._relay.peers = {}
+        self._configure(replica, {"repl-timeout": "3600"})
 
     def time_out(self, name: str) -> None:
         self._configure(name, {"repl-timeout": "1"})
@@ -416,6 +417,16 @@ def silent_link(rig: Either) -> Story:
     return told
 
 
+def killed_link(rig: Either) -> Story:
+    """CLIENT KILL TYPE master ends a silent link, and no other connection. The replica catches up over a new one."""
+    rig.forget_link("C", "A")
+    line, other = opened(rig, "C"), opened(rig, "C")
+    rig.line("A").ask("SET", "key", "value")
+    told: Story = [line.ask("CLIENT", "KILL", "TYPE", "master"), rig.line("A").ask("CLIENT", "KILL", "TYPE", "master")]
+    rig.wait(lambda: rig.info("C").keys)
+    return [*told, shape(other.ask("PING"))]
+
+
 def expiry(rig: Either) -> Story:
     """Only the master deletes expired keys, and its replicas count that as changes."""
     rig.set_expiring("A")
@@ -427,7 +438,7 @@ def expiry(rig: Either) -> Story:
 
 SCENARIOS: tuple[Callable[[Either], Story], ...] = (
     *(slow_promotion, slow_rewrite, slow_shutdown, slow_resync, first_rewrite, loading_replica),
-    *(maxclients, maxmemory, output_buffer, silent_link, expiry),
+    *(maxclients, maxmemory, output_buffer, silent_link, killed_link, expiry),
 )
 
 

@@ -8,6 +8,7 @@ from tests.sim.fast.bare import Caller, bare_servers, written
 from trio_sentinel.model import effects as fx
 from trio_sentinel.model import inputs as i
 from trio_sentinel.model.records.profile import read_profile
+from trio_sentinel.model.values import RefusalCounts
 from trio_sentinel.sim.fast.hardware import Hardware
 from trio_sentinel.sim.fast.network import TURNED_AWAY
 from trio_sentinel.wire import server_commands
@@ -51,6 +52,18 @@ def test_above_maxmemory_a_master_refuses_writes_and_reports_why() -> None:
     profile = read_profile(caller.heard[0].text)
     assert profile.maxmemory is not None
     assert profile.used_memory > profile.maxmemory
+
+
+def test_a_master_counts_what_it_refuses_until_it_restarts() -> None:
+    cluster, master, _ = bare_servers()
+    master.limits.above_maxmemory = master.limits.at_maxclients = True
+    master.write()
+    for _attempt in range(2):
+        Caller(cluster, master)
+    assert master.info().refusal_counts == RefusalCounts(maxmemory=1, maxclients=2)
+    master.kill()
+    master.restart(cluster.new_id())
+    assert master.info().refusal_counts == RefusalCounts()
 
 
 @pytest.mark.parametrize(

@@ -10,7 +10,7 @@ from __future__ import annotations
 import math
 from typing import TYPE_CHECKING, Final, NamedTuple
 
-from trio_sentinel.model.values import Address, InfoReading, Role
+from trio_sentinel.model.values import Address, InfoReading, RefusalCounts, Role
 from trio_sentinel.sim.fast.stream import NO_OFFSET, WRITE_BYTES
 
 if TYPE_CHECKING:
@@ -76,7 +76,8 @@ def reading(server: FakeServer, shown: Shown) -> InfoReading:
     """The INFO of `server` with the replicas and the data of `shown`, as `wire/readings.py` reads it: it has one of the
     two offsets, by the role."""
     following = server.master is not None
-    counts_syncs = server.limits.output_buffer_writes is not None and not following
+    limits = server.limits
+    counts_syncs = limits.output_buffer_writes is not None and not following
     down_ms = 0
     if following and not server.link_up:
         down_ms = NEVER_MS if server.never_linked else (server.world.now_ms - server.link_lost_at_ms) // 1000 * 1000
@@ -102,7 +103,8 @@ def reading(server: FakeServer, shown: Shown) -> InfoReading:
         aof_rewriting=server.rewrites_aof,
         master_silent_ms=(server.world.now_ms - server.master_seen_at_ms) // 1000 * 1000 if server.link_up else 0,
         good_replicas=server.good_replicas() if server.min_replicas else None,
-        full_syncs=server.limits.full_syncs if counts_syncs else None,
+        full_syncs=limits.full_syncs if counts_syncs else None,
+        refusal_counts=None if following else RefusalCounts(limits.oom_errors, limits.rejected_connections),
         loaded_keys=server.loaded_keys,
         has_no_file=shown.aof_bytes is None and not (server.loaded_keys or server.has_dumped),
         changes=shown.changes if following else server.changes,

@@ -70,8 +70,8 @@ class Salvaging:
 
     def _salvage_and_demote(self) -> Iterator[int]:
         server = self._server
-        is_connected = (yield from self._request(ANSWER_MS)) and server.accepts_from(self._sentinel.address.host)
-        if not (is_connected and self._is_unchanged()):
+        has_arrived = yield from self._request(self._deadline_ms - self._world.now_ms)
+        if not (has_arrived and server.accepts_from(self._sentinel.address.host) and self._is_unchanged()):
             self._report(SalvageResult(problem="the server is not responding, or has changed"))
             return
         yield from self._salvage()

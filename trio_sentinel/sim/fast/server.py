@@ -222,9 +222,8 @@ class FakeServer(Node):
             if self.obeys:
                 self.dismiss_replicas()
         elif kind is fx.DropMasterLink:
-            if self.obeys and self.link_up:
-                self.lose_link()
-                self.plan_sync()
+            if self.obeys:
+                self.drop_master_link()
         elif kind is fx.DropClients:
             self.kill_clients(connection)
         elif kind is fx.KillScript:
@@ -361,6 +360,14 @@ class FakeServer(Node):
             if connection is not caller:
                 self.thread.finish(self.network.hang_up, connection)
         self.thread.finish(self.drop_applications)
+
+    def drop_master_link(self) -> bool:
+        """CLIENT KILL TYPE master. Returns whether there was a link: a full resync in flight does not count."""
+        was_linked = self.link_up
+        if was_linked:
+            self.lose_link()
+            self.plan_sync()
+        return was_linked
 
     def drop_applications(self) -> None:
         """Their connections are closed, and so are those that a leak holds."""

@@ -295,6 +295,8 @@ def _client(client: ClientConnection, argv: Argv) -> Reply:
         linked = len(server.feeds)
         server.dismiss_replicas()
         return integer(linked)
+    if word == b"kill" and argv[3].lower() == b"master":
+        return integer(int(server.drop_master_link()))
     if word == b"kill":
         kind = Channel.PUBSUB if argv[3].lower() == b"pubsub" else Channel.COMMAND
         return integer(server.close_clients(kind, caller=client))
