@@ -7,7 +7,7 @@ from typing import Any
 from trio_sentinel.model.values import Address, Channel, ServerLink
 from trio_sentinel.sim.fast.cluster import Cluster, FakeServer, Write
 from trio_sentinel.sim.fast.hardware import INSTANT, Hardware
-from trio_sentinel.sim.fast.network import Connection
+from trio_sentinel.sim.fast.network import Connection, Process
 from trio_sentinel.sim.fast.persistence import Persistence
 from trio_sentinel.sim.fast.world import World
 
@@ -37,7 +37,7 @@ class Caller:
 
     address, life, renews_attempts, kind = Address("10.0.1.1", 26379), 1, False, "ours"
 
-    def __init__(self, cluster: Cluster, server: FakeServer) -> None:
+    def __init__(self, cluster: Cluster, server: Process) -> None:
         self._cluster = cluster
         self.link = ServerLink("mymaster", server.address)
         self.heard: list[Any] = []

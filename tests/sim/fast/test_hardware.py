@@ -9,6 +9,7 @@ import pytest
 from tests.sim.fast.bare import Caller, bare_servers, written
 from trio_sentinel.model import effects as fx
 from trio_sentinel.model import events as e
+from trio_sentinel.model.values import PeerLink, RunId
 from trio_sentinel.sim.fast.cluster import Cluster, simple_cluster
 from trio_sentinel.sim.fast.hardware import Hardware
 from trio_sentinel.sim.fast.persistence import Persistence
@@ -153,3 +154,16 @@ def test_stock_fails_over_although_an_fsync_takes_longer_than_a_second() -> None
     writer = cluster.add_writer("mymaster", 100, "10.0.9.1")
     master.kill(with_host=True)
     assert 8000 <= time_until(cluster, lambda: writer.writes) <= 11_000
+
+
+def test_the_vote_of_a_stock_sentinel_leaves_only_after_its_fsyncs() -> None:
+    cluster = simple_cluster(1, stock=Flavour.VALKEY_9)
+    cluster.world.run_for(5000)
+    master, voter = next(iter(cluster.servers)), cluster.each_up()[0]
+    voter.hardware = SLOW_FSYNC
+    caller, peer = Caller(cluster, voter), PeerLink(RunId("a" * 40))
+    caller.connection.link = peer
+    cluster.world.run_for(10)
+    caller.send(fx.AskPeer(peer, "mymaster", master, master.host, 1, peer.run_id))
+    assert time_until(cluster, lambda: caller.heard) >= SLOW_FSYNC.config_rewrite_ms
+    assert caller.heard[0].leader == peer.run_id
