@@ -139,6 +139,11 @@ def test_a_fault_waits_until_there_is_a_master_to_hit() -> None:
         assert first != second
 
 
+def test_a_day_is_not_judged_if_stock_was_spared_a_fault() -> None:
+    ours, stock = sides(a_day(DEATH))
+    assert not judge("default", evolve(ours, is_writable=False), evolve(stock, faults_left=1)).is_finding
+
+
 def test_a_day_outlasts_a_long_load() -> None:
     day = a_day(evolve(CRASH, role=Role.ALL), data_bytes=6_000_000_000)
     stock = stock_side(day, "default")

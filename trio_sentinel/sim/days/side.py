@@ -60,6 +60,8 @@ class Outcome:
     ended_at_ms: int
     is_writable: bool
     """Whether the client writes to the named master at the end."""
+    faults_left: int
+    """How many still wait for a master."""
     served_at_ms: tuple[int, ...]
     """The times of the writes since the warm-up, without those that a replaced master accepted in vain."""
     replicas: int
@@ -239,6 +241,7 @@ class Side:
             report=report,
             ended_at_ms=self.world.now_ms,
             is_writable=self.is_writable,
+            faults_left=len(self.schedule.to_come),
             served_at_ms=(self._began_ms, *(one.at_ms for one in writes if one.at_ms > self._began_ms)),
             replicas=self.replicas,
             lost_at_ms=tuple(one.write.at_ms for one in self.client.writes if not master.has(one.write)),

@@ -41,7 +41,7 @@ class Verdict:
     """The time without writes."""
     is_writable: bool
     is_stock_writable: bool
-    """At the end of the day."""
+    """At the end of the day. For stock, that counts only if it has met all faults that our side has."""
     protection: Protection | None
     faults: str
     cause: str
@@ -106,7 +106,7 @@ def judge(set_up: SetUp, ours: Outcome, stock: Outcome) -> Verdict:
         ours_ms=sum(end - begin for begin, end in our_outages),
         stock_ms=sum(end - begin for begin, end in stock_outages),
         is_writable=ours.is_writable,
-        is_stock_writable=stock.is_writable,
+        is_stock_writable=stock.is_writable and stock.faults_left <= ours.faults_left,
         protection=_protection(ours, stock),
         faults=faults,
         cause=cause,

@@ -13,8 +13,7 @@ from trio_sentinel.sim.properties.failovers import INFO_MS
 from trio_sentinel.sim.properties.records import History, ReplayedSentinel, Rules
 
 if TYPE_CHECKING:
-    from trio_sentinel.sim.fast.sentinel import SimSentinel
-    from trio_sentinel.sim.fast.server import FakeServer
+    from trio_sentinel.sim.fast.cluster import FakeServer, SimSentinel
 
 
 def _went_down(history: History, sentinel: SimSentinel, replayed: ReplayedSentinel, event: e.WentDown) -> None:
