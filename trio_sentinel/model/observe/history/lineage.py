@@ -182,6 +182,8 @@ def _why_no_replica_of_ours(
     data = "data" if reading.keys is None else "1 key" if reading.keys == 1 else f"{reading.keys} keys"
     if reading.role is Role.REPLICA:
         leader, ours = _leader(reading), _follows_ours(s, master, reading)
+        if detach_address.is_mark(leader) and observed.run_id == reading.run_id and not observed.foreign_reason:
+            return ""  # it was a member until an election detached it
         if ours and not _is_unknown_process(s, master, observed, reading) and not _ran_before(s, observed, reading):
             return ""
         if not ours and reading.keys == 0 and not reading.master_link_up:
