@@ -160,7 +160,7 @@ def test_every_kind_of_fault_is_drawn_and_has_an_action() -> None:
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("seed", (4, 5, 12))
+@pytest.mark.parametrize("seed", [4, 5, 12])
 def test_nothing_happens_after_a_side_has_ended_early(seed: int) -> None:
     day = draw_day(seed)
     for set_up, early in zip(("default", None), sides(day), strict=True):
