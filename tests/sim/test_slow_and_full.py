@@ -8,6 +8,7 @@ from msgspec.structs import replace
 from tests.sim.test_durable import cut, happened, master, report, servers
 from trio_sentinel.model import events as e
 from trio_sentinel.model import inputs as i
+from trio_sentinel.model.reasons.wording import Step
 from trio_sentinel.model.values import Origin
 from trio_sentinel.sim import Deployment
 from trio_sentinel.sim.fast.hardware import Hardware
@@ -71,6 +72,29 @@ def test_a_disk_that_outlasts_the_limit_costs_retries_but_not_the_failover(durab
     until_writable(made, 400)
     assert any(one.timed_out for one in happened(made, e.FailoverAborted))
     assert_one_master(made)
+
+
+@both_modes
+@pytest.mark.parametrize("fsync_s", [2, 15])
+def test_status_names_a_server_that_saves_its_role(durable: int, fsync_s: int) -> None:
+    made = deployment(durable)
+    for server in servers(made):
+        server.hardware = Hardware(fsync_ms=1000 * fsync_s)
+    lose_master_host(made)
+    named = set()
+    for _ in range(400):
+        made.advance(0.5)
+        if master(made).accepts_writes and master(made).responds:
+            break
+        for name in ("s2", "s3"):
+            told = report(made, name)
+            if (found := told.diagnosis) is None:
+                continue
+            assert "REPLICAOF" not in " ".join([found.step, *(one.hint for one in told.problems)])
+            assert found.step != Step.COMPARE_SENTINELS.text
+            assert fsync_s > 2 or "rescue" not in found.command + found.fallback_command
+            named |= {name} if "CONFIG REWRITE" in found.cause.text else set()
+    assert named == {"s2", "s3"}
 
 
 def test_a_promotion_that_succeeds_late_is_used_at_once() -> None:

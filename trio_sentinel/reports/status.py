@@ -14,7 +14,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from trio_sentinel.model import views
-from trio_sentinel.model.diagnosis import causes, explain, zone_loss
+from trio_sentinel.model.diagnosis import causes, explain, outage, zone_loss
 from trio_sentinel.model.diagnosis.causes import ON_PURPOSE, Diagnosis
 from trio_sentinel.model.diagnosis.members import ReplicaOutlook, master_named_by
 from trio_sentinel.model.diagnosis.steps import shown
@@ -318,7 +318,10 @@ def diagnosed(report: MasterReport, incident: Diagnosis | None, of_sentinels: Se
     if found is None:
         replicas = [why for one in report.replicas for why in causes.at(one.address, (*one.reasons, *one.problems))]
         sentinels = [why for one in report.sentinels for why in causes.at(one.address, one.reasons)]
-        if (cause := causes.first_cause(of_master, replicas, [*of_sentinels, *sentinels])) is None:
+        cause = causes.first_cause(of_master, replicas, [*of_sentinels, *sentinels])
+        if report.failover.awaits is not None and cause is not None and cause.code in outage.WHY_DOWN:
+            cause = report.failover.awaits  # that master has a successor already
+        if cause is None:
             return replace(report, diagnosis=None, next_step="", next_command="")
         refuses = any(one.code in causes.NO_WRITES for one in report.problems)
         found = replace(causes.from_hint(cause), outage=refuses or report.state in ("sdown", "odown"))

@@ -25,7 +25,8 @@ def viewpoint(report: MasterReport) -> partitions.Viewpoint:
     """What the author of this report sees; it is the first sentinel there. It does not speak with unproven sentinels,
     even if it could reach them."""
     answers = any(problem.code in ANSWERS for problem in report.problems)
-    reaches = {report.address: answers or report.state not in ("sdown", "odown")}
+    is_replaced = report.down_ms is not None and report.address != report.failover.successor  # by this sentinel, now
+    reaches = {report.address: answers or not (report.state in ("sdown", "odown") or is_replaced)}
     reaches |= {one.address: one.state == "ok" for one in report.replicas}
     reaches |= {one.address: one.state == "ok" for one in report.sentinels[1:] if one.proven is not False}
     return partitions.Viewpoint(

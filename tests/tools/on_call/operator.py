@@ -143,6 +143,8 @@ class Operator:
                 pass  # the sentence has said where
             case ["trio-sentinel", *_] if not sentinel.runs:
                 pass
+            case ["trio-sentinel", "history", _]:
+                pass
             case ["trio-sentinel", "status"]:
                 self._read(sentinel, merged=True)
             case ["trio-sentinel", "rescue", name]:

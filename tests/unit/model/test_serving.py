@@ -82,6 +82,14 @@ def page(kit: Given) -> str:
     return " ".join(text_of([status_page(report(kit))]).split())
 
 
+def promoting_slowly() -> Given:
+    kit = given()
+    kit.elected()
+    kit.servers[R1].silent()
+    kit.wait(3000)
+    return kit
+
+
 WELL, OOM, NO_ROOM = (GOOD, ""), (CRITICAL, "maxmemory"), (CRITICAL, "maxclients")
 SITUATIONS: dict[Code, tuple[str, Callable[[], Given]]] = {
     Code.MAXMEMORY: (
@@ -100,6 +108,10 @@ SITUATIONS: dict[Code, tuple[str, Callable[[], Given]]] = {
     Code.LINK_SILENT: (
         f"{R1}: The master has not heard from it for 9 s. It still reports its link as up",
         lambda: serving(lags=((R1, 9), (R2, 0))),
+    ),
+    Code.SLOW_ROLE_CHANGE: (
+        f"master: No reply from {R1} for 2 s after a change of role: its CONFIG REWRITE waits for the disk",
+        promoting_slowly,
     ),
 }
 """For ``test_reasons.py``."""

@@ -71,7 +71,12 @@ def is_incident(master: MasterReport) -> bool:
 
 def _severity(report: ClusterReport, master: MasterReport) -> int:
     """How bad it is, as an exit status: CRITICAL without a master, WARNING when the next failure would hurt."""
-    if (master.state in ("sdown", "odown") and not is_locked_out(master)) or _refuses_writes(master):
+    awaits_successor = master.state == "failover" and master.down_ms is not None and bool(master.next_step)
+    if (
+        (master.state in ("sdown", "odown") and not is_locked_out(master))
+        or awaits_successor
+        or _refuses_writes(master)
+    ):
         return CRITICAL
     poor = (
         master.state != "ok"

@@ -17,7 +17,8 @@ from trio_sentinel.model.state import Master, SentinelState
 from trio_sentinel.model.values import Address, Epoch, Millis, Role
 
 COMPARED_MS = 3000
-"""How long a restarted master waits for the INFO of its replicas, which may have writes that it lost."""
+"""How long a restarted master waits for the INFO of its replicas, which may have writes that it lost. A reply
+that is merely slow has ``down-after-milliseconds``."""
 
 
 class Location(Struct, frozen=True, kw_only=True):
@@ -89,9 +90,15 @@ def _may_be_replaced(s: Situation, master: Master, observed: ServerObservation) 
     """Whether something speaks against the master, or it is too early to say that nothing does."""
     if any(code is not Code.MASTER_SILENT for code, _, _ in liveness.down_causes(s, master)):
         return True
-    if observed.restart is None or s.now_ms - observed.restart.seen_at_ms > COMPARED_MS:
+    if observed.restart is None:
         return False
-    return not all(one.s_down or restarts.is_compared(s, master, one) for one in master.replicas.values())
+    replicas = master.replicas.values()
+    awaited = [
+        s.server(master, one.address) for one in replicas if not (one.s_down or restarts.is_compared(s, master, one))
+    ]
+    waited_ms = s.now_ms - observed.restart.seen_at_ms
+    is_coming = waited_ms <= master.settings.down_after_ms and any(one.polling.in_flight for one in awaited)
+    return is_coming or (bool(awaited) and waited_ms <= COMPARED_MS)
 
 
 def _is_agreed(s: Situation, master: Master) -> bool:

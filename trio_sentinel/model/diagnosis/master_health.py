@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from msgspec.structs import replace
 
 from trio_sentinel.model.decide import conflicts, liveness
-from trio_sentinel.model.diagnosis import advice, durability, limits, replication, votes
+from trio_sentinel.model.diagnosis import advice, durability, limits, replication, slow_servers, votes
 from trio_sentinel.model.diagnosis.members import RECENT_MS, is_elsewhere, unresolved
 from trio_sentinel.model.diagnosis.steps import shown
 from trio_sentinel.model.reasons.reason import (
@@ -37,6 +37,8 @@ _FOLLOWS_FROM = {Code.MASTER_SILENT: Code.MASTER_GONE, Code.MASTER_IS_REPLICA: C
 def problems(s: Situation, master: Master, found: QuorumView) -> Iterator[Reason]:
     """The problems of the master itself come first."""
     yield from limits.reached(s, master)
+    if (slow := slow_servers.reason(s, master)) is not None:
+        yield slow
     yield from _of_master(s, master)
     for replica in master.replicas.values() if master.failover is None else ():
         yield from _takes_writes(s, master, replica)
@@ -91,7 +93,7 @@ def _takes_writes(s: Situation, master: Master, replica: Replica) -> Iterator[Re
         yield identity.foreign_server(s, master, replica.address, Phrase.THE_SERVER(address=address))
         return
     if replica.role is Role.MASTER and not (replica.s_down or observed.loading or s.same_server(replica, master)):
-        yield because(Code.SECOND_MASTER, address=address)
+        yield because(Code.PROMOTED_MEANWHILE if master.s_down else Code.SECOND_MASTER, address=address)
     if observed.refuses_login and observed.info_at_ms is None and not s.server(master).refuses_login:
         yield from (noted(reason, Note.MAY_TAKE_WRITES, address=address) for reason in refusals(observed, master))
 

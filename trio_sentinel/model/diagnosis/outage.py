@@ -13,7 +13,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from trio_sentinel.model.decide import liveness, rescue
-from trio_sentinel.model.diagnosis import replication, steps
+from trio_sentinel.model.diagnosis import replication, slow_servers, steps
 from trio_sentinel.model.diagnosis.causes import TEMPORARY, Diagnosis, codes, diagnosis, from_hint
 from trio_sentinel.model.diagnosis.steps import NextStep, bring_back, joined, shown, step
 from trio_sentinel.model.peers import reach, silence
@@ -32,7 +32,7 @@ from trio_sentinel.model.values import Address, Role
 OVERDUE_MS: Final = 30_000
 """If nothing here blocks a failover and it has not happened after this long, the cause is on another sentinel."""
 CONNECTING_MS: Final = 5000
-"""A replica that has restarted, or was pointed at the master, has this long to begin its synchronisation."""
+"""A replica that has restarted, or was pointed at the master, has at least this long to connect."""
 WHY_DOWN: Final = codes(
     Code.MAXCLIENTS,
     Code.MASTER_GONE,
@@ -110,6 +110,8 @@ def _while_up(s: Situation, master: Master, blockers: Reasons, problems: Reasons
     if cause := problems.get(Code.MAXMEMORY.code):
         yield diagnosis(cause, _at_master(Step.FREE_MEMORY, s, master))
     if cause := problems.get(Code.NOT_WRITABLE.code):
+        if slow_servers.are_awaited(s, master):
+            yield diagnosis(problems[Code.SLOW_ROLE_CHANGE.code], step(Step.WAIT_FOR_DISK))
         count = profile_of(s.server(master)).good_replicas
         fallback = _at_master(Step.LOWER_MIN_REPLICAS, s, master, count=count)
         fallback = step(Step.RUN_UNCONFIRMED) if s.confirmations(master) else fallback
@@ -143,7 +145,9 @@ def _is_connecting(s: Situation, master: Master, replica: Address) -> bool:
     observed = s.server(master, replica)
     since_ms = max(observed.conf_changed_at_ms, observed.durability.seen_at_ms, master.changing_since_ms or 0)
     is_redirected = detach_address.is_detached(observed) or not s.follows(observed, master.address)
-    return observed.syncing or is_redirected or s.now_ms - since_ms < CONNECTING_MS
+    awaits_snapshot = not observed.master_link_up and replication.is_heard(s, master, replica)
+    is_new = s.now_ms - since_ms < max(CONNECTING_MS, master.settings.down_after_ms)
+    return observed.syncing or awaits_snapshot or is_redirected or is_new
 
 
 # ---------------------------------------------------------------- a master that is down
@@ -163,12 +167,16 @@ def _while_down(s: Situation, master: Master, blockers: Reasons, problems: Reaso
         yield diagnosis(why_down, step(Step.WAIT_FOR_LOAD))  # it may be a restore, which a failover would undo
     if master.peers or master.replicas:  # else the master is the only way to discover them
         yield from _without_election(s, master, lasting)
+    slow = problems.get(Code.SLOW_ROLE_CHANGE.code)
+    if slow and slow_servers.are_awaited(s, master) and Code.PAUSED.code not in lasting:
+        yield diagnosis(slow, step(Step.WAIT_FOR_DISK))
     if cause := _first(lasting, NO_REPLICA):
-        yield _without_replica(s, master, cause)
+        found = _without_replica(s, master, cause)
+        yield replace(found, cause=replace(slow, hint="")) if slow else found
     if cause := lasting.get(Code.PAUSED.code):
         yield diagnosis(cause, joined(_resume(s, master)))
     yield from map(from_hint, lasting.values())
-    yield _waiting(s, master, blockers, why_down)
+    yield _waiting(s, master, blockers, slow or why_down)
 
 
 def _without_election(s: Situation, master: Master, blockers: Reasons) -> Iterator[Diagnosis]:
@@ -222,9 +230,22 @@ def _waiting(s: Situation, master: Master, blockers: Reasons, why_down: Reason) 
         return diagnosis(cause, bring_back(s, master, [better[0]]))
     if cause := _first(blockers, codes(Code.AWAITS_DATA, Code.COPYING)):
         return diagnosis(cause, step(Step.WAIT))
-    if (down_ms := s.now_ms - (master.s_down_since_ms or s.now_ms)) > OVERDUE_MS:
-        return diagnosis(because(Code.OVERDUE, since=length(down_ms)), step(Step.COMPARE_SENTINELS))
-    return diagnosis(why_down, step(Step.WAIT))
+    if (down_ms := s.now_ms - (master.s_down_since_ms or s.now_ms)) <= OVERDUE_MS:
+        return diagnosis(why_down, step(Step.WAIT))
+    cause = because(Code.OVERDUE, since=length(down_ms))
+    if not _is_slow(s, master):
+        return diagnosis(cause, step(Step.COMPARE_SENTINELS))
+    cause = why_down if why_down.code == Code.SLOW_ROLE_CHANGE.code else cause
+    return diagnosis(cause, step(Step.SEE_ATTEMPTS, master=master.name))
+
+
+def _is_slow(s: Situation, master: Master) -> bool:
+    """Whether an attempt has timed out or changed a server since the master went down. Then votes are not missing."""
+    changes = (
+        max(one.role_since_ms, s.server(master, one.address).conf_changed_at_ms) for one in master.replicas.values()
+    )
+    has_changed = max(changes, default=0) > (master.s_down_since_ms or 0)
+    return master.timeouts > 0 or has_changed or slow_servers.reason(s, master) is not None
 
 
 def _drain_in_the_way(s: Situation, master: Master) -> Drain | None:

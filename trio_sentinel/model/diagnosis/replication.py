@@ -44,9 +44,14 @@ def replicates(s: Situation, master: Master, replica: Replica) -> bool:
     # Only the master can tell if this sentinel does not reach the replica, or the replica connects through a proxy.
     observed = s.server(master, replica.address)
     if replica.s_down or observed.info_at_ms is None or observed.master_link_up:
-        lag_ms = _lag_ms(s, master, replica.address)
-        return lag_ms is not None and lag_ms <= _limit_ms(s, master)
+        return is_heard(s, master, replica.address)
     return False
+
+
+def is_heard(s: Situation, master: Master, address: Address) -> bool:
+    """Whether the master hears a replica, or is synchronising it."""
+    lag_ms = _lag_ms(s, master, address)
+    return lag_ms is not None and lag_ms <= _limit_ms(s, master)
 
 
 def _reports_a_link(s: Situation, master: Master, replica: Replica) -> bool:

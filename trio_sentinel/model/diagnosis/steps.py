@@ -18,7 +18,9 @@ from trio_sentinel.model.values import Address, Millis
 
 AND: Final = " && "
 """Joins the commands of a step that has several parts."""
-NEEDS_NOBODY: Final = frozenset({Step.WAIT, Step.WAIT_FOR_LOAD, Step.WAIT_FOR_SERVER, Step.WAIT_FOR_REPLICA})
+NEEDS_NOBODY: Final = frozenset(
+    {Step.WAIT, Step.WAIT_FOR_LOAD, Step.WAIT_FOR_SERVER, Step.WAIT_FOR_REPLICA, Step.WAIT_FOR_DISK}
+)
 _LOADING_LEFT: Final = re.compile(rb"\nloading_eta_seconds:([0-9]{1,6})\r")
 REFUSED_WITHIN_MS: Final = 500
 """A host that is up refuses a connection sooner."""
@@ -97,9 +99,11 @@ def _remedy(s: Situation, master: Master, address: Address) -> tuple[Step, str]:
         return Step.WAIT_FOR_SERVER, ""
     if observed.ping_error:
         return Step.END_ERROR, hint_about(observed.ping_error)
-    if s.now_ms - observed.last_ok_at_ms <= 2 * s.state.timing.ping_period_ms:
+    has_answered = observed.command.open or observed.info_at_ms is not None  # a failover restarts its clock
+    if has_answered and s.now_ms - observed.last_ok_at_ms <= 2 * s.state.timing.ping_period_ms:
         return Step.WAIT_FOR_SERVER, ""
-    return Step.WAKE_SERVER if _is_up(s, master, address.host) else Step.START_HOST, ""
+    has_accepted = observed.command.open and (observed.command.opened_at_ms or 0) > observed.last_ok_at_ms
+    return Step.WAKE_SERVER if has_accepted or _is_up(s, master, address.host) else Step.START_HOST, ""
 
 
 def loading_left_ms(s: Situation, master: Master) -> Millis:

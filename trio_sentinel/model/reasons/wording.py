@@ -313,6 +313,9 @@ class Code(enum.Enum):
         "address")
     SECOND_MASTER = ("says-master/second",
         "{address} also reports the master role (split brain): writes to it will be lost")
+    PROMOTED_MEANWHILE = ("says-master/promoted",
+        "{address} reports the master role, but no failover to it has finished",
+        "Do not reconfigure it while the master is down: the sentinels compare its data, and choose the master")
     MASTER_AGAIN = ("says-master/same",
         "This address points to the master itself, which has the same run ID",
         "Usually a proxy or NAT hides the address of a replica. Set replica-announce-ip on every server (and "
@@ -333,8 +336,8 @@ class Code(enum.Enum):
         "It is copying the master's data (full resynchronisation)", "Wait until the copy is complete")
     LINK_SILENT = ("link-silent",
         "The master has not heard from it for {since}. It still reports its link as up",
-        "The sentinels make it reconnect. If this persists, check the replica's load, and the firewalls and NAT on its "
-        "path to the master")
+        "The sentinels make it reconnect if that is cheap. If this persists, check its load, and the firewalls and NAT "
+        "on its path to the master. To force a new link, run CLIENT KILL TYPE master on it")
     LINK_UNLISTED = ("link-silent/unlisted", "The master has no connection from it. It still reports its link as up")
     FOLLOWS_ANOTHER = ("follows-another",
         "It replicates from {leader}, not the master",
@@ -523,6 +526,11 @@ class Code(enum.Enum):
         "If this persists, check the chosen replica's log")
     AWAITS_CANDIDATE = ("awaits-promotion/unsent",
         "{address} is chosen, and will be promoted when it is connected and has caught up")
+    SLOW_ROLE_CHANGE = ("slow-role-change",
+        "No reply from {servers} for {since} after a change of role: its CONFIG REWRITE waits for the disk",
+        "If this lasts, check the fsync latency there")
+    SLOW_FOR_LEADER = ("slow-role-change/voter",
+        "No reply from {servers} for {since} during the failover: a CONFIG REWRITE is probably waiting for the disk")
     AWAITS_REPLICAS = ("awaits-replicas",
         "{address} is the master. Not following it yet: {replicas}",
         "No action is needed: clients use the new master. parallel-syncs limits how many replicas sync at a time")
@@ -879,6 +887,7 @@ class Step(enum.Enum):
     WAIT_FOR_LOAD = ("Wait until the master has loaded its data",)
     WAIT_FOR_SERVER = ("Wait for {servers} to load the data and answer",)
     WAIT_FOR_REPLICA = ("Wait for {servers} to synchronise with the master",)
+    WAIT_FOR_DISK = ("No action is needed: the sentinels wait for the reply. If this lasts, check the disk there",)
 
     # ---- Looking
     CHECK_ELSEWHERE = ("Change nothing here. Run trio-sentinel status on the host of another sentinel: {sentinels}",)
@@ -887,13 +896,16 @@ class Step(enum.Enum):
         "systemctl start trio-sentinel")
     COMPARE_SENTINELS = (
         "Find out which sentinel cannot vote or be reached", "trio-sentinel status")
+    SEE_ATTEMPTS = (
+        "The sentinels retry, with longer time limits after a timeout. To see why attempts were aborted",
+        "trio-sentinel history {master}")
     CHECK_NETWORK = ("If this lasts, check the network between this host and {address}",)
 
     # ---- Bringing back servers and sentinels
     START_HOST = ("Power on {hosts}, or repair the network",)
     START_SERVER = ("Start {servers}, and check the log if that fails. Run there", "systemctl start {service}")
     START_SOMEHOW = ("Start {servers}, and check the log if that fails",)
-    WAKE_SERVER = ("Check the log, load and firewall of {servers}: the host is up, so the server may hang",)
+    WAKE_SERVER = ("Check the log, load, disk and firewall of {servers}: the host is up, so the server may hang",)
     END_ERROR = ("Repair {servers}. {remedy}",)
     GRANT_ACCESS = ("Give the sentinels their credentials and permissions on {servers} (docs/security.md)",)
     EVICT_STRANGER = ("Find out which server took over {servers}, and start yours there",)
