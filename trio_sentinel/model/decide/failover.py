@@ -260,7 +260,7 @@ def _await_promotion(s: Situation, master: Master, failover: Failover, phase: Wa
 
 
 def _lost_at_ms(s: Situation, master: Master, failover: Failover, candidate: Address) -> Millis:
-    """When a silent candidate is given up on; NEVER_MS while it answers, or while the master works."""
+    """When a silent candidate counts as dead; NEVER_MS while it answers, or while the master works."""
     observed = s.server(master, candidate)
     if observed.silent_since_ms is None or not is_urgent(master, failover):
         return NEVER_MS

@@ -12,9 +12,9 @@ from typing import Final
 
 from trio_sentinel.model.events import Event, ReplicaReconnected
 from trio_sentinel.model.observations import SilentLink
-from trio_sentinel.model.observe.history.silent_links import ACKNOWLEDGED_MS
 from trio_sentinel.model.servers import identity
 from trio_sentinel.model.servers.comparison.replicas import profile_of
+from trio_sentinel.model.servers.data.positions import ACKNOWLEDGED_MS
 from trio_sentinel.model.servers.durable import fence
 from trio_sentinel.model.servers.overrides import pause_of
 from trio_sentinel.model.situation import Situation
@@ -26,7 +26,7 @@ SILENT_MS: Final = 3000
 
 
 def hear_info(s: Situation, master: Master, replica: Replica) -> Iterator[Event]:
-    """The decision follows an INFO at once, so it cannot hit a link that another sentinel has had reopened since."""
+    """The decision immediately follows an INFO, so it cannot hit a link that has been reopened since."""
     observed, at_master = s.server(master, replica.address), s.server(master)
     link = observed.silent_link
     if link is None or link.offset is None or s.now_ms - link.since_ms < SILENT_MS:

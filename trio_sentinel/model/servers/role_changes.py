@@ -46,7 +46,7 @@ def is_busy(s: Situation, master: Master, observed: ServerObservation) -> bool:
 
 
 def is_promoted_late(s: Situation, master: Master, replica: Replica) -> bool:
-    """Whether a promotion that this sentinel has given up on has succeeded after all, including its CONFIG REWRITE."""
+    """Whether a promotion that this sentinel has aborted has succeeded after all, including its CONFIG REWRITE."""
     observed = s.server(master, replica.address)
     return bool(replica.failures) and replica.role is Role.MASTER and observed.restarted_at_ms is None
 

@@ -6,16 +6,12 @@ the same thing (``decide/silent_links.py``).
 
 from __future__ import annotations
 
-from typing import Final
-
 from trio_sentinel.model.observations import ServerObservation, SilentLink
 from trio_sentinel.model.servers.data import positions
+from trio_sentinel.model.servers.data.positions import ACKNOWLEDGED_MS
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master
 from trio_sentinel.model.values import InfoReading, Role
-
-ACKNOWLEDGED_MS: Final = 2000
-"""A replica acknowledges once a second, and INFO has whole seconds."""
 
 
 def note_master(s: Situation, master: Master, reading: InfoReading) -> None:

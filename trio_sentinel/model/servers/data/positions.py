@@ -12,6 +12,8 @@ from trio_sentinel.model.values import Address, InfoReading, Millis, Role
 
 LINK_MARGIN_MS: Final = 2000
 """A link that ended with the master may seem this much older than the master's last reply: INFO has whole seconds."""
+ACKNOWLEDGED_MS: Final = 2000
+"""A replica acknowledges once a second, and INFO has whole seconds."""
 MAX_LAG_MS: Final = 5000
 """A replica acknowledges once a second. One that the master has not heard for longer than this is out of sync."""
 
