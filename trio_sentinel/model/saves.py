@@ -100,7 +100,7 @@ class Saves:
         if durable or waits:
             self.held.append((self.version if durable else self.held[-1][0], audible))
             audible = []
-        return (*silent, *released, *audible)
+        return (*silent, *_vote_requests_first(released, audible))
 
     def _make_promises(self, events: list[e.Event]) -> None:
         for event in events:
@@ -240,6 +240,16 @@ class Saves:
 
 
 _ANSWERS: Final = (Answer, AnswerOpinion)
+
+
+def _vote_requests_first(released: list[Effect], audible: list[Effect]) -> list[Effect]:
+    """The effects in order, except that vote requests overtake the hellos that waited for the candidate's save. A hello
+    would make a voter save the new epoch alone, and its vote would wait for a second save."""
+    at = next((at for at, effect in enumerate(released) if isinstance(effect, SayHello)), None)
+    if at is None:
+        return released + audible
+    requests = [effect for effect in audible if isinstance(effect, AskPeer) and effect.candidate is not None]
+    return [*released[:at], *requests, *released[at:], *(effect for effect in audible if effect not in requests)]
 
 
 def _take_back(s: Situation, effect: Effect) -> Effect | None:
