@@ -19,7 +19,8 @@ from typing import Final, Self, TypeAlias
 import trio
 
 from trio_sentinel.errors import ProtocolError
-from trio_sentinel.interfaces import Handler, Transport
+from trio_sentinel.interfaces import Handler, Model, Transport
+from trio_sentinel.model.values import ServerLink
 from trio_sentinel.runtime.sockets.dialing import Dialing, MakeHandler
 from trio_sentinel.runtime.sockets.transport import CHUNK, CLOSED_BY_PEER
 from trio_sentinel.wire.replies import Limits, Reply, ReplyReader
@@ -30,9 +31,18 @@ MAX_UNREAD: Final = CHUNK
 LINES_PER_CHECKPOINT: Final = 512
 """Other tasks run after this many lines were parsed, however many have arrived."""
 NO_LOGIN: Final = Order(b"", ())
+ROUND_TRIPS: Final = 5
+"""Of a short conversation: for TCP, TLS, the login, and two batches of commands."""
+LEAST_REPLY_S: Final = 1.0
 
 Dial: TypeAlias = Callable[[MakeHandler, Callable[[str], None]], Dialing]
 """Starts to connect. Calls its first argument with the connection, or its second with the reason for the failure."""
+
+
+def deadline_s(model: Model, link: ServerLink) -> float:
+    """How long a short conversation may take. A server that is not down has ``down-after-milliseconds`` per reply."""
+    master = model.state.masters.get(link.master)
+    return ROUND_TRIPS * max(LEAST_REPLY_S, 0 if master is None else master.settings.down_after_ms / 1000)
 
 
 class ConversationError(Exception):

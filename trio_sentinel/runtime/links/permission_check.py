@@ -15,7 +15,7 @@ from trio_sentinel.interfaces import Model
 from trio_sentinel.model.inputs import OrdersTried
 from trio_sentinel.model.observations import is_about, is_login_error
 from trio_sentinel.model.values import ServerLink
-from trio_sentinel.runtime.links.conversation import Conversation, ConversationError
+from trio_sentinel.runtime.links.conversation import Conversation, ConversationError, deadline_s
 from trio_sentinel.wire import readings
 from trio_sentinel.wire.replies import ErrorReply
 from trio_sentinel.wire.server_commands import TRIED
@@ -24,14 +24,6 @@ CHECK_S: Final = 2.0
 """The shortest time between two checks of a server that has not passed."""
 BEGIN: Final = (("MULTI",), ("PING",), ("EXEC",), ("MULTI",), ("PING",))
 """A whole transaction, which does nothing, and the beginning of the one that never ends."""
-ROUND_TRIPS: Final = 5
-"""For TCP, TLS, the login, and two batches of commands."""
-
-
-def deadline_s(model: Model, link: ServerLink) -> float:
-    """How long a short conversation may take. A server that is not down has ``down-after-milliseconds`` per reply."""
-    master = model.state.masters.get(link.master)
-    return max(CHECK_S, 0 if master is None else ROUND_TRIPS * master.settings.down_after_ms / 1000)
 
 
 async def check_permissions(model: Model, link: ServerLink, server: Conversation) -> None:

@@ -11,8 +11,7 @@ from msgspec.structs import replace
 from trio_sentinel.interfaces import Model
 from trio_sentinel.model.inputs import UsersHeard
 from trio_sentinel.model.values import ServerLink
-from trio_sentinel.runtime.links.conversation import Conversation, ConversationError
-from trio_sentinel.runtime.links.permission_check import deadline_s
+from trio_sentinel.runtime.links.conversation import Conversation, ConversationError, deadline_s
 from trio_sentinel.wire.replies import LINK, ErrorReply
 from trio_sentinel.wire.server_users import MAX_USERS, read_users
 
