@@ -29,6 +29,7 @@ from trio_sentinel.model.observations import (
 )
 from trio_sentinel.model.observe import names, pace, refused_connections
 from trio_sentinel.model.servers import crash
+from trio_sentinel.model.servers.comparison.replicas import profile_of
 from trio_sentinel.model.situation import NO_MASTERS, Situation
 from trio_sentinel.model.state import (
     Master,
@@ -230,11 +231,19 @@ def close_silent_command(
         return NEVER_MS
     half_ms, minimum_ms = down_after_ms // 2, s.state.timing.min_link_reconnect_period_ms
     due_ms = 1 + max(connection.wanted_at_ms + minimum_ms, since_ms + half_ms, observed.last_pong_at_ms + half_ms)
-    if s.now_ms < due_ms:
+    if s.now_ms < due_ms or s.now_ms < (due_ms := _kept_until_ms(observed, since_ms, down_after_ms)):
         return due_ms
     observed.lose(Channel.COMMAND, s.now_ms)
     effects.append(CloseLink(observed.link, Channel.COMMAND, "no reply to PING"))
     return NEVER_MS
+
+
+def _kept_until_ms(observed: ServerObservation | PeerObservation, since_ms: Millis, down_after_ms: Millis) -> Millis:
+    """A server at ``maxclients`` would refuse a new connection, and so be marked as down for a short stall. Its old
+    one stays until that has happened anyway."""
+    if not isinstance(observed, ServerObservation) or not observed.command.open:
+        return 0
+    return since_ms + down_after_ms + 1 if profile_of(observed).is_near_maxclients else 0
 
 
 def close_blocked_command(s: Situation, master: Master, observed: ServerObservation, effects: list[Effect]) -> Millis:
@@ -248,7 +257,7 @@ def close_blocked_command(s: Situation, master: Master, observed: ServerObservat
     if server.s_down or (sent_at_ms >= ping_ms and not observed.hello_is_ping):  # in one write the PING comes first
         return NEVER_MS
     due_ms = 1 + ping_ms + master.settings.down_after_ms // 2
-    if s.now_ms < due_ms:
+    if s.now_ms < due_ms or s.now_ms < (due_ms := _kept_until_ms(observed, ping_ms, master.settings.down_after_ms)):
         return due_ms
     observed.greeting.held_since_ms = observed.greeting.held_since_ms or sent_at_ms
     observed.lose(Channel.COMMAND, s.now_ms)
