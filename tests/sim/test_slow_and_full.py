@@ -182,6 +182,19 @@ def test_stalled_replicas_keep_their_connections_to_a_full_master(dead_sentinel:
 
 
 @both_modes
+def test_a_full_master_is_not_replaced_for_a_short_stall(durable: int) -> None:
+    made = deployment(durable)
+    first = servers(made)[0]
+    first.limits.at_maxclients = True
+    made.advance(20)
+    made.freeze(first.address)
+    made.advance(DOWN_AFTER_S - 1)
+    made.thaw(first.address)
+    made.advance(20)
+    assert master(made) is first
+
+
+@both_modes
 def test_replicas_reconnect_after_a_firewall_has_forgotten_their_links(durable: int) -> None:
     made = deployment(durable)
     first, *replicas = servers(made)
@@ -245,7 +258,7 @@ def without_power(durable: int, mode: Persistence, stop: str = "power failure", 
         made.kill(replica.address, power=True)
     if stop == "replicas first":
         made.advance(4)
-    made.kill(first.address, power=True)
+    made.freeze(first.address) if stop == "frozen" else made.kill(first.address, power=True)
     for sentinel in made.cluster.sentinels.values() if stop in ("power failure", "shutdown") else ():
         sentinel.shut_down() if stop == "shutdown" else sentinel.crash(with_host=True)
     made.advance(2)
@@ -271,16 +284,21 @@ def test_a_dead_master_is_waited_for_only_if_it_can_have_more_than_the_last_seco
     assert took_s > 20 if waits else took_s < DOWN_AFTER_S + 2
 
 
-def test_an_empty_replica_is_promoted_if_a_power_failure_has_left_no_data_anywhere() -> None:
-    assert until_writable(without_power(0, Persistence.NONE), 60) > 20
+@pytest.mark.parametrize(("stop", "wait_s"), [("power failure", 20), ("servers only", 120), ("shutdown", 120)])
+def test_the_wait_for_a_master_without_a_file_ends(stop: str, wait_s: int) -> None:
+    made = without_power(0, Persistence.NONE, stop)
+    made.advance(wait_s)
+    assert report(made, "s2").diagnosis.cause.code == "awaits-data"
+    assert until_writable(made, 60) < DOWN_AFTER_S + 1
 
 
-@pytest.mark.parametrize(
-    ("stop", "of_master"), [("servers only", None), ("shutdown", None), ("power failure", Persistence.RDB)]
-)
-def test_an_empty_replica_is_not_promoted_while_the_master_may_have_data(stop: str, of_master) -> None:
-    made = without_power(0, Persistence.NONE, stop, of_master)
-    made.advance(120)
+@pytest.mark.parametrize("condition", ["has a dump", "is frozen"])
+def test_an_empty_replica_is_not_promoted_over_a_master_that_is_known_to_have_data(condition: str) -> None:
+    if condition == "has a dump":
+        made = without_power(0, Persistence.NONE, of_master=Persistence.RDB)
+    else:
+        made = without_power(0, Persistence.NONE, "frozen")
+    made.advance(200)
     assert happened(made, e.PromotionSent) == []
 
 
