@@ -58,7 +58,7 @@ class Replica:
     """Its offset when a sentinel last asked, if it does not answer itself."""
     drained: bool = False
     loading_left_s: int = 0
-    """Its own estimate, while it is loading."""
+    """How long it will at least go on loading, at its present speed."""
     wiped: bool = False
     """Whether a sentinel reports that it had no file, and has lost power."""
     away_s: float | None = None
@@ -81,10 +81,20 @@ def replica_of_info(address: Address, info: Fields) -> Replica:
         point=Point(str(info.get("master_replid", "")), number(info, "slave_repl_offset")),
         replid2=(str(info.get("master_replid2")), until) if until > 0 else None,
         loading=info.get("loading") == "1",
-        loading_left_s=number(info, "loading_eta_seconds"),
+        loading_left_s=_loading_left_s(info),
         full_sync=info.get("master_sync_in_progress") == "1",
         has_keys=any(name.startswith("db") and name[2:].isdecimal() for name in info),
     )
+
+
+def _loading_left_s(info: Fields) -> int:
+    elapsed_s = number(info, "server_time_usec") // 1_000_000 - number(info, "loading_start_time")
+    return at_least_left_s(number(info, "loading_eta_seconds"), elapsed_s)
+
+
+def at_least_left_s(estimate_s: int, elapsed_s: int) -> int:
+    """A server extrapolates from whole seconds, so a load that began a moment ago can seem a hundred times slower."""
+    return estimate_s * (elapsed_s - 1) // elapsed_s if elapsed_s > 0 else 0
 
 
 def replica_of_sentinel(fields: Fields) -> Replica:

@@ -76,6 +76,12 @@ def test_a_replica_that_will_still_be_loading_when_the_wait_ends_is_not_awaited(
     assert [starts_after(evolve(loading, loading_left_s=left_s), DUMP, 2) for left_s in (50, 170)] == [False, True]
 
 
+@pytest.mark.parametrize(("now_s", "left_s"), [(1001, 0), (1004, 75)])
+def test_an_early_estimate_of_a_load_is_not_trusted(now_s: int, left_s: int) -> None:
+    info = {"loading_start_time": "1000", "loading_eta_seconds": "100", "server_time_usec": f"{now_s}000000"}
+    assert replica_of_info(OTHER, info).loading_left_s == left_s
+
+
 def test_at_the_very_first_start_the_master_does_not_wait() -> None:
     assert not lead(evolve(STARTED, has_keys=False), Saved(any=False))
 

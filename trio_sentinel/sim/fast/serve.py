@@ -20,6 +20,7 @@ from trio_sentinel.serve.rules import (
     Standing,
     Start,
     Vote,
+    at_least_left_s,
     can_take_over,
     master_has,
     next_step,
@@ -272,9 +273,7 @@ class ServedServer(FakeServer):
                 replid2=server.stream.former,
                 has_keys=bool(info.keys),
                 loading=server.loading,
-                loading_left_s=0
-                if (load := server.load) is None
-                else (load.began_ms + load.length_ms - self.world.now_ms) // 1000,
+                loading_left_s=_loading_left_s(server),
                 full_sync=server.syncing,
                 drained=drained,
             )
@@ -293,3 +292,10 @@ class ServedServer(FakeServer):
             wiped=is_wiped(sentinel.engine.observations, master, observed),
             away_s=(sentinel.clock_ms() - observed.last_ok_at_ms) / 1000 if away else None,
         )
+
+
+def _loading_left_s(server: FakeServer) -> int:
+    if server.load is None:
+        return 0
+    elapsed_ms = server.world.now_ms - server.load.began_ms
+    return at_least_left_s((server.load.length_ms - elapsed_ms) // 1000, elapsed_ms // 1000)
