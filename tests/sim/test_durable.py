@@ -161,7 +161,7 @@ def test_a_partitioned_master_refuses_writes_before_another_is_promoted(down_aft
     assert_recovers(made)
 
 
-def test_a_master_that_refuses_writes_is_made_to_close_its_dead_links() -> None:
+def test_a_master_that_refuses_writes_closes_its_dead_links_if_an_election_could_be_missed() -> None:
     made = deployment(down_after_s=30)
     first, second, third = servers(made)
     with mock.patch.object(FakeServer, "dismiss_replicas", side_effect=first.dismiss_replicas) as dismiss:
@@ -170,9 +170,30 @@ def test_a_master_that_refuses_writes_is_made_to_close_its_dead_links() -> None:
         assert not dismiss.called
         cut(made, first.address.host, third.address.host)
         made.advance(6)
+        assert not dismiss.called, "all sentinels hear each other"
+        made.partition([first.address, "s1"])
+        made.advance(4)
     assert dismiss.called
     made.heal()
     assert_recovers(made)
+
+
+def test_a_replaced_master_closes_its_dead_links_although_this_sentinel_has_not_voted(monkeypatch) -> None:
+    made = deployment(down_after_s=5)
+    first, *replicas = servers(made)
+    s1, s2, s3 = (made._sentinel(name).address.host for name in ("s1", "s2", "s3"))
+    for host in (s3, *(one.address.host for one in replicas)):
+        cut(made, first.address.host, host)
+        cut(made, s1, host)
+    for server in servers(made):  # it votes, and cannot lead
+        cut(made, server.address.host, s2)
+    made.advance(4)
+    info, listed = FakeServer.info, {"replicas": first.info().replicas, "heard_ago_ms": (4000, 4000)}
+    # A real master lists a detached replica until repl-timeout.
+    monkeypatch.setattr(FakeServer, "info", lambda self: replace(info(self), **listed) if self is first else info(self))
+    with mock.patch.object(FakeServer, "dismiss_replicas", autospec=True) as dismiss:
+        made.advance_until(lambda: mock.call(first) in dismiss.call_args_list, 30)
+    assert made.master_address("s1") != first.address
 
 
 @pytest.mark.parametrize(("down_after_s", "is_dropped"), [(30, False), (5, True)])

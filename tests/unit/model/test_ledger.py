@@ -111,7 +111,7 @@ def test_after_a_power_failure_the_append_only_file_of_the_in_sync_replica_wins(
         kit.servers[address].reachable = True
     if sentinel_too:
         kit.restart()
-    kit.wait(DOWN_AFTER_MS + 1000)
+    kit.wait(DOWN_AFTER_MS + WAIT_MS + 1000)
     assert promoted(kit) == [complete]
 
 

@@ -6,10 +6,15 @@ killed too, and has not heard them since. After an orderly shutdown the hosts ma
 
 from __future__ import annotations
 
+from typing import Final
+
 from trio_sentinel.model.observations import Observations, ServerObservation
 from trio_sentinel.model.servers.data.positions import LINK_MARGIN_MS, is_recorded_out_of_sync
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master, Replica
+
+CLOSED_MS: Final = 250
+"""A connection that ends later than this after an unanswered PING was closed by this sentinel, or by a new boot."""
 
 
 def _has_failed_with_us(observations: Observations, observed: ServerObservation) -> bool:
@@ -28,7 +33,13 @@ def lacks_only_last_second(s: Situation, master: Master, replica: Replica) -> bo
         return False
     if observed.stopped_at_ms is None:
         return _has_failed_with_us(s.observations, at_master)
-    return at_master.last_ok_at_ms - observed.stopped_at_ms <= LINK_MARGIN_MS
+    return at_master.last_ok_at_ms - observed.stopped_at_ms <= LINK_MARGIN_MS and not _has_exited(at_master)
+
+
+def _has_exited(observed: ServerObservation) -> bool:
+    """Whether its host closed the connection, which one without power cannot. Then its file is complete."""
+    lost_at_ms, silent_since_ms = observed.command.lost_at_ms, observed.silent_since_ms
+    return lost_at_ms is not None and silent_since_ms is not None and 0 <= lost_at_ms - silent_since_ms <= CLOSED_MS
 
 
 def is_wiped(observations: Observations, master: Master, observed: ServerObservation) -> bool:
