@@ -244,11 +244,16 @@ _ANSWERS: Final = (Answer, AnswerOpinion)
 
 def _vote_requests_first(released: list[Effect], audible: list[Effect]) -> list[Effect]:
     """The effects in order, except that vote requests overtake the hellos that waited for the candidate's save. A hello
-    would make a voter save the new epoch alone, and its vote would wait for a second save."""
-    at = next((at for at, effect in enumerate(released) if isinstance(effect, SayHello)), None)
-    if at is None:
-        return released + audible
+    would make a voter save the new epoch alone, and its vote would wait for a second save. Hellos with an older epoch
+    stay ahead, because the epochs that a sentinel sends never decrease (property 1)."""
+    if not released:
+        return audible
     requests = [effect for effect in audible if isinstance(effect, AskPeer) and effect.candidate is not None]
+    epoch = max((one.epoch for one in requests), default=0)
+    hellos = (at for at, one in enumerate(released) if isinstance(one, SayHello) and one.hello.current_epoch >= epoch)
+    at = next(hellos, len(released))
+    if not requests or at == len(released):
+        return released + audible
     return [*released[:at], *requests, *released[at:], *(effect for effect in audible if effect not in requests)]
 
 
