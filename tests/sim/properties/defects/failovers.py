@@ -263,8 +263,9 @@ def _select_unelected(patch: Patch) -> None:
 
 def _no_time_limit(patch: Patch) -> None:
     """No phase before the promotion has a time limit, and a silent replica is waited for (defect Q14)."""
-    patch.setattr(attempt, "_timeout_ms", lambda master, running: NEVER_MS)
-    patch.setattr(failover, "_is_lost", lambda s, master, running, phase: False)
+    for module in (attempt, failover):
+        patch.setattr(module, "ends_ms", lambda s, master, running: NEVER_MS - 1)
+    patch.setattr(failover, "_lost_at_ms", lambda s, master, running, candidate: NEVER_MS)
     patch.setattr(identity, "run_id_changed", lambda s, master, address, since_ms: False)
 
 

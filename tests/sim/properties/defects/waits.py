@@ -131,8 +131,8 @@ DEFECTS: dict[str, Defect] = {
     "a long wait after a lost election": Defect(
         _long_wait_after_a_lost_election,
         ("29", "35"),
-        (*DEATHS, ("slow link", 8), ("slow disk", 5)),
-        (*LASTING, ("save_ms", (100, 900))),
+        (("kill server", 5), ("crash sentinel", 5)),
+        (*LASTING, ("lasting", 1.0), ("save_ms", (1, 950))),  # saves of unpredictable length split the vote
     ),
     "the last replica is refused for ever": Defect(
         _last_replica_is_refused,
