@@ -155,6 +155,7 @@ class Node:
     _first_rewrite: Rewrite | None = None
     """The rewrite after a full copy, while it runs. Until its end, the append-only file has the data from before."""
     _unsaved_changes: int = 0
+    _stopping_life: int = -1
     _dumped_at_ms: int = Factory(lambda self: self.world.now_ms, takes_self=True)
     _pinged_at_ms: int = Factory(lambda self: self.world.now_ms, takes_self=True)
     _backlog_used_at_ms: int = Factory(lambda self: self.world.now_ms, takes_self=True)
@@ -171,6 +172,11 @@ class Node:
     def responds(self) -> bool:
         """Whether it runs, and does not wait for its disk."""
         return self.runs and not self.thread.is_blocked
+
+    @property
+    def is_stopping(self) -> bool:
+        """Whether it is saving its data for a shutdown, and will answer nothing more."""
+        return self.up and self._stopping_life == self.life
 
     @property
     def rewrites_aof(self) -> bool:
@@ -682,6 +688,7 @@ class Node:
             return
         if self.runs and self.load is None and self.disk.mode is not Persistence.NONE:
             flush_ms = self.hardware.fsync_ms * (self.disk.mode is Persistence.AOF)
+            self._stopping_life = self.life
             self.thread.block(flush_ms + self._hardware_for(self.data).save_ms)  # the default `save` adds a dump
         self.thread.finish(self._exit_and, then)
 

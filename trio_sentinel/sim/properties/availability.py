@@ -144,6 +144,7 @@ class Availability:
             if (not addresses or address in addresses)
             and server.runs
             and server.obeys
+            and not server.is_stopping
             and not (server.old and server.paused)  # it answers no client then
             and server.priority != 0
             and server.offset > 0
