@@ -40,8 +40,9 @@ demo: $(VENV)/.demo-ready
 test: check
 	$(BIN)/python -m pytest -n $(TEST_JOBS) --maxschedchunk 2 -m 'not long' $(ARGS)
 
+# Some of these tests need over a minute of CPU and share the cores, so the limit that ends a hanging test is higher.
 long: $(VENV)/.dev-ready
-	$(BIN)/python -m pytest -n $(TEST_JOBS) --maxschedchunk 2 -m long $(ARGS)
+	$(BIN)/python -m pytest -n $(TEST_JOBS) --maxschedchunk 2 --timeout 900 -m long $(ARGS)
 
 quick: $(VENV)/.dev-ready
 	$(BIN)/python -m pytest -n $(JOBS) -m 'not real and not slow and not long' --hypothesis-profile quick $(ARGS)
