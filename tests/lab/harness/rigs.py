@@ -78,6 +78,8 @@ class Rig(ABC):
         """Whether it is Redis 6.2, where CLIENT PAUSE and FAILOVER share one pause, and a stale replica says PONG."""
         self.pings_early = flavour.is_valkey and flavour.release >= (9, 1)
         """Whether a master sends its replicas a PING as long as its offset is 0."""
+        self.is_simulated = flavour.release == ((9, 1) if flavour.is_valkey else (7, 0))
+        """Whether the fake server is modelled on this very version."""
 
     @abstractmethod
     def line(self, name: str) -> Line:
