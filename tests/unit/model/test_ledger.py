@@ -87,6 +87,12 @@ def test_a_healthy_deployment_saves_nothing() -> None:
         assert not kit.wait(10_000).has(fx.SaveConfig)
 
 
+def test_the_first_info_of_a_master_records_that_it_has_no_file() -> None:
+    kit = given()
+    kit.info(MASTER, master_info(run_id="0" * 40, replicas=(R1, R2), replid=OLD, keys=5, has_no_file=True))
+    assert kit.master.ledger.memory_only == (MASTER,)
+
+
 def test_a_replica_that_the_master_goes_on_without_is_recorded_until_it_is_back() -> None:
     kit = deployment()
     falls_behind(kit, R2)

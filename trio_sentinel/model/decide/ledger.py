@@ -28,13 +28,19 @@ MAX_READERS = 32
 
 def hear_info(s: Situation, master: Master, observed: ServerObservation, reading: InfoReading) -> Iterator[Event]:
     """What the INFO of one server means for the ledger. The observations are up to date already."""
-    running, at_master = master.failover, s.server(master)
     if observed.data is None or observed.replid is None or observed.loading or not identity.is_ours(observed):
         return
-    if s.confirmations(master) and (processes := membership.processes(master, observed)) != master.ledger.processes:
-        yield ProcessesChanged(subject=s.state.subject_of_master(master), processes=processes)
+    yield from _record_data(s, master, observed, reading)
+    # Last, because only a ledger with an entry is saved, and the master's first INFO makes one.
     if reading.has_no_file != (observed.address in master.ledger.memory_only) and master.ledger.entries:
         yield from _record_persistence(s, master, observed, reading)
+
+
+def _record_data(s: Situation, master: Master, observed: ServerObservation, reading: InfoReading) -> Iterator[Event]:
+    running, at_master = master.failover, s.server(master)
+    assert observed.data is not None
+    if s.confirmations(master) and (processes := membership.processes(master, observed)) != master.ledger.processes:
+        yield ProcessesChanged(subject=s.state.subject_of_master(master), processes=processes)
     if observed.is_configured_master and observed.data.as_master:
         yield from _record_holders(s, master, observed, reading)
     if s.confirmations(master) and master.ledger.entries and not fence.is_writable(s, master, observed):
