@@ -321,7 +321,9 @@ def test_a_short_failover_timeout_costs_attempts_as_the_warning_says() -> None:
         plan = Plan(settings=settings, servers=servers, sentinels=sentinels, zone_latency_ms=300, min_replicas=1)
         assert any("aborted before" in warning for warning in warnings(plan)) is (timeout_ms == 300)
         times[timeout_ms] = [_sample(plan, "power", seed).recovered_ms or 10**6 for seed in range(8)]
-    assert sum(times[300]) > sum(times[3000]) + 1000, "the limit doubles, so one retry is enough"
+    costs_ms = [short - usual for short, usual in zip(times[300], times[3000], strict=True)]
+    assert max(costs_ms) > 2 * 600, "a retry takes two round trips"
+    assert max(times[300]) < 10**6, "the limit doubles, so no failover is prevented"
 
 
 def _results(plan: Plan, incident: str, runs: int) -> IncidentResults:

@@ -1034,8 +1034,8 @@ class Caution(_Words):
         "causes a failover")
     DOWN_AFTER_LONG = "down-after-milliseconds {ms}: a failover starts only {seconds} s after the master fails"
     TIMEOUT_WITHIN_LATENCY = (
-        "failover-timeout {ms} is within two round trips ({trips_ms} ms): elections and promotions are aborted before "
-        "the answers arrive")
+        "failover-timeout {ms} is within two round trips ({trips_ms} ms): a promotion can be aborted before its "
+        "answer arrives, which costs a retry")
     TIMEOUT_SHORT = (
         "failover-timeout {ms} is short compared with down-after-milliseconds {down_after_ms}: a promotion that takes "
         "a little longer is aborted")
