@@ -284,22 +284,22 @@ def test_a_dead_master_is_waited_for_only_if_it_can_have_more_than_the_last_seco
     assert took_s > 20 if waits else took_s < DOWN_AFTER_S + 2
 
 
-@pytest.mark.parametrize(("stop", "wait_s"), [("power failure", 20), ("servers only", 120), ("shutdown", 120)])
-def test_the_wait_for_a_master_without_a_file_ends(stop: str, wait_s: int) -> None:
-    made = without_power(0, Persistence.NONE, stop)
-    made.advance(wait_s)
+def test_the_wait_for_a_master_without_a_file_ends_after_a_power_failure() -> None:
+    made = without_power(0, Persistence.NONE)
+    made.advance(20)
     assert report(made, "s2").diagnosis.cause.code == "awaits-data"
     assert until_writable(made, 60) < DOWN_AFTER_S + 1
 
 
-@pytest.mark.parametrize("condition", ["has a dump", "is frozen"])
-def test_an_empty_replica_is_not_promoted_over_a_master_that_is_known_to_have_data(condition: str) -> None:
-    if condition == "has a dump":
-        made = without_power(0, Persistence.NONE, of_master=Persistence.RDB)
-    else:
-        made = without_power(0, Persistence.NONE, "frozen")
-    made.advance(200)
+@pytest.mark.parametrize(
+    ("stop", "of_master"),
+    [("power failure", Persistence.RDB), ("frozen", None), ("servers only", None), ("shutdown", None)],
+)
+def test_an_empty_replica_is_not_promoted_over_a_master_that_may_have_data(stop: str, of_master) -> None:
+    made = without_power(0, Persistence.NONE, stop, of_master)
+    made.advance(400)
     assert happened(made, e.PromotionSent) == []
+    assert "rescue" in repr(report(made, "s2").diagnosis)
 
 
 def test_the_wait_of_durable_mode_says_when_it_ends_and_offers_no_rescue() -> None:

@@ -15,7 +15,6 @@ from trio_sentinel.model.peers import reach
 from trio_sentinel.model.reasons.reason import Code, Reason, because, noted, with_drain
 from trio_sentinel.model.reasons.refusals import Refusal, Refused
 from trio_sentinel.model.reasons.wording import Note
-from trio_sentinel.model.servers.data.power_failures import may_be_partitioned
 from trio_sentinel.model.servers.data.ranking import has_the_only_data
 from trio_sentinel.model.servers.selection import Purpose, ranking_for, select
 from trio_sentinel.model.situation import Situation
@@ -60,11 +59,8 @@ def _is_restored(s: Situation, master: Master) -> bool:
 
 
 def _can_choose(s: Situation, master: Master) -> bool:
-    """Whether the sentinels need no operator. One who knows that a master without a file is dead need not wait."""
-    chosen = select(s, master, Purpose.AUTOMATIC).address
-    if chosen is None or s.confirmations(master):
-        return chosen is not None
-    return not may_be_partitioned(s, master, master.replicas[chosen])
+    """Whether the sentinels need no operator."""
+    return select(s, master, Purpose.AUTOMATIC).address is not None
 
 
 def are_all_replicas(s: Situation, master: Master) -> bool:

@@ -47,23 +47,9 @@ def is_wiped(observations: Observations, master: Master, observed: ServerObserva
     return observed.address in master.ledger.memory_only and _has_failed_with_us(observations, observed)
 
 
-def has_nothing_on_disk(s: Situation, master: Master, empty: Replica) -> bool:
-    """Whether the data that an `empty` replica has lost can only be in the memory of servers that cannot be reached. A
-    wait for them must end: a dead host would bring nothing back. A process that accepts connections is alive."""
-
-    def is_away_without_file(observed: ServerObservation) -> bool:
-        is_away = not observed.command.open and not observed.ping_error
-        return is_away and observed.address in master.ledger.memory_only
-
-    has_lost_data = empty.address in master.ledger.memory_only or not is_recorded_out_of_sync(master, empty)
-    if not (master.s_down and has_lost_data and is_away_without_file(s.server(master))):
-        return False
+def is_all_lost(s: Situation, master: Master) -> bool:
+    """Whether every server is empty or wiped, so that a wait can bring nothing back. Silence alone never shows that: a
+    partitioned master still has its memory, however long it stays away."""
     replicas = (s.server(master, address) for address in master.replicas)
-    return all(one.keys == 0 or is_away_without_file(one) for one in replicas)
-
-
-def may_be_partitioned(s: Situation, master: Master, best: Replica) -> bool:
-    """Whether the `best` replica is empty, and nothing shows that the master has lost its memory."""
-    at_master = s.server(master)
-    is_last_resort = s.server(master, best.address).keys == 0 != at_master.keys and has_nothing_on_disk(s, master, best)
-    return is_last_resort and not is_wiped(s.observations, master, at_master)
+    are_empty = all(one.keys == 0 or is_wiped(s.observations, master, one) for one in replicas)
+    return master.s_down and is_wiped(s.observations, master, s.server(master)) and are_empty

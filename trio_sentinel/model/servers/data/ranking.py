@@ -30,9 +30,6 @@ from trio_sentinel.model.values import Address, Millis, Role
 
 WAIT_MS = 20_000
 """How long sentinels wait for a server that may have more data."""
-PARTITION_MS = 120_000
-"""How long they wait for a master without a file, if all others are empty. Only a partition can have left it any data,
-and most have healed by then."""
 LONG_CUT_OFF_MS = 300_000
 """Only an operator can promote a replica if the master has written for longer without it. This is the limit of Redis
 Sentinel with its default settings; there it is ten times `down-after-milliseconds`."""
@@ -240,7 +237,7 @@ def _lacks_data(s: Situation, master: Master, replica: Replica) -> bool:
         return False
     if s.server(master).keys == 0 and not any(s.server(master, address).keys for address in master.replicas):
         return False
-    if power_failures.has_nothing_on_disk(s, master, replica):
+    if power_failures.is_all_lost(s, master):
         return False
     follows = replica.role is Role.REPLICA and not positions.follows_another(s, master, observed)
     return not (follows and positions.is_in_sync(s, master, replica))
@@ -362,10 +359,8 @@ def awaited(s: Situation, master: Master) -> tuple[Address, Millis] | None:
         return None
     alive_at_ms = max(at_master.last_pong_at_ms if at_master.refuses_login else 0, at_master.rejected_at_ms or 0)
     failed_at_ms = max(master.s_down_since_ms or 0, alive_at_ms)
-    best = master.replicas[ranking.best]
-    wait_ms = PARTITION_MS if power_failures.may_be_partitioned(s, master, best) else WAIT_MS
-    until_ms = max(failed_at_ms, s.server(master, best.address).started_at_ms or 0) + wait_ms
-    better = next(_may_have_more(s, master, ranking, best), None)
+    until_ms = max(failed_at_ms, s.server(master, ranking.best).started_at_ms or 0) + WAIT_MS
+    better = next(_may_have_more(s, master, ranking, master.replicas[ranking.best]), None)
     return None if better is None or until_ms <= s.now_ms else (better, until_ms)
 
 
