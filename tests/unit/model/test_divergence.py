@@ -104,6 +104,21 @@ def test_a_sentinel_that_saw_only_the_before_and_after_does_not_say_none() -> No
     assert after(replace_master(healthy()), follower("B", 5000)).verdict == "unknown"
 
 
+def test_the_estimated_position_of_a_file_does_not_prove_that_nothing_was_lost() -> None:
+    """The file of the new master has grown under a replication ID that this sentinel has missed."""
+    kit = healthy()
+    kit.info(R1, replica_info(run_id=FIRST, replid="A", keys=9, aof_bytes=100))
+    kit.servers[R1].info = master_info(run_id=RESTARTED, replid="B", written_offset=0, keys=9, aof_bytes=9000)
+    for run_id in (P1, P1, P2):
+        kit.hello(run_id, epoch=5, config_epoch=5, master=R1)
+    kit.wait(30_000)
+    kit.info(MASTER, follower("A", FORK + 5000))
+    reported = len(losses(kit))
+    kit.info(MASTER, follower("B", 5000))
+    kit.wait(5000)
+    assert [one.amount for one in losses(kit)[reported:]] == [f"unknown, because {divergence.UNPLACED}"]
+
+
 def test_a_partial_resynchronisation_of_the_same_process_proves_that_nothing_was_lost() -> None:
     loss = after(replace_master(healthy()), follower("B", 5000, replid2="A", replid2_until=FORK + 1))
     assert (loss.verdict, loss.amount) == ("none", "none")

@@ -145,6 +145,8 @@ class _Tail(Struct, frozen=True, kw_only=True):
     """The bytes beyond the timeline; None if no holding has anything in common with it."""
     is_placed: bool
     """Whether each holding has something in common with the timeline."""
+    is_estimated: bool
+    """Whether the timeline leaves one of them through an append-only file, so that the fork is only an estimate."""
     has_restarted: bool
     is_same_process: bool
     is_exact: bool
@@ -181,6 +183,9 @@ def _measure(
     salvage, run_id, first = observed.salvage or SalvageResult(), observed.data_run_id, next(iter(old))
     final = {replid for replid, one in old.items() if one.final or (salvage.fenced and one.run_id == run_id)}
     is_placed = all(diverged_bytes(s, master, kept, [Point(replid, 0)]) is not None for replid in old)
+    forks = filter(None, map(s.lineage(master).forks.get, kept))
+    is_estimated = any(one.parent in old and one.at != one.base for one in forks)
+    is_complete = len(final) == len(old) and all(one.counted for one in old.values())
     is_same_process = all(one.run_id == run_id for one in old.values())
     marks = s.lineage(master).marks.get(first, ()) if first in kept else ()
     ends = [one.reached_at_ms if replid in final else one.left_at_ms for replid, one in old.items()]
@@ -188,9 +193,10 @@ def _measure(
         holdings=old,
         size=diverged_bytes(s, master, kept, [Point(replid, one.offset) for replid, one in old.items()]),
         is_placed=is_placed,
+        is_estimated=is_estimated,
         has_restarted=not is_same_process or any(one.restarted for one in old.values()),
         is_same_process=is_same_process,
-        is_exact=is_placed and len(final) == len(old) and all(one.counted for one in old.values()),
+        is_exact=is_placed and is_complete and not is_estimated,
         mark=max((one for one in marks if one.offset <= kept[first]), default=None),
         until_ms=None if None in ends else max(filter(None, ends), default=None),
         salvage=salvage,
@@ -207,7 +213,9 @@ def _has_lost_everything(observed: ServerObservation, tail: _Tail) -> bool:
 def _why_inexact(tail: _Tail, is_down: bool) -> str:
     if is_down:
         return IS_DOWN
-    return UNPLACED if not tail.is_placed else RESTARTED if tail.has_restarted else UNSEEN
+    if tail.is_placed and tail.has_restarted:
+        return RESTARTED
+    return UNSEEN if tail.is_placed and not tail.is_estimated else UNPLACED
 
 
 def _described(s: Situation, master: Master, tail: _Tail, verdict: Verdict, why: str, *, pending: bool) -> Loss:
