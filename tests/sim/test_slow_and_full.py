@@ -302,6 +302,28 @@ def test_an_empty_replica_is_not_promoted_over_a_master_that_may_have_data(stop:
     assert "rescue" in repr(report(made, "s2").diagnosis)
 
 
+def test_a_sentinel_that_is_killed_during_a_partition_assumes_no_power_failure() -> None:
+    made = without_power(0, Persistence.NONE, "servers only")
+    made.advance(DOWN_AFTER_S + 1)
+    made.kill("s3")
+    made.restart("s3")
+    made.advance(200)
+    assert happened(made, e.PromotionSent) == []
+
+
+def test_a_sentinel_in_a_minority_reports_no_replica_as_wiped() -> None:
+    made = deployment()
+    for server in servers(made):
+        server.disk.mode, server.disk.file = Persistence.NONE, None
+    made.advance(15)
+    for place in (*made.servers, "s1", "s2", "s3"):
+        made.kill(place, power=True)
+    for place, is_wiped in (("s1", False), ("s2", True)):
+        made.restart(place)
+        made.advance(DOWN_AFTER_S + 1)
+        assert [one.wiped for one in report(made, "s1").replicas] == [is_wiped] * 2
+
+
 def test_the_wait_of_durable_mode_says_when_it_ends_and_offers_no_rescue() -> None:
     made = without_power(1, Persistence.AOF)
     made.advance(DOWN_AFTER_S + 1)

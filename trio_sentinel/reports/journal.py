@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from datetime import UTC, datetime
 from typing import Any, Final
 
 from trio_sentinel.model import events as e
 from trio_sentinel.model.values import Epoch, Millis, Origin
+from trio_sentinel.reports.failovers import STARTED
 from trio_sentinel.reports.history import JournalEntry
 from trio_sentinel.reports.losses import DATA_LOSS
 from trio_sentinel.wire.documents import as_utf8
@@ -24,7 +25,7 @@ NAMES: Final[dict[type[e.Event], str]] = {
     e.HostProblemOver: "problem-over",
     e.PeerForgotten: "sentinel-forgotten",
     e.ReplicaForgotten: "replica-forgotten",
-    e.SentinelRestored: "sentinel-started",
+    e.SentinelRestored: STARTED,
 }
 """What an entry is called when its event has no channel; one that is not here is called as its class, such as
 ``peer-forgotten``."""
@@ -49,6 +50,21 @@ def entry_of(
         text=as_utf8(told.line) + (_who(fields) if isinstance(event, e.Ordered) else ""),
         fields=fields,
     )
+
+
+def degraded_masters(entries: Iterable[JournalEntry]) -> frozenset[str]:
+    """The masters of which a server is marked as down after these entries."""
+    down: set[tuple[str, object]] = set()
+    for entry in entries:
+        if entry.event == STARTED:
+            down.clear()
+        elif entry.master is not None and entry.fields.get("instance_type") != "sentinel":
+            server = entry.master, entry.fields.get("name", entry.master)
+            if entry.event == "+sdown":
+                down.add(server)
+            elif entry.event in ("-sdown", "+switch-master", NAMES[e.ReplicaForgotten]):
+                down.discard(server)
+    return frozenset(master for master, _ in down)
 
 
 def _who(fields: Mapping[str, Any]) -> str:

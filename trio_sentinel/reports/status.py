@@ -16,7 +16,7 @@ from msgspec.structs import replace
 from trio_sentinel.model import views
 from trio_sentinel.model.diagnosis import causes, explain, outage, zone_loss
 from trio_sentinel.model.diagnosis.causes import ON_PURPOSE, Diagnosis
-from trio_sentinel.model.diagnosis.members import ReplicaOutlook, master_named_by
+from trio_sentinel.model.diagnosis.members import master_named_by
 from trio_sentinel.model.diagnosis.steps import shown
 from trio_sentinel.model.observations import Observations, ServerObservation, lag_bytes
 from trio_sentinel.model.reasons.reason import Code, Reason
@@ -57,7 +57,8 @@ class ReplicaReport(Struct, frozen=True, kw_only=True):
     differences: tuple[Difference, ...] = ()
     """How it differs from the master, worst first. All but minor differences are also in `reasons` or `problems`."""
     wiped: bool = False
-    """Whether it had its data only in memory, and seems to have lost power together with this sentinel."""
+    """Whether it had its data only in memory, and seems to have lost power together with this sentinel. False in a
+    minority, which may have lost power alone."""
 
 
 class SentinelReport(Struct, frozen=True, kw_only=True):
@@ -270,7 +271,7 @@ def report_of_master(
         explain.situation_at(state, observations, now_ms), master, Address.read(myself.address)
     )
     replicas = tuple(
-        _replica(state, observations, master, replica, outlook.replicas[address], placed.replicas[address])
+        _replica(state, observations, master, replica, outlook, placed.replicas[address])
         for address, replica in master.replicas.items()
     )
     sentinels = (
@@ -356,10 +357,10 @@ def _replica(
     observations: Observations,
     master: Master,
     replica: Replica,
-    outlook: ReplicaOutlook,
+    of_master: explain.Outlook,
     zone: str | None,
 ) -> ReplicaReport:
-    observed = observations.servers.get((master.name, replica.address))
+    observed, outlook = observations.servers.get((master.name, replica.address)), of_master.replicas[replica.address]
     is_linked = observed is not None and observed.master_link_up and replica.role is Role.REPLICA
     is_heard = all(one.code != Code.LINK_SILENT.code for one in (*outlook.refused, *outlook.problems))
     return ReplicaReport(
@@ -377,7 +378,7 @@ def _replica(
         problems=outlook.problems,
         version=_version(observed),
         differences=outlook.differences,
-        wiped=observed is not None and is_wiped(observations, master, observed),
+        wiped=of_master.reaches_majority and observed is not None and is_wiped(master, observed),
     )
 
 

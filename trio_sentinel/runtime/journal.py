@@ -27,7 +27,7 @@ from trio_sentinel.model.state import SentinelState
 from trio_sentinel.model.values import Address, Level
 from trio_sentinel.reports.failovers import STOPPED, FailoverReader, interrupted
 from trio_sentinel.reports.history import DataLoss, FailoverRecord, HistoryReport, JournalEntry
-from trio_sentinel.reports.journal import entry_of
+from trio_sentinel.reports.journal import degraded_masters, entry_of
 from trio_sentinel.reports.losses import best_losses, last_losses, loss_in
 from trio_sentinel.runtime.optional_services import OptionalServices
 from trio_sentinel.wire.notifications import Notifications
@@ -248,17 +248,17 @@ class Journal:
 
     async def _remember(self, store: JournalStore) -> None:
         """Tell who was a master before: such a server may come back as one. And recall the last stop and losses."""
-        was_killed = False
-        for entry in await self._in_thread(partial(store.entries, None, None, 1)):
-            if not (was_killed := entry.event != STOPPED):
-                self._reader.read(entry, self._state.my_id)
-                self._keep([*map(self._reader.with_offline_time, self._records.values())])  # they may have ended by now
+        last = await self._in_thread(partial(store.entries, None, None, MAX_LIMIT))
+        was_killed = bool(last) and last[-1].event != STOPPED
+        if last and not was_killed:
+            self._reader.read(last[-1], self._state.my_id)
+            self._keep([*map(self._reader.with_offline_time, self._records.values())])  # they may have ended by now
         for entry in await self._in_thread(partial(store.data_losses, None, MAX_LIMIT)):
             self._keep_loss(entry)
         records = await self._in_thread(partial(store.failovers, None, MAX_LIMIT))
         old = {(record.master, record.old_address) for record in records if record.old_address is not None}
         masters = tuple((name, address) for name, text in sorted(old) if (address := Address.read(text)))
-        self.on_remembered(FormerMasters(masters, was_killed))
+        self.on_remembered(FormerMasters(masters, was_killed, degraded_masters(last)))
 
     def _begin(self, found: OpenedJournal, path: str) -> None:
         before, self._saved = self._saved, found.last_id

@@ -30,7 +30,7 @@ MAJORITY_S: Final = 5.0
 """Without a majority for this long, a server starts detached: sentinels with new addresses find each other only on a
 running server."""
 AWAY_S: Final = 10.0
-"""How long a master with a dump waits for a replica that stopped together with it."""
+"""How long a master waits for a replica that stopped together with it."""
 
 
 @frozen(kw_only=True)
@@ -187,7 +187,7 @@ def _lead_over_nothing(standing: Standing, replica: Replica, mine: Point) -> Lea
     its = None if replica.loading or replica.is_master else replica.point
     if its is not None and mine.replid and its.replid == mine.replid and its.offset <= mine.offset:
         return Lead.NONE  # the keys were deleted on purpose
-    if replica.wiped and not replica.answers:
+    if replica.wiped and not (replica.answers or standing.paused):
         return Lead.POSSIBLE  # if it is only partitioned
     if replica.has_keys is not False or replica.loading:
         return Lead.CERTAIN
@@ -328,19 +328,10 @@ def next_step(
     better = max(leads, key=lambda one: (leads[one], bool(one.has_keys)))
     if since_s is None or leads[better] is Lead.CERTAIN:
         since_s = now_s
-    limit_s = _limit_s(standing, better, saved, timeout_s)
+    limit_s = timeout_s if better.away_s is None else min(timeout_s, AWAY_S)
     # A wait for replicas that will still be loading at its end would only delay this server's own load.
     if leads[better] is Lead.POSSIBLE and now_s - since_s + min(one.loading_left_s for one in leads) >= limit_s:
         return Start(master=None, waited_s=limit_s)
     return AwaitReplica(
         replica=better, lead=leads[better], since_s=since_s, requests_failover=may_force(standing, leads)
     )
-
-
-def _limit_s(standing: Standing, replica: Replica, saved: Saved, timeout_s: float) -> float:
-    """How long to wait for a replica that may have more."""
-    if replica.away_s is None:
-        return timeout_s
-    if saved.any:
-        return min(timeout_s, AWAY_S)
-    return timeout_s + standing.down_after_ms / 1000  # the other side of a partition has replaced this master by then

@@ -20,7 +20,7 @@ from tests.unit.runtime.test_assembly import assembled
 from tests.unit.wire.test_log_fields import failover
 from tests.unit.wire.test_notifications import subject
 from trio_sentinel.interfaces import OpenedJournal
-from trio_sentinel.model.events import DataLossAssessed, WentDown
+from trio_sentinel.model.events import CameBack, DataLossAssessed, WentDown
 from trio_sentinel.model.records.loss import Loss
 from trio_sentinel.model.state import SentinelState
 from trio_sentinel.model.values import Address, RunId
@@ -334,3 +334,19 @@ async def test_the_last_entry_shows_whether_the_sentinel_was_killed(quick: None,
         while not remembered:
             await trio.sleep(0.01)
     assert remembered[0].was_killed is was_killed
+
+
+@pytest.mark.parametrize(("is_back", "degraded"), [(False, {"mymaster"}), (True, set())])
+async def test_a_server_that_was_down_at_the_end_is_remembered(quick: None, is_back: bool, degraded: set[str]) -> None:
+    first, down, remembered = Recorder(), found_down(1), []
+    async with running(first):
+        for event in (down, CameBack(subject=down.subject, address=down.address, run_id=None))[: 1 + is_back]:
+            first.journal.hear(event, notifications_of(event))
+        await first.wait_kept(1 + is_back)
+    second = Recorder(first.store)
+    second.journal.on_remembered = remembered.append
+    async with running(second):
+        second.hear(2)
+        while not remembered:
+            await trio.sleep(0.01)
+    assert remembered[0].degraded == degraded

@@ -58,8 +58,8 @@ def test_a_master_without_data_never_overwrites_a_replica_that_has_or_may_have_s
     assert lead(replica, Saved(any=False)) is Lead.CERTAIN
 
 
-def starts_after(replica: Replica, saved: Saved, waited_s: float) -> bool:
-    standing = Standing(address=MASTER, down_after_ms=5000, replicas=(replica,))
+def starts_after(replica: Replica, saved: Saved, waited_s: float, paused: bool = False) -> bool:
+    standing = Standing(address=MASTER, replicas=(replica,), paused=paused)
     return isinstance(
         next_step(standing, saved, votes=[Vote(master=MASTER)], now_s=waited_s, since_s=0, timeout_s=60), Start
     )
@@ -67,7 +67,8 @@ def starts_after(replica: Replica, saved: Saved, waited_s: float) -> bool:
 
 def test_a_replica_that_had_no_file_and_has_lost_power_is_not_awaited_forever() -> None:
     wiped, nothing = evolve(AWAY, wiped=True), Saved(any=False)
-    assert [starts_after(wiped, nothing, waited_s) for waited_s in (64, 65)] == [False, True]
+    assert [starts_after(wiped, nothing, waited_s) for waited_s in (9, 10)] == [False, True]
+    assert not starts_after(wiped, nothing, 3600, paused=True)
     assert not starts_after(AWAY, nothing, 3600)
 
 

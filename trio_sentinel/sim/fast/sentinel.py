@@ -110,7 +110,7 @@ class SimSentinel:
         """Names that are being resolved."""
         self._said: dict[str, tuple[Hello, Hello]] = {}
         """The last hello about each master, without and with the address of this process."""
-        self.started_at_ms, self.was_killed = 0, False
+        self.started_at_ms, self.was_killed, self._degraded = 0, False, frozenset[str]()
         self._saver = Saver(self)
 
     @property
@@ -166,7 +166,7 @@ class SimSentinel:
         self._carry_out(self._begin())
         self._plan_timer()
         if isinstance(self.engine, Engine):
-            self.feed(i.FormerMasters(self._journal(), self.was_killed))
+            self.feed(i.FormerMasters(self._journal(), self.was_killed, self._degraded))
 
     def _journal(self) -> tuple[tuple[str, Address], ...]:
         """Who was a master before the start, as the daemon reads it in its journal."""
@@ -223,6 +223,11 @@ class SimSentinel:
         if not self.up:
             return
         self.was_killed = True
+        self._degraded = frozenset(
+            name
+            for name, master in self.engine.state.masters.items()
+            if master.s_down or any(one.s_down for one in master.replicas.values())
+        )
         self.checker.ended(self)
         self.up, self.frozen, self.planned_crash = False, False, None
         self.host_up = not with_host

@@ -8,6 +8,7 @@ from typing import Final
 from attrs import define
 
 from trio_sentinel.model import inputs as i
+from trio_sentinel.model.diagnosis.explain import outlook
 from trio_sentinel.model.records.ledger import Point
 from trio_sentinel.model.records.override_kinds import Drain
 from trio_sentinel.model.servers.data.power_failures import is_wiped
@@ -289,9 +290,13 @@ class ServedServer(FakeServer):
             priority=observed.priority,
             reported_offset=observed.repl_offset,
             drained=drained,
-            wiped=is_wiped(sentinel.engine.observations, master, observed),
+            wiped=is_wiped(master, observed) and _reaches_majority(sentinel, master),
             away_s=(sentinel.clock_ms() - observed.last_ok_at_ms) / 1000 if away else None,
         )
+
+
+def _reaches_majority(sentinel: SimSentinel, master: Master) -> bool:
+    return outlook(sentinel.engine.state, sentinel.engine.observations, master, sentinel.clock_ms()).reaches_majority
 
 
 def _loading_left_s(server: FakeServer) -> int:

@@ -1,14 +1,15 @@
 """What a server that stays away after a power failure can still have. A wait for it needs a gain (docs/data.md).
 
-No sentinel can see a power failure. The evidence is that servers stopped answering together, or that this sentinel was
-killed too, and has not heard them since. After an orderly shutdown the hosts may have stopped one after the other.
+No sentinel can see a power failure. The evidence is that servers stopped answering together, or that they were up
+until this sentinel was killed, and have been silent since. After an orderly shutdown the hosts may have stopped one
+after the other.
 """
 
 from __future__ import annotations
 
 from typing import Final
 
-from trio_sentinel.model.observations import Observations, ServerObservation
+from trio_sentinel.model.observations import ServerObservation
 from trio_sentinel.model.servers.data.positions import LINK_MARGIN_MS, is_recorded_out_of_sync
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master, Replica
@@ -17,9 +18,9 @@ CLOSED_MS: Final = 250
 """A connection that ends later than this after an unanswered PING was closed by this sentinel, or by a new boot."""
 
 
-def _has_failed_with_us(observations: Observations, observed: ServerObservation) -> bool:
+def _has_failed_with_us(observed: ServerObservation) -> bool:
     has_answered = observed.run_id is not None or observed.rejected_at_ms is not None or observed.command.open
-    return observations.was_killed and not has_answered
+    return observed.was_up_at_kill and not has_answered
 
 
 def lacks_only_last_second(s: Situation, master: Master, replica: Replica) -> bool:
@@ -32,7 +33,7 @@ def lacks_only_last_second(s: Situation, master: Master, replica: Replica) -> bo
     if is_recorded_out_of_sync(master, replica):
         return False
     if observed.stopped_at_ms is None:
-        return _has_failed_with_us(s.observations, at_master)
+        return _has_failed_with_us(at_master)
     return at_master.last_ok_at_ms - observed.stopped_at_ms <= LINK_MARGIN_MS and not _has_exited(at_master)
 
 
@@ -42,14 +43,14 @@ def _has_exited(observed: ServerObservation) -> bool:
     return lost_at_ms is not None and silent_since_ms is not None and 0 <= lost_at_ms - silent_since_ms <= CLOSED_MS
 
 
-def is_wiped(observations: Observations, master: Master, observed: ServerObservation) -> bool:
+def is_wiped(master: Master, observed: ServerObservation) -> bool:
     """Whether a server had its data only in memory, and has lost power."""
-    return observed.address in master.ledger.memory_only and _has_failed_with_us(observations, observed)
+    return observed.address in master.ledger.memory_only and _has_failed_with_us(observed)
 
 
 def is_all_lost(s: Situation, master: Master) -> bool:
     """Whether every server is empty or wiped, so that a wait can bring nothing back. Silence alone never shows that: a
     partitioned master still has its memory, however long it stays away."""
     replicas = (s.server(master, address) for address in master.replicas)
-    are_empty = all(one.keys == 0 or is_wiped(s.observations, master, one) for one in replicas)
-    return master.s_down and is_wiped(s.observations, master, s.server(master)) and are_empty
+    are_empty = all(one.keys == 0 or is_wiped(master, one) for one in replicas)
+    return master.s_down and is_wiped(master, s.server(master)) and are_empty
