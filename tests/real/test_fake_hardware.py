@@ -470,3 +470,17 @@ def rigs(request: pytest.FixtureRequest, tmp_path: Path, library: Path) -> Itera
 def test_the_fake_behaves_like_a_real_server(scenario: Callable[[Either], Story], rigs: tuple[Real, Fake]) -> None:
     real, fake = rigs
     assert scenario(fake) == scenario(real)
+
+
+def test_a_real_master_has_no_file_until_it_saves(rigs: tuple[Real, Fake]) -> None:
+    """A diskless full resync writes none, and CONFIG RESETSTAT does not hide one."""
+    rig, _ = rigs
+    line = rig.line("A")
+    line.ask("CONFIG", "SET", "repl-diskless-sync", "yes")
+    diverge(rig, "C")
+    rig.line("C").ask("SLAVEOF", *rig.target("A"))
+    rig.linked("C")
+    rig.wait(lambda: (rig.info("A").uptime_ms or 0) >= 3000)
+    assert rig.info("A").has_no_file
+    assert [shape(line.ask(*words)) for words in (("SAVE",), ("CONFIG", "RESETSTAT"))] == ["OK", "OK"]
+    assert not rig.info("A").has_no_file

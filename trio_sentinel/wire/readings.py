@@ -55,8 +55,8 @@ _AOF_PENDING_KEY: Final = b"\r\naof_buffer_length:"
 _REMOVED_KEYS: Final = (b"\r\nrdb_last_load_keys_expired:", b"\r\nexpired_keys:", b"\r\nevicted_keys:")
 _REWRITE_KEYS: Final = (b"\r\naof_rewrite_in_progress:", b"\r\naof_rewrite_scheduled:")
 _LOADED_KEY: Final = b"\r\nrdb_last_load_keys_loaded:"
-_NEVER_SAVED: Final = (b"\r\nrdb_saves:0\r", b"\r\nrdb_last_bgsave_time_sec:-1\r")
-"""CONFIG RESETSTAT resets the first, and the second does not count SAVE."""
+_SAVES_KEY: Final = b"\r\nrdb_saves:"
+_CLOCK_KEYS: Final = (b"\r\nserver_time_usec:", b"\r\nuptime_in_seconds:")
 _SAVED_KEY: Final = b"\r\nrdb_last_save_time:"
 _CHANGES_KEY: Final = b"\r\nrdb_changes_since_last_save:"
 _FULL_SYNCS_KEY: Final = b"\r\nsync_full:"
@@ -188,9 +188,7 @@ def _reading(
         has_config_file=text.find(_NO_CONFIG_FILE, 0, SERVER_SECTION) < 0,
         zone=_zone(text),
         loaded_keys=loaded_keys,
-        has_no_file=aof_bytes is None
-        and loaded_keys == 0
-        and all(text.find(one, persistence) > 0 for one in _NEVER_SAVED),
+        has_no_file=aof_bytes is None and loaded_keys == 0 and _has_never_saved(text, persistence, saved),
         changes=None if saved is None or changes is None else (saved, changes),
         syncing=fields.get(b"master_sync_in_progress") == b"1",
         full_syncs=None if host is not None else _persisted(text, persistence, _FULL_SYNCS_KEY),
@@ -203,6 +201,15 @@ def _reading(
         aof_pending_bytes=(aof_bytes and _persisted(text, persistence, _AOF_PENDING_KEY)) or 0,
         refusal_counts=None if host is not None else _refusal_counts(text, persistence),
     )
+
+
+def _has_never_saved(text: bytes, persistence: int, saved_at_s: int | None) -> bool:
+    """CONFIG RESETSTAT resets the count of saves, but not the time of the last one, which begins as that of the
+    start. Both times are whole seconds."""
+    if _persisted(text, persistence, _SAVES_KEY) != 0:
+        return False
+    now_us, uptime_s = (_persisted(text, 0, key) for key in _CLOCK_KEYS)
+    return now_us is None or (saved_at_s or 0) <= now_us // 1_000_000 - (uptime_s or 0) + 1
 
 
 def _refusal_counts(text: bytes, persistence: int) -> RefusalCounts | None:

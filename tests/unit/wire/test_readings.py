@@ -86,7 +86,7 @@ def test_keys_are_counted_in_all_databases(section: bytes, keys: int | None) -> 
     assert readings.info(MASTER + b"\r\n" + section).keys == keys
 
 
-NO_FILE = b"rdb_last_bgsave_time_sec:-1\r\nrdb_saves:0\r\nrdb_last_load_keys_loaded:0"
+NO_FILE = b"rdb_saves:0\r\nrdb_last_load_keys_loaded:0"
 
 
 @pytest.mark.parametrize(
@@ -94,7 +94,6 @@ NO_FILE = b"rdb_last_bgsave_time_sec:-1\r\nrdb_saves:0\r\nrdb_last_load_keys_loa
     [
         (NO_FILE, True),
         (NO_FILE.replace(b"saves:0", b"saves:1"), False),
-        (NO_FILE.replace(b"sec:-1", b"sec:0"), False),  # after CONFIG RESETSTAT
         (NO_FILE.replace(b"loaded:0", b"loaded:7"), False),
         (NO_FILE + b"\r\naof_current_size:0", False),
         (b"rdb_changes_since_last_save:0", False),

@@ -35,7 +35,6 @@ def info_text(server: FakeServer) -> bytes:
         "# Persistence",
         f"loading:{int(bool(reading.loading))}",
         *map("{}:{}".format, ("rdb_last_save_time", "rdb_changes_since_last_save"), reading.changes or ()),
-        f"rdb_last_bgsave_time_sec:{0 if server.has_dumped else -1}",
         f"rdb_saves:{int(server.has_dumped)}",
         f"rdb_last_load_keys_loaded:{reading.loaded_keys or 0}",
         f"rdb_last_load_keys_expired:{server.expired_at_load}",
