@@ -65,7 +65,8 @@ function roleOf({ state, address, replicas, diagnosis }) {
   if (state === "odown" || state === "sdown") return ["bad", "unavailable"];
   // In the last phases of a failover the address is that of the promoted replica already.
   if (state === "failover" && replicas.every((each) => each.address !== address)) return ["calm", "being replaced"];
-  return diagnosis?.outage ? ["bad", "refuses writes"] : ["calm", "current master"];
+  if (!diagnosis?.outage) return ["calm", "current master"];
+  return ["bad", diagnosis.cause.code === "maxclients" ? "refuses connections" : "refuses writes"];
 }
 
 function Master({ master }) {

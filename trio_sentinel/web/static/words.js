@@ -22,7 +22,8 @@ const { compare } = new Intl.Collator("en", { numeric: true }); // much faster t
 export function conditionOf(master) {
   const { diagnosis, failover } = master;
   if (diagnosis?.minority) return "minority";
-  const blocked = diagnosis?.outage && diagnosis.needs_operator && diagnosis.cause.code !== "not-agreed";
+  const passes = ["not-agreed", "awaits-data"].includes(diagnosis?.cause.code);
+  const blocked = diagnosis?.outage && diagnosis.needs_operator && !passes;
   if (master.state === "failover") return blocked ? "lost" : "failover";
   if (master.state !== "ok" && blocked && !failover.possible) return "lost";
   if (master.state !== "ok") return master.state === "odown" ? "down" : "silent";
