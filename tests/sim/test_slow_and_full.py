@@ -299,7 +299,22 @@ def test_an_empty_replica_is_not_promoted_over_a_master_that_may_have_data(stop:
     made = without_power(0, Persistence.NONE, stop, of_master)
     made.advance(400)
     assert happened(made, e.PromotionSent) == []
-    assert "rescue" in repr(report(made, "s2").diagnosis)
+    found = report(made, "s2")
+    assert "rescue" not in found.diagnosis.command, "the master has the only copy, so it comes first"
+    assert "rescue" in repr(found.diagnosis)
+
+
+def test_an_empty_deployment_gets_a_master_after_a_power_failure() -> None:
+    made = Deployment(down_after_s=DOWN_AFTER_S)
+    for server in servers(made):
+        server.disk.mode, server.disk.file = Persistence.NONE, None
+    made.advance(15)
+    assert not servers(made)[0].info().keys
+    for place in (*made.servers, "s1", "s2", "s3"):
+        made.kill(place, power=True)
+    for place in (*made.servers[1:], "s2", "s3"):
+        made.restart(place)
+    assert until_writable(made, 60) < DOWN_AFTER_S + 22
 
 
 def test_a_sentinel_that_is_killed_during_a_partition_assumes_no_power_failure() -> None:

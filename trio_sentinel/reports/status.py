@@ -16,7 +16,7 @@ from msgspec.structs import replace
 from trio_sentinel.model import views
 from trio_sentinel.model.diagnosis import causes, explain, outage, zone_loss
 from trio_sentinel.model.diagnosis.causes import ON_PURPOSE, Diagnosis
-from trio_sentinel.model.diagnosis.members import master_named_by
+from trio_sentinel.model.diagnosis.members import ReplicaOutlook, master_named_by
 from trio_sentinel.model.diagnosis.steps import shown
 from trio_sentinel.model.observations import Observations, ServerObservation, lag_bytes
 from trio_sentinel.model.reasons.reason import Code, Reason
@@ -360,7 +360,8 @@ def _replica(
     of_master: explain.Outlook,
     zone: str | None,
 ) -> ReplicaReport:
-    observed, outlook = observations.servers.get((master.name, replica.address)), of_master.replicas[replica.address]
+    observed = observations.servers.get((master.name, replica.address))
+    outlook: ReplicaOutlook = of_master.replicas[replica.address]
     is_linked = observed is not None and observed.master_link_up and replica.role is Role.REPLICA
     is_heard = all(one.code != Code.LINK_SILENT.code for one in (*outlook.refused, *outlook.problems))
     return ReplicaReport(

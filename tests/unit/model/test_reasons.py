@@ -646,7 +646,7 @@ def a_replica_was_started_again() -> Given:
     return kit
 
 
-@situation(Code.NO_DATA, "10.0.0.2:6379: It has no data: its initial sync is not complete")
+@situation(Code.NO_DATA, "10.0.0.2:6379: It has no data: it has restarted empty, or its initial sync is not complete")
 def a_new_replica_waits_for_its_copy() -> Given:
     kit = given()
     kit.info(R1, replica_info(master_link_up=False, master_link_down_ms=-1000, keys=0))

@@ -164,6 +164,12 @@ def test_refusals_far_below_a_limit_count_while_they_repeat(
     assert verdict(kit) == WELL
 
 
+def test_the_memory_of_an_installed_server_is_raised_in_the_inventory() -> None:
+    kit = serving(used_memory=LIMIT + 1, config_file="/var/lib/trio-sentinel-server/shop/server.conf")
+    found = report(kit).masters[0].diagnosis
+    assert found is not None and "server_config" in found.step and not found.command
+
+
 def test_the_end_of_a_cause_is_seen_within_seconds() -> None:
     kit = serving(connected_clients=198, rejected_connections=5)
     healthy = serving(rejected_connections=9).servers[MASTER]

@@ -33,7 +33,8 @@ def hear_info(s: Situation, master: Master, observed: ServerObservation, reading
     yield from _record_data(s, master, observed, reading)
     # Last, because only a ledger with an entry is saved, and the master's first INFO makes one.
     if reading.has_no_file != (observed.address in master.ledger.memory_only) and master.ledger.entries:
-        yield from _record_persistence(s, master, observed, reading)
+        servers = ({*master.ledger.memory_only} ^ {observed.address}).intersection(membership.members(master))
+        yield PersistenceChanged(subject=s.state.subject_of_master(master), memory_only=tuple(sorted(servers)))
 
 
 def _record_data(s: Situation, master: Master, observed: ServerObservation, reading: InfoReading) -> Iterator[Event]:
@@ -95,16 +96,6 @@ def _record_replicas(s: Situation, master: Master, head: Point, reading: InfoRea
     now = {one.address: before.get(one.address, one.point) for one in left}
     if now.keys() != before.keys():
         yield InSyncChanged(subject=s.state.subject_of_master(master), out_of_sync=tuple(now.items()), head=head.offset)
-
-
-def _record_persistence(
-    s: Situation, master: Master, observed: ServerObservation, reading: InfoReading
-) -> Iterator[Event]:
-    """A server has written its first file, or has none. An empty one may be about to load or receive one."""
-    if reading.keys or not reading.has_no_file:
-        servers = {*master.ledger.memory_only} ^ {observed.address}
-        memory_only = tuple(sorted(servers.intersection(membership.members(master))))
-        yield PersistenceChanged(subject=s.state.subject_of_master(master), memory_only=memory_only)
 
 
 def _record_holders(s: Situation, master: Master, observed: ServerObservation, reading: InfoReading) -> Iterator[Event]:

@@ -108,7 +108,8 @@ def _while_up(s: Situation, master: Master, blockers: Reasons, problems: Reasons
     if cause := problems.get(Code.MAXCLIENTS.code):  # it keeps out replicas too, and the operator's own commands
         yield diagnosis(cause, _at_master(Step.FREE_SLOTS, s, master))
     if cause := problems.get(Code.MAXMEMORY.code):
-        yield diagnosis(cause, _at_master(Step.FREE_MEMORY, s, master))
+        row = Step.FREE_INSTALLED_MEMORY if steps.INSTALLED in s.server(master).info_text else Step.FREE_MEMORY
+        yield diagnosis(cause, _at_master(row, s, master))
     if cause := problems.get(Code.NOT_WRITABLE.code):
         if slow_servers.are_awaited(s, master):
             yield diagnosis(problems[Code.SLOW_ROLE_CHANGE.code], step(Step.WAIT_FOR_DISK))
@@ -207,7 +208,8 @@ def _without_replica(s: Situation, master: Master, cause: Reason) -> Diagnosis:
         # Only durable mode keeps a master that restarts with less data from overwriting them.
         restart = step(Step.ELSE_START_MASTER, address=shown(s.state, master.address))
         return diagnosis(cause, bring_back(s, master, replicas), restart if master.address in away else None)
-    if away and (s.confirmations(master) or not can_rescue):
+    has_only_copy = master.address in away and not any(s.server(master, one).keys != 0 for one in answering)
+    if away and (s.confirmations(master) or has_only_copy or not can_rescue):
         found, servers = bring_back(s, master, away), _listed(s, away)
         if cause.code == Code.MISSING_REPLICA.code:
             cause = because(Code.HOLDERS_AWAY, servers=servers)

@@ -304,7 +304,7 @@ class Code(enum.Enum):
         "The master is loading its data. Clients cannot read or write until it finishes",
         "Wait: no promotable replica is in sync. To risk data loss instead: SENTINEL FAILOVER {master}")
     NO_DATA = ("no-data",
-        "It has no data: its initial sync is not complete",
+        "It has no data: it has restarted empty, or its initial sync is not complete",
         "Wait for the initial sync to finish. If the master is permanently lost, you can promote this empty server: "
         "SENTINEL FAILOVER {master}")
     SAYS_MASTER = ("says-master",
@@ -439,7 +439,7 @@ class Code(enum.Enum):
         "Its replication offset is {offset}, and the chosen replica's is {best}",
         "No action is needed: the replica with the newest data is chosen")
     LACKS_CONFIRMED = ("less-data/confirmed", "It may lack confirmed writes")
-    EMPTY = ("less-data/empty", "It has no data: its initial sync is not complete")
+    EMPTY = ("less-data/empty", "It has no data: it has restarted empty, or its initial sync is not complete")
     NO_RUN_ID = ("no-run-id", "Its run id is not known yet", "No action is needed: its first INFO reply is pending")
     HIGHER_RUN_ID = ("higher-run-id",
         "It ties with the chosen replica, whose run ID sorts first", "No action is needed: both are equally good")
@@ -713,7 +713,8 @@ class Code(enum.Enum):
     CLOSED_WITH_ERROR = ("closed/error", "It answers: {error}", "")
     TLS = ("tls",
         "No TLS connection: {error}",
-        "If this is not a tls-port, omit --tls. If it requires a client certificate, add --cert and --key")
+        "If this is not a tls-port, omit --tls. If it requires a client certificate, add --cert and --key. It may also "
+        "have reached maxclients")
     CERTIFICATE = ("certificate", "Its certificate is refused: {error}", "Pass its CA certificate with --cacert FILE")
     CERTIFICATE_EXPIRED = ("certificate/expired",
         "Its certificate is refused: {error}", "Renew its certificate, or correct this host's clock")
@@ -932,6 +933,7 @@ class Step(enum.Enum):
 
     # ---- Making room on the master
     FREE_MEMORY = (_FREE_MEMORY, "redis-cli -h {host} -p {port} CONFIG SET maxmemory SIZE")
+    FREE_INSTALLED_MEMORY = (f"{_FREE_MEMORY}: set it in server_config of the inventory, and install all hosts",)
     FREE_SLOTS = (
         "Restart the application that holds the most connections. If all are needed, raise maxclients. To list them, "
         "run on {host}", "ss -tn sport = :{port}")

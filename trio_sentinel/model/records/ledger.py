@@ -75,7 +75,7 @@ class Ledger(Struct, frozen=True):
     processes: tuple[Process, ...] = ()
     """Durable mode: the last known process of each server."""
     memory_only: tuple[Address, ...] = ()
-    """The servers that had nothing on disk when they last had keys."""
+    """The servers that have nothing on disk."""
 
     @property
     def replids(self) -> tuple[str, ...]:
