@@ -55,8 +55,8 @@ _AOF_PENDING_KEY: Final = b"\r\naof_buffer_length:"
 _REMOVED_KEYS: Final = (b"\r\nrdb_last_load_keys_expired:", b"\r\nexpired_keys:", b"\r\nevicted_keys:")
 _REWRITE_KEYS: Final = (b"\r\naof_rewrite_in_progress:", b"\r\naof_rewrite_scheduled:")
 _LOADED_KEY: Final = b"\r\nrdb_last_load_keys_loaded:"
-_SAVES_KEY: Final = b"\r\nrdb_saves:"
-_CLOCK_KEYS: Final = (b"\r\nserver_time_usec:", b"\r\nuptime_in_seconds:")
+_NO_SAVES: Final = b"\r\nrdb_saves:0\r"
+_CLOCK: Final = re.compile(rb"\nserver_time_usec:([0-9]{1,13})[0-9]{6}\r\nuptime_in_seconds:([0-9]{1,13})\r")
 _SAVED_KEY: Final = b"\r\nrdb_last_save_time:"
 _CHANGES_KEY: Final = b"\r\nrdb_changes_since_last_save:"
 _FULL_SYNCS_KEY: Final = b"\r\nsync_full:"
@@ -206,10 +206,10 @@ def _reading(
 def _has_never_saved(text: bytes, persistence: int, saved_at_s: int | None) -> bool:
     """CONFIG RESETSTAT resets the count of saves, but not the time of the last one, which begins as that of the
     start. Both times are whole seconds."""
-    if _persisted(text, persistence, _SAVES_KEY) != 0:
+    if text.find(_NO_SAVES, persistence, persistence + _PERSISTENCE_SECTION) < 0:
         return False
-    now_us, uptime_s = (_persisted(text, 0, key) for key in _CLOCK_KEYS)
-    return now_us is None or (saved_at_s or 0) <= now_us // 1_000_000 - (uptime_s or 0) + 1
+    clock = _CLOCK.search(text, 0, SERVER_SECTION)
+    return clock is None or (saved_at_s or 0) <= int(clock[1]) - int(clock[2]) + 1
 
 
 def _refusal_counts(text: bytes, persistence: int) -> RefusalCounts | None:
