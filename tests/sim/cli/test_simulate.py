@@ -205,7 +205,7 @@ def test_a_good_plan_raises_no_doubts() -> None:
         (_plan(settings=MasterSettings(quorum=2, down_after_ms=400, failover_timeout_ms=9000)), "one slow answer"),
         (_plan(settings=MasterSettings(quorum=2, down_after_ms=300_000)), "starts only 300 s after the master fails"),
         (_plan(settings=MasterSettings(quorum=2, down_after_ms=4000, failover_timeout_ms=5000)), "is aborted"),
-        (_plan(settings=MasterSettings(quorum=2, failover_timeout_ms=8)), "are aborted before the answers"),
+        (_plan(settings=MasterSettings(quorum=2, failover_timeout_ms=8)), "can be aborted before its answer"),
         (_plan(replicas=3, settings=MasterSettings(quorum=2, parallel_syncs=2)), "all 2 other replicas"),
         (_placed("mrs,rs,s"), "without zone 1 is 1 server left, a master with no replicas"),
         (_placed("ms,rrs,s"), "without zone 2 is 1 server left, a master with no replicas"),
