@@ -317,11 +317,14 @@ def test_an_empty_deployment_gets_a_master_after_a_power_failure() -> None:
     assert until_writable(made, 60) < DOWN_AFTER_S + 22
 
 
-def test_a_sentinel_that_is_killed_during_a_partition_assumes_no_power_failure() -> None:
+@pytest.mark.parametrize("kills", [1, 3])
+def test_a_sentinel_that_is_killed_during_a_partition_assumes_no_power_failure(kills: int) -> None:
     made = without_power(0, Persistence.NONE, "servers only")
     made.advance(DOWN_AFTER_S + 1)
-    made.kill("s3")
-    made.restart("s3")
+    for _ in range(kills):
+        made.kill("s3")
+        made.restart("s3")
+        made.advance(2)
     made.advance(200)
     assert happened(made, e.PromotionSent) == []
 

@@ -231,6 +231,16 @@ class JournalFile:
             )
             return list(self._read(rows, JournalEntry))[::-1]
 
+    def entries_named(self, events: Sequence[str]) -> list[JournalEntry]:
+        """All entries of these events, oldest first."""
+        with self._told():
+            is_named = " OR ".join("instr(body, ?) > 0" for _ in events)
+            rows = self._open_connection().execute(
+                f"SELECT version, body FROM entries WHERE {is_named} ORDER BY id",
+                [f'"event":"{event}"' for event in events],
+            )
+            return list(self._read(rows, JournalEntry))
+
     def _read(self, rows: Iterable[tuple[int, str]], kind: type[T]) -> Iterator[T]:
         """Rows as what they hold; one that cannot be understood is left out."""
         for version, body in rows:

@@ -29,6 +29,9 @@ NAMES: Final[dict[type[e.Event], str]] = {
 }
 """What an entry is called when its event has no channel; one that is not here is called as its class, such as
 ``peer-forgotten``."""
+RECHECKED: Final = "servers-rechecked"
+DOWN_EVENTS: Final = (STARTED, RECHECKED, "+sdown", "-sdown", "+switch-master", NAMES[e.ReplicaForgotten])
+"""The entries that show which servers are marked as down."""
 
 
 def entry_of(
@@ -53,18 +56,23 @@ def entry_of(
 
 
 def degraded_masters(entries: Iterable[JournalEntry]) -> frozenset[str]:
-    """The masters of which a server is marked as down after these entries."""
+    """The masters of which a server may be down after these entries. A start removes all marks without an entry, so
+    earlier ones count until the new process has had the time to set them again."""
     down: set[tuple[str, object]] = set()
+    inherited: set[tuple[str, object]] = set()
     for entry in entries:
         if entry.event == STARTED:
-            down.clear()
+            inherited, down = inherited | down, set()
+        elif entry.event == RECHECKED:
+            inherited.clear()
         elif entry.master is not None and entry.fields.get("instance_type") != "sentinel":
             server = entry.master, entry.fields.get("name", entry.master)
             if entry.event == "+sdown":
                 down.add(server)
-            elif entry.event in ("-sdown", "+switch-master", NAMES[e.ReplicaForgotten]):
+            elif entry.event in DOWN_EVENTS:
                 down.discard(server)
-    return frozenset(master for master, _ in down)
+                inherited.discard(server)
+    return frozenset(master for master, _ in down | inherited)
 
 
 def _who(fields: Mapping[str, Any]) -> str:

@@ -23,11 +23,12 @@ from trio_util import AsyncBool, AsyncValue
 from trio_sentinel.interfaces import Clock, Log, OpenedJournal
 from trio_sentinel.model.events import Event, MasterMonitored
 from trio_sentinel.model.inputs import FormerMasters
+from trio_sentinel.model.servers.data.power_failures import RECHECK_PERIODS
 from trio_sentinel.model.state import SentinelState
 from trio_sentinel.model.values import Address, Level
 from trio_sentinel.reports.failovers import STOPPED, FailoverReader, interrupted
 from trio_sentinel.reports.history import DataLoss, FailoverRecord, HistoryReport, JournalEntry
-from trio_sentinel.reports.journal import degraded_masters, entry_of
+from trio_sentinel.reports.journal import DOWN_EVENTS, RECHECKED, degraded_masters, entry_of
 from trio_sentinel.reports.losses import best_losses, last_losses, loss_in
 from trio_sentinel.runtime.optional_services import OptionalServices
 from trio_sentinel.wire.notifications import Notifications
@@ -75,6 +76,9 @@ class JournalStore(Protocol):
 
     def data_losses(self, master: str | None, limit: int) -> list[JournalEntry]:
         """The last entries about data loss, oldest first."""
+
+    def entries_named(self, events: Sequence[str]) -> list[JournalEntry]:
+        """All entries of these events, oldest first."""
 
     def close(self) -> None:
         """End."""
@@ -248,7 +252,7 @@ class Journal:
 
     async def _remember(self, store: JournalStore) -> None:
         """Tell who was a master before: such a server may come back as one. And recall the last stop and losses."""
-        last = await self._in_thread(partial(store.entries, None, None, MAX_LIMIT))
+        last = await self._in_thread(partial(store.entries, None, None, 1))
         was_killed = bool(last) and last[-1].event != STOPPED
         if last and not was_killed:
             self._reader.read(last[-1], self._state.my_id)
@@ -258,7 +262,16 @@ class Journal:
         records = await self._in_thread(partial(store.failovers, None, MAX_LIMIT))
         old = {(record.master, record.old_address) for record in records if record.old_address is not None}
         masters = tuple((name, address) for name, text in sorted(old) if (address := Address.read(text)))
-        self.on_remembered(FormerMasters(masters, was_killed, degraded_masters(last)))
+        degraded = await self._in_thread(lambda: degraded_masters(store.entries_named(DOWN_EVENTS)))
+        self.on_remembered(FormerMasters(masters, was_killed, degraded))
+        if degraded:
+            self._tasks.start_soon(self._note_recheck, name="recheck")
+
+    async def _note_recheck(self) -> None:
+        """Record when each server that is still silent has been marked as down again."""
+        down_after_ms = max((one.settings.down_after_ms for one in self._state.masters.values()), default=0)
+        await trio.sleep(RECHECK_PERIODS * down_after_ms / 1000)
+        self._note(RECHECKED, "the servers that were down before the start have been checked again")
 
     def _begin(self, found: OpenedJournal, path: str) -> None:
         before, self._saved = self._saved, found.last_id

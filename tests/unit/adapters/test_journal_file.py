@@ -55,6 +55,8 @@ def test_entries_and_failovers_come_back_after_a_restart(path: Path) -> None:
     assert journal.entries(None, None, 100) == told
     assert journal.entries("m", None, 2) == [told[1], told[3]]
     assert journal.entries(None, 1, 2) == told[1:3]
+    assert journal.entries_named(["-sdown", "+sdown"]) == told
+    assert journal.entries_named(["-sdown"]) == []
     assert journal.failovers("m", 5) == [RECORD]
     assert journal.failovers("other", 5) == []
     assert path.stat().st_mode & 0o777 == 0o600

@@ -26,6 +26,7 @@ from trio_sentinel.model.state import SentinelState
 from trio_sentinel.model.values import Address, RunId
 from trio_sentinel.reports.failovers import STARTED, STOPPED
 from trio_sentinel.reports.history import FailoverRecord, HistoryReport, JournalEntry
+from trio_sentinel.reports.journal import RECHECKED, degraded_masters
 from trio_sentinel.reports.status import StatusReport
 from trio_sentinel.runtime import journal as runtime_journal
 from trio_sentinel.runtime.clients.admission import admit
@@ -145,6 +146,9 @@ class FakeStore:
 
     def data_losses(self, master: str | None, limit: int) -> list[JournalEntry]:
         return [entry for entry in self.kept.values() if entry.event == "data-loss"]
+
+    def entries_named(self, events: Sequence[str]) -> list[JournalEntry]:
+        return [entry for entry in self.kept.values() if entry.event in events]
 
     def close(self) -> None:
         self.closed.set()
@@ -350,3 +354,28 @@ async def test_a_server_that_was_down_at_the_end_is_remembered(quick: None, is_b
         while not remembered:
             await trio.sleep(0.01)
     assert remembered[0].degraded == degraded
+
+
+@pytest.mark.parametrize(
+    ("events", "is_degraded"),
+    [
+        (["+sdown", STARTED, STARTED], True),
+        (["+sdown", STARTED, RECHECKED], False),
+        (["+sdown", STARTED, "+sdown", RECHECKED], True),
+        (["+sdown", STARTED, "+sdown", "-sdown"], False),
+    ],
+)
+def test_a_mark_outlives_a_start_until_it_is_rechecked(events: list[str], is_degraded: bool) -> None:
+    at = datetime(2026, 12, 17, tzinfo=UTC)
+    entries = [JournalEntry(id=1, at=at, event=one, master="m" if "sdown" in one else None) for one in events]
+    assert bool(degraded_masters(entries)) is is_degraded
+
+
+async def test_the_recheck_is_recorded_only_after_a_start_with_a_server_down(quick: None) -> None:
+    store = FakeStore()
+    for kept in (1, 4):
+        one = Recorder(store)
+        async with running(one):
+            one.hear(1)
+            await one.wait_kept(kept)
+    assert [entry.event for entry in store.kept.values()] == ["+sdown", STOPPED, "+sdown", RECHECKED, STOPPED]

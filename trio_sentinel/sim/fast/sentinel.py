@@ -13,6 +13,7 @@ from trio_sentinel.model import effects as fx
 from trio_sentinel.model import inputs as i
 from trio_sentinel.model.engine import NOTHING, Engine, Outcome
 from trio_sentinel.model.events import MasterSwitched
+from trio_sentinel.model.servers.data.power_failures import RECHECK_PERIODS
 from trio_sentinel.model.settings import PeerRules
 from trio_sentinel.model.snapshot import Snapshot
 from trio_sentinel.model.state import Master, SendingPromotion
@@ -173,6 +174,13 @@ class SimSentinel:
         switches = (one.event for one in self.cluster.event_log if one.who == self.name)
         return tuple({(one.subject.master, one.old): None for one in switches if isinstance(one, MasterSwitched)})
 
+    def _degraded_masters(self) -> frozenset[str]:
+        """What the journal would now show as the masters of which a server may be down."""
+        masters = self.engine.state.masters
+        down = {name for name, one in masters.items() if one.s_down or any(r.s_down for r in one.replicas.values())}
+        recheck_ms = RECHECK_PERIODS * max((one.settings.down_after_ms for one in masters.values()), default=0)
+        return frozenset(down if self.world.now_ms - self.started_at_ms >= recheck_ms else down | self._degraded)
+
     def _begin(self) -> Outcome:
         own_port = self.address.port
         if isinstance(self.engine, Engine):
@@ -223,11 +231,7 @@ class SimSentinel:
         if not self.up:
             return
         self.was_killed = True
-        self._degraded = frozenset(
-            name
-            for name, master in self.engine.state.masters.items()
-            if master.s_down or any(one.s_down for one in master.replicas.values())
-        )
+        self._degraded = self._degraded_masters()
         self.checker.ended(self)
         self.up, self.frozen, self.planned_crash = False, False, None
         self.host_up = not with_host

@@ -8,7 +8,8 @@ from typing import Final
 from attrs import define
 
 from trio_sentinel.model import inputs as i
-from trio_sentinel.model.diagnosis.explain import outlook
+from trio_sentinel.model.diagnosis.advice import reaches_majority
+from trio_sentinel.model.diagnosis.explain import situation_at
 from trio_sentinel.model.records.ledger import Point
 from trio_sentinel.model.records.override_kinds import Drain
 from trio_sentinel.model.servers.data.power_failures import is_wiped
@@ -296,7 +297,8 @@ class ServedServer(FakeServer):
 
 
 def _reaches_majority(sentinel: SimSentinel, master: Master) -> bool:
-    return outlook(sentinel.engine.state, sentinel.engine.observations, master, sentinel.clock_ms()).reaches_majority
+    engine = sentinel.engine
+    return reaches_majority(situation_at(engine.state, engine.observations, sentinel.clock_ms()), master)
 
 
 def _loading_left_s(server: FakeServer) -> int:

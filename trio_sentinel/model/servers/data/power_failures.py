@@ -16,6 +16,8 @@ from trio_sentinel.model.state import Master, Replica
 
 CLOSED_MS: Final = 250
 """A connection that ends later than this after an unanswered PING was closed by this sentinel, or by a new boot."""
+RECHECK_PERIODS: Final = 2
+"""After a start, every silent server is marked as down again within this many times ``down-after-milliseconds``."""
 
 
 def _has_failed_with_us(observed: ServerObservation) -> bool:
