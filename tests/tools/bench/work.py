@@ -25,6 +25,7 @@ from trio_sentinel.sim.search.options import Options
 from trio_sentinel.sim.search.runs import populate
 
 PACKAGE = str(Path(trio_sentinel.__file__).parent)
+SIMULATOR, PROPERTIES, WORLD = f"{PACKAGE}/sim/", f"{PACKAGE}/sim/properties/", TrioWorld.run.__code__
 DEPLOYMENT = Options(seed=1, masters=3, replicas=1, down_after_ms=5000, failover_timeout_ms=60_000, write_ms=0)
 WARM_UP_S, PERIOD_S = 40, 60
 """Everything that a sentinel repeats happens equally often in each period."""
@@ -37,24 +38,34 @@ class Meter:
     """Counts the instructions of the daemons by function."""
 
     def __init__(self) -> None:
-        self.work = Work()
+        self._counts: dict[int, int] = {}  # by identity: the hash of a code object is computed anew each time
+        self._codes: dict[int, CodeType] = {}
+
+    @property
+    def work(self) -> Work:
+        return Work({self._codes[key]: count for key, count in self._counts.items()})
 
     def on_call(self, frame: FrameType, event: str, argument: Any) -> Any:
         file = frame.f_code.co_filename
-        if not file.startswith(PACKAGE) or file.startswith(f"{PACKAGE}/sim/") or _is_for_the_simulation(frame):
+        if not file.startswith(PACKAGE) or file.startswith(SIMULATOR) or _is_for_the_simulation(frame):
             return None
         frame.f_trace_lines, frame.f_trace_opcodes = False, True
-        return self.on_instruction
+        key, counts = id(frame.f_code), self._counts
+        self._codes[key] = frame.f_code
+        counts.setdefault(key, 0)
 
-    def on_instruction(self, frame: FrameType, event: str, argument: Any) -> Any:
-        self.work[frame.f_code] += event == "opcode"
-        return self.on_instruction
+        def on_instruction(frame: FrameType, event: str, argument: Any) -> None:
+            counts[key] += event == "opcode"
+
+        return on_instruction
 
 
 def _is_for_the_simulation(frame: FrameType | None) -> bool:
     """The fake servers, the clients and the checks use the model and the parsers too."""
     while frame is not None:
-        if frame.f_code is TrioWorld.run.__code__ or frame.f_code.co_filename.startswith(f"{PACKAGE}/sim/properties/"):
+        if frame.f_trace is not None:  # a caller that counts has been through this check
+            return False
+        if frame.f_code is WORLD or frame.f_code.co_filename.startswith(PROPERTIES):
             return True
         frame = frame.f_back
     return False
@@ -67,7 +78,7 @@ async def _period() -> Work:
         await trio.sleep(PERIOD_S)
     finally:
         sys.settrace(before)
-    return meter.work.copy()
+    return meter.work
 
 
 def _client(cluster: DaemonCluster, replies: list[Any]) -> RespClient:
