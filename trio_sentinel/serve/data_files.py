@@ -13,9 +13,10 @@ import shutil
 import time
 from collections.abc import Iterable
 from contextlib import suppress
+from hashlib import blake2b
 from pathlib import Path
 from tempfile import mkdtemp
-from typing import Final
+from typing import Final, NamedTuple
 
 from trio_sentinel.files import sync
 from trio_sentinel.serve.saved import (
@@ -77,6 +78,12 @@ def incremental_paths(conf: ServerConf) -> list[Path]:
     except (Unbalanced, KeyError, ValueError):
         return []
     return paths if all(path.is_file() for path in paths) else []
+
+
+def awaits_rewrite(conf: ServerConf) -> bool:
+    """Whether the append-only files still have the data from before a full resynchronisation. The server appends to a
+    temporary file meanwhile."""
+    return os.path.exists(Path(conf.aof_dir, f"temp-{Path(conf.aof_file).name}.incr"))  # noqa: PTH110 - as above
 
 
 def name_of(conf: ServerConf, path: Path) -> str:
@@ -157,14 +164,16 @@ def note_start(conf: ServerConf) -> None:
     if conf.appendonly:
         with suppress(OSError):
             _stop_file(conf).unlink()
-    elif _has_aof(conf) and not _head(_stop_file(conf)):  # the last run may have been killed before `note_stop`
-        _note_aof_unused(conf)
+    elif _has_aof(conf):  # the last run may have been killed before `note_stop`
+        stop = _read_stop(conf)
+        is_current = stop is not None and stop.aof in ("", _aof_identity(conf))
+        _write_stop(conf, (stop if stop and is_current else _stop_now(conf))._replace(was_run_without=True))
 
 
 def note_stop(conf: ServerConf, *, is_clean: bool = False) -> None:
     """The server has exited. After a clean shutdown, all its data is on the disk."""
     if conf.appendonly:
-        _note_aof_unused(conf)
+        _write_stop(conf, _stop_now(conf))
         with suppress(OSError):
             if is_clean:
                 _clean_file(conf).write_bytes(_fingerprint(conf))
@@ -204,14 +213,59 @@ def is_whole(conf: ServerConf, position: str, *, saw_exit: bool) -> bool:
     return False
 
 
+class _Stop(NamedTuple):
+    """The files when the append-only file was last in use. A record of 0.2.0 has only the time."""
+
+    at_s: int
+    dump: str = ""
+    aof: str = ""
+    was_run_without: bool = False
+    """Whether `serve` has started the server with ``appendonly no`` since."""
+
+
 def _stop_file(conf: ServerConf) -> Path:
-    """Records since when the append-only file is not in use. A later dump was written without it."""
     return Path(f"{conf.aof_file}.stopped")
 
 
-def _note_aof_unused(conf: ServerConf) -> None:
+def _stop_now(conf: ServerConf) -> _Stop:
+    return _Stop(int(time.time()), _dump_identity(conf), _aof_identity(conf))
+
+
+def _stopped_files(conf: ServerConf) -> Path:
+    """The rest of a `_Stop`. It has its own file, so that 0.2.0 can still read the time."""
+    return Path(f"{conf.aof_file}.stopped-files")
+
+
+def _write_stop(conf: ServerConf, stop: _Stop) -> None:
     with suppress(OSError):
-        _stop_file(conf).write_text(f"{int(time.time())}\n")
+        _stopped_files(conf).write_text(f"{stop.at_s},{stop.dump},{stop.aof},{stop.was_run_without:d}\n")
+    with suppress(OSError):
+        _stop_file(conf).write_text(f"{stop.at_s}\n")
+
+
+def _read_stop(conf: ServerConf) -> _Stop | None:
+    if not (at_s := _head(_stop_file(conf)).strip()).isdigit():
+        return None
+    match _head(_stopped_files(conf)).decode("ascii", "replace").strip().split(","):
+        case [its_s, dump, aof, without] if its_s == at_s.decode():
+            return _Stop(int(at_s), dump, aof, without == "1")
+        case _:
+            return _Stop(int(at_s))
+
+
+def _dump_identity(conf: ServerConf) -> str:
+    """By content, so that it survives a copy of the directory. A dump ends with its checksum."""
+    dump, content = Path(conf.dump), b""
+    with suppress(OSError):
+        content = b"%d %b %b" % (dump.stat().st_size, _head(dump), _tail(dump))
+    return blake2b(content, digest_size=8).hexdigest()
+
+
+def _aof_identity(conf: ServerConf) -> str:
+    sizes = []
+    with suppress(OSError):
+        sizes = sorted((path.name, path.stat().st_size) for path in _aof_files(conf))
+    return blake2b(repr(sizes).encode(), digest_size=8).hexdigest()
 
 
 def _manifest(conf: ServerConf) -> Path:
@@ -223,12 +277,16 @@ def _has_aof(conf: ServerConf) -> bool:
 
 
 def _is_aof_outdated(conf: ServerConf) -> bool:
-    """Whether the server has run with ``appendonly no`` in between, as after a rollback. A dump that is newer than the
-    append-only file is no evidence on its own, because every clean shutdown writes one."""
-    stopped_at = _head(_stop_file(conf)).strip()
-    if not stopped_at.isdigit() or has_no_keys(_head(Path(conf.dump))):
+    """Whether the server has run with ``appendonly no`` in between, as after a rollback: only its dump has changed
+    since the last stop. The dump's time is no evidence, because clocks are set back."""
+    stop = _read_stop(conf)
+    if stop is None or has_no_keys(_head(Path(conf.dump))):
         return False
-    return _dumped_at(conf) > max(int(stopped_at), _aof_written_at(conf))
+    if not stop.dump:
+        return max(stop.at_s, _aof_written_at(conf)) < _dumped_at(conf) <= time.time()
+    has_only_dump_changed = stop.dump != _dump_identity(conf) and stop.aof == _aof_identity(conf)
+    # Without `serve`, such a run leaves no record. An older dump is then more likely a backup that was copied here.
+    return has_only_dump_changed and (stop.was_run_without or _dumped_at(conf) > stop.at_s)
 
 
 def _dumped_at(conf: ServerConf) -> int:

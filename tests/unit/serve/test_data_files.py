@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import shutil
 import time
 from pathlib import Path
@@ -79,11 +80,35 @@ def test_an_append_only_file_gives_way_only_to_a_dump_from_a_later_run(conf: Ser
     Path(conf.dump).write_bytes(dump(later_s=60))
     assert saved_data(conf).is_log, "an idle server saves dumps that are newer than its last write"
     note_stop(conf)
+    assert saved_data(conf).is_log, "the clock was set back after the dump"
     prepare(evolve(conf, appendonly=False))
+    assert saved_data(conf).is_log, "that run has saved nothing"
+    Path(conf.dump).write_bytes(dump(later_s=-3600))
     prepare(conf)
     assert Path(conf.aof_file).read_bytes() == Path(conf.dump).read_bytes()
     assert not Path(conf.aof_dir).exists()
     assert len([*tmp_path.glob("replaced-*/appendonlydir/*")]) == 3
+
+
+@pytest.mark.parametrize(("later_s", "is_log"), [(60, False), (-3600, True)], ids=["a later run", "a backup"])
+def test_a_dump_that_appears_without_serve(conf: ServerConf, later_s: int, is_log: bool) -> None:
+    write_aof(conf)
+    note_stop(conf)
+    Path(conf.dump).write_bytes(dump(later_s))
+    assert saved_data(conf).is_log is is_log
+    write_aof(conf, b"*3 SET a 1 *3 SET a 2")
+    assert saved_data(conf).is_log, "the append-only file was in use"
+
+
+@pytest.mark.parametrize(("later_s", "is_log"), [(-10, False), (-7200, True), (3600, True)])
+def test_the_record_of_a_stop_by_0_2_0_is_read(conf: ServerConf, later_s: int, is_log: bool) -> None:
+    write_aof(conf)
+    stopped_at = int(time.time()) - 60
+    for path in Path(conf.aof_dir).iterdir():
+        os.utime(path, (stopped_at, stopped_at))
+    Path(f"{conf.aof_file}.stopped").write_text(f"{stopped_at}\n")
+    Path(conf.dump).write_bytes(dump(later_s))
+    assert saved_data(conf).is_log is is_log
 
 
 def test_an_append_only_file_is_known_to_be_outdated_although_serve_was_killed(conf: ServerConf) -> None:
