@@ -147,6 +147,8 @@ class _Tail(Struct, frozen=True, kw_only=True):
     """Whether each holding has something in common with the timeline."""
     is_estimated: bool
     """Whether the timeline leaves one of them through an append-only file, so that the fork is only an estimate."""
+    is_from_replica_file: bool
+    """Whether that file was a replica's. It may then have any amount more than the estimate."""
     has_restarted: bool
     is_same_process: bool
     is_exact: bool
@@ -183,8 +185,9 @@ def _measure(
     salvage, run_id, first = observed.salvage or SalvageResult(), observed.data_run_id, next(iter(old))
     final = {replid for replid, one in old.items() if one.final or (salvage.fenced and one.run_id == run_id)}
     is_placed = all(diverged_bytes(s, master, kept, [Point(replid, 0)]) is not None for replid in old)
-    forks = filter(None, map(s.lineage(master).forks.get, kept))
-    is_estimated = any(one.parent in old and one.at != one.base for one in forks)
+    forks = {replid: fork for replid in kept if (fork := s.lineage(master).forks.get(replid)) is not None}
+    estimated = {replid for replid, one in forks.items() if one.parent in old and one.at != one.base}
+    is_estimated = bool(estimated)
     is_complete = len(final) == len(old) and all(one.counted for one in old.values())
     is_same_process = all(one.run_id == run_id for one in old.values())
     marks = s.lineage(master).marks.get(first, ()) if first in kept else ()
@@ -194,6 +197,7 @@ def _measure(
         size=diverged_bytes(s, master, kept, [Point(replid, one.offset) for replid, one in old.items()]),
         is_placed=is_placed,
         is_estimated=is_estimated,
+        is_from_replica_file=not s.lineage(master).file_tails.keys() >= estimated,
         has_restarted=not is_same_process or any(one.restarted for one in old.values()),
         is_same_process=is_same_process,
         is_exact=is_placed and is_complete and not is_estimated,
@@ -263,6 +267,6 @@ def _verdict(s: Situation, master: Master, tail: _Tail, kept: dict[str, int]) ->
     began_ms = min(one.started_at_ms for one in old.values()) if mark is None else mark.at_ms
     length_ms = max(one.reached_at_ms for one in old.values()) - began_ms + s.state.timing.publish_period_ms
     found = writes.beyond(s, master, old, kept, size=tail.size, length_ms=length_ms, removed_keys=max(0, removed_keys))
-    if found.at_least and not salvage.commands:
+    if found.at_least and not (salvage.commands or tail.is_from_replica_file):
         return "lost"
     return "unknown" if not tail.is_exact else "possible" if found.at_most else "none"
