@@ -789,6 +789,95 @@ def test_a_longer_file_beats_the_masters_whole_one() -> None:
     assert_recovers(made)
 
 
+def test_a_running_replica_beats_the_masters_whole_file_if_it_has_more() -> None:
+    made = with_files(crash_after_s=0.25)
+    first, second, third = servers(made)
+    with mock.patch.object(FakeServer, "write_marker"):
+        made.advance(0.1)
+        postponed = {one: one.copy() for one in (first, second)}
+        made.advance(0.2)
+        for one in postponed:
+            made.kill(one.address)
+    made.advance(3)
+    for one, copy in postponed.items():
+        one.put_back(Copy(one.configured_master, copy.dump))
+        made.restart(one.address)
+    assert_recovers(made)
+    assert master(made) is third
+
+
+def test_a_replica_that_waits_for_its_snapshot_does_not_prevent_a_failover() -> None:
+    made = with_files()
+    first, second, third = servers(made)
+    third.resync_ms = (20_000, 20_000)
+    made.kill(third.address)
+    made.restart(third.address)
+    made.advance(6)
+    assert third.syncing
+    made.kill(first.address, power=True)
+    assert made.advance_until(lambda: second.master is None) < 10
+    assert_recovers(made)
+
+
+@pytest.mark.parametrize("returns", [True, False])
+def test_a_replica_that_caught_up_behind_a_partition_is_not_overwritten(returns: bool) -> None:
+    made = with_files(down_after_s=5)
+    first, second, third = servers(made)
+    third.resync_ms = (8000, 8000)
+    made.kill(third.address)
+    made.restart(third.address)
+    made.advance(6)
+    made.partition([first.address, third.address])
+    made.advance_until(lambda: third.link_up and first.accepts_writes)
+    made.advance(1.5)
+    writes = [first.write() for _ in range(20)]
+    made.advance(0.1)
+    for one in (first, third):
+        made.kill(one.address)
+    made.heal()
+    for one in (first, third)[: 2 * returns]:
+        made.restart(one.address)
+    made.advance(30)
+    assert second.master is not None
+    assert master(made).has(writes[-1]) if returns else happened(made, e.PromotionSent) == []
+
+
+def test_two_hosts_lose_power_and_one_returns() -> None:
+    made = with_files()
+    first, second, third = servers(made)
+    for one in (first, second):
+        made.kill(one.address, power=True)
+    made.restart(first.address)
+    assert 9 < made.advance_until(lambda: third.accepts_writes) < 14
+    assert_recovers(made)
+
+
+def test_a_master_that_rejects_the_sentinels_is_awaited_after_a_power_failure_of_the_others() -> None:
+    made = with_files()
+    first, *others = servers(made)
+    first.limits.at_maxclients = True
+    for place in (*(one.address for one in others), "s2", "s3"):
+        made.kill(place, power=True)
+    start(made, *others)
+    made.advance(60)
+    assert happened(made, e.PromotionSent) == []
+
+
+def test_a_retired_replica_is_forgotten_instead_of_a_rescue() -> None:
+    made = deployment(replicas=3)
+    first, *_, retired = servers(made)
+    made.kill(retired.address, power=True)
+    made.advance(12)
+    made.kill(first.address, power=True)
+    made.advance(10)
+    found = report(made).diagnosis
+    assert "could still confirm writes" in found.cause.text
+    assert f"trio-sentinel forget mymaster {retired.address}" in repr(found)
+    assert "rescue" not in repr(found)
+    override(made, Forget(master=made.name, replica=retired.address))
+    assert_recovers(made)
+
+
 def test_a_replica_that_missed_a_restore_does_not_undo_it() -> None:
     made = with_files()
     first, second, third = servers(made)

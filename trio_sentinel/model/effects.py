@@ -103,6 +103,7 @@ class SetFence(Struct, frozen=True):
     settings: tuple[tuple[str, str], ...]
     saves: bool
     restarts_from: Address | None = None
+    removes_marker: bool = False
 
 
 class ReadMarker(Struct, frozen=True):

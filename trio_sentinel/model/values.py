@@ -233,7 +233,8 @@ class Position(NamedTuple):
     epoch: Epoch
     offset: int
     since_s: int = 0
-    """Since when the master's process has run, by its own clock. A restore keeps the epoch, and resets the offset."""
+    """Since when the master's process has run, by its own clock, but later than any other of this epoch. A restore
+    keeps the epoch, and resets the offset."""
 
     @property
     def rank(self) -> tuple[int, int, int]:
@@ -242,7 +243,7 @@ class Position(NamedTuple):
 
 
 class Marker(NamedTuple):
-    """A server's position marker, and what ``serve`` found out about the file that the server has started from."""
+    """A server's last position marker, and what ``serve`` has found out about the writes after it."""
 
     position: Position
     tail_bytes: int | None = None
@@ -251,6 +252,35 @@ class Marker(NamedTuple):
     """Whether ``serve`` has seen every exit since the last write, so that no power failure has cut the file."""
     is_rewritten: bool = False
     """Whether the file was rewritten after the marker, so that only the writes since then were counted."""
+
+
+class FileEnd(NamedTuple):
+    """The end of the append-only file that a server has started from, as ``serve`` has noted it."""
+
+    marker: Position | None
+    """None if a rewrite has moved it into the base file."""
+    tail_bytes: int
+    is_whole: bool = False
+    noted_at_s: int | None = None
+    """By the server's clock. Notes of 0.2.0 lack this, and the marker's `since_s`."""
+
+
+class Applied(NamedTuple):
+    """The end of a running server's append-only file, as ``serve`` has noted it for one replication offset."""
+
+    process: str
+    """The start of the server's run ID."""
+    offset: int
+    marker: Position
+    tail_bytes: int
+
+
+class MarkerReading(NamedTuple):
+    """What a server reports about its position. Notes may be out of date, because CONFIG REWRITE saves them."""
+
+    key: Position | None = None
+    at_start: FileEnd | None = None
+    applied: Applied | None = None
 
 
 class RefusalCounts(NamedTuple):
@@ -322,6 +352,8 @@ class InfoReading(Struct, frozen=True, kw_only=True):
     """Of a master: how many full resynchronisations it has begun (`sync_full`)."""
     readers: tuple[Address, ...] = ()
     """Of a master: the online replicas with port 0 that have acknowledged something: tools that WAIT counts."""
+    unsynced: tuple[Address, ...] = ()
+    """Of a master: the listed replicas that have acknowledged nothing, as while they wait for a snapshot or load it."""
     acknowledged_offset: int | None = None
     """Of a master: the lowest offset that an online replica has acknowledged."""
     backlog_from: int | None = None

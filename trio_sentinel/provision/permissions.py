@@ -32,7 +32,7 @@ _SUBSCRIBE: Final = _allow("subscribe psubscribe unsubscribe punsubscribe")
 APP_ON_SERVERS: Final = "~* &* +@all -@dangerous +info +role +sort"
 ON_SERVERS: Final = {
     # A replica, and `serve`, which uses the same credentials.
-    REPLICATION: _allow("ping hello psync sync replconf info role replicaof client|pause"),
+    REPLICATION: _allow("ping hello psync sync replconf info role replicaof client|pause") + f" {marker.SERVE_NEEDS}",
     SENTINEL: f"&{HELLO_CHANNEL} {_CONNECT} {marker.PERMISSIONS} "
     + _allow(
         "info publish subscribe multi exec slaveof failover psync script|kill acl|list "

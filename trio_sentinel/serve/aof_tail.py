@@ -56,10 +56,15 @@ class _Truncated(Exception):
 
 async def position_note(conf: ServerConf, *, saw_exit: bool = False) -> str:
     """The note for the title of a server that is about to load its files; empty if their position is unknown."""
-    tail = await trio.to_thread.run_sync(_read_tail_in_time, conf, abandon_on_cancel=True)
-    if tail is None:
+    if (tail := await read_tail_in_time(conf)) is None:
         return ""
-    return marker.title_note(*tail, is_whole=is_whole(conf, marker.title_note(*tail), saw_exit=saw_exit))
+    whole = is_whole(conf, marker.title_note(*tail), saw_exit=saw_exit)
+    return marker.title_note(*tail, is_whole=whole, now_s=int(time.time()))
+
+
+async def read_tail_in_time(conf: ServerConf) -> Tail | None:
+    """`read_tail` in a thread, within `TIMEOUT_S`."""
+    return await trio.to_thread.run_sync(_read_tail_in_time, conf, abandon_on_cancel=True)
 
 
 def _read_tail_in_time(conf: ServerConf) -> Tail | None:
@@ -114,7 +119,8 @@ def _count(paths: Sequence[Path], marker_at: int | None, checkpoint: Callable[[]
                     raise _Damaged
                 in_transaction = not in_transaction
             elif is_marker_command(words):
-                position, total = marker.parse(words[2]) if name == b"SET" else None, 0
+                if name == b"SET":  # eviction deletes only the key, and the count goes on
+                    position, total = marker.parse(words[2]), 0
             elif name != b"SELECT":
                 total += size
             if not in_transaction:

@@ -10,7 +10,7 @@
 from __future__ import annotations
 
 import enum
-from collections.abc import Iterable, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from typing import Final
 
 from attrs import evolve, frozen
@@ -127,12 +127,13 @@ class Standing:
     is_stock: bool = False
     """Whether the sentinel carries out a forced failover without consulting the others."""
     replicas: tuple[Replica, ...] = ()
-    durable: bool = False
+    durable: int = 0
+    """W in durable mode."""
     config_epoch: int = 0
 
 
 def standing_of(
-    master: Fields, replicas: Iterable[Replica], *, paused: bool = False, is_stock: bool = False, durable: bool = False
+    master: Fields, replicas: Iterable[Replica], *, paused: bool = False, is_stock: bool = False, durable: int = 0
 ) -> Standing:
     """`master` is the answer to SENTINEL MASTER."""
     return Standing(
@@ -146,6 +147,16 @@ def standing_of(
         durable=durable,
         config_epoch=number(master, "config-epoch"),
     )
+
+
+def relief_awaited(standing: Standing, me: Collection[Address]) -> list[Address]:
+    """The replicas that a stopping one waits for: without it, the master has too few until they have caught up. `me`
+    are its own addresses. One that is drained is about to stop too."""
+    others = [one for one in standing.replicas if one.address not in me and not (one.drained or one.is_master)]
+    missing = standing.durable - sum(one.linked for one in others)
+    starting = (one for one in others if one.answers and not one.linked)
+    coming = [one.address for one in starting if one.loading or one.full_sync or one.unlinked_s is None]
+    return coming if 0 < missing <= len(coming) else []
 
 
 class Lead(enum.IntEnum):

@@ -126,7 +126,7 @@ class Sentinels:
                 (evolve(one, drained=not drains.isdisjoint((one.address.host, str(one.address)))) for one in found),
                 paused=any(one.kind == "pause" and one.master in (None, self.name) for one in overrides),
                 is_stock=isinstance(answers[2], ErrorText),
-                durable=_is_durable(answers[3]),
+                durable=_confirmations(answers[3]),
             )
         return None
 
@@ -148,7 +148,7 @@ class Sentinels:
                 master=advertised,
                 config_epoch=number(fields, "config-epoch"),
                 sentinels=1 + number(fields, "num-other-sentinels"),
-                durable=_is_durable(answers[4]),
+                durable=_confirmations(answers[4]) > 0,
             )
             # A sentinel that has lost its state knows no peers, and must not cut the others short.
             is_informed = vote.sentinels > 1 or not vote.durable
@@ -286,9 +286,9 @@ async def wait_named(sentinels: Sentinels, *, other_than: Address | None = None)
     return told.named
 
 
-def _is_durable(reply: Any) -> bool:
-    """Whether the reply to SENTINEL EXPLAIN shows durable mode."""
-    return any(one.durable for one in _explained_masters(reply))
+def _confirmations(reply: Any) -> int:
+    """W by the reply to SENTINEL EXPLAIN; 0 without durable mode."""
+    return max((one.durable for one in _explained_masters(reply)), default=0)
 
 
 def _explained_masters(reply: Any) -> tuple[MasterReport, ...]:

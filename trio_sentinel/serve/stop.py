@@ -14,9 +14,10 @@ from trio_util import move_on_when
 
 from trio_sentinel.client.connection import NoAnswer
 from trio_sentinel.interfaces import Log
-from trio_sentinel.model.values import Address
+from trio_sentinel.model.values import Address, Level
 from trio_sentinel.serve.handover import AGAIN_S, ANSWER_S, SWITCH_S, hand_over
 from trio_sentinel.serve.machine import is_here
+from trio_sentinel.serve.rules import relief_awaited
 from trio_sentinel.serve.sentinels import Sentinels, wait_named
 from trio_sentinel.serve.server_conf import ServerConf
 
@@ -30,9 +31,9 @@ async def step_down(sentinels: Sentinels, conf: ServerConf, log: Log) -> None:
     """Return when the server can stop. The caller has a deadline."""
     async with move_on_when(wait_named, sentinels):
         await _wait_unanswered(sentinels)
-    if not await _is_named(sentinels, conf):
-        await _linger(sentinels, conf)
-    if await _is_named(sentinels, conf):  # also a replica that was promoted just now
+    if not await is_named(sentinels, conf):
+        await _linger(sentinels, conf, log)
+    if await is_named(sentinels, conf):  # also a replica that was promoted just now
         await hand_over(sentinels, conf, log)
 
 
@@ -44,17 +45,18 @@ async def _wait_unanswered(sentinels: Sentinels) -> None:
         await trio.sleep(AGAIN_S)
 
 
-async def _is_named(sentinels: Sentinels, conf: ServerConf) -> bool:
+async def is_named(sentinels: Sentinels, conf: ServerConf) -> bool:
+    """Whether the sentinels advertise this server as the master."""
     named = sentinels.told.named
     return named is not None and await is_here(named, conf)
 
 
-async def _linger(sentinels: Sentinels, conf: ServerConf) -> None:
+async def _linger(sentinels: Sentinels, conf: ServerConf, log: Log) -> None:
     """Keep a replica running until neither its master nor a failover in flight can depend on it."""
-    began, is_drained = trio.current_time(), False
+    began, is_drained, awaited = trio.current_time(), False, list[Address]()
     if (me := await _own_address(sentinels, conf)) is not None:
         is_drained = await sentinels.drain(me)
-    while not await _is_named(sentinels, conf):
+    while not await is_named(sentinels, conf):
         info, standing = await sentinels.info(conf.here) or {}, await sentinels.standing(ask_replicas=False)
         linked = info.get("master_link_status") == "up"
         if standing is None:
@@ -62,9 +64,20 @@ async def _linger(sentinels: Sentinels, conf: ServerConf) -> None:
             is_needed = may_be_needed and trio.current_time() - began < LINGER_S
         else:
             is_needed = standing.failing_over or (linked and trio.current_time() - began < TOGETHER_S)
+            if not is_needed and linked and standing.durable:
+                before, awaited = awaited, await _relief_awaited(sentinels, conf)
+                if (is_needed := bool(awaited)) and awaited != before:
+                    servers = ", ".join(map(str, awaited))
+                    log(Level.NOTICE, f"The master needs this replica for writes. Waiting for {servers} to catch up")
         if not is_needed:
             return
         await trio.sleep(AGAIN_S)
+
+
+async def _relief_awaited(sentinels: Sentinels, conf: ServerConf) -> list[Address]:
+    if (standing := await sentinels.standing()) is None:
+        return []
+    return relief_awaited(standing, [one.address for one in standing.replicas if await is_here(one.address, conf)])
 
 
 async def _own_address(sentinels: Sentinels, conf: ServerConf) -> Address | None:

@@ -9,6 +9,7 @@ from typing import Final
 
 import trio
 from attrs import frozen
+from msgspec.structs import replace
 from trio_util import move_on_when, wait_any
 
 from trio_sentinel.adapters.processes import reap_orphans
@@ -31,13 +32,14 @@ from trio_sentinel.serve.machine import (
     start_server,
     status_of,
 )
+from trio_sentinel.serve.position import report_positions
 from trio_sentinel.serve.prepare import prepare_files, remove_duplicates, restore_backup
 from trio_sentinel.serve.promotion import become_master
 from trio_sentinel.serve.salvage import keep_files
-from trio_sentinel.serve.sentinels import Sentinels, open_sentinels
+from trio_sentinel.serve.sentinels import OWN_SERVER_S, Sentinels, open_sentinels
 from trio_sentinel.serve.server_conf import ServerConf, with_master
 from trio_sentinel.serve.start import find_master, wait_standing
-from trio_sentinel.serve.stop import end_drain, is_appending, pause_if_master, step_down
+from trio_sentinel.serve.stop import end_drain, is_appending, is_named, pause_if_master, step_down
 from trio_sentinel.wire.marker import start_note
 from trio_sentinel.wire.replies import ErrorText
 
@@ -88,11 +90,11 @@ class Supervisor:
             if is_first_process():
                 await nursery.start(reap_orphans)
             await nursery.start(self._listen)
-            status = await self._run()
+            status = await self._run(nursery)
             nursery.cancel_scope.cancel()
         return status
 
-    async def _run(self) -> int:
+    async def _run(self, nursery: trio.Nursery) -> int:
         plan, master, note = self._plan, None, ""
         if plan.conf.here.port and await is_taken(plan.conf.here):
             # Without this, a live master would be replaced as if it had crashed.
@@ -116,6 +118,10 @@ class Supervisor:
             except StartupError as error:
                 self._log(Level.WARNING, str(error))
                 return CANNOT_START
+            if plan.conf.appendonly and plan.conf.here.port:
+                nursery.start_soon(
+                    report_positions, plan.conf, replace(plan.servers, timeout_s=OWN_SERVER_S), self._log
+                )
             async with move_on_when(wait_any, server.wait, self._stop.wait):
                 await self._after_start(sentinels, master)
         await wait_any(server.wait, self._stop.wait)
@@ -192,7 +198,8 @@ class Supervisor:
                 with trio.move_on_after(plan.handover_timeout_s) as scope:
                     await step_down(sentinels, plan.conf, self._log)
                 if scope.cancelled_caught:
-                    self._log(Level.WARNING, f"No switchover within {plan.handover_timeout_s:g} s. Stopping the server")
+                    missing = "No switchover" if await is_named(sentinels, plan.conf) else "The wait has not ended"
+                    self._log(Level.WARNING, f"{missing} within {plan.handover_timeout_s:g} s. Stopping the server")
                 await pause_if_master(sentinels, plan.conf)
                 is_saving = await is_appending(sentinels, plan.conf)
             self._hurry.set()  # from now on the server gets every signal

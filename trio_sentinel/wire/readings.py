@@ -8,13 +8,24 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Collection
 from functools import lru_cache
 from typing import Final
 
 from msgspec.structs import replace
 
 from trio_sentinel.model.reasons.hosts import shown
-from trio_sentinel.model.values import MAX_EPOCH, Address, Epoch, Hello, InfoReading, Marker, RefusalCounts, Role, RunId
+from trio_sentinel.model.values import (
+    MAX_EPOCH,
+    Address,
+    Epoch,
+    Hello,
+    InfoReading,
+    MarkerReading,
+    RefusalCounts,
+    Role,
+    RunId,
+)
 from trio_sentinel.wire import marker
 from trio_sentinel.wire.replies import ErrorReply, Reply
 
@@ -56,6 +67,7 @@ _REMOVED_KEYS: Final = (b"\r\nrdb_last_load_keys_expired:", b"\r\nexpired_keys:"
 _REWRITE_KEYS: Final = (b"\r\naof_rewrite_in_progress:", b"\r\naof_rewrite_scheduled:")
 _LOADED_KEY: Final = b"\r\nrdb_last_load_keys_loaded:"
 _NO_SAVES: Final = b"\r\nrdb_saves:0\r"
+_REPLICA_LINE: Final = re.compile(rb"\nslave[0-9]+:([^\r\n]*)")
 _CLOCK: Final = re.compile(rb"\nserver_time_usec:([0-9]{1,13})[0-9]{6}\r\nuptime_in_seconds:([0-9]{1,13})\r")
 _SAVED_KEY: Final = b"\r\nrdb_last_save_time:"
 _CHANGES_KEY: Final = b"\r\nrdb_changes_since_last_save:"
@@ -108,9 +120,20 @@ def info(text: bytes, max_replicas: int = MAX_REPLICAS) -> InfoReading:
                 if not address.port and b",state=online," in value and _NO_ACKNOWLEDGEMENT not in value:
                     readers[address] = None
     reading = _reading(fields, replicas, min(acknowledged, default=None), text)
+    if replicas and _NO_ACKNOWLEDGEMENT in text:
+        reading = replace(reading, unsynced=_unsynced(text, replicas))
     if unusable or readers:
         return replace(reading, unusable=tuple(unusable)[:MAX_UNUSABLE], readers=tuple(readers))
     return reading
+
+
+def _unsynced(text: bytes, replicas: Collection[Address]) -> tuple[Address, ...]:
+    """A replica can have two lines. It has acknowledged something if the master still hears that connection."""
+    lines = [(_replica(value), value) for value in _REPLICA_LINE.findall(text)[: 2 * len(replicas)]]
+    waiting = {address: _lag_ms(value) for address, value in lines if _NO_ACKNOWLEDGEMENT in value}
+    others = ((address, value) for address, value in lines if _NO_ACKNOWLEDGEMENT not in value)
+    heard = {address for address, value in others if _lag_ms(value) <= waiting.get(address, 0) + 1000}
+    return tuple(one for one in replicas if one in waiting and one not in heard)
 
 
 def _lag_ms(value: bytes) -> int:
@@ -396,13 +419,14 @@ def has_every_rewrite_failed(reply: Reply) -> bool:
     return found is not None and found[1] == found[2] != b"0"
 
 
-def position_marker(reply: Reply) -> Marker | None:
-    """Read the reply to ``orders.read_marker``; None if there is no marker, or the server refuses to report it."""
+def position_marker(reply: Reply) -> MarkerReading:
+    """Read the reply to ``server_commands.read_marker``. It is empty if the server refuses to report anything."""
     match reply:
-        case [_, bytes(value), [_, bytes(title)], _] if (position := marker.parse(value)) is not None:
-            return marker.with_note(position, title)
+        case [_, value, [_, bytes(title)], _]:
+            key = marker.parse(value) if isinstance(value, bytes) else None
+            return marker.with_notes(key, title.decode("ascii", "replace"))
         case _:
-            return None
+            return MarkerReading()
 
 
 _PASSING: Final = (b"NOREPLICAS", b"READONLY", b"MISCONF", b"LOADING", b"BUSY", b"OOM")

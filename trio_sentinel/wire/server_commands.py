@@ -81,7 +81,15 @@ class Fallback(NamedTuple):
     expected: tuple[Awaited, ...]
 
 
-Expected: TypeAlias = Awaited | Sequel | Fallback | SayHello | AskPeer | SendOverrides | SendMembers
+class Branch(NamedTuple):
+    """A reply that only decides what is sent next: `if_error` if it is this `error`."""
+
+    error: bytes
+    if_error: Order
+    otherwise: Order
+
+
+Expected: TypeAlias = Awaited | Sequel | Fallback | Branch | SayHello | AskPeer | SendOverrides | SendMembers
 """The reply to a hello or a question is expected as that effect, because the model needs its values."""
 PROVEN: Final = (SayHello, AskPeer, SendOverrides, SendMembers)
 """What has a proof, and gets one with the reply, where sentinels authenticate."""
@@ -239,14 +247,21 @@ def set_fence(effect: SetFence, renamed: Renamed | None) -> Order:
     if (source := effect.restarts_from) is not None:
         lines += [("SLAVEOF", source.host, str(source.port)), *_saved(True), ("SLAVEOF", "NO", "ONE")]
         lines = [("MULTI",), *lines, _KILL_CLIENTS[0], ("EXEC",)]
-    return Order(commands(renamed, *lines), (Awaited.SETTING,) * len(lines))
+    removal = [("EVAL", marker.REMOVE, "1", marker.KEY)] if effect.removes_marker else []
+    expected = (Awaited.SETTING,) * len(lines) + (Awaited.UNUSED,) * len(removal)
+    return Order(commands(renamed, *lines, *removal), expected)
 
 
 def read_marker(renamed: Renamed | None) -> Order:
-    """Read the position marker, and what ``serve`` has noted about it."""
+    """Read the position marker, and what ``serve`` has noted about it. A detached server that refuses stale reads
+    allows them for the length of one packet, which it executes without serving another client in between."""
     reads = (("SELECT", str(marker.DATABASE)), ("GET", marker.KEY), ("CONFIG", "GET", marker.TITLE_SETTING))
     lines = (("MULTI",), *reads, ("SELECT", "0"), ("EXEC",))
-    return Order(commands(renamed, *lines), (Awaited.UNUSED,) * (len(lines) - 1) + (Awaited.MARKER,))
+    expected = (Awaited.UNUSED,) * (len(lines) - 1) + (Awaited.MARKER,)
+    allow, forbid = (("CONFIG", "SET", "replica-serve-stale-data", value) for value in ("yes", "no"))
+    allowed = Order(commands(renamed, allow, *lines, forbid), (Awaited.UNUSED, *expected, Awaited.UNUSED))
+    branch = Branch(b"MASTERDOWN", allowed, Order(commands(renamed, *lines), expected))
+    return Order(commands(renamed, ("GET", marker.KEY)), (branch,))
 
 
 def write_marker(effect: WriteMarker, renamed: Renamed | None) -> Order:

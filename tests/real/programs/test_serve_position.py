@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import re
+
 import pytest
 import redis
 
@@ -9,7 +11,7 @@ from tests.lab.harness.lab import Flavour, Kind, Lab, Monitor
 from tests.lab.harness.served import ServedServer, served_servers
 from tests.lab.harness.servers import FLAVOURS
 from tests.unit.wire.test_replication_stream import stream
-from trio_sentinel.model.values import Position
+from trio_sentinel.model.values import Applied, MarkerReading, Position
 from trio_sentinel.provision import permissions
 from trio_sentinel.wire import marker
 
@@ -50,12 +52,62 @@ def test_a_replica_reports_the_writes_after_the_marker_in_its_file(lab: Lab, fla
 
     absent_master = Monitor(lab.ports.claim(), down_after_ms=60_000)
     server.follow([lab.sentinel(Kind.OURS, absent_master).port])
-    assert title_after_restart(lab, server) == f"{{title}} mine {note}"
-    assert title_after_restart(lab, server) == f"{{title}} mine {note}", "the saved note is replaced"
+    title = re.escape(f"{{title}} mine {note} since={position.since_s},") + "noted=[0-9]+"
+    assert re.fullmatch(title, title_after_restart(lab, server))
+    assert re.fullmatch(title, title_after_restart(lab, server)), "the saved note is replaced"
 
     server.ask("BGREWRITEAOF")
     lab.wait_until(lambda: not server.info("persistence")["aof_rewrite_in_progress"], "the marker is in the base file")
     assert title_after_restart(lab, server) == "{title} mine position=base+0"
+
+
+def served_replica(lab: Lab, flavour: Flavour, *lines: str) -> ServedServer:
+    """It has a marker and one more write in its file, and runs under `serve` as the replica of an absent master."""
+    flavour.needs_redis_7("serve counts only in a multi-part append-only file")
+    (server,) = served_servers(lab, "appendonly yes", "appendfsync always", *lines, count=1, flavour=flavour)
+    server.spawn()
+    lab.wait_until(lambda: server.role == "master", "it runs without serve")
+    server.ask("EVAL", marker.WRITE, "1", marker.KEY, "7")
+    server.ask("SET", "a", "1")
+    server.follow([lab.sentinel(Kind.OURS, Monitor(lab.ports.claim(), down_after_ms=60_000)).port])
+    title_after_restart(lab, server)
+    return server
+
+
+def notes(server: ServedServer) -> MarkerReading:
+    return marker.with_notes(None, server.client.config_get(marker.TITLE_SETTING)[marker.TITLE_SETTING])
+
+
+def test_a_detached_server_reports_the_writes_that_it_has_applied(lab: Lab, flavour: Flavour) -> None:
+    server = served_replica(lab, flavour)
+    server.ask("REPLICAOF", "NO", "ONE")
+    server.ask("EVAL", marker.WRITE, "1", marker.KEY, "8")
+    position = read_position(server.client)
+    server.ask("SET", "b", "22")
+    server.ask("EVAL", marker.REMOVE, "1", marker.KEY)
+    with redis.Redis("127.0.0.1", server.port) as replica:
+        replica.execute_command("PSYNC", "?", "-1")  # creates the backlog
+    server.ask("REPLICAOF", "127.0.0.9", "0")
+    server.ask("CLIENT", "KILL", "TYPE", "normal")
+    lab.wait_until(lambda: notes(server).applied is not None, "serve has counted")
+    run_id, offset = server.info("server")["run_id"], server.info("replication")["slave_repl_offset"]
+    assert notes(server).applied == Applied(str(run_id)[:8], offset, position, len(stream("SET b 22")))
+
+
+@pytest.mark.parametrize("is_appending", [True, False])
+def test_a_stop_is_clean_only_if_the_server_was_writing_its_file(
+    lab: Lab, flavour: Flavour, is_appending: bool
+) -> None:
+    server = served_replica(lab, flavour)
+    server.ask("REPLICAOF", "NO", "ONE")
+    server.ask("SET", "b", "22")  # the file was possibly cut by the kill, until this write
+    if not is_appending:
+        server.ask("CONFIG", "SET", "appendonly", "no")
+    server.terminate()
+    server.spawn()
+    lab.wait_until(lambda: server.info("persistence")["loading"] == 0, "it has loaded its files")
+    title = server.client.config_get(marker.TITLE_SETTING)[marker.TITLE_SETTING]
+    assert (",whole" in title, "stopped=clean" in title) == (True, is_appending)
 
 
 def test_a_later_process_writes_a_higher_marker_at_a_lower_offset(lab: Lab, flavour: Flavour) -> None:

@@ -10,7 +10,7 @@ from tests.sim.scopes.search import SITUATIONS, search
 from tests.sim.scopes.steps import Fate
 from trio_sentinel.model import events as e
 from trio_sentinel.model.observations import NEVER_MS
-from trio_sentinel.model.servers.durable import choice, membership
+from trio_sentinel.model.servers.durable import membership, unsettled
 
 
 @pytest.mark.parametrize("fate", Fate)
@@ -37,7 +37,7 @@ def test_a_vote_that_is_told_before_it_is_saved_is_found(monkeypatch: pytest.Mon
 
 
 def test_a_dead_leader_that_leaves_servers_detached_is_found(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(choice, "unsettled_at_ms", lambda s, master: NEVER_MS)
+    monkeypatch.setattr(unsettled, "unsettled_at_ms", lambda s, master: NEVER_MS)
     assert search("durable-return", 1, count=16, kinds=(Fate.LAST,)).wrong
 
 

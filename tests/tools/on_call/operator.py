@@ -19,7 +19,7 @@ from trio_sentinel.model import inputs as i
 from trio_sentinel.model.diagnosis.causes import Diagnosis
 from trio_sentinel.model.diagnosis.steps import AND
 from trio_sentinel.model.reasons.wording import Code, Step
-from trio_sentinel.model.records.override_kinds import Drain, Pause
+from trio_sentinel.model.records.override_kinds import Drain, Forget, Pause
 from trio_sentinel.model.values import Address
 from trio_sentinel.reports.cluster import Answer, AskedSentinel, compared
 from trio_sentinel.reports.status import StatusReport, report_on
@@ -149,6 +149,8 @@ class Operator:
                 self._read(sentinel, merged=True)
             case ["trio-sentinel", "rescue", name]:
                 sentinel.ask(lambda n: i.SwitchoverAsked(n, name, None, 10_000, orders.OPERATOR, rescue=True))
+            case ["trio-sentinel", "forget", name, address]:
+                orders.order(sentinel, Forget(master=name, replica=Address.read(address)), 3_600_000)
             case ["trio-sentinel", "pause", name]:
                 orders.order(sentinel, Pause(master=name), 3_600_000)
             case ["trio-sentinel", "resume", name]:

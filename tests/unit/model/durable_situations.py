@@ -3,16 +3,27 @@
 from __future__ import annotations
 
 from types import SimpleNamespace
+from unittest import mock
 
 import pytest
 
-from tests.sim.test_durable import cut, deployment, servers, until_detached, with_a_lagging_replica, with_a_tool
+from tests.sim.test_durable import (
+    cut,
+    deployment,
+    servers,
+    until_detached,
+    with_a_lagging_replica,
+    with_a_tool,
+    with_files,
+)
 from trio_sentinel.model import inputs as i
 from trio_sentinel.model.reasons.reason import Code
 from trio_sentinel.model.reasons.wording import Note
 from trio_sentinel.model.servers.durable import detach_address
 from trio_sentinel.model.state import SelectingReplica
 from trio_sentinel.model.values import ServerLink
+from trio_sentinel.sim.fast.server import FakeServer
+from trio_sentinel.wire.server_users import read_users
 
 SITUATIONS = {}
 
@@ -78,6 +89,50 @@ def the_furthest_replica_has_priority_zero():
 def eval_is_forbidden():
     made = deployment()
     made._sentinel("s1").feed(i.MarkerWritten(ServerLink(made.name, made.servers[0]), "NOPERM no"))
+    return made
+
+
+def with_info(text: bytes, users: bytes = b"user default on nopass ~* +@all"):
+    made = deployment()
+    observed = made._sentinel("s1").engine.observations.servers[made.name, made.servers[0]]
+    observed.info_text, observed.profile, observed.users = text + b"\naof_enabled:1", None, read_users([users])
+    return made
+
+
+@situation(
+    Code.SKIPS_TRANSACTIONS,
+    "master: After a restart, 192.0.2.1:6379 would lack every transaction in the append-only file, including the "
+    "position marker: the default user may not write",
+)
+def the_default_user_is_off():
+    return with_info(b"\nredis_version:7.0.15", b"user default off resetchannels -@all")
+
+
+@situation(
+    Code.EVICTS_MARKER,
+    "master: maxmemory-policy allkeys-lfu evicts the position marker, and nothing reads it from the files. After a "
+    "crash of several servers, the choice between them can lose confirmed writes",
+)
+def a_cache_runs_on_redis_6():
+    return with_info(b"\nredis_version:6.2.6\nmaxmemory:1000000\nmaxmemory_policy:allkeys-lfu")
+
+
+@situation(
+    Code.AWAITS_POSITION,
+    "failover: The writes on 192.0.2.3:6379 are being counted, to compare them with a file. The failover waits at most "
+    "2 s",
+)
+def serve_cannot_report_a_position():
+    made = with_files()
+    servers(made)[2].tail_is_counted = False
+    with mock.patch.object(FakeServer, "write_marker"):
+        made.advance(2.5)
+        for one in made.servers[:2]:
+            made.kill(one)
+        for one in made.servers[:2]:
+            made.restart(one)
+    made.advance_until(lambda: detach_address.mark(1) == servers(made)[2].master)
+    made.advance(1)
     return made
 
 

@@ -141,7 +141,7 @@ def test_no_confirmed_write_is_overwritten_but_the_last_second_before_a_power_fa
     assert list(violations(size)) == []
 
 
-@pytest.mark.parametrize(("size", "refusals"), [(THREE, 16), (FIVE, 140)])
+@pytest.mark.parametrize(("size", "refusals"), [(THREE, 14), (FIVE, 117)])
 def test_no_choice_is_refused_needlessly(size, refusals: int) -> None:
     refused = [(one, loses) for one, (loses, _) in elections(*size) if not rule.may_choose(one, size[1], waited=True)]
     assert [one for one, loses in refused if not loses] == []
@@ -156,8 +156,8 @@ def test_no_choice_is_refused_needlessly(size, refusals: int) -> None:
         ("has_a_witness", lambda holders, w: sum(one in (MISSING, DAMAGED) for one in holders) <= w),
         ("need_superseded", lambda holders, w: False),
         ("need_superseded", lambda holders, w: sum(one is DAMAGED for one in holders) > w),
-        ("is_power_failure", lambda holders, w: sum(one is MISSING for one in holders) <= w),
-        ("may_choose", lambda holders, w, waited: rule.is_power_failure(holders, w)),
+        ("risks_only_last_second", lambda holders, w: sum(one is MISSING for one in holders) <= w),
+        ("may_choose", lambda holders, w, waited: rule.risks_only_last_second(holders, w)),
     ],
 )
 def test_a_weaker_rule_is_found_out(monkeypatch: pytest.MonkeyPatch, name: str, mistake) -> None:

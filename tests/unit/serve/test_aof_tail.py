@@ -73,11 +73,16 @@ def test_a_marker_inside_a_value_is_a_client_write(tmp_path: Path, rest: bytes) 
         [WRITE[:-1], WRITE],
         [stream("MULTI,SET a 1"), stream("EXEC")],
         [stream(f"SET {KEY} text")],
-        [stream(f"DEL {KEY}")],
     ],
 )
 def test_nothing_is_reported_in_doubt(tmp_path: Path, after: list[bytes]) -> None:
     assert read_tail(files(tmp_path, marked(FIRST) + marked(SECOND) + after[0], *after[1:])) is None
+
+
+@pytest.mark.parametrize("removal", [f"DEL {KEY}", "FLUSHALL"])
+def test_a_marker_counts_although_its_key_is_gone(tmp_path: Path, removal: str) -> None:
+    size = 2 * len(WRITE) + len(stream(removal)) * (removal == "FLUSHALL")
+    assert read_tail(files(tmp_path, marked(FIRST) + WRITE + stream(removal) + WRITE)) == Tail(FIRST, size)
 
 
 @pytest.mark.parametrize("manifest", [b"", b"file", b'file "a', b"type i", b"file gone type i", b"file \0 type i"])
@@ -104,10 +109,10 @@ def test_nothing_is_reported_about_files_that_the_server_does_not_load(tmp_path:
 
 async def test_a_file_that_may_be_cut_is_whole_again_only_after_a_write(tmp_path: Path) -> None:
     conf = files(tmp_path, marked(FIRST))
-    assert await position_note(conf, saw_exit=True) == "position=3:100+0,whole"
-    assert await position_note(conf, saw_exit=False) == "position=3:100+0"
-    assert await position_note(conf, saw_exit=True) == "position=3:100+0"
-    assert (await position_note(files(tmp_path, marked(FIRST) + WRITE), saw_exit=True)).endswith(",whole")
+    assert (await position_note(conf, saw_exit=True)).split()[0] == "position=3:100+0,whole"
+    assert (await position_note(conf, saw_exit=False)).split()[0] == "position=3:100+0"
+    assert (await position_note(conf, saw_exit=True)).split()[0] == "position=3:100+0"
+    assert (await position_note(files(tmp_path, marked(FIRST) + WRITE), saw_exit=True)).split()[0].endswith(",whole")
 
 
 def test_memory_is_bounded(tmp_path: Path) -> None:
@@ -127,6 +132,6 @@ def test_memory_is_bounded(tmp_path: Path) -> None:
 
 async def test_a_slow_count_does_not_delay_the_start(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     conf = files(tmp_path, marked(FIRST) + WRITE)
-    assert await position_note(conf) == f"position=3:100+{len(WRITE)}"
+    assert (await position_note(conf)).split()[0] == f"position=3:100+{len(WRITE)}"
     monkeypatch.setattr(aof_tail, "TIMEOUT_S", 0)
     assert await position_note(conf) == ""

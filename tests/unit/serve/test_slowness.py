@@ -197,7 +197,7 @@ async def test_the_position_is_read_from_a_slow_disk(
     monkeypatch.setattr(aof_tail, "incremental_paths", lambda conf: disk.block() or paths(conf))
 
     async def read() -> None:
-        assert await aof_tail.position_note(conf) == "position=3:100+0"
+        assert (await aof_tail.position_note(conf)).split()[0] == "position=3:100+0"
 
     async with trio.open_nursery() as nursery:
         nursery.start_soon(read)

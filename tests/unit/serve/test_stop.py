@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
+import pytest
 import trio
 from attrs import evolve
 from trio.testing import MockClock
 
 from tests.unit.serve.fakes import CONF, FOLLOWER, ME, OTHER, THIRD, FakeSentinels
-from trio_sentinel.serve.rules import Standing
+from trio_sentinel.serve.rules import Replica, Standing
 from trio_sentinel.serve.stop import LINGER_S, TOGETHER_S, pause_if_master, step_down
 
 LINKED = {CONF.here: {"role": "slave", "master_link_status": "up"}}
@@ -38,6 +39,33 @@ async def test_a_replica_is_drained_and_outlasts_a_master_that_stops_too(autojum
     sentinels = as_replica()
     assert TOGETHER_S <= await seconds(sentinels) < 2
     assert (sentinels.drained, sentinels.orders) == ([ME], [])
+
+
+@pytest.mark.parametrize(
+    ("durable", "other", "stays"),
+    [
+        (1, {"full_sync": True}, True),
+        (1, {"loading": True}, True),
+        (0, {"full_sync": True}, False),
+        (1, {"full_sync": True, "drained": True}, False),
+        (1, {"answers": False}, False),
+        (1, {"unlinked_s": 60}, False),
+    ],
+)
+async def test_the_last_replica_in_sync_stays_until_another_has_caught_up(
+    autojump_clock: MockClock, durable: int, other: dict, stays: bool
+) -> None:
+    sentinels, me = as_replica(), evolve(FOLLOWER, address=ME)
+    sentinels.now = Standing(address=OTHER, durable=durable, replicas=(me, Replica(address=THIRD, **other)))
+
+    async def catch_up() -> None:
+        await trio.sleep(15)
+        sentinels.now = evolve(sentinels.now, replicas=(me, evolve(FOLLOWER, address=THIRD)))
+
+    async with trio.open_nursery() as nursery:
+        nursery.start_soon(catch_up)
+        assert await seconds(sentinels) == pytest.approx(15 if stays else TOGETHER_S, abs=0.9)
+    assert len(sentinels.log) == stays
 
 
 async def test_without_sentinels_a_replica_stays_while_it_has_its_link(autojump_clock: MockClock) -> None:

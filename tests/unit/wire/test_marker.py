@@ -8,7 +8,7 @@ from msgspec.structs import replace
 from trio_sentinel.model.records.ledger import Entry, Ledger, Process
 from trio_sentinel.model.settings import MasterSettings
 from trio_sentinel.model.snapshot import MasterSnapshot
-from trio_sentinel.model.values import Address, Marker, Position
+from trio_sentinel.model.values import Address, Applied, FileEnd, MarkerReading, Position
 from trio_sentinel.wire import marker, readings
 from trio_sentinel.wire.conf import ledger
 from trio_sentinel.wire.replies import ErrorReply
@@ -16,22 +16,44 @@ from trio_sentinel.wire.replies import ErrorReply
 AT = Position(3, 1200)
 
 
+APPLIED = Applied("c" * 8, 1500, Position(3, 1200, 9), 61)
+
+
 @pytest.mark.parametrize(
     ("value", "note", "expected"),
     [
-        (b"3 1200 17:5", "", Marker(AT)),
-        (b"3 1200 17:5", marker.title_note(AT, 61), Marker(AT, 61)),
-        (b"3 1200 17:5", marker.title_note(AT, 0, is_whole=True), Marker(AT, 0, is_whole=True)),
-        (b"3 1200 17:5", marker.title_note(Position(3, 900), 61, is_whole=True), Marker(AT)),
-        (b"3 1200 17:5", marker.title_note(None, 61), Marker(AT, 61, is_rewritten=True)),
-        (b"a value of an application", "", None),
-        (None, "", None),
-        (ErrorReply(b"WRONGTYPE"), "", None),
+        (b"3 1200 17:5", "", MarkerReading(AT)),
+        (b"3 1200 17:5", "position=3:900+61,whole", MarkerReading(AT, FileEnd(Position(3, 900), 61, is_whole=True))),
+        (b"3 1200 17:5", marker.title_note(None, 61, now_s=7), MarkerReading(AT, FileEnd(None, 61))),
+        (
+            None,
+            marker.title_note(APPLIED.marker, 0, now_s=7),
+            MarkerReading(None, FileEnd(APPLIED.marker, 0, False, 7)),
+        ),
+        (None, marker.with_applied("", APPLIED), MarkerReading(applied=APPLIED)),
+        (b"a value of an application", "", MarkerReading()),
+        (ErrorReply(b"WRONGTYPE"), "", MarkerReading()),
     ],
 )
-def test_a_marker_is_read_with_the_note_about_it(value, note: str, expected: Marker | None) -> None:
-    title = [marker.TITLE_SETTING.encode(), f"{{title}} {note}".encode()]
-    assert readings.position_marker([b"OK", value, title, b"OK"]) == expected
+def test_a_marker_is_read_with_the_notes_about_it(value, note: str, expected: MarkerReading) -> None:
+    title = f"{{title}} {note.strip()}".strip()
+    assert readings.position_marker([b"OK", value, [marker.TITLE_SETTING.encode(), title.encode()], b"OK"]) == expected
+    assert marker.without_notes(title) == "{title}"
+
+
+@pytest.mark.parametrize(
+    ("lines", "is_unsynced"),
+    [
+        (["state=wait_bgsave,offset=0,lag=0"], True),
+        (["state=online,offset=0,lag=1"], True),
+        (["state=online,offset=9,lag=0"], False),
+        (["state=online,offset=9,lag=30", "state=send_bulk,offset=0,lag=0"], True),
+        (["state=online,offset=9,lag=0", "state=online,offset=0,lag=30"], False),
+    ],
+)
+def test_a_replica_can_confirm_once_it_has_acknowledged_something(lines: list[str], is_unsynced: bool) -> None:
+    listed = [f"slave{number}:ip=10.0.0.2,port=6379,{line}" for number, line in enumerate(lines)]
+    assert bool(readings.info("\r\n".join(["role:master", *listed]).encode()).unsynced) is is_unsynced
 
 
 @pytest.mark.parametrize(("error", "lasts"), [(b"NOPERM no", True), (b"NOREPLICAS Not enough script: 1", False)])

@@ -383,3 +383,9 @@ def test_who_says_hello_from_an_unusable_address(payload: str, found: object) ->
 )
 def test_what_a_server_says_that_wants_no_connection(error: bytes, told: str | None) -> None:
     assert readings.denial(ErrorReply(error)) == told
+
+
+def test_keys_that_expire_while_a_server_loads_count_as_removed() -> None:
+    """Otherwise their deletions in the stream would be reported as lost writes."""
+    lines = ["role:master", "# Persistence", "loading:0", "rdb_last_load_keys_expired:7", "expired_keys:2"]
+    assert readings.info("\r\n".join(lines).encode()).removed_keys == 9

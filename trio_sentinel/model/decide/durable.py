@@ -155,7 +155,8 @@ def _promote(s: Situation, master: Master, running: Failover, detached: list[Add
 def _promotion(s: Situation, master: Master, running: Failover, found: choice.Choice, chosen: Address) -> Event:
     if chosen == master.address:
         subject = s.state.subject_of_master(master)
-        return MasterReinstated(subject=subject, epoch=running.epoch, retry_at_ms=s.now_ms + REINSTATED_MS)
+        retry_at_ms = s.now_ms + s.limit_ms(master, REINSTATED_MS)
+        return MasterReinstated(subject=subject, epoch=running.epoch, retry_at_ms=retry_at_ms)
     return ReplicaSelected(
         subject=s.state.subject_of_replica(master, chosen),
         address=chosen,

@@ -90,7 +90,8 @@ def _reveals_the_master(s: Situation, master: Master, observed: ServerObservatio
 
 def _record_replicas(s: Situation, master: Master, head: Point, reading: InfoReading) -> Iterator[Event]:
     """A replica is in sync if the master hears from it, and it does not report a broken link itself."""
-    before, heard = dict(master.ledger.out_of_sync), positions.heard_replicas(s, master, reading)
+    hears = positions.confirming_replicas if s.confirmations(master) else positions.heard_replicas
+    before, heard = dict(master.ledger.out_of_sync), hears(s, master, reading)
     replicas = (s.server(master, address) for address in master.replicas)
     left = (one for one in replicas if one.address not in heard or one.master_link_down_ms)
     now = {one.address: before.get(one.address, one.point) for one in left}
@@ -99,11 +100,10 @@ def _record_replicas(s: Situation, master: Master, head: Point, reading: InfoRea
 
 
 def _record_holders(s: Situation, master: Master, observed: ServerObservation, reading: InfoReading) -> Iterator[Event]:
-    """Any replica that the master hears from immediately becomes a holder. It stays one until W replicas have passed
-    it."""
+    """A replica becomes a holder as soon as it can confirm a write. It stays one until W replicas have passed it."""
     ledger, superseded, readers = master.ledger, list[Address](), list[Address]()
     if s.confirmations(master):
-        heard = positions.heard_replicas(s, master, reading)
+        heard = positions.confirming_replicas(s, master, reading)
         left = (address for address, _ in ledger.out_of_sync if address in master.replicas and address not in heard)
         superseded = [address for address in left if membership.may_leave(s, master, address)]
         is_passed = membership.is_passed(s, master, observed.durability.readers_left_at)

@@ -11,7 +11,7 @@ from trio_sentinel.model.observations import NEVER_MS, LinkObservation, ServerOb
 from trio_sentinel.model.reasons.reason import Code, because, length
 from trio_sentinel.model.servers import crash
 from trio_sentinel.model.servers.data import positions, restarts
-from trio_sentinel.model.servers.durable import choice
+from trio_sentinel.model.servers.durable import unsettled
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master, Peer, Replica
 from trio_sentinel.model.values import Address, Millis, Role, RunId, Subject
@@ -85,7 +85,7 @@ def down_causes(s: Situation, master: Master) -> Iterator[tuple[Code, Millis, Mi
         yield Code.MASTER_IS_REPLICA, master.role_since_ms, wrong_role_ms
     if observed.restart is not None and restarts.successors(s, master):
         yield Code.MASTER_LOST_DATA, observed.restart.seen_at_ms, 0
-    if s.confirmations(master) and (at_ms := choice.unsettled_at_ms(s, master)) < NEVER_MS:
+    if s.confirmations(master) and (at_ms := unsettled.unsettled_at_ms(s, master)) < NEVER_MS:
         yield Code.UNSETTLED, at_ms, 0
     if observed.loading and (since_ms := restarts.loading_since_ms(s, master)) is not None:
         yield Code.LOADING, since_ms, master.settings.down_after_ms

@@ -211,6 +211,9 @@ def _without_replica(s: Situation, master: Master, cause: Reason) -> Diagnosis:
     has_only_copy = master.address in away and not any(s.server(master, one).keys != 0 for one in answering)
     if away and (s.confirmations(master) or has_only_copy or not can_rescue):
         found, servers = bring_back(s, master, away), _listed(s, away)
+        if s.confirmations(master) and (retired := choice.expected(s, master).forgettable):
+            forget = [step(Step.ELSE_FORGET, master=master.name, address=shown(s.state, one)) for one in retired]
+            return diagnosis(cause, found, joined([*forget, *resume]) if found.needs_operator else None)
         if cause.code == Code.MISSING_REPLICA.code:
             cause = because(Code.HOLDERS_AWAY, servers=servers)
         if not master.replicas:

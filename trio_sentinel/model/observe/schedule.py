@@ -173,7 +173,7 @@ def _run_server_timer(s: Situation, observed: ServerObservation, effects: list[E
         if is_durable:
             fence.keep_closed(s, master, observed, effects)
             fence.drop_writers(s, master, observed, effects)
-            markers.read(s, master, observed, effects)
+            poll_ms = min(poll_ms, markers.read(s, master, observed, effects))
         if is_durable or s.state.extras.lifts_fence(master.name):
             poll_ms = min(poll_ms, fence.ask(s, observed, effects))
         if observed.file_start is not None:

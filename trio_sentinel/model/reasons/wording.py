@@ -218,6 +218,9 @@ class Code(enum.Enum):
     AWAITS_HOLDER = ("awaits-data/durable",
         "Confirmed writes of the last second may be only on {servers}. The failover waits {left} more, then goes on",
         "No action is needed")
+    AWAITS_POSITION = ("awaits-data/position",
+        "The writes on {servers} are being counted, to compare them with a file. The failover waits at most {left}",
+        "No action is needed")
     AWAITS_LOAD = ("awaits-data/loading",
         "Confirmed writes of the last second may be only on {servers}. The failover waits until loading has finished",
         "No action is needed")
@@ -488,6 +491,14 @@ class Code(enum.Enum):
     NO_MARKER = ("no-marker",
         "The sentinels cannot write the position marker on {address}, so restarted servers cannot be compared: {error}",
         "On each server: ACL SETUSER {user} +eval +select +get +set +del ~__trio_sentinel__:position, then save that")
+    SKIPS_TRANSACTIONS = ("no-marker/default-user",
+        "After a restart, {servers} would lack every transaction in the append-only file, including the position "
+        "marker: the default user may not write",
+        "Keep that user disabled, with permissions: ACL SETUSER default off ~* &* +@all, then save that")
+    EVICTS_MARKER = ("no-marker/eviction",
+        "maxmemory-policy {policy} evicts the position marker, and nothing reads it from the files. After a crash of "
+        "several servers, the choice between them can lose confirmed writes",
+        "Run Redis 7 or later under trio-sentinel serve, or use another maxmemory-policy, such as allkeys-lru")
     STREAM_READER = ("stream-reader",
         "A tool at {hosts} reads the master's stream and counts for WAIT, so a confirmed write may be on no replica",
         "Connect it to a replica instead. Until then, a failover needs the old master")
@@ -948,6 +959,9 @@ class Step(enum.Enum):
     ELSE_RESCUE = (
         "If that is impossible, promote the best remaining data. This can lose writes, even confirmed ones",
         "trio-sentinel rescue {master}")
+    ELSE_FORGET = (
+        "If {address} was already gone for good before this outage, forget it. That loses no write",
+        "trio-sentinel forget {master} {address}")
     ELSE_START_MASTER = (
         "If that is impossible, bring back the master {address}. This can lose writes: if it restarts empty or with "
         "older data, returning replicas copy that",)

@@ -51,6 +51,12 @@ class Version(NamedTuple):
         before_fork = self.is_redis_family and master.is_redis_family and master.release <= FORK
         return (before_fork or self.product == master.product) and self.release >= master.release
 
+    @property
+    def checks_replayed_transactions(self) -> bool:
+        """Whether it may skip the transactions in its append-only file that the default user is not permitted."""
+        is_fixed = self.release >= (8, 8) if self.product == REDIS else (*self.release, self.patch) >= (9, 1, 2)
+        return self.is_redis_family and self.release >= (7, 0) and not is_fixed
+
     def cannot_load(self, master: Version) -> bool:
         """Whether the snapshot of `master` is known to be in a format that it rejects."""
         return self.is_redis_family and master.is_redis_family and self._rdb_format < master._rdb_format
@@ -62,11 +68,14 @@ class Version(NamedTuple):
 
 
 class Account(Struct, frozen=True):
-    """An enabled ACL user. It has digests only, from which no password hash can be recovered."""
+    """An ACL user. It has digests only, from which no password hash can be recovered."""
 
     passwords: frozenset[int] | None
     """None: any password is accepted."""
     permissions: int
+    is_enabled: bool = True
+    may_write: bool = True
+    """False if it is known to have no write command."""
 
 
 Users: TypeAlias = Mapping[str, Account]

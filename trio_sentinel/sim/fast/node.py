@@ -13,7 +13,7 @@ from typing import ClassVar
 
 from attrs import Factory, define, evolve, field, frozen
 
-from trio_sentinel.model.values import Address, Epoch, Marker, Position
+from trio_sentinel.model.values import Address, Applied, Epoch, Marker, Position
 from trio_sentinel.sim.fast.data import Dataset, Write
 from trio_sentinel.sim.fast.hardware import INSTANT, MANIFEST_FSYNCS, REPLACE_FSYNCS, Hardware
 from trio_sentinel.sim.fast.limits import Limits
@@ -294,6 +294,20 @@ class Node:
             size = MARKER_BYTES if stream.has_backlog else 0
             marked = data._replace(marker=marker, marked_at=data.offset, markers=data.markers + 1)
             self._advance(Progress(marked, stream.offset + size))
+
+    def remove_marker(self) -> None:
+        """DEL of its key."""
+        if self.data.marker is not None:
+            size = WRITE_BYTES if self.stream.has_backlog else 0
+            self._advance(Progress(self.data._replace(marker=None), self.stream.offset + size))
+
+    def counted(self) -> Applied | None:
+        """What ``serve`` would find in the file of this process, if it has a stream (``serve/position.py``)."""
+        data = self.data
+        is_in_file = self._first_rewrite is None and self._rewrite.data.markers < data.markers
+        if data.marker is None or not (self.disk.mode is Persistence.AOF and is_in_file and self.stream.has_backlog):
+            return None
+        return Applied(self.run_id, self.stream.offset, data.marker, (data.offset - data.marked_at) * WRITE_BYTES)
 
     def _advance(self, progress: Progress) -> None:
         idle = progress.data.offset == self.data.offset
@@ -744,7 +758,8 @@ class Node:
         file, self.stream = self.disk.file, self._new_stream()
         self._earlier.clear()
         self.note = None
-        if self.tail_is_counted and file is not None and file.data.marker is not None:
+        is_counted = self.tail_is_counted and self.disk.mode is Persistence.AOF
+        if is_counted and file is not None and file.data.marker is not None:
             counted_from = max(file.data.marked_at, file.rewrite.data.offset)
             tail_bytes = (file.data.offset - counted_from) * WRITE_BYTES
             found = Marker(file.data.marker, tail_bytes, is_rewritten=counted_from > file.data.marked_at)

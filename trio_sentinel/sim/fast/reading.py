@@ -37,6 +37,7 @@ class Shown(NamedTuple):
     lags_ms: tuple[int, ...]
     """For how long it had not heard from each of `replicas`."""
     changes: tuple[int, int]
+    unsynced: tuple[Address, ...]
     acknowledged_offset: int | None
     backlog_from: int | None
 
@@ -67,6 +68,7 @@ def look(server: FakeServer) -> Shown:
         aof_bytes=server.aof_bytes,
         lags_ms=(*lags_ms, *(0 for _ in server.guests)),
         changes=server.changes,
+        unsynced=tuple([other.address for other in linked if not other.link_up]),
         acknowledged_offset=min((other.stream.offset for other in linked if other.link_up), default=None),
         backlog_from=stream.backlog_from,
     )
@@ -108,6 +110,7 @@ def reading(server: FakeServer, shown: Shown) -> InfoReading:
         loaded_keys=server.loaded_keys,
         has_no_file=shown.aof_bytes is None and not (server.loaded_keys or server.has_dumped),
         changes=shown.changes if following else server.changes,
+        unsynced=shown.unsynced,
         acknowledged_offset=shown.acknowledged_offset,
         backlog_from=shown.backlog_from,
         backlog_bytes=server.backlog_writes * WRITE_BYTES,

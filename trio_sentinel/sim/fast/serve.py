@@ -26,6 +26,7 @@ from trio_sentinel.serve.rules import (
     can_take_over,
     master_has,
     next_step,
+    relief_awaited,
 )
 from trio_sentinel.serve.saved import Saved
 from trio_sentinel.sim.fast.cluster import SERVE, Cluster, FakeServer, SimSentinel
@@ -51,6 +52,7 @@ class ServedServer(FakeServer):
     """Its role at a start comes from the sentinels. It is down while ``serve`` waits for them."""
 
     cluster: Cluster | None = None
+    tail_is_counted: bool = True
     is_waiting: bool = False
     """Whether ``serve`` runs, and has not started the server yet."""
     _turn: int = 0
@@ -87,8 +89,6 @@ class ServedServer(FakeServer):
             f"serve starts {self.address} {'detached' if step.master and not step.master.port else role}"
         )
         self.is_waiting, self.configured_master = False, step.master
-        if self.disk.mode is Persistence.AOF:
-            self.tail_is_counted = True
         if step.master is not None:
             self._keep_files(step.master)
         start()
@@ -187,7 +187,9 @@ class ServedServer(FakeServer):
             return False
         sentinel, master = views[0]
         if master.current_address != self.address:
-            return master.failover is not None or (self.link_up and waited_ms < TOGETHER_MS)
+            if master.failover is not None or not self.link_up:
+                return master.failover is not None
+            return waited_ms < TOGETHER_MS or bool(relief_awaited(self._standing(sentinel, master), [self.address]))
         standing = self._standing(sentinel, master)
         if standing.paused or not any(map(can_take_over, standing.replicas)):
             return False
@@ -249,7 +251,7 @@ class ServedServer(FakeServer):
             failing_over=master.failover is not None,
             paused=is_paused(sentinel, master.name),
             replicas=tuple(self._replica(sentinel, master, one) for one in master.replicas if one != self.address),
-            durable=self._vote(master).durable,
+            durable=self._cluster.extras.confirmations(master.name),
             config_epoch=master.config_epoch,
         )
 

@@ -11,7 +11,7 @@ from attrs import Factory, define, frozen
 
 from trio_sentinel.model import effects as fx
 from trio_sentinel.model import inputs as i
-from trio_sentinel.model.values import Address, Channel, Hello, InfoReading, Proof, ServerLink
+from trio_sentinel.model.values import Address, Channel, Hello, InfoReading, MarkerReading, Proof, ServerLink
 from trio_sentinel.sim.fast import limits
 from trio_sentinel.sim.fast.data import Write
 from trio_sentinel.sim.fast.network import Connection, Delivery
@@ -25,6 +25,8 @@ from trio_sentinel.wire.server_commands import FORCED_AFTER_MS
 __all__ = ["Condition", "Copy", "FakeServer", "Left", "Write"]
 
 HANDOVER_STEP_MS = 5
+COUNT_MS = 80
+"""How long ``serve`` needs to notice that its server was detached, and to count its writes."""
 LATE_SHARE, LATE_MS = 0.2, (1, 50)
 """How often clients of an old server come before the order to become a replica, and by how much."""
 LAG_NOTICED_MS = 2000
@@ -239,12 +241,17 @@ class FakeServer(Node):
         position = ""
         if self.note is not None:
             start = None if self.note.is_rewritten else self.note.position
-            position = marker.title_note(start, self.note.tail_bytes or 0, is_whole=self.note.is_whole)
-        return f"{self.template} {marker.start_note(position, was_clean=self.started_clean)}".strip().encode()
+            now_s = self.started_at_ms // 1000
+            position = marker.title_note(start, self.note.tail_bytes or 0, is_whole=self.note.is_whole, now_s=now_s)
+        title = f"{self.template} {marker.start_note(position, was_clean=self.started_clean)}".strip()
+        is_detached = self.master is not None and not self.master.port
+        if self.tail_is_counted and is_detached and self.world.now_ms - self.history[-1][0] >= COUNT_MS:
+            title = marker.with_applied(title, applied) if (applied := self.counted()) else title
+        return title.encode()
 
     def _read_marker(self, connection: Connection, item: fx.ReadMarker) -> None:
         refused = not self.obeys or self.refuses_marker or self.refuses_transactions
-        found = None if refused or self.data.marker is None else marker.with_note(self.data.marker, self.title)
+        found = MarkerReading() if refused else marker.with_notes(self.data.marker, self.title.decode())
         self.network.send(connection, i.MarkerHeard(item.link, found), back=True)
 
     def _write_marker(self, connection: Connection, item: fx.WriteMarker) -> Delivery:
@@ -309,6 +316,8 @@ class FakeServer(Node):
 
     def _set_fence(self, connection: Connection, item: fx.SetFence) -> None:
         self.configure(dict(item.settings))
+        if item.removes_marker and self.accepts_deletions and not self.refuses_marker:
+            self.remove_marker()
         if item.saves:
             self.rewrite_config()
         if item.restarts_from is not None and not self.handing_over:

@@ -73,7 +73,8 @@ def _replication(reading: InfoReading, offset: int, *, syncing: bool) -> Iterato
     acknowledged = offset if reading.acknowledged_offset is None else reading.acknowledged_offset
     for number, (replica, ago_ms) in enumerate(zip(reading.replicas, reading.heard_ago_ms, strict=True)):
         address = f"ip={replica.host},port={replica.port}"
-        yield f"slave{number}:{address},state=online,offset={acknowledged},lag={ago_ms // 1000}"
+        state = "wait_bgsave,offset=0" if replica in reading.unsynced else f"online,offset={acknowledged}"
+        yield f"slave{number}:{address},state={state},lag={ago_ms // 1000}"
     if reading.good_replicas is not None:
         yield f"min_slaves_good_slaves:{reading.good_replicas}"
     if reading.failover_state is not None:  # servers before Redis 6.2 have no such line

@@ -439,10 +439,13 @@ def _get(client: ClientConnection, argv: Argv) -> Reply:
 
 
 def _eval(client: ClientConnection, argv: Argv) -> Reply:
-    """The only script is the one that writes the position marker."""
+    """The only scripts are those that write and remove the position marker."""
     if not client.server.accepts_deletions:
         return error(NO_REPLICAS if client.server.master is None else READONLY)
-    client.server.write_marker(int(argv[4]), is_promoted=len(argv) > 5)
+    if decode(argv[1]) == marker.REMOVE:
+        client.server.remove_marker()
+    else:
+        client.server.write_marker(int(argv[4]), is_promoted=len(argv) > 5)
     return integer(1)
 
 

@@ -53,12 +53,10 @@ def note_intact(s: Situation, master: Master, observed: ServerObservation) -> No
         known.intact = True
         for address in master.replicas:
             replica = s.server(master, address).durability
-            if (
-                replica.catch_up_point is None
-                and replica.seen_at_ms <= observed.info_asked_at_ms
-                and not replica.intact
-            ):
-                replica.catch_up_point = data.point
+            if not replica.intact and replica.seen_at_ms <= observed.info_asked_at_ms:
+                if address in master.ledger.superseded:  # W others have what it had, so any part of this stream will do
+                    replica.catch_up_point = data.point._replace(offset=0)
+                replica.catch_up_point = replica.catch_up_point or data.point
     elif not (known.intact or data.as_master or observed.master_link_down_ms == NEVER_SYNCED_MS):
         known.intact = not known.has_restarted or has_reached(s, master, observed, known.catch_up_point)
 
@@ -84,6 +82,8 @@ def note_fence(s: Situation, master: Master, observed: ServerObservation, readin
     has the previous INFO."""
     known = observed.durability
     known.as_master, known.has_config_file = reading.role is Role.MASTER, reading.has_config_file
+    if known.as_master:
+        known.unsynced = reading.unsynced
     heard_ago = reading.heard_ago_ms or (0,) * len(reading.replicas)
     counted = sum(ago_ms <= 1000 * MAX_LAG_S for ago_ms in heard_ago)
     known.good_replicas = counted if reading.good_replicas is None else reading.good_replicas

@@ -6,14 +6,16 @@ from typing import Final
 
 from trio_sentinel.model import inputs as i
 from trio_sentinel.model.effects import Effect, ReadMarker, WriteMarker
-from trio_sentinel.model.observations import ServerObservation
+from trio_sentinel.model.observations import NEVER_MS, ServerObservation
 from trio_sentinel.model.servers import identity
-from trio_sentinel.model.servers.durable import detach_address, fence, markers
+from trio_sentinel.model.servers.durable import detach_address, fence, markers, membership
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master
+from trio_sentinel.model.values import Millis
 
 REFUSED_MS: Final = 30_000
 """A master that has refused the marker gets the next one after this time."""
+AGAIN_MS: Final = 100
 
 
 def write(s: Situation, master: Master, observed: ServerObservation, effects: list[Effect]) -> None:
@@ -33,15 +35,25 @@ def written(s: Situation, heard: i.MarkerWritten) -> None:
         observed.durability.marker_error = heard.error
 
 
-def read(s: Situation, master: Master, observed: ServerObservation, effects: list[Effect]) -> None:
-    """Ask for the marker of each dataset that a server reports while an election may compare it."""
+def read(s: Situation, master: Master, observed: ServerObservation, effects: list[Effect]) -> Millis:
+    """Ask for the marker of each dataset that a server reports while an election may compare it, and again while its
+    count is awaited. Returns when to look again."""
     known = observed.durability
     if not (master.s_down or detach_address.is_detached(observed)) or known.marker_asked_at is not None:
-        return
-    ready = identity.is_ours(observed) and not observed.loading
-    if ready and known.marker_read_at != observed.point and markers.are_needed(s, master):
+        return NEVER_MS
+    if not (identity.is_ours(observed) and not observed.loading and markers.are_needed(s, master)):
+        return NEVER_MS
+    is_newly_detached = known.marker_detached_at_ms is None and detach_address.is_detached(observed)
+    if known.marker_read_at == observed.point and not is_newly_detached:
+        has_file = any(markers.is_from_file(master, s.server(master, one)) for one in membership.members(master))
+        if not has_file or markers.measured_until_ms(s, master, observed) <= known.marker_heard_at_ms:
+            return NEVER_MS
+        if s.now_ms < (again_at_ms := known.marker_heard_at_ms + AGAIN_MS):
+            return again_at_ms
+    if observed.point is not None:
         known.marker_asked_at = observed.point
         effects.append(ReadMarker(observed.link))
+    return NEVER_MS
 
 
 def heard(s: Situation, told: i.MarkerHeard) -> tuple[str, ...] | None:
@@ -50,6 +62,11 @@ def heard(s: Situation, told: i.MarkerHeard) -> tuple[str, ...] | None:
     if observed is None:
         return None
     known = observed.durability
+    if not detach_address.is_detached(observed):
+        known.marker_detached_at_ms = None
+    elif known.marker_detached_at_ms is None or known.marker_read_at != known.marker_asked_at:
+        known.marker_detached_at_ms = s.now_ms
     known.marker, known.marker_read_at, known.marker_asked_at = told.marker, known.marker_asked_at, None
+    known.marker_heard_at_ms = s.now_ms
     s.due_sooner.append(observed)  # its data may have changed meanwhile
     return observed.masters

@@ -114,7 +114,9 @@ def _users(master: Users, replica: Users, *, same_syntax: bool) -> Iterator[Diff
     missing, other_password, other_permissions = [], [], []
     for name, wanted in master.items():
         its = replica.get(name)
-        if its is None:
+        if not wanted.is_enabled:
+            continue
+        if its is None or not its.is_enabled:
             missing.append(name)
         elif its.passwords is not None and (wanted.passwords is None or not wanted.passwords <= its.passwords):
             other_password.append(name)

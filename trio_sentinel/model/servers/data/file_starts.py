@@ -39,7 +39,17 @@ def is_clean(start: FileStart | None) -> bool:
     """Whether a server is known to have started with all the data that it had."""
     if start is None or start.was_cut or (noted := _CLEAN.search(start.title or "")) is None:
         return False
-    return start.started_at_s is None or abs(start.started_at_s - int(noted[1])) <= LAUNCH_S
+    return is_of_this_start(start, int(noted[1]))
+
+
+def is_of_this_start(start: FileStart | None, noted_at_s: int) -> bool:
+    """Whether a note of ``serve`` may be about the present process. Both times are from the server's clock."""
+    return start is None or start.started_at_s is None or abs(start.started_at_s - noted_at_s) <= LAUNCH_S
+
+
+def has_note(title: str) -> bool:
+    """Whether ``serve`` has noted anything about a server's file."""
+    return "position=" in title or CLEAN_NOTE in title
 
 
 def awaits_title(s: Situation, observed: ServerObservation) -> bool:

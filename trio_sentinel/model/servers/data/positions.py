@@ -78,6 +78,15 @@ def heard_replicas(s: Situation, master: Master, reading: InfoReading, within_ms
     return {one for one in master.replicas if not places.isdisjoint(s.state.address_keys(one))}
 
 
+def confirming_replicas(s: Situation, master: Master, reading: InfoReading) -> set[Address]:
+    """The replicas that can confirm a write. The master also lists one that waits for its snapshot, or loads it."""
+    heard = heard_replicas(s, master, reading)
+    if not reading.unsynced:
+        return heard
+    places = {place for address in reading.unsynced for place in s.state.address_keys(address)}
+    return {one for one in heard if places.isdisjoint(s.state.address_keys(one))}
+
+
 def is_recorded_out_of_sync(master: Master, replica: Replica) -> bool:
     """Whether the master went on without this replica, as of the master's last INFO."""
     return any(address == replica.address for address, _ in master.ledger.out_of_sync)

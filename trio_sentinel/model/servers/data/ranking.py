@@ -185,7 +185,8 @@ def disqualified(
     info_ago_ms = s.now_ms - observed.info_at_ms
     if info_ago_ms > info_limit_ms:
         return because(Code.INFO_TOO_OLD, ago=length(info_ago_ms), limit=length(info_limit_ms))
-    if not (ordered and down) and (unfit := _unfit_data(s, master, replica)) is not None:
+    is_judged = not (down and (ordered or s.confirmations(master)))  # durable mode asks who has every confirmed write
+    if is_judged and (unfit := _unfit_data(s, master, replica)) is not None:
         return unfit
     if replica.role is not Role.REPLICA and not down:
         return because(Code.MASTER_AGAIN if s.same_server(replica, master) else Code.SAYS_MASTER, master=master.name)

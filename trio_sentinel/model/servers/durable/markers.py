@@ -1,23 +1,38 @@
-"""The position of a server by its marker (``wire/marker.py``), where a restart has lost its replication offset.
+"""The position of a server by its marker (``wire/marker.py``), for when a restart has lost a replication offset.
 
 Each promotion writes a marker with its epoch before a client can write, and the master gets a new one with each hello
-while its data changes. A file is a prefix of one master's stream, so the higher position has all the data of the lower.
+while its data changes. All copies are prefixes of one master's stream. So the last marker of a copy, and the bytes of
+writes after it, order files and running servers alike. What is not known exactly is a range.
 """
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-from typing import Final
+from typing import Final, NamedTuple
 
 from trio_sentinel.model.effects import WriteMarker
 from trio_sentinel.model.observations import NEVER_SYNCED_MS, ServerObservation
-from trio_sentinel.model.servers.durable import detach_address, fence, membership, streams
+from trio_sentinel.model.records.ledger import NO_END, NOTHING
+from trio_sentinel.model.servers.data.file_starts import is_of_this_start
+from trio_sentinel.model.servers.durable import detach_address, fence, membership
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master
-from trio_sentinel.model.values import Address, Epoch, Marker
+from trio_sentinel.model.values import Address, Epoch, Marker, MarkerReading, Millis
 
 MARKER_BYTES: Final = 137
 """A marker's own transaction adds at least this much to the stream."""
+MEASURE_MS: Final = 3000
+"""How long ``serve`` gets for the count of a running server. A slow fsync keeps writes from its file for up to 2 s."""
+
+
+class Range(NamedTuple):
+    """The lowest and the highest position that a server may have: the rank of a marker, then the bytes of writes after
+    it. Of two servers whose ranges overlap, either may have more."""
+
+    low: tuple[int, ...]
+    high: tuple[int, ...]
+
+
+UNKNOWN: Final = Range((NOTHING,), (NO_END,))
 
 
 def are_needed(s: Situation, master: Master) -> bool:
@@ -46,42 +61,74 @@ def is_read(observed: ServerObservation) -> bool:
     read, point = observed.durability.marker_read_at, observed.point
     if read is None or point is None:
         return False
-    return read == point if detach_address.is_detached(observed) else read.replid == point.replid
+    if detach_address.is_detached(observed):  # only then does ``serve`` count
+        return read == point and observed.durability.marker_detached_at_ms is not None
+    return read.replid == point.replid
 
 
 def is_current(master: Master, observed: ServerObservation) -> bool:
     """Whether a server has a marker from the epoch of the last master that had W replicas, or a later one."""
-    marker, entries = observed.durability.marker, master.ledger.entries
+    marker, entries = marker_of(master, observed), master.ledger.entries
     return marker is not None and is_read(observed) and (not entries or marker.position.epoch >= entries[-1].epoch)
 
 
-def highest(s: Situation, master: Master, servers: Sequence[ServerObservation], unknown: int) -> list[Address] | None:
-    """The servers with the highest position; None if one has no marker. A higher marker proves that a server has all
-    the data of a lower one. With the same marker, the writes after it decide."""
-    found = {one: marker for one in servers if (marker := one.durability.marker) is not None}
-    if len(found) < len(servers):
+def marker_of(master: Master, observed: ServerObservation) -> Marker | None:
+    """The last marker of a server, from the best source; None if it is unknown. That is its file, as ``serve`` has read
+    it. The key can be evicted or flushed, and some servers skip its transaction when they load the file."""
+    reading = observed.durability.marker
+    if is_from_file(master, observed):
+        return _at_start(observed, reading)
+    return _applied(observed, reading) or (reading.key and Marker(reading.key))
+
+
+def _at_start(observed: ServerObservation, reading: MarkerReading) -> Marker | None:
+    key, end = reading.key, reading.at_start
+    if end is None:
+        return key and Marker(key)
+    if end.marker is None:  # it is in the base file, so the key has it
+        return key and Marker(key, end.tail_bytes, is_whole=end.is_whole, is_rewritten=True)
+    if key is not None and key[:2] == end.marker[:2]:
+        return Marker(key, end.tail_bytes, is_whole=end.is_whole)
+    if key is not None and key[:2] > end.marker[:2]:  # CONFIG REWRITE has saved the note of an earlier start
+        return Marker(key)
+    if end.noted_at_s is not None and is_of_this_start(observed.file_start, end.noted_at_s):
+        return Marker(end.marker, end.tail_bytes, is_whole=end.is_whole)
+    return None  # a key that lags behind a note proves nothing
+
+
+def _applied(observed: ServerObservation, reading: MarkerReading) -> Marker | None:
+    """The count for exactly the data that a running server has now."""
+    applied, data = reading.applied, observed.data
+    if applied is None or data is None:
         return None
-    top = max(marker.position.rank for marker in found.values())
-    equal = {one: marker for one, marker in found.items() if marker.position.rank == top}
-    files = {one: _length(master, one, marker) for one, marker in equal.items() if is_from_file(master, one)}
-    running = [one for one in equal if one not in files]
-    longest = [one for one, length in files.items() if length == max(files.values())]
-    if running and not (longest and _is_ahead(equal[longest[0]], longest[0].is_configured_master, running)):
-        return streams.covering(s, master, running, running, unknown)
-    return [one.address for one in longest]
+    if applied.offset != data.point.offset or not (data.run_id or "").startswith(applied.process):
+        return None
+    # After a full resynchronisation, the file has the old data until its rewrite ends.
+    is_own_file = not data.aof_rewriting if reading.key is None else reading.key == applied.marker
+    return Marker(applied.marker, applied.tail_bytes) if is_own_file else None
 
 
-def _length(master: Master, observed: ServerObservation, marker: Marker) -> tuple[bool, int, bool]:
-    """Orders files with the same marker by their counts, and then the master's first. If the master's count is not
-    exact, the others may have counted older writes: then it wins if its file is whole, or the markers have stopped."""
-    is_exact = marker.tail_bytes is not None and not marker.is_rewritten
-    is_first = not is_exact and (marker.is_whole or not is_current(master, observed))
-    return observed.is_configured_master and is_first, marker.tail_bytes or 0, observed.is_configured_master
+def range_of(master: Master, observed: ServerObservation) -> Range:
+    """Between which positions the data of a server ends."""
+    marker = marker_of(master, observed)
+    if marker is None:
+        return UNKNOWN
+    least, most = marker.tail_bytes or 0, NO_END
+    if marker.tail_bytes is not None and not marker.is_rewritten:
+        most = least
+    elif not is_from_file(master, observed) and observed.point is not None:
+        # Its offset also counts hellos, PINGs and WAIT, so any part of this may be writes.
+        streamed = observed.point.offset - marker.position.offset - MARKER_BYTES
+        most = streamed if streamed >= 0 else NO_END
+    assert least <= most
+    return Range((*marker.position.rank, least), (*marker.position.rank, most))
 
 
-def _is_ahead(file: Marker, is_master: bool, running: Sequence[ServerObservation]) -> bool:
-    """Whether a file has all the data of running servers with the same marker. Their offsets include hellos and PINGs,
-    so a count can prove that only if they lack more than those. The master's whole file needs no count."""
-    at_least = file.position.offset + MARKER_BYTES + (file.tail_bytes or 0)
-    is_longer = all(one.point is not None and one.point.offset < at_least for one in running)
-    return is_longer or (is_master and file.is_whole)
+def measured_until_ms(s: Situation, master: Master, observed: ServerObservation) -> Millis:
+    """Until when ``serve`` may yet count the writes of a running server that was detached; 0 if it has, or cannot."""
+    known, data = observed.durability, observed.data
+    if known.marker_detached_at_ms is None or data is None or data.aof_bytes is None:
+        return 0
+    if is_from_file(master, observed) or _applied(observed, known.marker) is not None:
+        return 0
+    return known.marker_detached_at_ms + s.limit_ms(master, MEASURE_MS)

@@ -1,6 +1,6 @@
 """Which servers count in durable mode, and when one may be attached to a master or forgotten.
 
-Whatever the master counts as a replica may have confirmed a write, so it is a *holder* until W others have passed the
+Whatever acknowledges the master's stream may have confirmed a write, so it is a *holder* until W others have passed the
 position at which it disconnected. The ledger records that. A server that has restarted may have lost what it confirmed:
 it is not *intact* until it has caught up, which the ledger records too.
 """

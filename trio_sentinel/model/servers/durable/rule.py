@@ -30,14 +30,13 @@ def need_superseded(holders: Collection[Holder], replicas: int) -> bool:
     return not has_a_witness(holders, replicas) and any(one in (Holder.MISSING, Holder.DAMAGED) for one in holders)
 
 
-def is_power_failure(holders: Collection[Holder], replicas: int) -> bool:
-    """Whether each confirmed write was on a server that answers with its memory or its file, and more than W have only
-    their files. The last second may then be lost on every server, so the missing ones may not have it either."""
-    restarted = sum(one is Holder.FROM_FILE for one in holders)
-    return restarted > replicas >= sum(one in (Holder.MISSING, Holder.DAMAGED) for one in holders)
+def risks_only_last_second(holders: Collection[Holder], replicas: int) -> bool:
+    """Whether each confirmed write reached a server that answers with its memory or its file. A file can lack only its
+    last second, and a running server is at least as good as its file."""
+    return sum(one in (Holder.MISSING, Holder.DAMAGED) for one in holders) <= replicas
 
 
 def may_choose(holders: Collection[Holder], replicas: int, *, waited: bool) -> bool:
     """Whether the highest position among the servers that answer wins. `waited`: for the missing ones."""
     all_answer = Holder.MISSING not in holders
-    return has_a_witness(holders, replicas) or all_answer or (waited and is_power_failure(holders, replicas))
+    return has_a_witness(holders, replicas) or all_answer or (waited and risks_only_last_second(holders, replicas))

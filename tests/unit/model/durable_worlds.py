@@ -1,0 +1,179 @@
+"""For `test_durable_choice.py`: what servers have and report after each combination of faults, and what a real engine
+chooses from those reports. A server's data is a number of writes of one master."""
+
+from __future__ import annotations
+
+import enum
+import pickle
+from collections import deque
+from functools import cache
+from typing import NamedTuple
+from unittest import mock
+
+from msgspec.structs import replace
+
+from tests.unit.model.given import MASTER, NAME, Server, given, master_info, replica_info
+from trio_sentinel.model import effects as fx
+from trio_sentinel.model import inputs as i
+from trio_sentinel.model.diagnosis.explain import situation_at
+from trio_sentinel.model.observations import NEVER_SYNCED_MS
+from trio_sentinel.model.servers.durable import choice, detach_address, holders
+from trio_sentinel.model.settings import ExtraSettings
+from trio_sentinel.model.values import Address, Applied, Position, ServerLink
+from trio_sentinel.wire import marker
+
+WRITES, MARKED_AT, LAST_SECOND = 23, (0, 10, 20), 2
+"""The master's writes, those after which it has a marker, and how many a file can lack."""
+WRITE_BYTES, WAIT_BYTES, MARKER_BYTES = 30, 37, 180
+REPLID = "1" * 40
+
+
+class Fate(enum.IntEnum):
+    """From the worst state to the best."""
+
+    SILENT = 0
+    GONE = 1  # its host refuses connections
+    POWER = 2  # it is back without its last second
+    DELAYED = 3  # the same after a crash during a slow fsync, so that `serve` takes its file for whole
+    CRASH = 4
+    RUNS = 5
+
+
+class One(NamedTuple):
+    """One server."""
+
+    fate: Fate
+    had: int = WRITES
+    is_superseded: bool = False
+    """It stopped long ago. If it is back, it waits for its snapshot."""
+    is_rewritten: bool = False
+    """After its last marker and one more write."""
+    is_evicted: bool = False
+
+    @property
+    def answers(self) -> bool:
+        return self.fate > Fate.GONE
+
+    @property
+    def has(self) -> int:
+        return self.had - LAST_SECOND * (self.fate in (Fate.POWER, Fate.DELAYED))
+
+    @property
+    def marked_at(self) -> int:
+        return max(at for at in MARKED_AT if at <= self.has)
+
+
+class World(NamedTuple):
+    w: int
+    is_served: bool
+    servers: tuple[One, ...]
+    """The master is the first."""
+
+    @property
+    def confirmed(self) -> int:
+        return sorted((one.had for one in self.servers[1:]), reverse=True)[self.w - 1]
+
+
+class Outcome(NamedTuple):
+    chosen: One | None
+    has_waited: bool
+
+
+def address(number: int) -> Address:
+    return Address(f"10.0.0.{number + 1}", MASTER.port)
+
+
+def offset(writes: int, markers: int | None = None) -> int:
+    markers = sum(at <= writes for at in MARKED_AT) if markers is None else markers
+    return 1000 + writes * (WRITE_BYTES + WAIT_BYTES) + markers * MARKER_BYTES
+
+
+def facts(number: int, writes: int, life: int = 0) -> dict:
+    uptime_ms, run_id = 1000 if life else 10**6, f"{life}{number}".ljust(40, "a")
+    return {"run_id": run_id, "keys": 1 + writes, "aof_bytes": offset(writes), "uptime_ms": uptime_ms, "loading": False}
+
+
+def running_info(number: int, writes: int, source: Address = MASTER):
+    link = {"master_link_up": source == MASTER, "master_link_down_ms": 0 if source == MASTER else 1000}
+    return replica_info(source, replid=REPLID, repl_offset=offset(writes), **link, **facts(number, writes))
+
+
+def restarted_info(number: int, writes: int, source: Address):
+    link = {"master_link_up": False, "master_link_down_ms": NEVER_SYNCED_MS}
+    return replica_info(source, replid=f"f{number}" * 20, repl_offset=1, **link, **facts(number, writes, 1))
+
+
+def marker_reading(world: World, number: int):
+    """The key, and the title as `serve` writes it."""
+    one = world.servers[number]
+    position = Position(0, offset(one.marked_at, MARKED_AT.index(one.marked_at)), 5)
+    tail_bytes, title = (one.has - one.marked_at) * WRITE_BYTES, "{title}"
+    if world.is_served and one.fate is not Fate.RUNS:
+        counted = (None, max(0, tail_bytes - WRITE_BYTES)) if one.is_rewritten else (position, tail_bytes)
+        title += " " + marker.title_note(*counted, is_whole=one.fate is not Fate.POWER, now_s=5)
+    elif world.is_served and not one.is_rewritten:
+        title = marker.with_applied(title, Applied(facts(number, 0)["run_id"], offset(one.has), position, tail_bytes))
+    return marker.with_notes(None if one.is_evicted else position, title)
+
+
+@cache
+def before_the_fault(w: int, replicas: tuple[tuple[int, bool, bool], ...], is_master_gone: bool) -> tuple[bytes, int]:
+    """An engine that has watched the healthy day. `replicas`: their writes, and whether they were superseded and are
+    back. Its last INFO of each server is older than the last writes."""
+    kit, numbers = given(replicas=0, extras=ExtraSettings(durable={NAME: w})), range(1, len(replicas) + 1)
+
+    def run(writes: int, listed, unsynced=()) -> None:
+        kit.servers[MASTER].info = master_info(
+            replid=REPLID,
+            written_offset=offset(writes),
+            replicas=tuple(map(address, listed)),
+            unsynced=tuple(map(address, unsynced)),
+            good_replicas=len(listed) - len(unsynced),
+            **facts(0, writes),
+        )
+        for number in set(listed) - set(unsynced):
+            kit.servers.setdefault(address(number), Server()).info = running_info(number, writes)
+        kit.wait(11_000)
+
+    staying = [number for number, (_, is_superseded, _) in zip(numbers, replicas, strict=True) if not is_superseded]
+    back = [number for number in numbers if number not in staying and replicas[number - 1][2]]
+    run(1, numbers)
+    for number in set(numbers) - set(staying):
+        kit.lose(address(number))
+    run(5, staying)
+    for number in back:
+        kit.servers[address(number)] = Server(info=restarted_info(number, replicas[number - 1][0], MASTER))
+    run(6, staying + back, back)
+    if is_master_gone:
+        kit.kill_master()
+        for number in staying:
+            kit.info(address(number), replace(running_info(number, 6), master_link_up=False))
+        kit.wait(1000)
+    return pickle.dumps(kit.engine), kit.now_ms
+
+
+def outcome(world: World) -> Outcome:
+    """Every server that answers is detached, and reports its INFO and its marker."""
+    replicas = tuple(
+        (one.had * one.is_superseded, one.is_superseded, one.is_superseded and one.answers) for one in world.servers[1:]
+    )
+    saved, now_ms = before_the_fault(world.w, replicas, world.servers[0].fate is Fate.GONE)
+    engine, source = pickle.loads(saved), detach_address.mark(1)
+    answering = {address(number): number for number, one in enumerate(world.servers) if one.answers}
+    inputs = deque()
+    for place, number in answering.items():
+        one = world.servers[number]
+        info = (running_info if one.fate is Fate.RUNS else restarted_info)(number, one.has, source)
+        inputs.append(i.InfoHeard(ServerLink(NAME, place), info, b""))
+    while inputs:
+        for effect in engine.feed(inputs.popleft(), now_ms).effects:
+            if isinstance(effect, fx.ReadMarker):
+                inputs.append(i.MarkerHeard(effect.link, marker_reading(world, answering[effect.link.address])))
+    s, master = situation_at(engine.state, engine.observations, now_ms), engine.state.masters[NAME]
+    found = choice.choose(s, master, answering)
+    if found.refusal is None or found.refusal.code != "awaits-data":
+        return Outcome(found.address and world.servers[answering[found.address]], has_waited=False)
+    with mock.patch.object(holders, "POWER_FAILURE_MS", -(10**6)), mock.patch.object(choice.markers, "MEASURE_MS", 0):
+        found = choice.choose(s, master, answering)
+    assert found.address is not None, f"an announced wait does not end: {world}"
+    return Outcome(world.servers[answering[found.address]], has_waited=True)

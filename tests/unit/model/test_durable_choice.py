@@ -1,0 +1,159 @@
+"""The whole choice of durable mode (`model/servers/durable/choice.py`), for every combination of faults.
+
+The engine sees only INFO replies and markers (`durable_worlds.py`). The verdicts use only what the servers really have.
+"""
+
+from __future__ import annotations
+
+from itertools import combinations_with_replacement, product
+
+import pytest
+
+from tests.unit.model.durable_worlds import LAST_SECOND, WRITES, Fate, One, World, before_the_fault, outcome
+from trio_sentinel.model.servers.data import positions
+from trio_sentinel.model.servers.durable import completeness, fence, markers, rule
+from trio_sentinel.model.servers.durable.rule import Holder
+
+SILENT, GONE, POWER, DELAYED, CRASH, RUNS = Fate
+SUPERSEDED = (One(SILENT, 1, is_superseded=True), One(CRASH, 1, is_superseded=True))
+LAGS = (WRITES, WRITES - 2, 15)
+"""None; within the last marker, which a power failure then cuts off; and by a whole marker."""
+
+
+def worlds(w, masters, fates, lags, count, *, is_served=True, flaws=()):
+    """With each flaw, on one server at a time."""
+    replicas = [*(One(fate, had) for fate, had in product(fates, lags)), *SUPERSEDED]
+    for master, others in product(masters, combinations_with_replacement(sorted(replicas), count)):
+        world = World(w, is_served, (One(master), *others))
+        if sum(not one.is_superseded for one in others) >= w:
+            yield world
+            for (at, one), flaw in product(enumerate(world.servers), flaws):
+                if one.answers and not one.is_superseded:
+                    yield changed(world, at, **{flaw: True})
+
+
+def changed(world, at, **fields):
+    master, *others = (one._replace(**fields) if number == at else one for number, one in enumerate(world.servers))
+    return world._replace(servers=(master, *sorted(others)))
+
+
+THREE = (1, tuple(Fate), (SILENT, POWER, CRASH, RUNS), LAGS, 2)
+SETS = {
+    "three": lambda: worlds(*THREE, flaws=("is_rewritten", "is_evicted")),
+    "three without serve": lambda: worlds(
+        1, (SILENT, POWER, CRASH, RUNS), (SILENT, POWER, RUNS), LAGS, 2, is_served=False, flaws=("is_evicted",)
+    ),
+    "five": lambda: worlds(2, (SILENT, GONE, POWER, RUNS), (SILENT, POWER, RUNS), LAGS[::2], 4),
+}
+
+
+def unsafe(world, found):
+    """Which promise a choice breaks, by the list of losses in docs/durability.md."""
+    chosen, answering = found.chosen, [one for one in world.servers if one.answers]
+    if world.servers[0].fate is SILENT and len(world.servers) - len(answering) > world.w:
+        return "the old master can still confirm writes"
+    best = max(answering, key=lambda one: (one.has, not one.is_rewritten))
+    if chosen.has < min(best.has, world.confirmed):
+        if best.fate is RUNS and chosen.fate is POWER:
+            return "a cut file beats a running server"
+        if not world.is_served and any(one.is_evicted for one in answering):
+            return (
+                None if chosen.fate is RUNS or chosen is world.servers[0] or chosen.had == WRITES else "a blind guess"
+            )
+        if chosen.marked_at < best.marked_at or (world.is_served and not (best.is_rewritten or chosen.is_rewritten)):
+            return "it overwrites a confirmed write of a server that answers"
+    missing = max((one.had for one in world.servers if not one.answers), default=0)
+    if best.has < min(missing, world.confirmed) - LAST_SECOND * found.has_waited:
+        return "a confirmed write is only on a missing server"
+    return None
+
+
+def is_refusal_needed(world):
+    """Whether more than W of the missing servers can have confirmed a write, or still can. A file without any marker
+    may be an old copy, so it is no better."""
+    unmarked = [one for one in world.servers if one.is_evicted and one.fate is not RUNS and not world.is_served]
+    missing = [one for one in world.servers if not one.answers] + unmarked
+    return len(missing) > world.w and (world.servers[0].fate is SILENT or not has_witness(world))
+
+
+def has_witness(world):
+    return sum(one.fate is not RUNS and not one.is_superseded for one in world.servers) <= world.w
+
+
+def is_wait_needed(world):
+    """Whether a missing server can have a confirmed write alone, or a count is still to come."""
+    is_uncounted = any(one.is_rewritten for one in world.servers)
+    return is_uncounted or not (has_witness(world) or all(one.answers for one in world.servers))
+
+
+def better(world):
+    for at, one in enumerate(world.servers):
+        yield from (changed(world, at, fate=fate) for fate in Fate if fate > one.fate)
+        yield changed(world, at, is_rewritten=False, is_evicted=False)
+
+
+def violations(some):
+    outcomes = {}
+    for world in some:
+        if world not in outcomes:
+            found = outcomes[world] = outcome(world)
+            if found.chosen is None and not is_refusal_needed(world):
+                yield "a needless refusal", world
+            elif found.chosen is not None and (broken := unsafe(world, found)):
+                yield broken, world
+            elif found.has_waited and not is_wait_needed(world):
+                yield "a needless wait", world
+    for world in (world for world, found in outcomes.items() if found.chosen is not None):
+        for other in (other for other in better(world) if other in outcomes and outcomes[other].chosen is None):
+            yield "a better state blocks", other
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("name", SETS)
+def test_the_choice_is_safe_and_blocks_only_where_it_must(name: str) -> None:
+    assert list(violations(SETS[name]()))[:3] == []
+
+
+def _masters_file_first(master, observed, its, has_witness):
+    return observed.is_configured_master, its.low
+
+
+def _needs_many_files(holders, w):
+    return holders.count(Holder.FROM_FILE) > w >= holders.count(Holder.MISSING) + holders.count(Holder.DAMAGED)
+
+
+def _only_the_key(master, observed):
+    key = observed.durability.marker.key
+    return key and markers.Marker(key)
+
+
+MISTAKES = {
+    "a cut file of the master beats a running replica": (
+        (completeness, "_likelihood", _masters_file_first),
+        (POWER, (One(CRASH, 15), One(RUNS, is_rewritten=True))),
+    ),
+    "running servers are not counted": ((markers, "_applied", lambda *_: None), (DELAYED, (One(CRASH, 15), One(RUNS)))),
+    "only the key is read": (
+        (markers, "marker_of", _only_the_key),
+        (POWER, (One(CRASH, 15), One(CRASH, is_evicted=True))),
+    ),
+    "a running server counts less than a file": (
+        (rule, "risks_only_last_second", _needs_many_files),
+        (POWER, (One(SILENT), One(RUNS))),
+    ),
+    "a replica that awaits its snapshot is a holder": (
+        (positions, "confirming_replicas", positions.heard_replicas),
+        (SILENT, (SUPERSEDED[1], One(RUNS))),
+    ),
+    "no fence": ((fence, "have_masters_stopped", lambda *_: True), (SILENT, (SUPERSEDED[0], One(RUNS)))),
+}
+
+
+@pytest.mark.parametrize("name", MISTAKES)
+def test_an_injected_bug_is_found(name: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    bug, (master, replicas) = MISTAKES[name]
+    world = World(1, True, (One(master), *replicas))
+    assert list(violations([world])) == []
+    monkeypatch.setattr(*bug)
+    monkeypatch.setattr("tests.unit.model.durable_worlds.before_the_fault", before_the_fault.__wrapped__)
+    assert list(violations([world]))

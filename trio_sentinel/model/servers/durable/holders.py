@@ -1,0 +1,106 @@
+"""What this sentinel knows of each holder, in the terms of ``rule.py``, and how it waits for the missing ones."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Mapping
+from typing import Final
+
+from trio_sentinel.model.observations import ServerObservation
+from trio_sentinel.model.reasons.reason import Code, Reason, because, length, listed, noted
+from trio_sentinel.model.reasons.wording import Note
+from trio_sentinel.model.servers import identity
+from trio_sentinel.model.servers.data.ranking import REJECTED_MS
+from trio_sentinel.model.servers.durable import markers, membership, rule
+from trio_sentinel.model.servers.durable.rule import Holder
+from trio_sentinel.model.situation import Situation
+from trio_sentinel.model.state import Master
+from trio_sentinel.model.values import Address, Millis
+
+POWER_FAILURE_MS: Final = 10_000
+"""After a power failure, a missing server has this long to follow the others."""
+
+
+def conditions(s: Situation, master: Master, detached: Collection[Address]) -> dict[Address, Holder]:
+    """What is known of each server that may have a confirmed write which the others lack."""
+    away = (one for one in returning(s, master) if one not in detached and not _loads_snapshot(s.server(master, one)))
+    holders = [*membership.all_holders(s, master), *away]
+    found = {one: _condition(s, master, one, detached) for one in holders}
+    replicas = s.confirmations(master)
+    if rule.need_superseded(counted(found, replicas), replicas):
+        return {one: _condition(s, master, one, detached) for one in membership.everyone(s, master)}
+    return found
+
+
+def returning(s: Situation, master: Master) -> list[Address]:
+    """The replicas that were waiting for a snapshot at the master's last INFO. They were no holders then, but a
+    partition may have hidden the end of that wait. So their data is compared, and one that is missing is a holder."""
+    waiting = s.server(master).durability.unsynced
+    return [one for one in master.replicas if any(s.state.same_address(one, other) for other in waiting)]
+
+
+def _loads_snapshot(observed: ServerObservation) -> bool:
+    return identity.may_be_ours(observed) and observed.loading and observed.syncing
+
+
+def _condition(s: Situation, master: Master, address: Address, detached: Collection[Address]) -> Holder:
+    if address not in detached:  # nothing can be had from a tool, so there is no point in waiting for it
+        return Holder.MISSING if address.port else Holder.DAMAGED
+    observed = s.server(master, address)
+    if observed.durability.intact:
+        return Holder.INTACT
+    is_marked_file = markers.is_from_file(master, observed) and markers.is_current(master, observed)
+    return Holder.FROM_FILE if is_marked_file else Holder.DAMAGED
+
+
+def counted(holders: Mapping[Address, Holder], replicas: int) -> list[Holder]:
+    """One entry for each confirmation that they can give."""
+    return [holder for one, holder in holders.items() for _ in range(membership.weight(one, replicas))]
+
+
+def may_be_given_up(s: Situation, master: Master, holders: Mapping[Address, Holder]) -> bool:
+    """Whether the missing ones may have lost power too. One that turns this sentinel away is running, so it does have
+    the last second, and an operator can make it answer."""
+    missing = (s.server(master, one) for one in membership.members(master) if holders.get(one) is Holder.MISSING)
+    return not any(_turns_us_away(s, one) for one in missing)
+
+
+def _turns_us_away(s: Situation, observed: ServerObservation) -> bool:
+    has_rejected = observed.rejected_at_ms is not None and s.now_ms - observed.rejected_at_ms <= REJECTED_MS
+    return has_rejected or (observed.command.open and (observed.refuses_login or bool(observed.denied_commands)))
+
+
+def awaited_until_ms(s: Situation, master: Master, holders: Mapping[Address, Holder]) -> Millis:
+    """When the missing servers have had their time to come back. It runs from when this sentinel saw the others: after
+    a partition, uptimes say nothing. For one that is connected, it runs from its last answer: it may be loading, or
+    saving its new role."""
+    restarted = [s.server(master, one) for one, holder in holders.items() if holder is Holder.FROM_FILE]
+    missing = [s.server(master, one) for one in membership.members(master) if holders.get(one) is Holder.MISSING]
+    back = [one for one in missing if one.command.open]
+    times_ms = [one.durability.seen_at_ms for one in (*restarted, *back)]
+    times_ms += [max(one.last_ok_at_ms, one.loading_changed_at_ms) for one in back if not one.foreign_reason]
+    return max((at_ms + POWER_FAILURE_MS for at_ms in times_ms), default=0)
+
+
+def awaited(s: Situation, master: Master, holders: Mapping[Address, Holder], left_ms: Millis) -> Reason:
+    """Why the choice waits."""
+    missing = [one for one, holder in holders.items() if holder is Holder.MISSING]
+    servers = (s.server(master, one) for one in membership.members(master) if one in missing)
+    if loading := [str(one.address) for one in servers if one.loading and one.command.open]:
+        return because(Code.AWAITS_LOAD, servers=listed(loading))
+    return because(Code.AWAITS_HOLDER, servers=listed([*map(str, missing)]), left=length(left_ms))
+
+
+def too_few(s: Situation, master: Master, holders: Mapping[Address, Holder]) -> Reason:
+    """Why no wait is enough."""
+    replicas = s.confirmations(master)
+    doubted = {one: holder for one, holder in holders.items() if holder is not Holder.INTACT}
+    missing = [one for one, holder in doubted.items() if holder is Holder.MISSING or not one.port]
+    named = [str(one) for one in missing if one != master.address]
+    named += [f"{one} (not caught up)" for one in doubted if one not in missing]
+    reason = because(
+        Code.MISSING_REPLICA,
+        servers=listed(named or [str(master.address)]),
+        count=len(holders) - len(doubted),
+        needed=max(1, len(counted(holders, replicas)) - replicas),
+    )
+    return noted(reason, Note.OR_RESCUE, master=master.name) if master.s_down else reason
