@@ -154,6 +154,7 @@ def test_after_a_restart_of_all_servers_the_file_with_the_highest_marker_wins(la
     servers, sentinels = fenced(lab, flavour)
     first, confirming, lagging = servers
     with_files(lab, servers)
+    confirming.configure({"replica-serve-stale-data": "no"})  # its marker is read all the same
     for one in (confirming, lagging):
         one.ask("CONFIG", "REWRITE")
     before = lab.wait_until(lambda: marker_of(lagging), "the replicas have a marker")
@@ -167,6 +168,7 @@ def test_after_a_restart_of_all_servers_the_file_with_the_highest_marker_wins(la
     master, _ = lab.wait_agreement(sentinels, servers)
     lab.wait_until(lambda: master.role == "master" and marker_of(master).epoch > before.epoch, "it is promoted")
     assert master is confirming
+    assert master.client.config_get("replica-serve-stale-data") == {"replica-serve-stale-data": "no"}
     assert [one.ask("GET", "key") for one in servers] == ["confirmed"] * 3
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
-from tests.sim.test_durable import assert_recovers, deployment, happened, master, override, servers
+from tests.sim.test_durable import assert_recovers, deployment, happened, master, override, servers, with_files
 from trio_sentinel.model import events as e
 from trio_sentinel.model.records.override_kinds import Pause
 from trio_sentinel.model.servers.durable import fence
@@ -114,6 +114,13 @@ def test_the_operators_own_settings_return_with_the_default_mode(own: tuple[int,
     assert [one.settings for one in servers(made)] == before
     assert [one.saved_settings for one in servers(made)] == before
     assert master(made).configured_master is None, "it restarts as the master"
+
+
+def test_the_position_marker_is_removed_with_the_fence() -> None:
+    made = with_files()
+    assert all(one.data.marker is not None for one in servers(made))
+    turn_off(made)
+    assert all(one.data.marker is None for one in servers(made))
 
 
 def test_own_settings_that_look_like_a_fence_return_and_stay() -> None:

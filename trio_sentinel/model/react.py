@@ -144,7 +144,7 @@ def _fence_set(s: Situation, event: e.FenceSet) -> Iterator[Effect]:
     known = s.server(master, event.address).durability
     restarts_from = detach_address.mark(master.config_epoch) if event.restarts_detached else None
     saves = known.has_config_file and not (known.as_master and event.replicas)
-    removes_marker = known.as_master and not event.replicas and markers.are_needed(s, master)
+    removes_marker = event.address == master.address and not event.replicas and markers.are_needed(s, master)
     yield SetFence(master.link(event.address), event.settings, saves, restarts_from, removes_marker)
     yield ReadSettings(master.link(event.address), tuple(fence.settings(event.replicas)))
 

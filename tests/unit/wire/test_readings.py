@@ -69,6 +69,7 @@ def test_a_master_is_read() -> None:
         written_offset=14,
         failover_state="no-failover",
         replid=RUN,
+        unsynced=(Address("fe80::1%eth0", 6380),),
         acknowledged_offset=14,
     )
 

@@ -220,7 +220,7 @@ class Code(enum.Enum):
         "No action is needed")
     AWAITS_POSITION = ("awaits-data/position",
         "The writes on {servers} are being counted, to compare them with a file. The failover waits at most {left}",
-        "No action is needed")
+        "No action is needed: the sentinels are choosing the master")
     AWAITS_LOAD = ("awaits-data/loading",
         "Confirmed writes of the last second may be only on {servers}. The failover waits until loading has finished",
         "No action is needed")
