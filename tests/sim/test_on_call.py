@@ -11,6 +11,9 @@ from trio_sentinel.model.diagnosis import advice, outage
 from trio_sentinel.model.diagnosis.causes import diagnosis
 from trio_sentinel.model.diagnosis.steps import NextStep
 from trio_sentinel.model.reasons.wording import Code, Step
+from trio_sentinel.sim.fast.cluster import Cluster
+from trio_sentinel.sim.fast.world import World
+from trio_sentinel.sim.search.faults.injector import FaultInjector
 
 
 def partitions(seed: int):
@@ -45,13 +48,35 @@ def test_the_advice_to_lift_the_fence_causes_a_split_brain(monkeypatch) -> None:
     assert finds("property 47", partitions)
 
 
-@pytest.mark.long
+def with_the_last_copy_lost(monkeypatch):
+    """One replica lags, the other loses its disk, and the master's host is beyond repair. Only a rescue ends that."""
+    options = evolve(options_of(1), faults_ms=10_000)
+    cluster = Cluster(World(options.seed), options.latency_ms)
+
+    def lose() -> None:
+        master, confirming, _ = cluster.servers.values()
+        master.kill(with_host=True)
+        confirming.kill()
+        confirming.restart(cluster.new_id(), empty=True)
+
+    def begin(_) -> None:
+        master, _, lagging = cluster.servers.values()
+        cluster.cut.add((master.address.host, lagging.address.host))
+        cluster.world.after(1000, lose)
+
+    monkeypatch.setattr(FaultInjector, "begin", begin)
+    return work(options, cluster, lost=["10.0.0.1"])
+
+
 def test_a_rescue_must_announce_its_loss(monkeypatch) -> None:
+    shift = with_the_last_copy_lost(monkeypatch)
+    assert (shift.findings, shift.announced > 0) == ([], True)
     monkeypatch.setattr(Step.ELSE_RESCUE, "text", "Otherwise promote a server")
-    assert finds("unannounced loss")
+    (finding,) = with_the_last_copy_lost(monkeypatch).findings
+    assert finding.startswith("unannounced loss")
 
 
 @pytest.mark.long
 def test_without_the_fallback_a_lost_host_leaves_no_master(monkeypatch) -> None:
     monkeypatch.setattr(Step.ELSE_RESCUE, "command", "")
-    assert finds("no master")
+    assert with_the_last_copy_lost(monkeypatch).findings[0].startswith("no master")

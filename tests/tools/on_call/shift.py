@@ -58,14 +58,15 @@ def of_seed(seed: int) -> Shift:
         return work(options_of(seed))
 
 
-def work(options: Options, cluster: Cluster | None = None) -> Shift:
-    """The properties of the simulator are checked throughout. Property 47 is the split brain."""
+def work(options: Options, cluster: Cluster | None = None, lost: list[str] | None = None) -> Shift:
+    """The properties of the simulator are checked throughout. Property 47 is the split brain. `lost`: the hosts that
+    are beyond repair; by default they are drawn."""
     shift, cluster = Shift(options.seed), cluster or Cluster(World(options.seed), options.latency_ms)
     rng = random.Random(f"operator {options.seed}")
     try:
         with checking(Report(options=options), cluster):
             runs.populate(cluster, options)
-            lost = rng.sample(sorted(cluster.sentinels), rng.choice((0, 0, 1, 1, 1, 2)))
+            lost = lost or rng.sample(sorted(cluster.sentinels), rng.choice((0, 0, 1, 1, 1, 2)))
             operator = Operator(cluster, rng, frozenset(lost), shift.followed)
             cluster.note(f"beyond repair: {lost}")
             _play(cluster, options, operator, shift)

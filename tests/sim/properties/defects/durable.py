@@ -43,13 +43,15 @@ def _no_overlap(patch: Patch) -> None:
 def _priority_first(patch: Patch) -> None:
     """The replica with the best priority is promoted, whatever it has."""
 
-    def best(s, master, detached, complete):
-        replicas = [
-            one for one in choice.reachable(s, master) if one != master.address and s.server(master, one).priority
-        ]
-        return choice.Choice(min(replicas, key=lambda one: s.server(master, one).priority, default=complete[0]))
+    choose = choice.choose
 
-    patch.setattr(choice, "_best", best)
+    def by_priority(s, master, detached):
+        found = choose(s, master, detached)
+        replicas = [one for one in detached if one != master.address and s.server(master, one).priority]
+        best = min(replicas, key=lambda one: s.server(master, one).priority, default=found.address)
+        return found if found.address is None else choice.Choice(best)
+
+    patch.setattr(choice, "choose", by_priority)
 
 
 def _restarts_count(patch: Patch) -> None:
