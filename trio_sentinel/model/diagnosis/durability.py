@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from typing import Final
 
 from trio_sentinel.model.diagnosis.steps import shown
 from trio_sentinel.model.reasons.reason import Code, Reason, because, length, listed
@@ -14,9 +13,6 @@ from trio_sentinel.model.servers.durable import choice, fence, membership
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master
 from trio_sentinel.model.values import Address, RunId
-
-EVICTING: Final = ("allkeys-lfu", "allkeys-random")
-"""The other policies spare a key that was just written and has no expiry time."""
 
 
 def refusal(s: Situation, master: Master) -> Reason | None:
@@ -52,20 +48,13 @@ def problems(s: Situation, master: Master) -> Iterator[Reason]:
 def _of_positions(s: Situation, master: Master) -> Iterator[Reason]:
     """What would make the position of a restarted server unreadable."""
     servers = {s.server(master, one): profile_of(s.server(master, one)) for one in membership.members(master)}
-    versions = {one: its.version for one, its in servers.items() if its.appendonly and its.version is not None}
-    skipping = [
-        shown(s.state, one.address)
-        for one, version in versions.items()
-        if version.checks_replayed_transactions and (user := (one.users or {}).get("default")) and not user.may_write
-    ]
-    if skipping:
+    if skipping := [shown(s.state, one.address) for one, its in servers.items() if its.skips_transactions(one.users)]:
         yield because(Code.SKIPS_TRANSACTIONS, servers=listed(skipping))
-    profile = servers[s.server(master)]
-    if versions and profile.maxmemory and profile.eviction_policy in EVICTING:
+    if (profile := servers[s.server(master)]).evicts_new_keys:
         # Only a restart shows whether a server runs under ``serve``.
-        titles = [one.file_start.title for one in versions if one.file_start and one.file_start.title]
+        titles = [one.file_start.title for one in servers if one.file_start and one.file_start.title]
         is_unserved = bool(titles) and not any(map(file_starts.has_note, titles))
-        if is_unserved or any(version.release < (7, 0) for version in versions.values()):
+        if is_unserved or any(one.has_one_aof for one in servers.values()):
             yield because(Code.EVICTS_MARKER, policy=profile.eviction_policy)
 
 

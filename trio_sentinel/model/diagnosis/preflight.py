@@ -295,6 +295,11 @@ def about_durable_mode(master: MasterSnapshot, servers: Sequence[Server], replic
             if any(one.reading.aof_bytes is not None for one in reached):
                 reason = because(Code.NO_MARKER, address="it", error=f"it refuses {', '.join(denied)}", user=user)
                 yield finding("warning", server.address, reason)
+    if skipping := [str(server.address) for server in reached if server.profile.skips_transactions(server.users)]:
+        yield finding("problem", master.name, because(Code.SKIPS_TRANSACTIONS, servers=", ".join(skipping)))
+    for profile in (server.profile for server in reached if server.is_master):
+        if profile.evicts_new_keys and profile.has_one_aof:
+            yield finding("warning", master.name, because(Code.EVICTS_MARKER, policy=profile.eviction_policy))
     if fileless := [str(server.address) for server in reached if not server.reading.has_config_file]:
         yield finding("problem", master.name, because(Code.NO_CONFIG_FILE, servers=", ".join(fileless)))
     if tools := [tool.host for server in reached if server.is_master for tool in server.reading.readers]:

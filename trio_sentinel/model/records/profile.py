@@ -107,6 +107,22 @@ class Profile(Struct, frozen=True, kw_only=True):
         return bool(self.maxmemory) and self.used_memory >= NEAR * (self.maxmemory or 0)
 
     @property
+    def evicts_new_keys(self) -> bool:
+        """Whether it may evict a key that was just written and has no expiry time."""
+        return bool(self.maxmemory) and self.eviction_policy in ("allkeys-lfu", "allkeys-random")
+
+    @property
+    def has_one_aof(self) -> bool:
+        """Whether it is known to have an append-only file from before Redis 7, which ``serve`` does not read."""
+        return bool(self.appendonly) and self.version is not None and self.version.release < (7, 0)
+
+    def skips_transactions(self, users: Users | None) -> bool:
+        """Whether it is known to skip the transactions in its append-only file when it loads that."""
+        default = (users or {}).get("default")
+        is_checked = self.version is not None and self.version.checks_replayed_transactions
+        return bool(self.appendonly) and is_checked and default is not None and not default.may_write
+
+    @property
     def is_near_maxclients(self) -> bool:
         """The same for connections."""
         return bool(self.maxclients) and self.connections >= NEAR * (self.maxclients or 0)
