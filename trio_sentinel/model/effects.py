@@ -128,7 +128,7 @@ class DropMasterLink(Struct, frozen=True):
 
 
 class DropClients(Struct, frozen=True):
-    """Durable mode: CLIENT KILL TYPE normal, to a fenced master whose address is withheld."""
+    """Durable mode: CLIENT KILL TYPE normal, to a fenced master whose address is withheld, or that is full."""
 
     audible: ClassVar[bool] = False
     link: ServerLink

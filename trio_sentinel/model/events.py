@@ -312,6 +312,7 @@ class HoldersChanged(Struct, frozen=True, kw_only=True):
     subject: Subject
     superseded: tuple[Address, ...]
     readers: tuple[Address, ...]
+    returning: tuple[Address, ...] = ()
 
 
 class ProcessesChanged(Struct, frozen=True, kw_only=True):

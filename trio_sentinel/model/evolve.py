@@ -257,7 +257,9 @@ def _in_sync_changed(state: SentinelState, event: e.InSyncChanged) -> None:
 
 def _holders_changed(state: SentinelState, event: e.HoldersChanged) -> None:
     master = _master(state, event)
-    master.ledger = replace(master.ledger, superseded=event.superseded, readers=event.readers)
+    master.ledger = replace(
+        master.ledger, superseded=event.superseded, readers=event.readers, returning=event.returning
+    )
 
 
 def _processes_changed(state: SentinelState, event: e.ProcessesChanged) -> None:

@@ -225,6 +225,8 @@ class Members(Struct, frozen=True):
     servers: tuple[Address, ...]
     superseded: tuple[Address, ...] = ()
     """Those of `servers` that are no holders. They still count for the fence."""
+    running: tuple[Address, ...] = ()
+    """Those of `servers` that have recently answered the sender."""
 
 
 class Position(NamedTuple):

@@ -24,13 +24,14 @@ class _Message(msgspec.Struct, omit_defaults=True):
     confirmations: Annotated[int, msgspec.Meta(ge=1, le=MOST_CONFIRMATIONS)]
     servers: list[_Server]
     superseded: list[_Server] = []
+    running: list[_Server] = []
 
 
 def message(members: Members) -> bytes:
     """The payload for PUBLISH."""
-    servers, superseded = [*map(str, members.servers)], [*map(str, members.superseded)]
+    lists = ([*map(str, servers)] for servers in (members.servers, members.superseded, members.running))
     return _MESSAGE + msgspec.json.encode(
-        _Message(members.sender, encode(members.master), members.confirmations, servers, superseded)
+        _Message(members.sender, encode(members.master), members.confirmations, *lists)
     )
 
 
@@ -42,5 +43,5 @@ def in_message(payload: bytes) -> Members | None:
         told = msgspec.json.decode(payload.removeprefix(_MESSAGE), type=_Message)
     except (msgspec.DecodeError, RecursionError, UnicodeDecodeError):
         return None
-    servers, superseded = (tuple(filter(None, map(Address.read, texts))) for texts in (told.servers, told.superseded))
-    return Members(RunId(told.sender), decode(told.master), told.confirmations, servers, superseded)
+    lists = (tuple(filter(None, map(Address.read, texts))) for texts in (told.servers, told.superseded, told.running))
+    return Members(RunId(told.sender), decode(told.master), told.confirmations, *lists)

@@ -3,55 +3,24 @@
 from __future__ import annotations
 
 import re
-from functools import cache
 
 import pytest
 from attrs import evolve
 
+from tests.sim.days.scripted import CRASH, DEATH, a_day, sides, stock_side, verdict_on
 from tests.tools.figures.programs import PAIRED_DAYS
 from trio_sentinel.model.decide import election
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master
 from trio_sentinel.sim.cli.command import main
 from trio_sentinel.sim.cli.seeds import FOUND
-from trio_sentinel.sim.days.day import Day, Fault, Kind, Role, SetUp, draw_day
+from trio_sentinel.sim.days.day import Fault, Kind, Role, draw_day
 from trio_sentinel.sim.days.faults import ACTIONS
-from trio_sentinel.sim.days.side import Outcome, Side
-from trio_sentinel.sim.days.verdict import Protection, Verdict, judge, judge_seed, play_ours, play_stock
+from trio_sentinel.sim.days.side import Side
+from trio_sentinel.sim.days.verdict import Protection, judge, judge_seed
 from trio_sentinel.sim.fast.hardware import Hardware
-from trio_sentinel.sim.search.options import Options
 
 pytestmark = pytest.mark.slow
-
-DEATH = Fault(kind=Kind.DEATH, role=Role.MASTER, after_ms=100)
-CRASH = Fault(kind=Kind.CRASH, role=Role.MASTER, after_ms=100, length_ms=500)
-
-
-def a_day(*faults: Fault, hosts: int = 3, persistence: str = "aof", data_bytes: int = 0) -> Day:
-    options = Options(
-        seed=1,
-        shares_hosts=True,
-        sentinels=hosts,
-        replicas=hosts - 1,
-        quorum=hosts // 2 + 1,
-        down_after_ms=3000,
-        persistence=(persistence,),
-        dump_ms=1000,
-        repl_timeout_ms=60_000,
-    )
-    return Day(options=options, hardware=Hardware(data_bytes=data_bytes), faults=faults)
-
-
-stock_side = cache(play_stock)
-
-
-def sides(day: Day, set_up: SetUp = "default") -> tuple[Outcome, Outcome]:
-    stock = stock_side(day, set_up)
-    return play_ours(day, set_up, stock), stock
-
-
-def verdict_on(day: Day, set_up: SetUp = "default") -> Verdict:
-    return judge(set_up, *sides(day, set_up))
 
 
 def delay_elections(patch: pytest.MonkeyPatch, delay_ms: int) -> None:
@@ -121,6 +90,13 @@ def test_a_confirmed_write_is_an_excuse_only_in_durable_mode_and_if_no_reachable
     day = a_day(evolve(DEATH, role=Role.ALL))
     assert judge("durable", sides(day, "durable")[0], stock).protection is Protection.CONFIRMED
     assert judge("default", sides(day)[0], stock).is_finding
+
+
+def test_a_wait_that_ends_is_excused_only_while_stock_has_no_replica_either() -> None:
+    ours, stock = sides(a_day(evolve(CRASH, role=Role.REPLICAS, length_ms=15_000)), "durable")
+    verdict = judge("durable", ours, stock)
+    assert (verdict.is_slower, verdict.is_finding, verdict.protection) == (True, False, Protection.FENCE)
+    assert judge("durable", ours, evolve(stock, confirmed_at_ms=stock.served_at_ms)).protection is None
 
 
 # ---------------------------------------------------------------- a fair comparison

@@ -116,8 +116,7 @@ def marker_reading(world: World, number: int):
     return marker.with_notes(None if one.is_evicted else position, title)
 
 
-@cache
-def before_the_fault(w: int, replicas: tuple[tuple[int, bool, bool], ...], is_master_gone: bool) -> tuple[bytes, int]:
+def healthy_day(w: int, replicas: tuple[tuple[int, bool, bool], ...]):
     """An engine that has watched the healthy day. `replicas`: their writes, and whether they were superseded and are
     back. Its last INFO of each server is older than the last writes."""
     kit, numbers = given(replicas=0, extras=ExtraSettings(durable={NAME: w})), range(1, len(replicas) + 1)
@@ -144,9 +143,15 @@ def before_the_fault(w: int, replicas: tuple[tuple[int, bool, bool], ...], is_ma
     for number in back:
         kit.servers[address(number)] = Server(info=restarted_info(number, replicas[number - 1][0], MASTER))
     run(6, staying + back, back)
+    return kit
+
+
+@cache
+def before_the_fault(w: int, replicas: tuple[tuple[int, bool, bool], ...], is_master_gone: bool) -> tuple[bytes, int]:
+    kit = healthy_day(w, replicas)
     if is_master_gone:
         kit.kill_master()
-        for number in staying:
+        for number in (number for number, (_, is_superseded, _) in enumerate(replicas, 1) if not is_superseded):
             kit.info(address(number), replace(running_info(number, 6), master_link_up=False))
         kit.wait(1000)
     return pickle.dumps(kit.engine), kit.now_ms

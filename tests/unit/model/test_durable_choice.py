@@ -9,9 +9,20 @@ from itertools import combinations_with_replacement, product
 
 import pytest
 
-from tests.unit.model.durable_worlds import LAST_SECOND, WRITES, Fate, One, World, before_the_fault, outcome
+from tests.unit.model.durable_worlds import (
+    LAST_SECOND,
+    WRITES,
+    Fate,
+    One,
+    World,
+    address,
+    before_the_fault,
+    healthy_day,
+    outcome,
+)
+from trio_sentinel.model.diagnosis.explain import situation_at
 from trio_sentinel.model.servers.data import positions
-from trio_sentinel.model.servers.durable import completeness, fence, markers, rule
+from trio_sentinel.model.servers.durable import completeness, fence, holders, markers, rule
 from trio_sentinel.model.servers.durable.rule import Holder
 
 SILENT, GONE, POWER, DELAYED, CRASH, RUNS = Fate
@@ -114,12 +125,12 @@ def test_the_choice_is_safe_and_blocks_only_where_it_must(name: str) -> None:
     assert list(violations(SETS[name]()))[:3] == []
 
 
-def _masters_file_first(master, observed, its, has_witness):
+def _masters_file_first(s, master, observed, its, has_witness):
     return observed.is_configured_master, its.low
 
 
-def _needs_many_files(holders, w):
-    return holders.count(Holder.FROM_FILE) > w >= holders.count(Holder.MISSING) + holders.count(Holder.DAMAGED)
+def _needs_many_files(known, w):
+    return known.count(Holder.FROM_FILE) > w >= known.count(Holder.MISSING) + known.count(Holder.DAMAGED)
 
 
 def _only_the_key(master, observed):
@@ -142,7 +153,7 @@ MISTAKES = {
         (POWER, (One(SILENT), One(RUNS))),
     ),
     "a replica that awaits its snapshot is a holder": (
-        (positions, "confirming_replicas", positions.heard_replicas),
+        (positions, "following_replicas", positions.heard_replicas),
         (SILENT, (SUPERSEDED[1], One(RUNS))),
     ),
     "no fence": ((fence, "have_masters_stopped", lambda *_: True), (SILENT, (SUPERSEDED[0], One(RUNS)))),
@@ -157,3 +168,15 @@ def test_an_injected_bug_is_found(name: str, monkeypatch: pytest.MonkeyPatch) ->
     monkeypatch.setattr(*bug)
     monkeypatch.setattr("tests.unit.model.durable_worlds.before_the_fault", before_the_fault.__wrapped__)
     assert list(violations([world]))
+
+
+def test_a_restarted_sentinel_still_knows_that_a_replica_may_have_caught_up_unseen() -> None:
+    kit = healthy_day(1, ((1, True, True), (0, False, False)))
+    returning, survivor = address(1), address(2)
+    assert returning in kit.master.ledger.superseded
+    kit.lose(returning)
+    kit.kill_master()
+    kit.restart()
+    kit.wait(5000)
+    s = situation_at(kit.engine.state, kit.engine.observations, kit.now_ms)
+    assert holders.conditions(s, kit.master, [survivor])[returning] is Holder.MISSING

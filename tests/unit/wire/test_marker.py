@@ -70,7 +70,7 @@ def test_a_tool_counts_once_it_is_online_and_a_backup_never() -> None:
 
 def test_the_holders_are_saved_and_a_replica_that_an_earlier_version_saw_return_is_one_again() -> None:
     gone, tool = Address("10.0.0.3", 6379), Address("10.0.0.8", 0)
-    saved = Ledger((Entry("a" * 40, 1),), ((gone, None),), 7, superseded=(gone,), readers=(tool,))
+    saved = Ledger((Entry("a" * 40, 1),), ((gone, None),), 7, superseded=(gone,), readers=(tool,), returning=(gone,))
     saved = replace(saved, processes=(Process(gone, "b" * 40, False), Process(tool, "c" * 40, True)))
     bare = MasterSnapshot(name="m", address=Address("10.0.0.1", 6379), settings=MasterSettings(quorum=2))
     lines = [line for _, _, line in ledger.lines(replace(bare, histories=saved.replids, ledger=saved))]

@@ -32,7 +32,7 @@ from trio_sentinel.model.observations import ServerObservation, lag_bytes
 from trio_sentinel.model.peers import candidacy, trust
 from trio_sentinel.model.servers import identity, role_changes
 from trio_sentinel.model.servers.data import restarts
-from trio_sentinel.model.servers.durable import choice, detach_address, fence, membership, originals
+from trio_sentinel.model.servers.durable import choice, detach_address, fence, markers, membership, originals
 from trio_sentinel.model.servers.overrides import pause_of
 from trio_sentinel.model.servers.selection import purpose_of, select
 from trio_sentinel.model.situation import Situation
@@ -45,6 +45,9 @@ ANSWERS_MS: Final = 3000
 """How long it waits for the voters, and for enough servers unless they are busy with being detached."""
 REINSTATED_MS: Final = 1000
 """A master that was reinstated has this long to report that it is one, before another election."""
+LEADER_MS: Final = 1500
+"""A leader that has reinstated the master has this long to attach the replicas. By then, one that is busy with that has
+left a PING unanswered."""
 REFUSED_MS: Final = 30_000
 """A server that has refused the fence is told again after this time."""
 
@@ -72,7 +75,7 @@ def due(s: Situation, master: Master) -> Iterator[Millis]:
         waits = [running.phase_since_ms + length_ms for length_ms in (STRAGGLER_MS, s.limit_ms(master, ANSWERS_MS))]
         waits += [role_changes.busy_until_ms(s, master, one) for one in _busy(s, master)]
         fenced_at_ms = fence.closed_at_ms(s, master, _still_detached(s, master, running, running.phase.frozen))
-        yield from (at_ms for at_ms in (*waits, fenced_at_ms) if at_ms > s.now_ms)
+        yield from (at_ms for at_ms in (*waits, _positions_due_ms(s, master), fenced_at_ms) if at_ms > s.now_ms)
 
 
 # ---------------------------------------------------------------- the failover
@@ -110,7 +113,9 @@ def _detach(s: Situation, master: Master, running: Failover) -> Iterator[Event]:
     found, busy = _choose(s, master, running, done), _busy(s, master)
     if found.address is not None and (not (waiting or busy) or waited_ms >= STRAGGLER_MS):
         yield PositionsFrozen(subject=s.state.subject_of_master(master), servers=tuple(done), at_ms=s.now_ms)
-    elif not busy and waited_ms >= (s.limit_ms(master, ANSWERS_MS) if waiting else STRAGGLER_MS):
+    elif busy or s.now_ms < _positions_due_ms(s, master):
+        return
+    elif waited_ms >= (s.limit_ms(master, ANSWERS_MS) if waiting else STRAGGLER_MS):
         yield _refuse(s, master, running, found, timed_out=waited_ms >= ANSWERS_MS)
 
 
@@ -118,6 +123,20 @@ def _busy(s: Situation, master: Master) -> list[ServerObservation]:
     """The servers that may still be saving their new role. The next leader would only send them the same command."""
     servers = (s.server(master, one) for one in membership.members(master))
     return [one for one in servers if role_changes.is_busy(s, master, one)]
+
+
+def _positions_due_ms(s: Situation, master: Master) -> Millis:
+    """Until when the marker or the count of a detached server may still come. It is asked for them only once it has
+    saved its role, so the next leader would be no better off."""
+    servers = (s.server(master, one) for one in choice.reachable(s, master) if markers.are_needed(s, master))
+    times_ms = (
+        markers.measured_until_ms(s, master, one)
+        if markers.is_read(one)
+        else role_changes.busy_until_ms(s, master, one)
+        for one in servers
+        if detach_address.is_detached(one)
+    )
+    return max(times_ms, default=0)
 
 
 def _still_detached(s: Situation, master: Master, running: Failover, frozen: tuple[Address, ...]) -> list[Address]:
@@ -213,11 +232,15 @@ def _learn_epochs(s: Situation, master: Master) -> Iterator[Event]:
 
 
 def _attach_strays(s: Situation, master: Master) -> Iterator[Event]:
-    """Servers that report the role of a master are left to ``topology.correct``."""
-    for observed in membership.strays(s, master) if s.is_healthy(master) else ():
+    """Servers that report the role of a master are left to ``topology.correct``. Each command costs a server two fsyncs
+    and its clients, so the leader of this epoch comes first, and a server that is busy gets none."""
+    is_left_to_leader = master.voted_for not in (None, s.state.my_id) and s.now_ms < master.role_since_ms + LEADER_MS
+    for observed in membership.strays(s, master) if s.is_healthy(master) and not is_left_to_leader else ():
         told_at_ms = observed.corrected_at_ms or 0
         ignores = observed.conf_changed_at_ms <= told_at_ms > s.now_ms - observed.correction_gap_ms
         if ignores or observed.durability.as_master or observed.handing_over:
+            continue
+        if not role_changes.is_prompt(s, master, observed):
             continue
         sure = detach_address.is_detached(observed) or membership.is_confirmed_by_peers(s, master)
         if sure and identity.may_follow(s, master, observed.address, master.address):

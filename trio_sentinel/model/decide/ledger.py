@@ -90,8 +90,7 @@ def _reveals_the_master(s: Situation, master: Master, observed: ServerObservatio
 
 def _record_replicas(s: Situation, master: Master, head: Point, reading: InfoReading) -> Iterator[Event]:
     """A replica is in sync if the master hears from it, and it does not report a broken link itself."""
-    hears = positions.confirming_replicas if s.confirmations(master) else positions.heard_replicas
-    before, heard = dict(master.ledger.out_of_sync), hears(s, master, reading)
+    before, heard = dict(master.ledger.out_of_sync), positions.following_replicas(s, master, reading)
     replicas = (s.server(master, address) for address in master.replicas)
     left = (one for one in replicas if one.address not in heard or one.master_link_down_ms)
     now = {one.address: before.get(one.address, one.point) for one in left}
@@ -103,14 +102,15 @@ def _record_holders(s: Situation, master: Master, observed: ServerObservation, r
     """A replica becomes a holder as soon as it can confirm a write. It stays one until W replicas have passed it."""
     ledger, superseded, readers = master.ledger, list[Address](), list[Address]()
     if s.confirmations(master):
-        heard = positions.confirming_replicas(s, master, reading)
+        heard = positions.following_replicas(s, master, reading)
         left = (address for address, _ in ledger.out_of_sync if address in master.replicas and address not in heard)
         superseded = [address for address in left if membership.may_leave(s, master, address)]
         is_passed = membership.is_passed(s, master, observed.durability.readers_left_at)
         readers = sorted({*(() if is_passed else ledger.readers), *reading.readers})[:MAX_READERS]
-    if (tuple(superseded), tuple(readers)) != (ledger.superseded, ledger.readers):
+    returning = tuple([one for one in superseded if any(s.state.same_address(one, its) for its in reading.unsynced)])
+    if (tuple(superseded), tuple(readers), returning) != (ledger.superseded, ledger.readers, ledger.returning):
         subject = s.state.subject_of_master(master)
-        yield HoldersChanged(subject=subject, superseded=tuple(superseded), readers=tuple(readers))
+        yield HoldersChanged(subject=subject, superseded=tuple(superseded), readers=tuple(readers), returning=returning)
 
 
 def _what_is_lost(s: Situation, master: Master) -> str:

@@ -76,6 +76,9 @@ class Ledger(Struct, frozen=True):
     """Durable mode: the last known process of each server."""
     memory_only: tuple[Address, ...] = ()
     """The servers that have nothing on disk."""
+    returning: tuple[Address, ...] = ()
+    """Durable mode: the superseded replicas that were waiting for a snapshot at the master's last INFO. A partition may
+    hide the end of that wait. So their data is compared, and one that is missing is a holder."""
 
     @property
     def replids(self) -> tuple[str, ...]:

@@ -15,7 +15,7 @@ from trio_sentinel.sim.cli.seeds import FOUND, chosen_seeds, time_limit_s
 from trio_sentinel.sim.cli.timelines import timeline
 from trio_sentinel.sim.days.day import Day, SetUp, draw_day
 from trio_sentinel.sim.days.side import Outcome
-from trio_sentinel.sim.days.verdict import MARGIN_MS, Verdict, judge, judge_seed, play_ours, play_stock
+from trio_sentinel.sim.days.verdict import MARGIN_MS, Protection, Verdict, judge, judge_seed, play_ours, play_stock
 from trio_sentinel.sim.search.pool import in_parallel
 from trio_sentinel.terminal import counted
 
@@ -140,6 +140,8 @@ def _totals(verdicts: Sequence[Verdict]) -> Iterable[tuple[str, str]]:
     yield "only trio-sentinel ends writable", f"{sum(one.is_writable > one.is_stock_writable for one in verdicts):,}"
     yield "broken properties", f"{sum(one.broken is not None for one in verdicts):,}"
     yield f"{MARGIN} slower", share(len(slower))
+    for protection in Protection:
+        yield f"of those, protecting {protection.value}", share(sum(one.protection is protection for one in slower))
     yield "of those, protecting nothing", share(sum(one.protection is None for one in slower))
     yield f"{MARGIN} faster", share(sum(one.is_faster for one in verdicts))
     if both:

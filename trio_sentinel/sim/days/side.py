@@ -50,6 +50,8 @@ class Wait:
     """Those that hit last."""
     cause: str
     """One of `SHARED_CAUSES`, or in the words of our sentinels. It never decides a verdict."""
+    awaits_confirmed: bool = False
+    """As in `Outcome`."""
 
 
 @frozen(kw_only=True)
@@ -64,6 +66,8 @@ class Outcome:
     """How many still wait for a master."""
     served_at_ms: tuple[int, ...]
     """The times of the writes since the warm-up, without those that a replaced master accepted in vain."""
+    confirmed_at_ms: tuple[int, ...]
+    """Those of them for which WAIT would have succeeded."""
     replicas: int
     """How many replicas acknowledge the master's writes at the end."""
     lost_at_ms: tuple[int, ...]
@@ -71,13 +75,20 @@ class Outcome:
     kept_at_ms: tuple[int, ...]
     """The times of the writes that the master has, or, if there is none, the best server or file."""
     awaits_confirmed: bool
-    """Whether a confirmed write is only on servers that are down or unreachable."""
+    """Whether a confirmed write is only on servers that are down, loading or unreachable."""
     waits: tuple[Wait, ...]
 
     def outages(self, until_ms: int) -> list[tuple[int, int]]:
         """The beginning and the end of each. A side that has ended earlier stays as it was."""
-        times = self.served_at_ms if self.is_writable else (*self.served_at_ms, until_ms)
-        return [(begin + WRITE_MS, end) for begin, end in pairwise(times) if end - begin > OUTAGE_MS]
+        return _gaps(self.served_at_ms if self.is_writable else (*self.served_at_ms, until_ms))
+
+    def unconfirmed(self, until_ms: int) -> list[tuple[int, int]]:
+        """The outages of an application that needs a replica to confirm its writes."""
+        return _gaps(self.confirmed_at_ms if self.is_writable and self.replicas else (*self.confirmed_at_ms, until_ms))
+
+
+def _gaps(times_ms: tuple[int, ...]) -> list[tuple[int, int]]:
+    return [(begin + WRITE_MS, end) for begin, end in pairwise(times_ms) if end - begin > OUTAGE_MS]
 
 
 class Side:
@@ -144,7 +155,10 @@ class Side:
             self._busy_at_ms = self.world.now_ms
         if not (new and new[-1].server is master and self.schedule.has_master()):
             faults = " and ".join(sorted({fault.name for fault in self.schedule.last}))
-            self._waits.append(Wait(at_ms=self.world.now_ms, faults=faults, cause=self._cause()))
+            awaits = self.options.durable > 0 and self._awaits_confirmed()
+            self._waits.append(
+                Wait(at_ms=self.world.now_ms, faults=faults, cause=self._cause(), awaits_confirmed=awaits)
+            )
 
     def _hear(self, sentinel: SimSentinel, event: Event) -> None:
         if type(event) is MasterSwitched and (old := self.cluster.servers[event.old]).up:
@@ -235,6 +249,8 @@ class Side:
     def _outcome(self, report: Report) -> Outcome:
         master, servers = named_master(self.cluster), self.cluster.servers.values()
         writes = [one.write for one in self.client.writes if _holds(master, one.write) or not self._is_stale(one)]
+        served = [one for one in writes if one.at_ms > self._began_ms]
+        confirmed = [one for one in served if one in self.client.confirmed or one is served[-1]]  # too new to tell
         holders = [master] if self.is_writable else servers
         kept = max(([one.at_ms for one in writes if _holds(server, one)] for server in holders), key=len)
         return Outcome(
@@ -242,7 +258,8 @@ class Side:
             ended_at_ms=self.world.now_ms,
             is_writable=self.is_writable,
             faults_left=len(self.schedule.to_come),
-            served_at_ms=(self._began_ms, *(one.at_ms for one in writes if one.at_ms > self._began_ms)),
+            served_at_ms=(self._began_ms, *(one.at_ms for one in served)),
+            confirmed_at_ms=(self._began_ms, *(one.at_ms for one in confirmed)),
             replicas=self.replicas,
             lost_at_ms=tuple(one.write.at_ms for one in self.client.writes if not master.has(one.write)),
             kept_at_ms=tuple(kept),
@@ -258,7 +275,7 @@ class Side:
 
     def _awaits_confirmed(self) -> bool:
         servers = self.cluster.servers.values()
-        reachable = [one for one in servers if is_reachable(GroundTruth(self.cluster), one)]
+        reachable = [one for one in servers if is_reachable(GroundTruth(self.cluster), one) and not one.loading]
         missing = (write for write in self.client.confirmed if not any(one.has(write) for one in reachable))
         return any(_holds(one, write) for write in missing for one in servers)
 

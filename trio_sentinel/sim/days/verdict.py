@@ -10,7 +10,7 @@ from typing import Final
 from attrs import frozen
 
 from trio_sentinel.sim.days.day import Day, SetUp, draw_day
-from trio_sentinel.sim.days.side import MORNING_WRITE_MS, SHARED_CAUSES, Outcome, Side, Wait
+from trio_sentinel.sim.days.side import MORNING_WRITE_MS, SHARED_CAUSES, STEP_MS, Outcome, Side, Wait
 from trio_sentinel.sim.search.report import past_findings
 from trio_sentinel.sim.search.soaks import without_collector
 
@@ -25,7 +25,7 @@ REPLACED_MS: Final = 30_000
 class Protection(enum.Enum):
     """What justifies a wait."""
 
-    DATASET = "a dataset that Redis Sentinel erases"
+    DATASET = "a dataset"
     CONFIRMED = "a confirmed write"
     FENCE = "the fence"
 
@@ -103,15 +103,19 @@ def judge(set_up: SetUp, ours: Outcome, stock: Outcome) -> Verdict:
     return Verdict(
         seed=ours.report.options.seed,
         set_up=set_up,
-        ours_ms=sum(end - begin for begin, end in our_outages),
-        stock_ms=sum(end - begin for begin, end in stock_outages),
+        ours_ms=_length_ms(our_outages),
+        stock_ms=_length_ms(stock_outages),
         is_writable=ours.is_writable,
         is_stock_writable=stock.is_writable and stock.faults_left <= ours.faults_left,
-        protection=_protection(ours, stock),
+        protection=_protection(ours, stock, until_ms),
         faults=faults,
         cause=cause,
         broken=ours.report.broken or (stock.report.broken and f"with Redis Sentinel: {stock.report.broken}"),
     )
+
+
+def _length_ms(outages: Sequence[tuple[int, int]]) -> int:
+    return sum(end - begin for begin, end in outages)
 
 
 def _within(waits: Sequence[Wait], outages: Sequence[tuple[int, int]]) -> list[Wait]:
@@ -132,7 +136,7 @@ def _excess(ours: Sequence[Wait], stock: Sequence[Wait]) -> Counter[tuple[str, s
     return excess
 
 
-def _protection(ours: Outcome, stock: Outcome) -> Protection | None:
+def _protection(ours: Outcome, stock: Outcome, until_ms: int) -> Protection | None:
     if _saved_ms(ours.kept_at_ms, stock.lost_at_ms) >= FAR_OLDER_MS:
         return Protection.DATASET
     needed = ours.report.options.durable
@@ -141,6 +145,16 @@ def _protection(ours: Outcome, stock: Outcome) -> Protection | None:
             return Protection.CONFIRMED
         if stock.replicas < needed:
             return Protection.FENCE
+    elif needed:  # the wait has ended, so one of the two must explain all of its excess
+        outages = ours.outages(until_ms)
+        ours_ms, awaited_ms = (
+            _length_ms(outages),
+            STEP_MS * sum(one.awaits_confirmed for one in _within(ours.waits, outages)),
+        )
+        if ours_ms - _length_ms(stock.unconfirmed(until_ms)) <= MARGIN_MS:
+            return Protection.FENCE
+        if ours_ms - awaited_ms - _length_ms(stock.outages(until_ms)) <= MARGIN_MS:
+            return Protection.CONFIRMED
     return None
 
 

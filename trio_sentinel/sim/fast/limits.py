@@ -36,6 +36,7 @@ class Limits:
     has_room_until_ms: int = 0
     rejected_connections: int = 0
     oom_errors: int = 0
+    fence_errors: int = 0
     full_syncs: int = 0
 
     def is_full(self, now_ms: int) -> bool:
@@ -49,7 +50,7 @@ class Limits:
     def restart(self, now_ms: int) -> None:
         """A new process has no clients, and has counted nothing."""
         self.lose_clients(now_ms)
-        self.rejected_connections = self.oom_errors = self.full_syncs = 0
+        self.rejected_connections = self.oom_errors = self.fence_errors = self.full_syncs = 0
 
     @property
     def are_reported(self) -> bool:
@@ -62,11 +63,12 @@ def info_lines(server: FakeServer) -> dict[str, list[str]]:
     limits = server.limits
     clients = MAXCLIENTS - len(server.feeds) if limits.is_full(server.world.now_ms) else 1
     used = MAXMEMORY + 1000 if limits.above_maxmemory else MAXMEMORY // 2
+    errors = {"OOM": limits.oom_errors, "NOREPLICAS": limits.fence_errors}
     return {
         "Clients": [f"connected_clients:{clients}", f"maxclients:{MAXCLIENTS}"],
         "Memory": [f"used_memory:{used}", f"maxmemory:{MAXMEMORY}", "maxmemory_policy:noeviction"],
         "Stats": [f"rejected_connections:{limits.rejected_connections}"],
-        "Errorstats": [f"errorstat_OOM:count={limits.oom_errors}"] if limits.oom_errors else [],
+        "Errorstats": [f"errorstat_{name}:count={count}" for name, count in errors.items() if count],
     }
 
 

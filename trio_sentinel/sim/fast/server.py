@@ -389,6 +389,7 @@ class FakeServer(Node):
         """Accept a write of a client, or return None. Replicas get it after the delay of the network."""
         if not self.accepts_writes:
             self.limits.oom_errors += self.is_out_of_memory and self.writable
+            self.limits.fence_errors += self.writable and not self.accepts_deletions
             return None
         write = self._apply_write()
         self.unconfirmed.append(write)

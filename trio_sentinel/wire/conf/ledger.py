@@ -4,6 +4,7 @@
     # trio-sentinel timeline: NAME HOST PORT HEAD ID:EPOCH[:PARENT:AT:BASE]...
     # trio-sentinel out of sync: NAME HOST PORT REPLICA-HOST REPLICA-PORT [ID OFFSET]
     # trio-sentinel superseded: NAME HOST PORT REPLICA-HOST REPLICA-PORT
+    # trio-sentinel returning: NAME HOST PORT REPLICA-HOST REPLICA-PORT
     # trio-sentinel reader: NAME HOST PORT TOOL-HOST 0
     # trio-sentinel process: NAME HOST PORT SERVER-HOST SERVER-PORT RUN-ID caught-up|restarted
     # trio-sentinel memory only: NAME HOST PORT SERVER-HOST SERVER-PORT
@@ -12,7 +13,7 @@
    bytes, so it must be shorter (as in ``wire/overrides.py``): the oldest IDs are left out.
 2. They hold for one address of the master. If an operator or another program has changed that since, they are ignored.
 3. The first line is all that format 2 has. It says which entries there are, and the second one adds to them.
-4. Earlier versions keep the last four unchanged. So a replica is superseded only while it is also out of sync.
+4. Earlier versions keep the last five unchanged. So a replica is superseded only while it is also out of sync.
 """
 
 from __future__ import annotations
@@ -30,7 +31,7 @@ from trio_sentinel.wire import lexer
 from trio_sentinel.wire.resp import decode
 
 IDS, TIMELINE, OUT_OF_SYNC = "replication ids", "timeline", "out of sync"
-SUPERSEDED, READER, PROCESS, MEMORY_ONLY = "superseded", "reader", "process", "memory only"
+SUPERSEDED, RETURNING, READER, PROCESS, MEMORY_ONLY = "superseded", "returning", "reader", "process", "memory only"
 CAUGHT_UP, RESTARTED = "caught-up", "restarted"
 _ID: Final = "[0-9a-f]{40}"
 _NUMBER: Final = "-?[0-9]{1,20}"
@@ -39,6 +40,7 @@ _FORMS: Final = {
     TIMELINE: re.compile(f"{_NUMBER}( {_ID}:{_NUMBER}(:{_ID}:{_NUMBER}:{_NUMBER})?)+"),
     OUT_OF_SYNC: re.compile(f"[^ ]+ [0-9]{{1,5}}( {_ID} {_NUMBER})?"),
     SUPERSEDED: re.compile("[^ ]+ [0-9]{1,5}"),
+    RETURNING: re.compile("[^ ]+ [0-9]{1,5}"),
     MEMORY_ONLY: re.compile("[^ ]+ [0-9]{1,5}"),
     READER: re.compile("[^ ]+ 0"),
     PROCESS: re.compile(f"[^ ]+ [0-9]{{1,5}} [^ ]+ ({CAUGHT_UP}|{RESTARTED})"),
@@ -70,7 +72,12 @@ def lines(master: MasterSnapshot) -> Iterator[tuple[str, str, bytes]]:
     for address, point in ledger.out_of_sync:
         has = point if point is not None and point.replid else ()
         wanted.append((OUT_OF_SYNC, [*map(str, (*address, *has))], []))
-    lists = {SUPERSEDED: ledger.superseded, READER: ledger.readers, MEMORY_ONLY: ledger.memory_only}
+    lists = {
+        SUPERSEDED: ledger.superseded,
+        RETURNING: ledger.returning,
+        READER: ledger.readers,
+        MEMORY_ONLY: ledger.memory_only,
+    }
     for kind, addresses in lists.items():
         wanted += [(kind, [*map(str, address)], []) for address in addresses]
     for address, run_id, has_caught_up in ledger.processes:
@@ -119,14 +126,16 @@ def _with_ledger(master: MasterSnapshot, comments: Sequence[Comment]) -> MasterS
     if not histories or [*entries][-1:] != [histories[-1]]:  # a version without the ledger has run on this file since
         return replace(master, histories=histories)
     out_of_sync = tuple([_replica(*one.words) for one in comments if one.kind == OUT_OF_SYNC])
-    superseded, readers, memory_only = (
-        [_replica(*one.words)[0] for one in comments if one.kind == kind] for kind in (SUPERSEDED, READER, MEMORY_ONLY)
+    superseded, returning, readers, memory_only = (
+        [_replica(*one.words)[0] for one in comments if one.kind == kind]
+        for kind in (SUPERSEDED, RETURNING, READER, MEMORY_ONLY)
     )
     ledger = Ledger(
         entries=tuple([entries.get(replid, Entry(replid, 0)) for replid in histories]),
         out_of_sync=out_of_sync,
         head=int(head),
         superseded=tuple([address for address, _ in out_of_sync if address in superseded]),
+        returning=tuple([address for address, _ in out_of_sync if address in returning]),
         readers=tuple(sorted(readers)),
         memory_only=tuple(sorted(memory_only)),
         processes=tuple(sorted(_process(*one.words) for one in comments if one.kind == PROCESS)),

@@ -9,7 +9,7 @@ from msgspec.structs import replace
 from trio_sentinel.model.observations import NEVER_SYNCED_MS, Dataset, ServerObservation
 from trio_sentinel.model.records.ledger import NO_REPLID, Fork, Point, note_fork
 from trio_sentinel.model.records.loss import FileTail
-from trio_sentinel.model.servers.data.positions import confirming_replicas, file_growth, heard_replicas, is_rewritten
+from trio_sentinel.model.servers.data.positions import file_growth, following_replicas, is_rewritten
 from trio_sentinel.model.servers.data.writes import DELETION_BYTES, hello_bytes
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master
@@ -41,7 +41,7 @@ def note(s: Situation, master: Master, observed: ServerObservation, reading: Inf
     if reading.master_link_up:
         observed.disconnect_point = None
     elif observed.is_configured_master and data.as_master and reading.replid == master.ledger.newest:
-        heard = (confirming_replicas if s.confirmations(master) else heard_replicas)(s, master, reading)
+        heard = following_replicas(s, master, reading)
         for replica in (s.server(master, address) for address in master.replicas):
             replica.disconnect_point = None if replica.address in heard else replica.disconnect_point or data.point
     if data.aof_bytes is not None and not observed.is_configured_master:

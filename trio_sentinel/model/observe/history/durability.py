@@ -82,8 +82,6 @@ def note_fence(s: Situation, master: Master, observed: ServerObservation, readin
     has the previous INFO."""
     known = observed.durability
     known.as_master, known.has_config_file = reading.role is Role.MASTER, reading.has_config_file
-    if known.as_master:
-        known.unsynced = reading.unsynced
     heard_ago = reading.heard_ago_ms or (0,) * len(reading.replicas)
     counted = sum(ago_ms <= 1000 * MAX_LAG_S for ago_ms in heard_ago)
     known.good_replicas = counted if reading.good_replicas is None else reading.good_replicas

@@ -13,7 +13,9 @@ from trio_sentinel.model.observations import NEVER_MS, ServerObservation, Stall
 from trio_sentinel.model.observe.support import support_of
 from trio_sentinel.model.peers import silence
 from trio_sentinel.model.servers import identity
+from trio_sentinel.model.servers.comparison.replicas import profile_of
 from trio_sentinel.model.servers.durable import fence, originals
+from trio_sentinel.model.servers.overrides import pause_of
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master
 from trio_sentinel.model.values import Millis
@@ -68,17 +70,31 @@ def _may_be_replaced(s: Situation, master: Master, observed: ServerObservation, 
 
 
 def drop_writers(s: Situation, master: Master, observed: ServerObservation, effects: list[Effect]) -> None:
-    """Clients ask a sentinel only when they connect. So while the master's address is withheld, they are disconnected
-    whenever it has refused another write. Readers stay for as long as no client writes."""
-    if (
-        observed.is_configured_master
-        and identity.is_ours(observed)
-        and views.is_withheld(s.state, s.observations, master)
-    ):
+    """Disconnect the clients of a fenced master whenever it has refused another write, if that helps them: they ask a
+    sentinel only when they connect, and they may hold the slots that replicas need. Readers stay for as long as no
+    client writes."""
+    if not (observed.is_configured_master and identity.is_ours(observed)):
+        return
+    if views.is_withheld(s.state, s.observations, master) or _keeps_replicas_out(s, master, observed):
         count = int(found[1]) if (found := _REFUSED.search(observed.info_text)) else 0
         if count and count != observed.durability.refused_writes:
             effects.append(DropClients(observed.link))
         observed.durability.refused_writes = count
+
+
+def _keeps_replicas_out(s: Situation, master: Master, observed: ServerObservation) -> bool:
+    """Whether the fence stays closed because the master is at ``maxclients``."""
+    recent = observed.recent_refusals
+    if recent is None or not recent.maxclients or fence.is_writable(s, master, observed):
+        return False
+    if pause_of(s, master) is not None or not profile_of(observed).is_near_maxclients:
+        return False
+    replicas = [s.server(master, one.address) for one in master.replicas.values() if not one.s_down]
+    following = [
+        one for one in replicas if identity.is_ours(one) and not one.loading and s.follows(one, master.address)
+    ]
+    is_catching_up = sum(one.master_link_up or one.syncing for one in following) >= s.confirmations(master)
+    return len(following) >= s.confirmations(master) and not is_catching_up
 
 
 def answered(s: Situation, heard: i.SettingHeard) -> tuple[str, ...] | None:

@@ -1,5 +1,6 @@
 """In durable mode sentinels tell each other their W and the servers that they know. A sentinel that was away when a
-replica was added must not fail over without it, and while the settings differ, the lowest W counts."""
+replica was added must not fail over without it, nor give up a server that another one reaches. While the settings
+differ, the lowest W counts."""
 
 from __future__ import annotations
 
@@ -9,7 +10,7 @@ from trio_sentinel.model import inputs as i
 from trio_sentinel.model.effects import Effect, SendMembers
 from trio_sentinel.model.observations import Opinion, PeerObservation
 from trio_sentinel.model.peers import trust
-from trio_sentinel.model.servers.durable import membership
+from trio_sentinel.model.servers.durable import holders, membership
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master
 from trio_sentinel.model.values import Members, Millis
@@ -22,9 +23,8 @@ def tell(s: Situation, master: Master, peer: PeerObservation, opinion: Opinion, 
     """Tell a peer when something has changed, and repeat it; returns when to look again."""
     own = s.state.extras.confirmations(master.name)
     superseded = tuple(one for one in master.ledger.superseded if one != master.address)
-    members = Members(
-        s.state.my_id, master.name, own, (*membership.members(master), *master.ledger.readers), superseded
-    )
+    servers = (*membership.members(master), *master.ledger.readers)
+    members = Members(s.state.my_id, master.name, own, servers, superseded, holders.running(s, master))
     opened_at_ms, told_at_ms = peer.command.opened_at_ms or 0, opinion.sent_members_at_ms
     gap_ms = min(max(FIRST_REPEAT_MS, told_at_ms - opened_at_ms), membership.ANNOUNCE_MS)
     if members == opinion.sent_members and opened_at_ms <= told_at_ms and s.now_ms < told_at_ms + gap_ms:

@@ -78,10 +78,11 @@ def heard_replicas(s: Situation, master: Master, reading: InfoReading, within_ms
     return {one for one in master.replicas if not places.isdisjoint(s.state.address_keys(one))}
 
 
-def confirming_replicas(s: Situation, master: Master, reading: InfoReading) -> set[Address]:
-    """The replicas that can confirm a write. The master also lists one that waits for its snapshot, or loads it."""
+def following_replicas(s: Situation, master: Master, reading: InfoReading) -> set[Address]:
+    """The replicas that count as connected to the master. It also lists one that waits for its snapshot, or loads it.
+    Durable mode leaves those out, because they cannot confirm a write."""
     heard = heard_replicas(s, master, reading)
-    if not reading.unsynced:
+    if not reading.unsynced or not s.confirmations(master):
         return heard
     places = {place for address in reading.unsynced for place in s.state.address_keys(address)}
     return {one for one in heard if places.isdisjoint(s.state.address_keys(one))}

@@ -32,7 +32,7 @@ def compare(s: Situation, master: Master, detached: Collection[Address], known: 
     """Compare the `detached` servers. `known` are the holders."""
     servers, replicas = [s.server(master, one) for one in detached], s.confirmations(master)
     running = [one for one in servers if not markers.is_from_file(master, one)]
-    may_count = {*known, *holders.returning(s, master)}  # an older file can have a higher marker, as after a restore
+    may_count = {*known, *master.ledger.returning}  # an older file can have a higher marker, as after a restore
     files = [one for one in servers if one not in running and one.address in may_count]
     if not files or _unknown(s, master, running) <= replicas:  # then no file has a confirmed write alone
         return Comparison(_by_offsets(s, master, running, running))
@@ -53,7 +53,7 @@ def compare(s: Situation, master: Master, detached: Collection[Address], known: 
     if markers.UNKNOWN in contenders.values() and not has_recent:
         return Comparison([])
     has_witness = rule.has_a_witness(counted, replicas)
-    likelihood = {one: _likelihood(master, one, its, has_witness=has_witness) for one, its in contenders.items()}
+    likelihood = {one: _likelihood(s, master, one, its, has_witness=has_witness) for one, its in contenders.items()}
     likeliest = [one for one in contenders if likelihood[one] == max(likelihood.values())]
     return Comparison(_settled(s, master, running, likeliest), *_measured(s, master, contenders))
 
@@ -104,7 +104,9 @@ def _is_intact_holder(master: Master, observed: ServerObservation) -> bool:
     return observed.durability.intact and observed.address not in master.ledger.superseded
 
 
-def _likelihood(master: Master, observed: ServerObservation, its: Range, *, has_witness: bool) -> tuple[object, ...]:
+def _likelihood(
+    s: Situation, master: Master, observed: ServerObservation, its: Range, *, has_witness: bool
+) -> tuple[object, ...]:
     """Orders servers whose ranges overlap by how little each can lack. The highest is best."""
     marker, is_master = markers.marker_of(master, observed), observed.is_configured_master
     is_masters_file = is_master and markers.is_from_file(master, observed)
@@ -112,7 +114,7 @@ def _likelihood(master: Master, observed: ServerObservation, its: Range, *, has_
         has_witness and _is_intact_holder(master, observed),  # nothing
         is_masters_file and marker is not None and marker.is_whole,  # only what a slow fsync has delayed
         _is_intact_holder(master, observed),  # its replication lag
-        is_masters_file and not markers.is_current(master, observed),  # the other files may be of any age
+        is_masters_file and not markers.is_current(s, master, observed),  # the other files may be of any age
         its.low,
         is_master,
     )

@@ -22,20 +22,13 @@ POWER_FAILURE_MS: Final = 10_000
 
 def conditions(s: Situation, master: Master, detached: Collection[Address]) -> dict[Address, Holder]:
     """What is known of each server that may have a confirmed write which the others lack."""
-    away = (one for one in returning(s, master) if one not in detached and not _loads_snapshot(s.server(master, one)))
-    holders = [*membership.all_holders(s, master), *away]
+    away = (one for one in master.replicas if one in master.ledger.returning and one not in detached)
+    holders = [*membership.all_holders(s, master), *(one for one in away if not _loads_snapshot(s.server(master, one)))]
     found = {one: _condition(s, master, one, detached) for one in holders}
     replicas = s.confirmations(master)
     if rule.need_superseded(counted(found, replicas), replicas):
         return {one: _condition(s, master, one, detached) for one in membership.everyone(s, master)}
     return found
-
-
-def returning(s: Situation, master: Master) -> list[Address]:
-    """The replicas that were waiting for a snapshot at the master's last INFO. They were no holders then, but a
-    partition may have hidden the end of that wait. So their data is compared, and one that is missing is a holder."""
-    waiting = s.server(master).durability.unsynced
-    return [one for one in master.replicas if any(s.state.same_address(one, other) for other in waiting)]
 
 
 def _loads_snapshot(observed: ServerObservation) -> bool:
@@ -48,7 +41,7 @@ def _condition(s: Situation, master: Master, address: Address, detached: Collect
     observed = s.server(master, address)
     if observed.durability.intact:
         return Holder.INTACT
-    is_marked_file = markers.is_from_file(master, observed) and markers.is_current(master, observed)
+    is_marked_file = markers.is_from_file(master, observed) and markers.is_current(s, master, observed)
     return Holder.FROM_FILE if is_marked_file else Holder.DAMAGED
 
 
@@ -58,10 +51,22 @@ def counted(holders: Mapping[Address, Holder], replicas: int) -> list[Holder]:
 
 
 def may_be_given_up(s: Situation, master: Master, holders: Mapping[Address, Holder]) -> bool:
-    """Whether the missing ones may have lost power too. One that turns this sentinel away is running, so it does have
-    the last second, and an operator can make it answer."""
+    """Whether the missing ones may have lost power too. One that turns this sentinel away or answers another one is
+    running, so it does have the last second, and an operator can make it answer."""
     missing = (s.server(master, one) for one in membership.members(master) if holders.get(one) is Holder.MISSING)
-    return not any(_turns_us_away(s, one) for one in missing)
+    restarts_ms = (
+        s.server(master, one).durability.seen_at_ms for one, its in holders.items() if its is Holder.FROM_FILE
+    )
+    reached = membership.reached_by_peers(s, master, since_ms=max(restarts_ms, default=0))
+    return not any(_turns_us_away(s, one) or one.address in reached for one in missing)
+
+
+def running(s: Situation, master: Master) -> tuple[Address, ...]:
+    """The servers that this sentinel would not give up, for the other sentinels."""
+    servers = (s.server(master, one) for one in membership.members(master))
+    return tuple(
+        [one.address for one in servers if identity.is_ours(one) and s.now_ms - one.last_ok_at_ms < POWER_FAILURE_MS]
+    )
 
 
 def _turns_us_away(s: Situation, observed: ServerObservation) -> bool:

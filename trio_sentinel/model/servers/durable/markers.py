@@ -66,10 +66,24 @@ def is_read(observed: ServerObservation) -> bool:
     return read.replid == point.replid
 
 
-def is_current(master: Master, observed: ServerObservation) -> bool:
-    """Whether a server has a marker from the epoch of the last master that had W replicas, or a later one."""
-    marker, entries = marker_of(master, observed), master.ledger.entries
-    return marker is not None and is_read(observed) and (not entries or marker.position.epoch >= entries[-1].epoch)
+def is_current(s: Situation, master: Master, observed: ServerObservation) -> bool:
+    """Whether a server's marker is from an epoch in which a file that lacks only its last second can end."""
+    marker = marker_of(master, observed)
+    return marker is not None and is_read(observed) and marker.position.epoch >= _lasting_epoch(s, master)
+
+
+def _lasting_epoch(s: Situation, master: Master) -> Epoch:
+    """The epoch of the last master that had W replicas. If that master lost power before it could write a second
+    marker, the promotion itself was in the last moments, and a file may end just before it."""
+    entries, at_master = master.ledger.entries, s.server(master)
+    if not entries:
+        return 0
+    newest, earlier = entries[-1], [one.epoch for one in entries if one.epoch < entries[-1].epoch]
+    own = marker_of(master, at_master) if is_from_file(master, at_master) and is_read(at_master) else None
+    if own is None or own.is_whole or not earlier or newest.fork is None:
+        return newest.epoch
+    is_brief = earlier[-1] <= own.position.epoch and own.position[:2] <= (newest.epoch, newest.fork.base)
+    return earlier[-1] if is_brief else newest.epoch
 
 
 def marker_of(master: Master, observed: ServerObservation) -> Marker | None:

@@ -55,6 +55,14 @@ def weight(address: Address, replicas: int) -> int:
     return 1 if address.port else replicas
 
 
+def reached_by_peers(s: Situation, master: Master, *, since_ms: Millis) -> list[Address]:
+    """The members that a peer has reported as running since then. An earlier report may be from a host that has lost
+    power too."""
+    recent = (told for run_id, told in _announced(s, master) if s.opinion(master, run_id).members_at_ms >= since_ms)
+    reached = [one for told in recent for one in told.running]
+    return [one for one in members(master) if not _others(s, reached, [one])]
+
+
 def _announced(s: Situation, master: Master) -> Iterator[tuple[RunId, Members]]:
     for run_id, opinion in s.observations.masters[master.name].opinions.items():
         if opinion.members is not None and is_announced(s, opinion):

@@ -16,7 +16,8 @@ from trio_sentinel.model.values import Millis
 UNFINISHED_MS: Final = 1000
 """A leader that is at work publishes its master within this time, or has the votes that make the others wait."""
 STRAY_MS: Final = 3000
-"""The master is asked for INFO several times within this time, so a server that can be attached to it has been."""
+"""The master is asked for INFO several times within this time, so a server that can be attached to it has been. That
+is possible only once it has reported the role of a master, which takes seconds after an election on a slow disk."""
 
 
 def unsettled_at_ms(s: Situation, master: Master) -> Millis:
@@ -39,5 +40,5 @@ def unsettled_at_ms(s: Situation, master: Master) -> Millis:
         if (detach_address.detached_in(stray, master.config_epoch) or 0) > master.config_epoch:
             at_ms = min(at_ms, since_ms + UNFINISHED_MS)
         elif not writable and stray.address in reachable(s, master):  # a silent one may be busy with being attached
-            at_ms = min(at_ms, since_ms + STRAY_MS)
+            at_ms = min(at_ms, max(since_ms, master.role_since_ms) + STRAY_MS)
     return NEVER_MS if at_ms < NEVER_MS and writable and expected(s, master).address is None else at_ms

@@ -1,0 +1,63 @@
+"""Durable mode on bad days: it loses no confirmed write that it can reach, and its waits end."""
+
+from __future__ import annotations
+
+import pytest
+from attrs import evolve
+
+from tests.sim.days.scripted import CRASH, DEATH, a_day, sides, verdict_on
+from trio_sentinel.model.events import Abort, Event, FailoverAborted, MasterReinstated, ServerAttached
+from trio_sentinel.sim.days.day import Day, Fault, Kind, Role
+from trio_sentinel.sim.days.side import Side
+from trio_sentinel.sim.days.verdict import judge_seed
+from trio_sentinel.sim.fast.hardware import Hardware
+
+pytestmark = pytest.mark.slow
+
+BLACKOUT = Fault(kind=Kind.POWER_FAILURE, role=Role.ALL, after_ms=100, length_ms=2000)
+SLOW_RESTART = evolve(a_day(evolve(CRASH, role=Role.ALL)), hardware=Hardware(fsync_ms=2000))
+
+
+def events_until_writable(day: Day) -> list[Event]:
+    side, events = Side(day.under("durable"), "durable"), []
+    side.cluster.subscribers.append(lambda _, event: events.append(event))
+    outcome = side.play(lambda side: side.is_settled)
+    assert (outcome.is_writable, outcome.report.broken) == (True, None)
+    return events
+
+
+@pytest.mark.parametrize("seed", range(1, 21))
+def test_a_fixed_search_finds_nothing(seed: int) -> None:
+    (verdict,) = judge_seed(["durable"], seed)
+    assert (verdict.is_finding, verdict.broken) == (False, None)
+
+
+def test_a_master_that_only_one_sentinel_reaches_is_not_given_up() -> None:
+    firewall = Fault(kind=Kind.NO_CONNECTIONS, role=Role.MASTER, after_ms=100)
+    day = a_day(firewall, evolve(BLACKOUT, role=Role.REPLICAS, after_ms=5000))
+    side = Side(evolve(day, hardware=Hardware(fsync_ms=1500)).under("durable"), "durable")
+    outcome = side.play(lambda side: side.quiet_ms > 60_000)
+    assert (outcome.report.broken, outcome.lost_at_ms) == (None, ())
+
+
+def test_a_full_master_makes_room_for_its_replicas() -> None:
+    full = Fault(kind=Kind.MAXCLIENTS, role=Role.MASTER, after_ms=100)
+    ours, _ = sides(a_day(full, evolve(CRASH, role=Role.REPLICAS, after_ms=3000)), "durable")
+    assert ours.is_writable
+    assert not ours.lost_at_ms
+
+
+def test_a_power_failure_just_after_a_failover_needs_no_operator() -> None:
+    verdict = verdict_on(a_day(DEATH, evolve(BLACKOUT, after_ms=1000)), "durable")
+    assert (verdict.is_writable, verdict.broken) == (True, None)
+
+
+@pytest.mark.parametrize("shares_disk", [False, True])
+def test_on_slow_disks_the_first_leader_reinstates_the_master(shares_disk: bool) -> None:
+    events = events_until_writable(evolve(SLOW_RESTART, shares_disk=shares_disk))
+    assert [one.why for one in events if type(one) is FailoverAborted and one.reason is Abort.NO_GOOD_REPLICA] == []
+    assert sum(type(one) is MasterReinstated for one in events) == 1
+
+
+def test_a_slow_replica_is_attached_only_once() -> None:
+    assert sum(type(one) is ServerAttached for one in events_until_writable(SLOW_RESTART)) == 2
