@@ -640,6 +640,21 @@ def test_after_a_power_failure_the_longest_file_wins(longest: int) -> None:
     assert any("last second" in one.loss.summary for one in happened(made, e.DataLossAssessed))
 
 
+def test_a_file_may_lack_the_marker_of_a_promotion_that_came_just_before_a_power_failure() -> None:
+    made = with_files()
+    first, *others = servers(made)
+    for server in others:
+        server.disk.period_ms = 10_000
+    made.kill(first.address, power=True)
+    made.advance_until(lambda: any(one.accepts_writes for one in others) and made.master_address("s2") != first.address)
+    made.advance(0.2)
+    master(made).save()
+    for place in (*made.servers[1:], *made.sentinels):
+        made.kill(place, power=True)
+    start(made, *others)
+    assert made.advance_until(lambda: any(one.accepts_writes for one in others)) < 15
+
+
 def test_without_serve_the_markers_decide() -> None:
     made = with_files(served=False)
     first, second, third = servers(made)

@@ -225,7 +225,9 @@ class Members(Struct, frozen=True):
     servers: tuple[Address, ...]
     superseded: tuple[Address, ...] = ()
     """Those of `servers` that are no holders. They still count for the fence."""
-    running: tuple[Address, ...] = ()
+    returning: tuple[Address, ...] = ()
+    """As in the `Ledger`."""
+    answering: tuple[Address, ...] = ()
     """Those of `servers` that have recently answered the sender."""
 
 

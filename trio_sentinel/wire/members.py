@@ -24,12 +24,15 @@ class _Message(msgspec.Struct, omit_defaults=True):
     confirmations: Annotated[int, msgspec.Meta(ge=1, le=MOST_CONFIRMATIONS)]
     servers: list[_Server]
     superseded: list[_Server] = []
-    running: list[_Server] = []
+    returning: list[_Server] = []
+    answering: list[_Server] = []
 
 
 def message(members: Members) -> bytes:
     """The payload for PUBLISH."""
-    lists = ([*map(str, servers)] for servers in (members.servers, members.superseded, members.running))
+    lists = (
+        [*map(str, servers)] for servers in (members.servers, members.superseded, members.returning, members.answering)
+    )
     return _MESSAGE + msgspec.json.encode(
         _Message(members.sender, encode(members.master), members.confirmations, *lists)
     )
@@ -43,5 +46,8 @@ def in_message(payload: bytes) -> Members | None:
         told = msgspec.json.decode(payload.removeprefix(_MESSAGE), type=_Message)
     except (msgspec.DecodeError, RecursionError, UnicodeDecodeError):
         return None
-    lists = (tuple(filter(None, map(Address.read, texts))) for texts in (told.servers, told.superseded, told.running))
+    lists = (
+        tuple(filter(None, map(Address.read, texts)))
+        for texts in (told.servers, told.superseded, told.returning, told.answering)
+    )
     return Members(RunId(told.sender), decode(told.master), told.confirmations, *lists)

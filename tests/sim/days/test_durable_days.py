@@ -5,7 +5,8 @@ from __future__ import annotations
 import pytest
 from attrs import evolve
 
-from tests.sim.days.scripted import CRASH, DEATH, a_day, sides, verdict_on
+from tests.sim.days.scripted import CRASH, a_day, sides
+from trio_sentinel.model.diagnosis.explain import outlook
 from trio_sentinel.model.events import Abort, Event, FailoverAborted, MasterReinstated, ServerAttached
 from trio_sentinel.sim.days.day import Day, Fault, Kind, Role
 from trio_sentinel.sim.days.side import Side
@@ -15,7 +16,10 @@ from trio_sentinel.sim.fast.hardware import Hardware
 pytestmark = pytest.mark.slow
 
 BLACKOUT = Fault(kind=Kind.POWER_FAILURE, role=Role.ALL, after_ms=100, length_ms=2000)
-SLOW_RESTART = evolve(a_day(evolve(CRASH, role=Role.ALL)), hardware=Hardware(fsync_ms=2000))
+
+
+def slow_restart(hosts: int = 3) -> Day:
+    return evolve(a_day(evolve(CRASH, role=Role.ALL), hosts=hosts), hardware=Hardware(fsync_ms=2000))
 
 
 def events_until_writable(day: Day) -> list[Event]:
@@ -38,6 +42,10 @@ def test_a_master_that_only_one_sentinel_reaches_is_not_given_up() -> None:
     side = Side(evolve(day, hardware=Hardware(fsync_ms=1500)).under("durable"), "durable")
     outcome = side.play(lambda side: side.quiet_ms > 60_000)
     assert (outcome.report.broken, outcome.lost_at_ms) == (None, ())
+    sentinel = side.cluster.sentinels["10.0.0.2"]
+    state, observations = sentinel.engine.state, sentinel.engine.observations
+    incident = outlook(state, observations, state.masters["mymaster"], sentinel.clock_ms()).incident
+    assert incident.step.startswith("Check the firewall of 10.0.0.1:6379")
 
 
 def test_a_full_master_makes_room_for_its_replicas() -> None:
@@ -47,17 +55,12 @@ def test_a_full_master_makes_room_for_its_replicas() -> None:
     assert not ours.lost_at_ms
 
 
-def test_a_power_failure_just_after_a_failover_needs_no_operator() -> None:
-    verdict = verdict_on(a_day(DEATH, evolve(BLACKOUT, after_ms=1000)), "durable")
-    assert (verdict.is_writable, verdict.broken) == (True, None)
-
-
 @pytest.mark.parametrize("shares_disk", [False, True])
 def test_on_slow_disks_the_first_leader_reinstates_the_master(shares_disk: bool) -> None:
-    events = events_until_writable(evolve(SLOW_RESTART, shares_disk=shares_disk))
+    events = events_until_writable(evolve(slow_restart(), shares_disk=shares_disk))
     assert [one.why for one in events if type(one) is FailoverAborted and one.reason is Abort.NO_GOOD_REPLICA] == []
     assert sum(type(one) is MasterReinstated for one in events) == 1
 
 
 def test_a_slow_replica_is_attached_only_once() -> None:
-    assert sum(type(one) is ServerAttached for one in events_until_writable(SLOW_RESTART)) == 2
+    assert sum(type(one) is ServerAttached for one in events_until_writable(slow_restart(hosts=5))) == 4

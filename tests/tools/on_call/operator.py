@@ -113,6 +113,7 @@ class Operator:
             Step.START_SOMEHOW: self._start_server,
             Step.WAKE_SERVER: self._wake,
             Step.RECONNECT: self._reconnect,
+            Step.OPEN_FIREWALL: self._reconnect,
             Step.CHECK_LINK: self._reconnect,
             Step.CHECK_NETWORK: self._reconnect,
             Code.SENTINEL_DOWN: self._start_host,

@@ -186,6 +186,21 @@ def test_replicas_that_refuse_the_login_of_doctor_may_still_replicate() -> None:
     assert codes(preflight.about_durable_mode(MM, [alone, *locked], 1)) == ["not-writable"]
 
 
+@pytest.mark.parametrize(("note", "found"), [("", ["no-marker"]), (" position=base+0", [])])
+def test_eviction_of_the_marker_is_announced_unless_serve_reads_the_files(note: str, found: list[str]) -> None:
+    cache = Profile(maxmemory=10**9, eviction_policy="allkeys-lfu", appendonly=True)
+    servers = [
+        evolve(
+            one,
+            profile=cache,
+            reading=replace(one.reading, has_config_file=True, good_replicas=2),
+            config={"proc-title-template": "{title}" + note * (one is not MASTER)},
+        )
+        for one in GOOD
+    ]
+    assert codes(preflight.about_durable_mode(MM, servers, 1)) == found
+
+
 def test_a_masterauth_that_another_server_refuses() -> None:
     found = list(preflight.about_masterauth(MM, GOOD, {(C, (None, "pw")): "wrong"}))
     assert [finding.about for finding in found] == [str(A), str(B)]

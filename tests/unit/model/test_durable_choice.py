@@ -8,6 +8,7 @@ from __future__ import annotations
 from itertools import combinations_with_replacement, product
 
 import pytest
+from msgspec.structs import replace
 
 from tests.unit.model.durable_worlds import (
     LAST_SECOND,
@@ -18,11 +19,14 @@ from tests.unit.model.durable_worlds import (
     address,
     before_the_fault,
     healthy_day,
+    offset,
     outcome,
+    running_info,
 )
+from tests.unit.model.given import MASTER
 from trio_sentinel.model.diagnosis.explain import situation_at
 from trio_sentinel.model.servers.data import positions
-from trio_sentinel.model.servers.durable import completeness, fence, holders, markers, rule
+from trio_sentinel.model.servers.durable import completeness, fence, holders, markers, membership, rule
 from trio_sentinel.model.servers.durable.rule import Holder
 
 SILENT, GONE, POWER, DELAYED, CRASH, RUNS = Fate
@@ -180,3 +184,14 @@ def test_a_restarted_sentinel_still_knows_that_a_replica_may_have_caught_up_unse
     kit.wait(5000)
     s = situation_at(kit.engine.state, kit.engine.observations, kit.now_ms)
     assert holders.conditions(s, kit.master, [survivor])[returning] is Holder.MISSING
+    assert not membership.may_leave(s, kit.master, returning)
+
+
+def test_a_replica_that_disconnects_while_it_awaits_its_snapshot_must_be_passed_again() -> None:
+    kit = healthy_day(1, ((1, True, True), (0, False, False)))
+    returning, survivor = address(1), address(2)
+    kit.info(MASTER, replace(kit.servers[MASTER].info, replicas=(survivor,), unsynced=(), written_offset=offset(9)))
+    assert returning not in kit.master.ledger.superseded
+    kit.info(survivor, running_info(2, 9))
+    kit.wait(2000)
+    assert (kit.master.ledger.superseded, kit.master.ledger.returning) == ((returning,), ())

@@ -107,6 +107,12 @@ def test_nothing_is_reported_about_files_that_the_server_does_not_load(tmp_path:
     assert read_tail(conf) is None
 
 
+async def test_a_server_that_has_no_file_yet_gets_a_note_only_if_it_will_write_one(tmp_path: Path) -> None:
+    paths = {"aof_dir": str(tmp_path / "appendonlydir"), "aof_file": str(tmp_path / "appendonly.aof")}
+    assert await position_note(ServerConf(appendonly=True, **paths)) == "position=base+0"
+    assert await position_note(ServerConf(appendonly=False, **paths)) == ""
+
+
 async def test_a_file_that_may_be_cut_is_whole_again_only_after_a_write(tmp_path: Path) -> None:
     conf = files(tmp_path, marked(FIRST))
     assert (await position_note(conf, saw_exit=True)).split()[0] == "position=3:100+0,whole"

@@ -8,7 +8,9 @@ from trio_sentinel.model.values import Address, Members, RunId
 from trio_sentinel.wire import members, readings
 
 SERVERS = Address("10.0.0.1", 6379), Address("::1", 7000)
-TOLD = Members(RunId("a" * 40), 'caf\udce9, "x"', 2, SERVERS, superseded=SERVERS[1:], running=SERVERS[:1])
+TOLD = Members(
+    RunId("a" * 40), 'caf\udce9, "x"', 2, SERVERS, superseded=SERVERS[1:], returning=SERVERS[1:], answering=SERVERS[:1]
+)
 
 
 def test_what_is_told_is_read_again_and_is_no_hello() -> None:

@@ -64,6 +64,7 @@ ASKED: Final = (
     "appendonly",
     "repl-diskless-sync",
     "repl-diskless-sync-delay",
+    marker.TITLE_SETTING,
 )
 HELLOS_S: Final = 2.5
 """Each sentinel says hello every two seconds."""

@@ -101,13 +101,16 @@ def _record_replicas(s: Situation, master: Master, head: Point, reading: InfoRea
 def _record_holders(s: Situation, master: Master, observed: ServerObservation, reading: InfoReading) -> Iterator[Event]:
     """A replica becomes a holder as soon as it can confirm a write. It stays one until W replicas have passed it."""
     ledger, superseded, readers = master.ledger, list[Address](), list[Address]()
+    waiting = positions.unsynced_replicas(s, master, reading)
     if s.confirmations(master):
         heard = positions.following_replicas(s, master, reading)
         left = (address for address, _ in ledger.out_of_sync if address in master.replicas and address not in heard)
-        superseded = [address for address in left if membership.may_leave(s, master, address)]
+        # One that has stopped waiting may have confirmed writes between two INFOs, so it must be passed again.
+        kept = [one for one in ledger.superseded if one in waiting or one not in ledger.returning]
+        superseded = [address for address in left if address in kept or membership.may_leave(s, master, address)]
         is_passed = membership.is_passed(s, master, observed.durability.readers_left_at)
         readers = sorted({*(() if is_passed else ledger.readers), *reading.readers})[:MAX_READERS]
-    returning = tuple([one for one in superseded if any(s.state.same_address(one, its) for its in reading.unsynced)])
+    returning = tuple([one for one in superseded if one in waiting])
     if (tuple(superseded), tuple(readers), returning) != (ledger.superseded, ledger.readers, ledger.returning):
         subject = s.state.subject_of_master(master)
         yield HoldersChanged(subject=subject, superseded=tuple(superseded), readers=tuple(readers), returning=returning)

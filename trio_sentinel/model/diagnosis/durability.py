@@ -9,7 +9,7 @@ from trio_sentinel.model.reasons.reason import Code, Reason, because, length, li
 from trio_sentinel.model.servers import identity
 from trio_sentinel.model.servers.comparison.replicas import profile_of
 from trio_sentinel.model.servers.data import file_starts
-from trio_sentinel.model.servers.durable import choice, fence, membership
+from trio_sentinel.model.servers.durable import choice, fence, membership, originals
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master
 from trio_sentinel.model.values import Address, RunId
@@ -50,12 +50,10 @@ def _of_positions(s: Situation, master: Master) -> Iterator[Reason]:
     servers = {s.server(master, one): profile_of(s.server(master, one)) for one in membership.members(master)}
     if skipping := [shown(s.state, one.address) for one, its in servers.items() if its.skips_transactions(one.users)]:
         yield because(Code.SKIPS_TRANSACTIONS, servers=listed(skipping))
-    if (profile := servers[s.server(master)]).evicts_new_keys:
-        # Only a restart shows whether a server runs under ``serve``.
-        titles = [one.file_start.title for one in servers if one.file_start and one.file_start.title]
-        is_unserved = bool(titles) and not any(map(file_starts.has_note, titles))
-        if is_unserved or any(one.has_one_aof for one in servers.values()):
-            yield because(Code.EVICTS_MARKER, policy=profile.eviction_policy)
+    profile, found = servers[s.server(master)], (one.durability.settings for one in servers)
+    titles = [one[originals.TITLE] for one in found if originals.TITLE in one]
+    if file_starts.may_lose_marker(profile, servers.values(), titles):
+        yield because(Code.EVICTS_MARKER, policy=profile.eviction_policy)
 
 
 def _of_fence(s: Situation, master: Master) -> Iterator[Reason]:

@@ -12,6 +12,7 @@ from msgspec import Struct
 from trio_sentinel.model.peers import reach
 from trio_sentinel.model.reasons.reason import Reason, hint_about, listed, noted
 from trio_sentinel.model.reasons.wording import Note, Step
+from trio_sentinel.model.servers.durable import holders
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master, SentinelState
 from trio_sentinel.model.values import Address, Millis
@@ -88,6 +89,8 @@ def _remedy(s: Situation, master: Master, address: Address) -> tuple[Step, str]:
         return Step.START_HOST, ""
     if not s.state.ip(address.host):
         return Step.FIX_DNS, ""
+    if not observed.command.open and holders.has_answered_a_peer(s, master, observed):
+        return Step.OPEN_FIREWALL, ""
     hangs = observed.command.opening and s.now_ms - (observed.command.wanted_at_ms or 0) > REFUSED_WITHIN_MS
     if observed.durability.refuses_connections and not (observed.command.open or hangs):
         return Step.START_SERVER if _service(s, master) else Step.START_SOMEHOW, ""

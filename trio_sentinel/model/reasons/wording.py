@@ -918,6 +918,7 @@ class Step(enum.Enum):
     START_SERVER = ("Start {servers}, and check the log if that fails. Run there", "systemctl start {service}")
     START_SOMEHOW = ("Start {servers}, and check the log if that fails",)
     WAKE_SERVER = ("Check the log, load, disk and firewall of {servers}: the host is up, so the server may hang",)
+    OPEN_FIREWALL = ("Check the firewall of {servers}: other sentinels get answers from there, and this one does not",)
     END_ERROR = ("Repair {servers}. {remedy}",)
     GRANT_ACCESS = ("Give the sentinels their credentials and permissions on {servers} (docs/security.md)",)
     EVICT_STRANGER = ("Find out which server took over {servers}, and start yours there",)

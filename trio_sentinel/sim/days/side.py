@@ -155,7 +155,7 @@ class Side:
             self._busy_at_ms = self.world.now_ms
         if not (new and new[-1].server is master and self.schedule.has_master()):
             faults = " and ".join(sorted({fault.name for fault in self.schedule.last}))
-            awaits = self.options.durable > 0 and self._awaits_confirmed()
+            awaits = self._awaits_confirmed()
             self._waits.append(
                 Wait(at_ms=self.world.now_ms, faults=faults, cause=self._cause(), awaits_confirmed=awaits)
             )

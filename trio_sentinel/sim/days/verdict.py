@@ -146,16 +146,18 @@ def _protection(ours: Outcome, stock: Outcome, until_ms: int) -> Protection | No
         if stock.replicas < needed:
             return Protection.FENCE
     elif needed:  # the wait has ended, so one of the two must explain all of its excess
-        outages = ours.outages(until_ms)
-        ours_ms, awaited_ms = (
-            _length_ms(outages),
-            STEP_MS * sum(one.awaits_confirmed for one in _within(ours.waits, outages)),
-        )
+        ours_ms = _length_ms(ours.outages(until_ms))
         if ours_ms - _length_ms(stock.unconfirmed(until_ms)) <= MARGIN_MS:
             return Protection.FENCE
-        if ours_ms - awaited_ms - _length_ms(stock.outages(until_ms)) <= MARGIN_MS:
+        awaited_ms = max(0, _awaited_ms(ours, until_ms) - _awaited_ms(stock, until_ms))
+        if ours_ms - _length_ms(stock.outages(until_ms)) - awaited_ms <= MARGIN_MS:
             return Protection.CONFIRMED
     return None
+
+
+def _awaited_ms(side: Outcome, until_ms: int) -> int:
+    """The time without writes in which no reachable server had every confirmed write."""
+    return STEP_MS * sum(one.awaits_confirmed for one in _within(side.waits, side.outages(until_ms)))
 
 
 def _saved_ms(kept_at_ms: Sequence[int], lost_at_ms: Sequence[int]) -> int:

@@ -9,7 +9,7 @@ from msgspec.structs import replace
 from trio_sentinel.model.observations import NEVER_SYNCED_MS, Dataset, ServerObservation
 from trio_sentinel.model.records.ledger import NO_REPLID, Fork, Point, note_fork
 from trio_sentinel.model.records.loss import FileTail
-from trio_sentinel.model.servers.data.positions import file_growth, following_replicas, is_rewritten
+from trio_sentinel.model.servers.data.positions import file_growth, following_replicas, is_rewritten, unsynced_replicas
 from trio_sentinel.model.servers.data.writes import DELETION_BYTES, hello_bytes
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master
@@ -44,6 +44,9 @@ def note(s: Situation, master: Master, observed: ServerObservation, reading: Inf
         heard = following_replicas(s, master, reading)
         for replica in (s.server(master, address) for address in master.replicas):
             replica.disconnect_point = None if replica.address in heard else replica.disconnect_point or data.point
+        for address in master.ledger.returning:  # it may have caught up since the last INFO
+            if address in master.replicas and address not in (*heard, *unsynced_replicas(s, master, reading)):
+                s.server(master, address).disconnect_point = data.point
     if data.aof_bytes is not None and not observed.is_configured_master:
         data = replace(data, non_write_bytes=_non_write_bytes(s.server(master), observed.data, data))
     forks, replid = s.lineage(master).forks, reading.replid

@@ -21,6 +21,8 @@ from trio_sentinel.model.state import Master
 from trio_sentinel.model.values import Millis
 
 NAMES: Final = tuple(fence.settings(0))
+SLOTS_MS: Final = 3000
+"""Replicas try to connect once a second. If they have not taken a free slot after this time, clients have."""
 _REFUSED: Final = re.compile(rb"\nerrorstat_NOREPLICAS:count=([0-9]{1,19})")
 
 
@@ -79,22 +81,21 @@ def drop_writers(s: Situation, master: Master, observed: ServerObservation, effe
         count = int(found[1]) if (found := _REFUSED.search(observed.info_text)) else 0
         if count and count != observed.durability.refused_writes:
             effects.append(DropClients(observed.link))
+            observed.durability.clients_dropped_at_ms = s.now_ms
         observed.durability.refused_writes = count
 
 
 def _keeps_replicas_out(s: Situation, master: Master, observed: ServerObservation) -> bool:
-    """Whether the fence stays closed because the master is at ``maxclients``."""
-    recent = observed.recent_refusals
-    if recent is None or not recent.maxclients or fence.is_writable(s, master, observed):
+    """Whether the fence stays closed because the master is at ``maxclients``, and has too few replicas connected."""
+    recent, needed = observed.recent_refusals, s.confirmations(master)
+    if recent is None or not recent.maxclients or len(observed.listed) >= needed or pause_of(s, master) is not None:
         return False
-    if pause_of(s, master) is not None or not profile_of(observed).is_near_maxclients:
+    if s.now_ms < observed.durability.clients_dropped_at_ms + SLOTS_MS or not profile_of(observed).is_near_maxclients:
         return False
-    replicas = [s.server(master, one.address) for one in master.replicas.values() if not one.s_down]
-    following = [
-        one for one in replicas if identity.is_ours(one) and not one.loading and s.follows(one, master.address)
-    ]
-    is_catching_up = sum(one.master_link_up or one.syncing for one in following) >= s.confirmations(master)
-    return len(following) >= s.confirmations(master) and not is_catching_up
+    replicas = (s.server(master, one.address) for one in master.replicas.values() if not one.s_down)
+    return (
+        sum(identity.is_ours(one) and not one.loading and s.follows(one, master.address) for one in replicas) >= needed
+    )
 
 
 def answered(s: Situation, heard: i.SettingHeard) -> tuple[str, ...] | None:

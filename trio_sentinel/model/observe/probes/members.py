@@ -24,7 +24,9 @@ def tell(s: Situation, master: Master, peer: PeerObservation, opinion: Opinion, 
     own = s.state.extras.confirmations(master.name)
     superseded = tuple(one for one in master.ledger.superseded if one != master.address)
     servers = (*membership.members(master), *master.ledger.readers)
-    members = Members(s.state.my_id, master.name, own, servers, superseded, holders.running(s, master))
+    members = Members(
+        s.state.my_id, master.name, own, servers, superseded, master.ledger.returning, holders.answering(s, master)
+    )
     opened_at_ms, told_at_ms = peer.command.opened_at_ms or 0, opinion.sent_members_at_ms
     gap_ms = min(max(FIRST_REPEAT_MS, told_at_ms - opened_at_ms), membership.ANNOUNCE_MS)
     if members == opinion.sent_members and opened_at_ms <= told_at_ms and s.now_ms < told_at_ms + gap_ms:

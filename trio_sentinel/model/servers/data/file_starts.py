@@ -8,11 +8,13 @@ the server's process title whether the file is exactly as a clean shutdown left 
 from __future__ import annotations
 
 import re
+from collections.abc import Collection
 from typing import Final
 
 from trio_sentinel.model.observations import ServerObservation
 from trio_sentinel.model.records.ledger import NO_REPLID
 from trio_sentinel.model.records.loss import FileStart, Loss
+from trio_sentinel.model.records.profile import Profile
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master
 
@@ -47,9 +49,12 @@ def is_of_this_start(start: FileStart | None, noted_at_s: int) -> bool:
     return start is None or start.started_at_s is None or abs(start.started_at_s - noted_at_s) <= LAUNCH_S
 
 
-def has_note(title: str) -> bool:
-    """Whether ``serve`` has noted anything about a server's file."""
-    return "position=" in title or CLEAN_NOTE in title
+def may_lose_marker(master: Profile, profiles: Collection[Profile], titles: Collection[str]) -> bool:
+    """Whether the master may evict the marker, and nothing would read it from the files. ``serve`` does, from Redis 7
+    on, and leaves a note in the title of each replica."""
+    is_unserved = len(titles) > 1 and not any("position=" in title or CLEAN_NOTE in title for title in titles)
+    has_files = any(one.appendonly for one in profiles)
+    return master.evicts_new_keys and ((has_files and is_unserved) or any(one.has_one_aof for one in profiles))
 
 
 def awaits_title(s: Situation, observed: ServerObservation) -> bool:

@@ -84,8 +84,14 @@ def following_replicas(s: Situation, master: Master, reading: InfoReading) -> se
     heard = heard_replicas(s, master, reading)
     if not reading.unsynced or not s.confirmations(master):
         return heard
-    places = {place for address in reading.unsynced for place in s.state.address_keys(address)}
-    return {one for one in heard if places.isdisjoint(s.state.address_keys(one))}
+    return heard.difference(unsynced_replicas(s, master, reading))
+
+
+def unsynced_replicas(s: Situation, master: Master, reading: InfoReading) -> list[Address]:
+    """The replicas that wait for their snapshot or load it, by the master's INFO."""
+    if not reading.unsynced:
+        return []
+    return [one for one in master.replicas if any(s.state.same_address(one, its) for its in reading.unsynced)]
 
 
 def is_recorded_out_of_sync(master: Master, replica: Replica) -> bool:

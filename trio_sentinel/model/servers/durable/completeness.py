@@ -32,7 +32,7 @@ def compare(s: Situation, master: Master, detached: Collection[Address], known: 
     """Compare the `detached` servers. `known` are the holders."""
     servers, replicas = [s.server(master, one) for one in detached], s.confirmations(master)
     running = [one for one in servers if not markers.is_from_file(master, one)]
-    may_count = {*known, *master.ledger.returning}  # an older file can have a higher marker, as after a restore
+    may_count = {*known, *membership.returning(s, master)}  # an older file can have a higher marker, as after a restore
     files = [one for one in servers if one not in running and one.address in may_count]
     if not files or _unknown(s, master, running) <= replicas:  # then no file has a confirmed write alone
         return Comparison(_by_offsets(s, master, running, running))

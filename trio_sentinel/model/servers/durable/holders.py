@@ -22,7 +22,7 @@ POWER_FAILURE_MS: Final = 10_000
 
 def conditions(s: Situation, master: Master, detached: Collection[Address]) -> dict[Address, Holder]:
     """What is known of each server that may have a confirmed write which the others lack."""
-    away = (one for one in master.replicas if one in master.ledger.returning and one not in detached)
+    away = (one for one in membership.returning(s, master) if one not in detached)
     holders = [*membership.all_holders(s, master), *(one for one in away if not _loads_snapshot(s.server(master, one)))]
     found = {one: _condition(s, master, one, detached) for one in holders}
     replicas = s.confirmations(master)
@@ -61,11 +61,18 @@ def may_be_given_up(s: Situation, master: Master, holders: Mapping[Address, Hold
     return not any(_turns_us_away(s, one) or one.address in reached for one in missing)
 
 
-def running(s: Situation, master: Master) -> tuple[Address, ...]:
+def answering(s: Situation, master: Master) -> tuple[Address, ...]:
     """The servers that this sentinel would not give up, for the other sentinels."""
     servers = (s.server(master, one) for one in membership.members(master))
     return tuple(
         [one.address for one in servers if identity.is_ours(one) and s.now_ms - one.last_ok_at_ms < POWER_FAILURE_MS]
+    )
+
+
+def has_answered_a_peer(s: Situation, master: Master, observed: ServerObservation) -> bool:
+    """Whether a server has answered another sentinel since its last answer to this one."""
+    return observed.address in membership.reached_by_peers(
+        s, master, since_ms=observed.last_ok_at_ms + POWER_FAILURE_MS
     )
 
 

@@ -69,12 +69,12 @@ def is_read(observed: ServerObservation) -> bool:
 def is_current(s: Situation, master: Master, observed: ServerObservation) -> bool:
     """Whether a server's marker is from an epoch in which a file that lacks only its last second can end."""
     marker = marker_of(master, observed)
-    return marker is not None and is_read(observed) and marker.position.epoch >= _lasting_epoch(s, master)
+    return marker is not None and is_read(observed) and marker.position.epoch >= _oldest_current_epoch(s, master)
 
 
-def _lasting_epoch(s: Situation, master: Master) -> Epoch:
-    """The epoch of the last master that had W replicas. If that master lost power before it could write a second
-    marker, the promotion itself was in the last moments, and a file may end just before it."""
+def _oldest_current_epoch(s: Situation, master: Master) -> Epoch:
+    """The epoch of the last master that had W replicas. If that master's own file was cut before its second marker, the
+    promotion was in the last moments before a power failure, and another file may end just before it."""
     entries, at_master = master.ledger.entries, s.server(master)
     if not entries:
         return 0
@@ -82,8 +82,8 @@ def _lasting_epoch(s: Situation, master: Master) -> Epoch:
     own = marker_of(master, at_master) if is_from_file(master, at_master) and is_read(at_master) else None
     if own is None or own.is_whole or not earlier or newest.fork is None:
         return newest.epoch
-    is_brief = earlier[-1] <= own.position.epoch and own.position[:2] <= (newest.epoch, newest.fork.base)
-    return earlier[-1] if is_brief else newest.epoch
+    is_of_promotion = own.position.epoch == newest.epoch and own.position.offset <= newest.fork.base
+    return earlier[-1] if is_of_promotion else newest.epoch
 
 
 def marker_of(master: Master, observed: ServerObservation) -> Marker | None:

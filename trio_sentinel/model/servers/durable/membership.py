@@ -50,23 +50,33 @@ def everyone(s: Situation, master: Master) -> list[Address]:
     return list(dict.fromkeys([*own, *_others(s, own, told)]))
 
 
+def returning(s: Situation, master: Master) -> list[Address]:
+    """The replicas that were waiting for a snapshot when this sentinel or another one last heard from the master."""
+    told = [*master.ledger.returning, *(one for _, told in _announced(s, master) for one in told.returning)]
+    return _among(s, master.replicas, told) if told else []
+
+
 def weight(address: Address, replicas: int) -> int:
     """How many confirmations can come from one address. All tools on a host have port 0, so they may be W."""
     return 1 if address.port else replicas
 
 
 def reached_by_peers(s: Situation, master: Master, *, since_ms: Millis) -> list[Address]:
-    """The members that a peer has reported as running since then. An earlier report may be from a host that has lost
+    """The members that a peer has reported as answering since then. An earlier report may be from a host that has lost
     power too."""
     recent = (told for run_id, told in _announced(s, master) if s.opinion(master, run_id).members_at_ms >= since_ms)
-    reached = [one for told in recent for one in told.running]
-    return [one for one in members(master) if not _others(s, reached, [one])]
+    return _among(s, members(master), [one for told in recent for one in told.answering])
 
 
 def _announced(s: Situation, master: Master) -> Iterator[tuple[RunId, Members]]:
     for run_id, opinion in s.observations.masters[master.name].opinions.items():
         if opinion.members is not None and is_announced(s, opinion):
             yield run_id, opinion.members
+
+
+def _among(s: Situation, known: Iterable[Address], told: Iterable[Address]) -> list[Address]:
+    places = {place for one in told for place in s.state.address_keys(one)}
+    return [one for one in known if not places.isdisjoint(s.state.address_keys(one))]
 
 
 def _others(s: Situation, known: Iterable[Address], told: Iterable[Address]) -> list[Address]:
@@ -202,6 +212,8 @@ def is_passed(s: Situation, master: Master, disconnect_point: Point | None) -> b
 
 def may_leave(s: Situation, master: Master, address: Address) -> bool:
     """Whether a replica may be forgotten."""
-    if not s.confirmations(master) or master.replicas[address].upstream or address in master.ledger.superseded:
+    if not s.confirmations(master) or master.replicas[address].upstream:
+        return True
+    if address in master.ledger.superseded and address not in returning(s, master):
         return True
     return s.is_healthy(master) and is_passed(s, master, s.server(master, address).disconnect_point)
