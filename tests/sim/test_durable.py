@@ -376,6 +376,18 @@ def test_an_eligible_replica_first_copies_from_the_one_with_priority_zero(resync
     assert_recovers(made)
 
 
+def test_a_published_master_that_awaits_its_replica_is_reported_as_an_outage() -> None:
+    made, first, confirming, lagging = with_a_lagging_replica()
+    confirming.backlog_writes, lagging.resync_ms = 1, (30_000, 30_000)
+    made.kill(first.address, power=True)
+    made.advance_until(lambda: master(made) is confirming)
+    made.advance(3)
+    for name in made.sentinels:
+        found = report(made, name).diagnosis
+        assert (found.outage, found.cause.code) == (True, "not-writable")
+        assert found.step == f"Wait for {lagging.address} to synchronise with the master"
+
+
 def test_a_person_decides_if_every_replica_has_priority_zero() -> None:
     made, first, confirming, lagging = with_a_lagging_replica()
     confirming.priority = lagging.priority = 0

@@ -14,7 +14,9 @@ from trio_sentinel.model.reasons.wording import Note
 from trio_sentinel.reports.old_reasons import with_fields
 from trio_sentinel.reports.status import MasterReport
 
-ANSWERS: Final = codes(Code.MASTER_IS_REPLICA, Code.MASTER_LOST_DATA, Code.FOREIGN_MASTER, Code.MAXCLIENTS)
+ANSWERS: Final = codes(
+    Code.MASTER_IS_REPLICA, Code.MASTER_LOST_DATA, Code.FOREIGN_MASTER, Code.MAXCLIENTS, Code.UNSETTLED
+)
 """Why a master counts as down although it is reached."""
 OF_REACH: Final = frozenset({Code.MASTER_SILENT.value, Code.MASTER_GONE.value, Code.NO_SPARE_SENTINEL.value})
 """Problems of a master that a sentinel also reports when only its own connections have failed."""

@@ -71,7 +71,8 @@ def unsafe(world, found):
     if chosen.has < min(best.has, world.confirmed):
         if best.fate is RUNS and chosen.fate is POWER:
             return "a cut file beats a running server"
-        if not world.is_served and any(one.is_evicted for one in answering):
+        is_placed = chosen.fate is RUNS and not best.is_evicted  # by its offset, if its own marker is missing
+        if not world.is_served and any(one.is_evicted for one in answering) and not is_placed:
             return (
                 None if chosen.fate is RUNS or chosen is world.servers[0] or chosen.had == WRITES else "a blind guess"
             )
@@ -159,6 +160,10 @@ MISTAKES = {
     "a replica that awaits its snapshot is a holder": (
         (positions, "following_replicas", positions.heard_replicas),
         (SILENT, (SUPERSEDED[1], One(RUNS))),
+    ),
+    "a running server without a marker cannot be placed": (
+        (markers, "_by_offset", lambda *_: markers.UNKNOWN),
+        (POWER, (One(CRASH), One(RUNS, 15, is_rewritten=True, is_evicted=True))),
     ),
     "no fence": ((fence, "have_masters_stopped", lambda *_: True), (SILENT, (SUPERSEDED[0], One(RUNS)))),
 }

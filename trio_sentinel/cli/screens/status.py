@@ -205,7 +205,7 @@ def _master(report: ClusterReport, master: MasterReport) -> Iterator[RenderableT
         yield page.reasons(master.zone_risks)
     yield Text()
     first = (_in_zone(master.address, master.zone), "master", "", "", "", "")
-    rows = [first, *(_replica(master, one) for one in master.replicas)]
+    rows = [first, *(_replica(master, one) for one in master.replicas if one.address != master.address)]
     yield page.table(("SERVER", "ROLE", "LINK", "BEHIND", "PRIORITY", "NEXT MASTER?"), rows, right=(3, 4))
     yield from comparison(master)
     yield Text()

@@ -53,7 +53,7 @@ Reasons = Mapping[str, Reason]
 def diagnose(s: Situation, master: Master, blockers: Sequence[Reason], problems: Sequence[Reason]) -> Diagnosis | None:
     """None if clients can connect and write. `blockers` prevent a failover, and `problems` is what else is wrong."""
     if master.current_address != master.address:
-        return None  # its successor is published
+        return _of_successor(s, master)
     rules = _while_down if master.s_down else _while_up
     found = next(rules(s, master, _by_code(blockers), _by_code(problems)), None)
     if found is not None and not found.needs_operator and (left_ms := steps.loading_left_ms(s, master)):
@@ -118,6 +118,16 @@ def _while_up(s: Situation, master: Master, blockers: Reasons, problems: Reasons
         fallback = step(Step.RUN_UNCONFIRMED) if s.confirmations(master) else fallback
         found = _get_replicas(s, master)
         yield diagnosis(cause, found, fallback if found.needs_operator else None)
+
+
+def _of_successor(s: Situation, master: Master) -> Diagnosis | None:
+    """In durable mode, a master that is published still refuses writes until its replicas have synchronised."""
+    needed, known = s.confirmations(master), s.server(master, master.current_address).durability
+    others = [one for one in choice.reachable(s, master) if one != master.current_address]
+    if known.good_replicas >= needed or not others:
+        return None
+    cause = because(Code.NOT_WRITABLE, needed=needed, count=known.good_replicas)
+    return replace(diagnosis(cause, step(Step.WAIT_FOR_REPLICA, servers=_listed(s, others))), outage=True)
 
 
 def _get_replicas(s: Situation, master: Master) -> NextStep:

@@ -40,12 +40,12 @@ def compare(s: Situation, master: Master, detached: Collection[Address], known: 
     if not all(map(markers.is_read, compared)):
         return Comparison([])
 
-    ranges = {one: markers.range_of(master, one) for one in compared}
+    ranges = markers.ranges_of(master, compared)
     reached = max(one.low for one in ranges.values())
     contenders = {one: its for one, its in ranges.items() if its.high >= reached}  # the others certainly have less
     assert contenders, "the server with the highest lower bound is one"
     if proven := [one for one in contenders if _covers(one, contenders, files)]:
-        return Comparison(_settled(s, master, running, proven))
+        return Comparison(_settled(s, master, running, proven, ranges))
 
     # The ranges overlap, so the choice can lose the writes between them (docs/durability.md). Within one marker that is
     # two seconds at most. Without a marker, some server must be known to have followed the master to the end.
@@ -55,7 +55,7 @@ def compare(s: Situation, master: Master, detached: Collection[Address], known: 
     has_witness = rule.has_a_witness(counted, replicas)
     likelihood = {one: _likelihood(s, master, one, its, has_witness=has_witness) for one, its in contenders.items()}
     likeliest = [one for one in contenders if likelihood[one] == max(likelihood.values())]
-    return Comparison(_settled(s, master, running, likeliest), *_measured(s, master, contenders))
+    return Comparison(_settled(s, master, running, likeliest, ranges), *_measured(s, master, contenders))
 
 
 def _covers(
@@ -67,14 +67,18 @@ def _covers(
 
 
 def _settled(
-    s: Situation, master: Master, running: list[ServerObservation], highest: list[ServerObservation]
+    s: Situation,
+    master: Master,
+    running: list[ServerObservation],
+    highest: list[ServerObservation],
+    ranges: Mapping[ServerObservation, Range],
 ) -> list[Address]:
     """The complete ones among servers that the markers cannot tell apart."""
     files = [one.address for one in highest if one not in running]
     if len(files) == len(highest):
         return files
-    reached = max(markers.range_of(master, one).low for one in highest)
-    rivals = [one for one in running if one.keys != 0 and markers.range_of(master, one).high >= reached]
+    reached = max(ranges[one].low for one in highest)
+    rivals = [one for one in running if one in ranges and ranges[one].high >= reached]
     return [*_by_offsets(s, master, rivals, running), *files]
 
 

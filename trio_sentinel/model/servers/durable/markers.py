@@ -7,6 +7,7 @@ writes after it, order files and running servers alike. What is not known exactl
 
 from __future__ import annotations
 
+from collections.abc import Iterable, Sequence
 from typing import Final, NamedTuple
 
 from trio_sentinel.model.effects import WriteMarker
@@ -16,7 +17,7 @@ from trio_sentinel.model.servers.data.file_starts import is_of_this_start
 from trio_sentinel.model.servers.durable import detach_address, fence, membership
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master
-from trio_sentinel.model.values import Address, Epoch, Marker, MarkerReading, Millis
+from trio_sentinel.model.values import Address, Epoch, Marker, MarkerReading, Millis, Position
 
 MARKER_BYTES: Final = 137
 """A marker's own transaction adds at least this much to the stream."""
@@ -122,11 +123,33 @@ def _applied(observed: ServerObservation, reading: MarkerReading) -> Marker | No
     return Marker(applied.marker, applied.tail_bytes) if is_own_file else None
 
 
-def range_of(master: Master, observed: ServerObservation) -> Range:
-    """Between which positions the data of a server ends."""
-    marker = marker_of(master, observed)
-    if marker is None:
+def ranges_of(master: Master, servers: Iterable[ServerObservation]) -> dict[ServerObservation, Range]:
+    """Between which positions the data of each server ends."""
+    found = {one: marker_of(master, one) for one in servers}
+    seen = [one.position for one in found.values() if one is not None and _is_of_newest_stream(master, one.position)]
+    return {
+        one: _by_offset(master, one, seen) if its is None else _range(master, one, its) for one, its in found.items()
+    }
+
+
+def _is_of_newest_stream(master: Master, position: Position) -> bool:
+    """Whether a marker's offset counts as those of the newest replication ID do. A restore resets them."""
+    entries = [one for one in master.ledger.entries if one.epoch == position.epoch]
+    is_continuous = all(one.fork is not None and one.fork.at == one.fork.base for one in entries[1:])
+    return bool(entries) and entries[-1].replid == master.ledger.newest and is_continuous
+
+
+def _by_offset(master: Master, observed: ServerObservation, seen: Sequence[Position]) -> Range:
+    """A running server may have evicted its marker. Its offset still shows which of the others' markers it has had."""
+    point = observed.point
+    if not seen or point is None or point.replid != master.ledger.newest:
         return UNKNOWN
+    if passed := [one for one in seen if one.offset + MARKER_BYTES <= point.offset]:
+        return _range(master, observed, Marker(max(passed, key=lambda one: one.rank)))
+    return Range(UNKNOWN.low, min(one.rank for one in seen))
+
+
+def _range(master: Master, observed: ServerObservation, marker: Marker) -> Range:
     least, most = marker.tail_bytes or 0, NO_END
     if marker.tail_bytes is not None and not marker.is_rewritten:
         most = least
