@@ -12,8 +12,9 @@ from trio_sentinel.model import events as e
 from trio_sentinel.model import inputs as i
 from trio_sentinel.model.diagnosis.explain import situation_at
 from trio_sentinel.model.records.override_kinds import Forget, Pause
+from trio_sentinel.model.servers.data import salvage
 from trio_sentinel.model.servers.durable import detach_address, fence, membership, originals
-from trio_sentinel.model.settings import ExtraSettings
+from trio_sentinel.model.settings import ExtraSettings, Salvage
 from trio_sentinel.model.values import Address, Origin, Position, ServerLink
 from trio_sentinel.reports.cluster import best_informed
 from trio_sentinel.reports.status import MasterReport, status
@@ -665,6 +666,23 @@ def test_a_file_may_lack_the_marker_of_a_promotion_that_came_just_before_a_power
         made.kill(place, power=True)
     start(made, *others)
     assert made.advance_until(lambda: any(one.accepts_writes for one in others)) < 15
+
+
+@pytest.mark.parametrize("is_replica_away", [False, True])
+def test_a_detached_master_is_salvaged_only_if_no_replica_could_follow_it(is_replica_away: bool) -> None:
+    made = with_files()
+    first, _, third = servers(made)
+    if is_replica_away:
+        made.kill(third.address, power=True)
+        made.advance(8)
+    for state in (one.engine.state for one in made.cluster.each_up()):
+        state.extras = replace(state.extras, salvage=Salvage(dir="salvage"))
+    plans, plan = [], salvage.plan
+    with mock.patch.object(salvage, "plan", lambda *given: plans.append(plan(*given))):
+        made.kill(first.address, power=True)
+        made.restart(first.address)
+        made.advance_until(lambda: master(made) is not first and first.master == master(made).address)
+    assert any(plans) is not is_replica_away
 
 
 def test_without_serve_the_markers_decide() -> None:

@@ -7,7 +7,9 @@ from typing import Final
 from trio_sentinel.model.observations import Observations
 from trio_sentinel.model.records.ledger import NO_END, Point, ancestry
 from trio_sentinel.model.records.loss import SalvagePlan
+from trio_sentinel.model.servers import identity
 from trio_sentinel.model.servers.data.divergence import diverged_bytes
+from trio_sentinel.model.servers.durable import membership
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master, SentinelState
 from trio_sentinel.model.values import Address, Epoch, InfoReading
@@ -29,6 +31,8 @@ def plan(s: Situation, master: Master, address: Address, to: Address) -> Salvage
         return None
     if observed.handing_over or observed.salvage_failures >= MAX_FAILURES:
         return None
+    if not (observed.data.as_master or observed.master_link_up) and _could_get_replicas(s, master, address, to):
+        return None
     kept = ancestry(s.lineage(master).forks, Point(target.data.point.replid, NO_END))
     ahead = diverged_bytes(s, master, kept, [observed.data.point])
     unplaced = ahead is None and any(one.wrote for one in observed.holdings.values())
@@ -43,6 +47,15 @@ def plan(s: Situation, master: Master, address: Address, to: Address) -> Salvage
         to_process=target.run_id,
         epochs=(epoch, master.leader_epoch),
     )
+
+
+def _could_get_replicas(s: Situation, master: Master, address: Address, to: Address) -> bool:
+    """A replica without a link is made a master for its salvage. In durable mode, W servers that still follow it would
+    then open its fence, and it would pass for a master that has every confirmed write."""
+    others = (s.server(master, one) for one in membership.members(master) if one not in (address, to))
+    was_master = address == master.address or master.replicas[address].was_master
+    may_follow = (s.follows(one, address) or (was_master and not identity.is_ours(one)) for one in others)
+    return 0 < s.confirmations(master) <= sum(may_follow)
 
 
 def _epoch_of(master: Master, address: Address) -> Epoch | None:
