@@ -8,7 +8,7 @@ import pytest
 from attrs import evolve
 
 from tests.sim.days.scripted import CRASH, DEATH, a_day, sides, stock_side, verdict_on
-from tests.tools.figures.programs import PAIRED_DAYS
+from tests.tools.figures.programs import DURABLE_DAYS, PAIRED_DAYS
 from trio_sentinel.model.decide import election
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master
@@ -153,7 +153,7 @@ def test_a_small_search_finds_nothing_and_has_the_figures_of_the_manual(capsys: 
     _, *set_ups = capsys.readouterr().out.split("== Set-up ")
     assert len(set_ups) == 2
     for output in set_ups:
-        assert all(re.search(pattern, output) for pattern in PAIRED_DAYS.values())
+        assert all(re.search(pattern, output) for pattern in (*PAIRED_DAYS.values(), *DURABLE_DAYS.values()))
         assert re.search(r"after an outage +[1-6] ", output)
 
 

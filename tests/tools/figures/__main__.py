@@ -28,6 +28,7 @@ def sections(seed: int) -> dict[str, Callable[[], str]]:
         "init": partial(programs.recommended, seed),
         "on-call": partial(programs.on_call, seed),
         "paired-days": partial(programs.paired_days, seed),
+        "durable-days": partial(programs.durable_days, seed),
         "load-balancers": programs.load_balancers,
         "kubernetes": programs.kubernetes,
         "clients": benchmarks.python_clients,

@@ -39,15 +39,26 @@ DAYS: Final = 2000
 PAIRED_DAYS: Final = {
     "days on which Redis Sentinel is writable in the end": r"Redis Sentinel ends writable +(.*)",
     "of those, trio-sentinel is not, and its wait protects nothing": r"\n  findings +(.*)",
-    "of those, trio-sentinel is not, and its wait protects something": r"protective waits to the end +(.*)",
+    "of those, trio-sentinel is not, and its wait protects a dataset": r"protective waits to the end +(.*)",
     "days on which only trio-sentinel is writable in the end": r"only trio-sentinel ends writable +(.*)",
     "days on which trio-sentinel is more than 3 s slower": r"more than 3 s slower +(.*)",
-    "of those, it keeps a dataset that Redis Sentinel erases": r"protecting a dataset +(.*)",
-    "of those, it awaits the only server with a confirmed write": r"protecting a confirmed write +(.*)",
-    "of those, Redis Sentinel's master has no replica that could confirm a write": r"protecting the fence +(.*)",
-    "of those, the wait protects nothing": r"protecting nothing +(.*)",
+    "the same, without the days on which it protects a dataset": r"protecting nothing +(.*)",
     "days on which it is more than 3 s faster": r"more than 3 s faster +(.*)",
     "days with a broken [property](protocol/safety-properties.md)": r"broken properties +(.*)",
+}
+DURABLE_DAYS: Final = {
+    "days on which Redis Sentinel is writable in the end": r"Redis Sentinel ends writable +(.*)",
+    "of those, durable mode is not, and its wait protects nothing": r"\n  findings +(.*)",
+    "of those, durable mode is not, and its wait protects something": r"protective waits to the end +(.*)",
+    "days on which durable mode is more than 3 s slower": r"more than 3 s slower +(.*)",
+    "of those, no replica could confirm the writes that Redis Sentinel allows": r"protecting the fence +(.*)",
+    "of those, it awaits the only server with a confirmed write": r"protecting a confirmed write +(.*)",
+    "of those, it keeps a dataset that Redis Sentinel erases": r"protecting a dataset +(.*)",
+    "of those, the wait protects nothing": r"protecting nothing +(.*)",
+    "days on which it is more than 3 s faster": r"more than 3 s faster +(.*)",
+    "days with a broken [property](protocol/safety-properties.md), such as an overwritten confirmed write": (
+        r"broken properties +(.*)"
+    ),
 }
 """The rows of each table, with the pattern that finds the figure."""
 HISTORY: Final = (
@@ -124,11 +135,16 @@ def on_call(seed: int) -> str:
 
 
 def paired_days(seed: int) -> str:
-    """Each set-up against stock. The classes of slower days are in the output on stderr."""
-    seeds = f"{seed}..{seed + DAYS - 1}"
-    output = _output(f"trio_sentinel simulate --plain --paired-days default serve durable --seeds {seeds}")
-    head = (f"{DAYS:,} days from seed {seed}", "default mode", "with `serve`", "durable mode")
+    """The default mode against stock. The classes of slower days are in the output on stderr."""
+    output = _output(f"trio_sentinel simulate --plain --paired-days default serve --seeds {seed}..{seed + DAYS - 1}")
+    head = (f"{DAYS:,} days from seed {seed}", "default mode", "with `serve`")
     return table(head, _rows(PAIRED_DAYS, *output.split("== Set-up ")[1:]))
+
+
+def durable_days(seed: int) -> str:
+    """The same for durable mode, with what its waits protect."""
+    output = _output(f"trio_sentinel simulate --plain --paired-days durable --seeds {seed}..{seed + DAYS - 1}")
+    return table((f"{DAYS:,} days from seed {seed}", "durable mode"), _rows(DURABLE_DAYS, output))
 
 
 def history(seed: int) -> str:

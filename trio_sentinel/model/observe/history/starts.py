@@ -7,6 +7,7 @@ from typing import Final
 
 from trio_sentinel.model.observations import Dataset, Restart, ServerObservation
 from trio_sentinel.model.records.loss import FileStart
+from trio_sentinel.model.servers.data import divergence
 from trio_sentinel.model.servers.data.file_starts import is_clean
 from trio_sentinel.model.servers.data.ranking import WAIT_MS
 from trio_sentinel.model.situation import Situation
@@ -40,7 +41,13 @@ def _begin(
     has_replicated = not {reading.replid, reading.replid2}.isdisjoint(master.ledger.replids)
     is_recent = (reading.uptime_ms or 0) < RECENT_MS
     has_no_parent = reading.replid2 is None or reading.replid2_until <= 1  # promoted before it had a stream
-    is_writer = master.config_epoch <= master.ledger.entries[-1].epoch  # else it may have been promoted since
+    entry = master.ledger.entries[-1]
+    was_reinstated = (
+        master.config_epoch == entry.epoch + 1
+        and observed.is_configured_master
+        and divergence.is_writer(observed, entry.replid)
+    )
+    is_writer = master.config_epoch <= entry.epoch or was_reinstated  # else it may have been promoted since
     has_only_file = not has_replicated and (not data.as_master or (is_recent and has_no_parent and is_writer))
     if not has_only_file and observed.earlier_data is None:
         return None
@@ -48,7 +55,7 @@ def _begin(
     return FileStart(
         seen_at_ms=s.now_ms,
         started_at_s=None if clock is None else int(clock[1]) - (reading.uptime_ms or 0) // 1000,
-        entry=master.ledger.entries[-1],
+        entry=entry,
         writer=master.address,
         has_only_file=has_only_file,
         was_cut=last is not None and last.has_only_file and last.title is not None and not is_clean(last),

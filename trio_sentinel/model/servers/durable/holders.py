@@ -58,7 +58,8 @@ def may_be_given_up(s: Situation, master: Master, holders: Mapping[Address, Hold
         s.server(master, one).durability.seen_at_ms for one, its in holders.items() if its is Holder.FROM_FILE
     )
     reached = membership.reached_by_peers(s, master, since_ms=max(restarts_ms, default=0))
-    return not any(_turns_us_away(s, one) or one.address in reached for one in missing)
+    hidden = set(reached).difference(answering(s, master))  # one that answers here is loading, and is awaited anyway
+    return not any(_turns_us_away(s, one) or one.address in hidden for one in missing)
 
 
 def answering(s: Situation, master: Master) -> tuple[Address, ...]:
