@@ -1,0 +1,33 @@
+"""The server settings that depend on the size of the data, for ``init`` and for the Helm chart.
+
+They change only at powers of two, so the chart can look them up in a table that is generated from here.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+MB: Final = 2**20
+STEPS: Final = tuple(2**power * MB for power in range(6, 18))
+"""A memory limit is rounded down to one of these, from 64 MB to 128 GB."""
+ASSUMED_LIMIT: Final = 2048 * MB
+"""For a server without a memory limit."""
+
+WITH_APPEND_ONLY_FILE: Final = ("save 3600 1", "shutdown-on-sigterm nosave")
+"""No start reads the dump of such a server, and each dump costs a fork and seconds for every GB. One an hour keeps
+``dump.rdb`` usable for backups that copy it. Leave both out if the user has `save` rules, because these add up."""
+
+
+def replication_settings(maxmemory: int | None) -> list[str]:
+    """Lines for the configuration of a server that may hold `maxmemory` bytes of data."""
+    limit = max((step for step in STEPS if step <= (maxmemory or ASSUMED_LIMIT)), default=STEPS[0]) // MB
+    # The backlog counts towards `maxmemory`, so it must stay a small part of it.
+    backlog = min(max(limit // 32, min(64, limit // 8)), 1024)
+    # The buffer holds all writes during a full sync, which takes longer with more data. A soft limit would end every
+    # attempt that takes over a minute. A replica that hangs is dropped by `repl-timeout`.
+    buffer = max(limit // 2, 256)
+    return [
+        f"repl-backlog-size {backlog}mb",
+        f"client-output-buffer-limit replica {buffer}mb 0 0",
+        "repl-diskless-sync-delay 1",  # after a reboot of all hosts, durable mode waits for the first full sync
+    ]
