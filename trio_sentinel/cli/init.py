@@ -3,14 +3,19 @@
 from __future__ import annotations
 
 import os
+import sys
 from collections.abc import Sequence
 from datetime import UTC, datetime
+from functools import partial
 from importlib.util import find_spec
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 from trio_sentinel.adapters.system import NAME
 from trio_sentinel.cli.client import access
 from trio_sentinel.terminal import Screen, plain_width, print_error, printable, rich_console
+
+if TYPE_CHECKING:
+    from trio_sentinel.provision.deployment import Setup
 
 ABOUT: Final = """\
 Generate a production deployment: a folder for each host, with a sentinel, the
@@ -18,7 +23,7 @@ servers, HAProxy, TLS certificates, ACL users, systemd units and an installer.
 It contacts no host. Running it again keeps all secrets."""
 EPILOG: Final = f"""\
 Examples:
-  {NAME} init shop 10.0.0.1 10.0.0.2 10.0.0.3
+  {NAME} init shop 10.0.0.1 10.0.0.2 10.0.0.3 --setup available
                                       write shop.toml and the folder shop/
   {NAME} init shop.toml --plan show what an edit of the inventory changes
   {NAME} init shop --rotate app
@@ -45,6 +50,11 @@ def make_parser() -> access.Parser:
         default=[],
         help="all hosts, at least three; the first starts as master",
     )
+    add(
+        "--setup",
+        choices=("available", "durable"),
+        help="never refuse a write, or stop rather than lose a confirmed one (default: ask; in a script, durable)",
+    )
     add("--plan", action="store_true", help="show what would change, and write nothing")
     add("--renew", action="store_true", help="issue new certificates, even if they are not due yet")
     add(
@@ -58,6 +68,24 @@ def make_parser() -> access.Parser:
     return parser
 
 
+def _is_interactive() -> bool:
+    return sys.stdin is not None and sys.stdin.isatty() and sys.stdout.isatty()
+
+
+def _ask_for_setup(screen: Screen) -> Setup:
+    """Raises EOFError."""
+    from trio_sentinel.provision.summary import SETUPS
+
+    screen.say("Choose a set-up. You can change it later, without downtime.", "bold")
+    screen.facts(list(SETUPS.items()))
+    while True:
+        answer = input("available or durable? [available] ").strip().lower()
+        for setup in SETUPS:
+            if setup.startswith(answer):
+                screen.say("")
+                return setup
+
+
 def init(words: Sequence[str]) -> int:
     """Run the words after ``init``; the exit status."""
     given = make_parser().parse_intermixed_args(words)
@@ -68,18 +96,29 @@ def init(words: Sequence[str]) -> int:
     from trio_sentinel.provision.deployment import Refused
 
     now, addresses = datetime.now(UTC), " ".join(given.addresses).replace(",", " ").split()
+    screen = Screen(plain_width(), rich_console(plain="NO_COLOR" in os.environ))
     try:
         with workspace.locked(workspace.locate(given.deployment)[1]):
             plan = workspace.make_plan(
-                given.deployment, addresses, now, rotate=given.rotate, retire=given.retire, renew=given.renew
+                given.deployment,
+                addresses,
+                now,
+                rotate=given.rotate,
+                retire=given.retire,
+                renew=given.renew,
+                setup=given.setup,
+                ask=partial(_ask_for_setup, screen) if _is_interactive() else None,
             )
             if not given.plan:
                 workspace.apply(plan)
     except Refused as error:
         print_error("\n".join(map(printable, str(error).split("\n"))))
         return 1
+    except (EOFError, KeyboardInterrupt):
+        print_error("\nInterrupted. Run the command again to complete it")
+        return 1
     except OSError as error:
         print_error(printable(f"{error.filename or given.deployment}: {error.strerror}"))
         return 1
-    summary.show(Screen(plain_width(), rich_console(plain="NO_COLOR" in os.environ)), plan, now, dry_run=given.plan)
+    summary.show(screen, plan, now, dry_run=given.plan)
     return 0

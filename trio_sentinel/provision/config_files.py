@@ -9,7 +9,7 @@ from typing import Final
 from trio_sentinel import haproxy
 from trio_sentinel.client import profile
 from trio_sentinel.model.values import Address, is_ip
-from trio_sentinel.provision import permissions
+from trio_sentinel.provision import permissions, sizing
 from trio_sentinel.provision.deployment import Deployment, Group, Master
 from trio_sentinel.provision.manifest import CA_FILE, CERT_FILE, ETC, KEY_FILE, SENTINEL_STATE, SERVER_STATE, server_acl
 from trio_sentinel.provision.permissions import GROUP_USERS, HAPROXY, OPERATOR, REPLICATION, SENTINEL, user_line
@@ -85,8 +85,7 @@ def server_conf(master: Master, host: str, vault: Vault) -> str:
         f"masteruser {REPLICATION}",
         f"masterauth {vault.secret(master, REPLICATION).current}",
         "appendonly yes",
-        "repl-backlog-size 64mb",
-        "repl-diskless-sync-delay 1",  # after a reboot of all hosts, writes wait for the first full sync
+        *sizing.defaults_for(master.server_config),
     ]
     if master.server_config:
         lines += ["", "# server_config in the inventory", *master.server_config]

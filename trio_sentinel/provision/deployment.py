@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from typing import Literal, TypeAlias
 
 from attrs import frozen
 
@@ -10,6 +11,8 @@ from trio_sentinel.errors import SentinelError
 from trio_sentinel.model.majorities import majority
 from trio_sentinel.model.values import Address
 from trio_sentinel.wire.conf.extras import Notify
+
+Setup: TypeAlias = Literal["available", "durable"]
 
 
 class Refused(SentinelError):
@@ -28,10 +31,18 @@ class Master:
     read_port: int
     """HAProxy's ports for the master and for the replicas."""
     durable: int
+    """How many replicas must confirm a write; 0 in the available set-up."""
+    is_setup_chosen: bool = True
+    """False if it is durable only because nobody has chosen."""
     down_after_ms: int
     server_config: tuple[str, ...]
     users: Mapping[str, str]
     """The users for applications, with their ACL rules on the servers."""
+
+    @property
+    def setup(self) -> Setup:
+        """The two differ only in durable mode."""
+        return "durable" if self.durable else "available"
 
     def runs_on(self, host: str) -> bool:
         """Whether `host` has one of its servers."""
@@ -75,3 +86,8 @@ class Deployment:
     def hosts(self) -> list[str]:
         """Those of all groups."""
         return [host for group in self.groups for host in group.hosts]
+
+    @property
+    def masters(self) -> list[Master]:
+        """Those of all groups."""
+        return [master for group in self.groups for master in group.masters]

@@ -14,7 +14,7 @@ from trio_sentinel.haproxy import CHECK_PORT, HTTP_PORT
 from trio_sentinel.model.reasons.hosts import fault_of
 from trio_sentinel.model.values import Address, canonical_ip, is_loopback
 from trio_sentinel.provision import permissions
-from trio_sentinel.provision.deployment import Deployment, Group, Master, Refused
+from trio_sentinel.provision.deployment import Deployment, Group, Master, Refused, Setup
 from trio_sentinel.wire.conf.extras import Notify, unusable_urls
 from trio_sentinel.wire.lexer import Unbalanced, split_line
 from trio_sentinel.wire.toml_files import Invalid, as_struct, parse_toml
@@ -55,7 +55,8 @@ class MasterEntry(Struct, kw_only=True):
     port: Port = 6379
     write_port: Port | None = None
     read_port: Port | None = None
-    durable: Annotated[int, Meta(ge=0)] = 1
+    setup: Setup | None = None
+    durable: Annotated[int, Meta(ge=0)] | None = None
     down_after_ms: Annotated[int, Meta(ge=1000, le=3_600_000)] = 5000
     server_config: tuple[str, ...] = ()
     users: dict[str, str] = {}
@@ -74,13 +75,24 @@ class Inventory(Struct, kw_only=True):
     notify: Notify | None = None
 
 
-def simple_inventory(name: str, hosts: Sequence[str]) -> bytes:
-    """The inventory of one master with a server on each host."""
+def confirmations_for(setup: Setup | None, servers: int) -> int:
+    """The default of ``durable``. Five servers survive the loss of two only if two replicas have each write. Without
+    a set-up it stays 1, because applications that send ``WAIT 1`` would not be protected by a higher number."""
+    if setup == "available":
+        return 0
+    return 2 if setup == "durable" and servers >= 5 else 1
+
+
+def simple_inventory(name: str, hosts: Sequence[str], durable: int | None = None) -> bytes:
+    """The inventory of one master with a server on each host. It states `durable`, so that adding hosts does not change
+    what applications must wait for. With None it has no set-up, as versions up to 0.2.0 wrote it."""
+    choice = 'setup = "available"\n' if durable == 0 else f'setup = "durable"\ndurable = {durable}\n'
     return (
         f"# After a change, run: trio-sentinel init {name}.toml\n"
         "# All settings are in docs/inventory.md. Secrets are in the folder next to this file.\n"
         f"hosts = {json.dumps(list(hosts))}\n\n"
         f"[masters.{json.dumps(name) if '.' in name else name}]\n"
+        f"{'' if durable is None else choice}"
     ).encode()
 
 
@@ -221,11 +233,7 @@ def _master(name: str, entry: MasterEntry, hosts: Sequence[str]) -> Master:
         raise Refused(f"{key}.servers lists {stranger}, which is not one of the hosts of its group")
     if len(servers) < 2:
         raise Refused(f"{key}.servers needs at least two hosts: a master and a replica")
-    if entry.durable and len(servers) < entry.durable + 2:
-        raise Refused(
-            f"{name} has {len(servers)} servers. With durable = {entry.durable} it needs {entry.durable + 2}, or "
-            f"writes stop when one fails. Add a server, or set {key}.durable = {len(servers) - 2}"
-        )
+    durable = _confirmations(name, entry, len(servers))
     for line in entry.server_config:
         if (directive := _first_word(line, f"{key}.server_config")) and MANAGED.fullmatch(directive):
             raise Refused(f"Remove '{directive}' from {key}.server_config: init manages that setting")
@@ -241,11 +249,26 @@ def _master(name: str, entry: MasterEntry, hosts: Sequence[str]) -> Master:
         port=entry.port,
         write_port=write_port,
         read_port=read_port,
-        durable=entry.durable,
+        durable=durable,
+        is_setup_chosen=entry.setup is not None or not durable,
         down_after_ms=entry.down_after_ms,
         server_config=entry.server_config,
         users={permissions.APP: permissions.APP_ON_SERVERS, **entry.users},
     )
+
+
+def _confirmations(name: str, entry: MasterEntry, servers: int) -> int:
+    key = f"masters.{name}"
+    durable = confirmations_for(entry.setup, servers) if entry.durable is None else entry.durable
+    if entry.setup is not None and (entry.setup == "durable") != (durable > 0):
+        raise Refused(f'{key}.setup is "{entry.setup}", which contradicts durable = {durable}. Remove that line')
+    if durable and servers < durable + 2:
+        fewer = f"durable = {servers - 2}" if servers > 2 else 'setup = "available"'
+        raise Refused(
+            f"{name} has {servers} servers. With durable = {durable} it needs {durable + 2}, or writes stop when one "
+            f"fails. Add a server, or set {key}.{fewer}"
+        )
+    return durable
 
 
 def _first_word(line: str, key: str) -> str:

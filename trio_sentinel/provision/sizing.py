@@ -5,7 +5,11 @@ They change only at powers of two, so the chart can look them up in a table that
 
 from __future__ import annotations
 
+import re
+from collections.abc import Iterable
 from typing import Final
+
+from trio_sentinel.wire.lexer import split_line
 
 MB: Final = 2**20
 STEPS: Final = tuple(2**power * MB for power in range(6, 18))
@@ -16,6 +20,19 @@ ASSUMED_LIMIT: Final = 2048 * MB
 WITH_APPEND_ONLY_FILE: Final = ("save 3600 1", "shutdown-on-sigterm nosave")
 """No start reads the dump of such a server, and each dump costs a fork and seconds for every GB. One an hour keeps
 ``dump.rdb`` usable for backups that copy it. Leave both out if the user has `save` rules, because these add up."""
+_UNITS: Final = {"": 1, "b": 1, "k": 10**3, "kb": 2**10, "m": 10**6, "mb": 2**20, "g": 10**9, "gb": 2**30}
+
+
+def defaults_for(configuration: Iterable[str]) -> list[str]:
+    """The lines to put before the user's own `configuration`, for a server that has an append-only file by default."""
+    split = (split_line(line.lower().encode()) for line in configuration)
+    given = {words[0]: b" ".join(words[1:]).decode(errors="replace") for words in split if words}
+    found = re.fullmatch(r"([0-9]{1,20})([a-z]*)", given.get(b"maxmemory", ""))
+    lines = replication_settings(int(found[1]) * _UNITS.get(found[2], 0) if found else None)
+    # An included file may turn the append-only file off, and then the dump at a stop is all that there is.
+    if given.keys().isdisjoint((b"save", b"include")) and given.get(b"appendonly", "yes") == "yes":
+        lines += WITH_APPEND_ONLY_FILE
+    return lines
 
 
 def replication_settings(maxmemory: int | None) -> list[str]:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import shlex
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from datetime import datetime
 from pathlib import Path
 from typing import Final
@@ -11,7 +11,7 @@ from typing import Final
 from trio_sentinel.model.values import Address
 from trio_sentinel.provision import config_files, manifest, release, vault
 from trio_sentinel.provision.contents import CA_CERTIFICATE, PASSWORDS, host_folder
-from trio_sentinel.provision.deployment import Group, Master
+from trio_sentinel.provision.deployment import Group, Master, Setup
 from trio_sentinel.provision.permissions import APP
 from trio_sentinel.provision.workspace import VAULT, Plan
 from trio_sentinel.terminal import Screen, counted
@@ -21,10 +21,16 @@ SHORT_NAMES: Final = {
     manifest.CERT_FILE: "a new certificate",
     **dict.fromkeys((manifest.KEY_FILE, manifest.MANIFEST, "install.sh", release.REQUIREMENTS), ""),
 }
-DURABLE_MODE: Final = (
-    "A write that WAIT has confirmed survives a failover. The cost: a master without enough replicas refuses writes, "
-    "and replacing an unreachable master takes a few seconds longer."
-)
+SETUPS: Final[Mapping[Setup, str]] = {
+    "available": (
+        "The master never refuses a write for lack of replicas. The cost: a failover can lose the last writes, and a "
+        "partition those of several seconds."
+    ),
+    "durable": (
+        "A write that WAIT has confirmed survives a failover; other writes are not protected. The cost: a master "
+        "without enough replicas refuses writes, which makes some job workers exit, and recovery can take longer."
+    ),
+}
 SALVAGE: Final = (
     "Writes that a failover would discard are saved first. The cost: up to "
     f"{config_files.SALVAGE_MB // 1024} GB of disk for each sentinel and each server, with user data in it."
@@ -46,11 +52,13 @@ def show(screen: Screen, plan: Plan, now: datetime, *, dry_run: bool) -> None:
         screen.say(f"{verb} {inventory}{plan.folder}/", "bold")
         screen.facts(list(_changes(plan, changed)))
     if dry_run:
+        _suggest_choice(screen, plan)
         screen.say("\nNo file was changed. To apply this plan, run the command without --plan.")
         return
     if plan.before is None:
         _heading(screen, "Enabled features and their trade-offs")
         screen.facts(list(_costs(plan)))
+    _suggest_choice(screen, plan)
     for group in plan.deployment.groups:
         for master in group.masters:
             if plan.before is None or not changed or _clients_affected(plan, group, master):
@@ -114,6 +122,8 @@ def _changes(plan: Plan, changed: Sequence[str]) -> Iterator[tuple[str, str]]:
         yield manifest.PROFILE, "the client profile for status, switchover and so on"
         yield VAULT, "all secrets and the CA's key: back it up"
         return
+    for master in plan.deployment.masters:
+        yield f"set-up of {master.name}", f"durable, with WAIT {master.durable}" if master.durable else master.setup
     for name in sorted(plan.before.masters.keys() - plan.vault.masters.keys()):
         yield (
             f"master {name}",
@@ -126,9 +136,19 @@ def _changes(plan: Plan, changed: Sequence[str]) -> Iterator[tuple[str, str]]:
     yield VAULT, f"retired the old secret of {', '.join(retired)}" if retired else "all other secrets are kept"
 
 
+def _suggest_choice(screen: Screen, plan: Plan) -> None:
+    if names := [master.name for master in plan.deployment.masters if not master.is_setup_chosen]:
+        _heading(screen, "Choose a set-up")
+        screen.note(
+            f"None was chosen for {', '.join(names)}, so it is durable. If your applications do not send WAIT, the "
+            'available one suits them better. Write setup = "available" or "durable" in the master\'s table, or run:'
+        )
+        screen.say(f"  trio-sentinel init {_quoted(plan.inventory)} --setup available")
+
+
 def _costs(plan: Plan) -> Iterator[tuple[str, str]]:
-    if any(master.durable for group in plan.deployment.groups for master in group.masters):
-        yield "durable mode", DURABLE_MODE
+    for setup in sorted({master.setup for master in plan.deployment.masters}):
+        yield f"{setup} set-up", SETUPS[setup]
     yield "salvage", SALVAGE
     yield "crash detection", CRASH_DETECTION
     expiry = min(record.pair.expires for record in plan.vault.hosts.values())

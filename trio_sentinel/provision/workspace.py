@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import fcntl
 import os
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from datetime import datetime
 from pathlib import Path
@@ -17,12 +17,13 @@ from trio_sentinel.files import read_small
 from trio_sentinel.model.values import is_ip
 from trio_sentinel.provision import contents, vault
 from trio_sentinel.provision.atomic import write_file
-from trio_sentinel.provision.deployment import Deployment, Refused
+from trio_sentinel.provision.deployment import Deployment, Refused, Setup
 from trio_sentinel.provision.inventory import (
     MIN_HOSTS,
     Inventory,
     MasterEntry,
     check_name,
+    confirmations_for,
     deployment_of,
     read_inventory,
     simple_inventory,
@@ -83,10 +84,13 @@ def make_plan(
     rotate: Sequence[str] = (),
     retire: bool = False,
     renew: bool = False,
+    setup: Setup | None = None,
+    ask: Callable[[], Setup] | None = None,
 ) -> Plan:
-    """Work out all files, and write none. Raises Refused and OSError."""
+    """Work out all files, and write none. `ask` chooses the set-up of a new inventory if `setup` does not. Raises
+    Refused and OSError."""
     inventory, folder = locate(argument)
-    deployment, new_inventory = _deployment(inventory, folder.name, addresses)
+    deployment, new_inventory = _deployment(inventory, folder.name, addresses, setup, ask)
     before = _read_vault(folder)
     if before is None and (rotate or retire or renew):
         raise Refused(f"There are no secrets in {folder} yet. Run this in the directory where you first ran init")
@@ -134,29 +138,49 @@ def _content(path: Path) -> bytes | None:
         return None
 
 
-def _deployment(inventory: Path, name: str, addresses: Sequence[str]) -> tuple[Deployment, bytes | None]:
-    """With it, the new content of the inventory if `addresses` change it."""
+def _deployment(
+    inventory: Path, name: str, addresses: Sequence[str], setup: Setup | None, ask: Callable[[], Setup] | None
+) -> tuple[Deployment, bytes | None]:
+    """With it, the new content of the inventory if `addresses` or `setup` change it."""
     content = _content(inventory)
-    if not addresses:
-        if content is None and (other := inventory.with_name(name)).is_file():
-            raise Refused(f"{other} is not an inventory. Write one in TOML (docs/inventory.md), and name it NAME.toml")
-        if content is None:
-            example = f"trio-sentinel init {name} 10.0.0.1 10.0.0.2 10.0.0.3"
-            raise Refused(f"There is no inventory {inventory}. To create one, list the hosts:\n{example}")
-        return read_inventory(content, str(inventory)), None
-    if content is not None and len(addresses) < MIN_HOSTS:
+    if content is None:
+        return _create(inventory, name, addresses, setup, ask)
+    if 0 < len(addresses) < MIN_HOSTS:
         raise Refused(f"List all hosts, at least three, including those that are in {inventory} already")
-    given = deployment_of(Inventory(hosts=tuple(addresses), masters={name: MasterEntry()}))
-    if content is not None:
-        known = read_inventory(content, str(inventory))
-        if set(known.hosts) == set(given.hosts):
+    known = read_inventory(content, str(inventory))
+    hosts = _with_defaults(name, addresses).hosts if addresses else known.hosts
+    masters = known.masters
+    has_hosts, has_setup = set(hosts) == set(known.hosts), all(setup in (None, one.setup) for one in masters)
+    stated = masters[0].durable if masters[0].is_setup_chosen else None
+    if content != simple_inventory(name, known.hosts, stated):  # rewriting it would lose the edits
+        if has_hosts and has_setup:
             return known, None
-        if content != simple_inventory(name, known.hosts):
-            raise Refused(
-                f"{inventory} was edited and has other hosts. Change them there, and run:\n"
-                f"trio-sentinel init {inventory}"
-            )
-    return given, simple_inventory(name, given.hosts)
+        edit = f'Write setup = "{setup}" in each table [masters.NAME]' if has_hosts else "Change the hosts there"
+        raise Refused(
+            f"{inventory} was edited, so init does not rewrite it. {edit}, and run:\ntrio-sentinel init {inventory}"
+        )
+    if setup is not None:
+        stated = masters[0].durable if has_setup else confirmations_for(setup, len(hosts))
+    wanted = simple_inventory(name, known.hosts if has_hosts else hosts, stated)
+    return read_inventory(wanted, str(inventory)), None if wanted == content else wanted
+
+
+def _create(
+    inventory: Path, name: str, addresses: Sequence[str], setup: Setup | None, ask: Callable[[], Setup] | None
+) -> tuple[Deployment, bytes]:
+    if not addresses:
+        if (other := inventory.with_name(name)).is_file():
+            raise Refused(f"{other} is not an inventory. Write one in TOML (docs/inventory.md), and name it NAME.toml")
+        example = f"trio-sentinel init {name} 10.0.0.1 10.0.0.2 10.0.0.3"
+        raise Refused(f"There is no inventory {inventory}. To create one, list the hosts:\n{example}")
+    unchosen = _with_defaults(name, addresses)
+    setup = setup or (ask() if ask else None)
+    content = simple_inventory(name, unchosen.hosts, confirmations_for(setup, len(unchosen.hosts)))
+    return read_inventory(content, str(inventory)) if setup else unchosen, content
+
+
+def _with_defaults(name: str, addresses: Sequence[str]) -> Deployment:
+    return deployment_of(Inventory(hosts=tuple(addresses), masters={name: MasterEntry()}))
 
 
 def _read_vault(folder: Path) -> Vault | None:

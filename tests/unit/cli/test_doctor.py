@@ -143,6 +143,23 @@ def test_a_backlog_for_less_than_ten_seconds_of_writes_is_a_warning() -> None:
     assert (found.level, "at least 39mb" in found.hint) == ("warning", True)
 
 
+@pytest.mark.parametrize(
+    ("limits", "snapshot_s", "needed"),
+    [
+        ("268435456 67108864 60", 10, None),
+        ("268435456 67108864 60", 42, 481),  # over the soft limit for 62 s
+        ("268435456 0 0", 42, None),
+        ("268435456 0 0", 50, 573),
+        ("0 0 0", 3600, None),
+    ],
+)
+def test_a_resynchronisation_that_would_overflow_the_buffer_is_a_warning(limits, snapshot_s, needed) -> None:
+    config = {"client-output-buffer-limit": f"normal 1 1 1 slave {limits} pubsub 1 1 1"}
+    servers = [evolve(MASTER, config=config), evolve(REPLICA, config=None, snapshot_s=snapshot_s)]
+    hints = [one.hint.split()[3] for one in preflight.about_output_buffers(MM, servers, 3_000_000)]
+    assert hints == ([f"{needed}mb"] if needed else [])
+
+
 def test_the_master_under_another_address_is_no_second_master() -> None:
     master = evolve(MASTER, reading=InfoReading(role=Role.MASTER, run_id="1" * 40))
     assert preflight.without_mirrors([master, REPLICA, evolve(master, address=C)]) == ([master, REPLICA], [C])

@@ -19,7 +19,8 @@ from trio_sentinel.provision.server_settings import Settings, lines_of
 
 HOSTS = ("10.0.0.1", "10.0.0.2", "10.0.0.3", "10.0.0.4")
 FOLDER = Path("shop/hosts/10.0.0.1")
-SETTABLE = Settings(release="", values=dict.fromkeys(("maxmemory", "appendonly", "repl-backlog-size"), "0"))
+NAMES = "maxmemory appendonly repl-backlog-size client-output-buffer-limit save shutdown-on-sigterm"
+SETTABLE = Settings(release="", values=dict.fromkeys(NAMES.split(), "0"))
 
 
 def tried(program: str = "/bin/sh") -> list[Service]:

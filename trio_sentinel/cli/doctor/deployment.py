@@ -118,6 +118,7 @@ async def _about_master(
     found += preflight.about_limits(known, durable=durable > 0)
     found += preflight.about_silent_links(known)
     found += preflight.about_backlog(master, known, rate)
+    found += preflight.about_output_buffers(master, known, rate)
     found += await about_files(master.name, known, durable=durable > 0)
     found += await about_inventory(Path(checked.path).parent, master.name, known, login)
     found += preflight.about_durable_mode(master, known, durable) if durable else ()

@@ -24,7 +24,7 @@ from trio_sentinel.client.connection import (
     denial,
     open_connection,
 )
-from trio_sentinel.model.diagnosis.preflight import NO_INFO, Login, Server
+from trio_sentinel.model.diagnosis.preflight import NO_INFO, OUTPUT_BUFFER_LIMIT, Login, Server
 from trio_sentinel.model.reasons.reason import Code
 from trio_sentinel.model.records.profile import Profile, read_profile
 from trio_sentinel.model.settings import MasterSettings
@@ -64,8 +64,10 @@ ASKED: Final = (
     "appendonly",
     "repl-diskless-sync",
     "repl-diskless-sync-delay",
+    OUTPUT_BUFFER_LIMIT,
     marker.TITLE_SETTING,
 )
+SNAPSHOT_TIMES: Final = ("rdb_last_bgsave_time_sec", "rdb_current_bgsave_time_sec", "aof_last_rewrite_time_sec")
 HELLOS_S: Final = 2.5
 """Each sentinel says hello every two seconds."""
 MAX_HELLOS: Final = 10_000
@@ -107,6 +109,7 @@ async def ask_server(
         config_file=facts.get("config_file", ""),
         executable=facts.get("executable", ""),
         process_id=number(facts, "process_id"),
+        snapshot_s=max(0, *(number(facts, name) for name in SNAPSHOT_TIMES)),
     )
     return server if reader is None else await _read_as(reader, server, settings)
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+import re
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Final, Literal, TypeAlias
 
@@ -28,6 +29,8 @@ Login: TypeAlias = tuple[str | None, str | None]
 NO_INFO: Final = InfoReading()
 BACKLOG_S: Final = 10
 """The backlog should hold the writes of this many seconds. The advice is twice that, because the rate varies."""
+OUTPUT_BUFFER_LIMIT: Final = "client-output-buffer-limit"
+_REPLICA_LIMITS: Final = re.compile(r"(?:slave|replica) ([0-9]{1,20}) ([0-9]{1,20}) ([0-9]{1,20})")
 SWITCHOVER_NEEDS: Final = ("FAILOVER", "CLIENT PAUSE", "CLIENT UNPAUSE")
 SALVAGE_NEEDS: Final = ("PSYNC", "CLIENT PAUSE", "CLIENT UNPAUSE")
 
@@ -54,6 +57,8 @@ class Server:
     config_file: str = ""
     executable: str = ""
     process_id: int = 0
+    snapshot_s: int = 0
+    """How long its latest snapshots took, for a replica, a dump or an append-only file."""
 
     @property
     def is_master(self) -> bool:
@@ -261,6 +266,31 @@ def about_backlog(master: MasterSnapshot, servers: Sequence[Server], rate: float
             needed=math.ceil(2 * rate * BACKLOG_S / 2**20),
         )
         yield finding("warning", master.name, reason)
+
+
+def about_output_buffers(master: MasterSnapshot, servers: Sequence[Server], rate: float) -> Iterator[Finding]:
+    """Whether a full resynchronisation could finish. The master buffers all writes until the replica has loaded its
+    snapshot. Servers report only how long they took to write one; loading it takes no longer."""
+    seconds = 2 * max((one.snapshot_s for one in servers), default=0)
+    if small := [one.address for one in servers if _drops_replica(one, rate, seconds)]:
+        reason = because(
+            Code.SMALL_OUTPUT_BUFFER,
+            seconds=seconds,
+            rate=size(int(rate)),
+            addresses=", ".join(map(str, small)),
+            needed=max(256, math.ceil(2 * rate * seconds / 2**20)),
+        )
+        yield finding("warning", master.name, reason)
+
+
+def _drops_replica(server: Server, rate: float, seconds: int) -> bool:
+    found = _REPLICA_LIMITS.search((server.config or {}).get(OUTPUT_BUFFER_LIMIT, ""))
+    if found is None:
+        return False
+    hard, soft, soft_s = map(int, found.groups())
+    if hard and (version := server.profile.version) is not None and version.release >= (7, 0):
+        hard = max(hard, server.reading.backlog_bytes or 0)  # replicas share the backlog's memory
+    return 0 < hard < rate * seconds or 0 < soft < rate * (seconds - soft_s)
 
 
 def about_zones(

@@ -656,6 +656,10 @@ class Code(enum.Enum):
         "At the current {rate} of writes a second, the replication backlog lasts only {seconds} s on {addresses}. "
         "After a longer interruption, replicas need a full resynchronisation",
         "Set repl-backlog-size to at least {needed}mb on every server")
+    SMALL_OUTPUT_BUFFER = ("small-output-buffer",
+        "A full resynchronisation may never finish. By the last snapshot it takes about {seconds} s, and the current "
+        "{rate} of writes a second would exceed the replicas' output buffer limit on {addresses}",
+        "Set client-output-buffer-limit replica {needed}mb 0 0 on every server, and leave that much memory free")
     DECLARED_TWICE = ("declared-twice",
         "It may not start again: CONFIG REWRITE copies {lines} into {file}, and the server exits if an included file "
         "or its command line declares the same",

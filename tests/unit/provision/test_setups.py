@@ -1,0 +1,98 @@
+"""The choice between the two set-ups, and the server settings that follow from the memory limit."""
+
+from __future__ import annotations
+
+import tomllib
+from pathlib import Path
+
+import pytest
+
+from trio_sentinel.provision import sizing
+
+FIVE = tuple(f"10.0.0.{n}" for n in range(1, 6))
+THREE = FIVE[:3]
+HINT = "--setup available"
+OF_0_2_0 = """\
+# After a change, run: trio-sentinel init shop.toml
+# All settings are in docs/inventory.md. Secrets are in the folder next to this file.
+hosts = ["10.0.0.1", "10.0.0.2", "10.0.0.3"]
+
+[masters.shop]
+"""
+
+
+def confirmations() -> int:
+    return tomllib.loads(Path("shop/hosts/10.0.0.1/sentinel.toml").read_text())["durable"]["shop"]
+
+
+def stated() -> str | None:
+    return tomllib.loads(Path("shop.toml").read_text())["masters"]["shop"].get("setup")
+
+
+@pytest.mark.parametrize(
+    ("hosts", "setup", "expected"),
+    [(THREE, "available", 0), (THREE, "durable", 1), (FIVE, "durable", 2), (THREE, None, 1), (FIVE, None, 1)],
+)
+def test_every_new_inventory_states_its_setup(init, hosts, setup, expected) -> None:
+    _, output = init("shop", *hosts, *(["--setup", setup] if setup else []))
+    assert (confirmations(), stated(), HINT in output) == (expected, setup or "durable", setup is None)
+    assert "Nothing has changed" in init("shop", *hosts)[1]
+
+
+@pytest.mark.parametrize(("answers", "expected"), [([""], 0), (["yes", " Durable"], 1), (["a"], 0), ([], None)])
+def test_a_terminal_is_asked_once(init, monkeypatch, answers, expected) -> None:
+    def answer(prompt: str) -> str:
+        if not answers:
+            raise EOFError
+        return answers.pop(0)
+
+    monkeypatch.setattr("builtins.input", answer)
+    monkeypatch.setattr("trio_sentinel.cli.init._is_interactive", lambda: True)
+    status, _ = init("shop", *THREE)
+    if expected is None:
+        assert (status, list(Path().iterdir())) == (1, [])
+    else:
+        assert (init("shop", *FIVE)[0], confirmations()) == (0, expected)
+
+
+def test_an_inventory_without_a_setup_stays_as_it_is_until_one_is_chosen(init) -> None:
+    Path("shop.toml").write_text(OF_0_2_0)
+    for words in ((), ("--plan",), FIVE):
+        assert HINT in init("shop", *words)[1]
+        assert (confirmations(), stated()) == (1, None)
+    assert HINT not in init("shop", "--setup", "durable")[1]
+    assert (confirmations(), stated()) == (1, "durable")  # its applications send WAIT 1
+
+
+def test_the_option_changes_the_setup_unless_the_inventory_was_edited(init) -> None:
+    init("shop", *FIVE, "--setup", "available")
+    assert "set-up of shop durable, with WAIT 2" in init("shop", "--setup", "durable")[1]
+    assert (init("shop", "--setup", "available")[0], confirmations()) == (0, 0)
+    edited = Path("shop.toml").read_text() + "down_after_ms = 2000\n"
+    Path("shop.toml").write_text(edited)
+    assert init("shop", "--setup", "available")[0] == 0
+    status, output = init("shop", "--setup", "durable")
+    assert (status, 'Write setup = "durable"' in output, Path("shop.toml").read_text()) == (1, True, edited)
+
+
+@pytest.mark.parametrize(
+    ("lines", "backlog", "buffer"),
+    [
+        ([], 64, 1024),
+        (["maxmemory 0"], 64, 1024),
+        (["maxmemory 100mb"], 8, 256),
+        (["maxmemory 1gb"], 64, 512),
+        (["maxmemory 1gb", 'MaxMemory "16GB"'], 512, 8192),
+        (["maxmemory 17179869184", "maxmemory-samples 10"], 512, 8192),
+        (["maxmemory 900g"], 1024, 65536),
+    ],
+)
+def test_buffers_follow_the_memory_limit(lines, backlog, buffer) -> None:
+    expected = {f"repl-backlog-size {backlog}mb", f"client-output-buffer-limit replica {buffer}mb 0 0"}
+    assert expected <= set(sizing.defaults_for(lines))
+
+
+@pytest.mark.parametrize("line", ["save 60 1", 'save ""', "include /etc/more.conf", "appendonly no", "AppendOnly 'No'"])
+def test_dumps_are_left_alone_where_the_user_relies_on_them(line: str) -> None:
+    assert set(sizing.WITH_APPEND_ONLY_FILE) <= set(sizing.defaults_for(["appendonly yes"]))
+    assert set(sizing.WITH_APPEND_ONLY_FILE).isdisjoint(sizing.defaults_for([line]))
