@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import Final
 
 from trio_sentinel.adapters.system import VERSION
+from trio_sentinel.provision import sizing
 
 CHART: Final = Path(__file__).parents[2] / "docs" / "deploy" / "helm"
 MANIFEST: Final = ("--namespace", "default", "--kube-version", "1.34.0", "--set", "auth.existingSecret=shop")
@@ -29,12 +30,23 @@ def with_version(path: Path) -> str:
     return text
 
 
+def sizing_table() -> str:
+    """What ``sizing.json`` should contain."""
+    table = {
+        "assumedLimit": sizing.ASSUMED_LIMIT,
+        "withAppendOnlyFile": sizing.WITH_APPEND_ONLY_FILE,
+        "steps": [{"limit": step, "settings": sizing.replication_settings(step)} for step in sizing.STEPS],
+    }
+    return json.dumps(table, indent=1) + "\n"
+
+
 def main() -> None:
-    """Write the version, ``defaults.json`` and ``manifest.yaml``."""
+    """Write the version, ``sizing.json``, ``defaults.json`` and ``manifest.yaml``."""
     import yaml
 
     for path in VERSION_FOLLOWS:
         path.write_text(with_version(path))
+    (CHART / "sizing.json").write_text(sizing_table())
     values = yaml.safe_load((CHART / "values.yaml").read_text())
     (CHART / "defaults.json").write_text(json.dumps(values, indent=1) + "\n")
     manifest = subprocess.check_output(["helm", "template", "shop", CHART, *MANIFEST], text=True)

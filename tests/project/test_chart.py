@@ -13,8 +13,9 @@ from typing import Any, Final
 
 import pytest
 
-from tests.project.chart_files import CHART, MANIFEST, VERSION_FOLLOWS, with_version
+from tests.project.chart_files import CHART, MANIFEST, VERSION_FOLLOWS, sizing_table, with_version
 from tests.project.test_deploy import OLDEST_KUBERNETES, ROOT, said
+from trio_sentinel.provision.sizing import WITH_APPEND_ONLY_FILE, replication_settings
 from trio_sentinel.wire.conf.extras import load_extras
 
 yaml = pytest.importorskip("yaml", reason="left out: PyYAML is not installed (pip install '.[dev]')")
@@ -36,6 +37,8 @@ HARDLY_ANYTHING: Final = (
     *("--set", "auth.enabled=false", "--set", "persistence.enabled=false"),
     *("--set", "podDisruptionBudget.enabled=false"),
 )
+REUSED: Final = "durability.enabled=true,durability.confirmations=1"
+"""The defaults of the chart without ``setup``, which ``helm upgrade --reuse-values`` passes on."""
 
 
 def helm(*words: str) -> tuple[int, str]:
@@ -113,18 +116,76 @@ def test_all_that_the_chart_can_make_follows_the_schemas_of_kubernetes(options: 
 
 
 @pytest.mark.parametrize(
-    ("values", "confirmations"), [("replicas=3", 1), ("replicas=2", 0), ("durability.enabled=false", 0)]
+    ("values", "confirmations"),
+    [
+        ("replicas=3", 1),
+        ("replicas=5", 1),
+        ("replicas=2", 0),
+        ("durability.enabled=false", 0),
+        ("setup=available", 0),
+        (f"setup=available,{REUSED}", 0),
+        ("setup=durable,replicas=4", 1),
+        ("setup=durable,replicas=5", 2),
+        (f"setup=durable,replicas=5,{REUSED}", 1),
+    ],
 )
-def test_three_servers_are_durable_by_default(values: str, confirmations: int) -> None:
-    files = named(rendered("--set", values, "--set", "sentinel.extras=log_format = 'json'"), "ConfigMap")["data"]
+def test_the_values_choose_durable_mode_and_salvage_is_always_on(values: str, confirmations: int) -> None:
+    documents = rendered("--set", values, "--set", "sentinel.extras=log_format = 'json'")
+    files = named(documents, "ConfigMap")["data"]
     extras = load_extras(files["sentinel.toml"].encode(), path="sentinel.toml")
-    assert (extras.durable, extras.salvage is not None) == ({"mymaster": confirmations}, bool(confirmations))
+    assert (extras.durable, extras.salvage is not None) == ({"mymaster": confirmations}, True)
+    assert "--salvage-dir=/data/salvage" in pod(documents, "server")["spec"]["containers"][0]["args"]
     assert extras.log_format == "json"
     assert "appendonly yes" in files["valkey.conf"].splitlines()
 
 
-def test_scaling_restarts_no_server() -> None:
-    assert pod(rendered(*MANIFEST, "--set", "replicas=1"), "server") == pod(manifest(), "server")
+def test_scaling_or_changing_the_setup_restarts_no_server() -> None:
+    assert pod(rendered(*MANIFEST, "--set", "replicas=1,setup=available"), "server") == pod(manifest(), "server")
+
+
+def test_the_chart_has_the_sizes_of_init() -> None:
+    """If not: ``python -m tests.project.chart_files``."""
+    assert (CHART / "sizing.json").read_text() == sizing_table()
+
+
+def test_the_server_settings_follow_the_memory_limit_the_files_and_the_image(tmp_path: Path) -> None:
+    def case(configuration: str = "", memory: object = None, image: str = "valkey/valkey:9.1") -> dict[str, object]:
+        return {
+            "configuration": configuration,
+            "resources": {"limits": {"memory": memory}} if memory else None,
+            "serverImage": dict(zip(("repository", "tag"), image.split(":"), strict=True)),
+        }
+
+    gb, both, hourly = 2**30, WITH_APPEND_ONLY_FILE, ("save 3600 1",)
+    cases = [
+        (case(), None, both),
+        (case("maxmemory 1mb"), 2**20, both),
+        (case("maxmemory 8g", "1Gi"), 8 * 10**9, both),
+        (case('maxmemory 1gb\r\n  MaxMemory\t"8GB" \r\n# maxmemory 2gb\nmaxmemory-samples 5'), 8 * gb, both),
+        (case(f"maxmemory {16 * gb}"), 16 * gb, both),
+        (case("maxmemory 1000gb"), 1000 * gb, both),
+        (case("maxmemory 0", "16Gi"), 8 * gb, both),
+        *((case(memory=one), 8 * gb, both) for one in (16 * gb, "16384Mi", ".015625Ti", f"{16 * gb}000m", "17.2e9")),
+        *((case(memory=one), 8 * 10**9, both) for one in ("16G", "16000000k", "16E9", "+0.016T")),
+        *((case(one), None, ()) for one in ("appendonly no", "save 60 1", 'SAVE ""', "include /etc/more.conf")),
+        (case() | {"persistence": {"enabled": False}}, None, ()),
+        (case(image="library/redis:7.0-bookworm"), None, both),
+        *((case(image=one), None, hourly) for one in ("redis:6.2", "redis:bookworm", "ours/cache:7")),
+    ]
+    # One run of Helm renders them all.
+    shutil.copytree(CHART, chart := tmp_path / "chart")
+    (chart / "cases.json").write_text(json.dumps([values for values, _, _ in cases]))
+    (chart / "templates" / "cases.yaml").write_text(
+        'files: {{ range .Files.Get "cases.json" | fromJsonArray }}\n'
+        '{{ $root := dict "Files" $.Files "Values" (merge . (pick $.Values "tls" | deepCopy)) }}'
+        '{{ $_ := set . "persistence" (.persistence | default $.Values.persistence) }}'
+        '- {{ include "trio-sentinel.valkey.conf" $root | toJson }}{{ end }}'
+    )
+    status, output = helm("template", "shop", str(chart), "--show-only", "templates/cases.yaml")
+    assert status == 0, output
+    for (values, limit, further), file in zip(cases, yaml.safe_load(output)["files"], strict=True):
+        ours = "\n".join([*replication_settings(limit), *further])
+        assert file.endswith(f"\n{ours}\n{values['configuration']}"), values
 
 
 def test_readiness_takes_the_place_of_min_ready_seconds_where_kubernetes_ignores_it() -> None:
@@ -138,6 +199,11 @@ def test_readiness_takes_the_place_of_min_ready_seconds_where_kubernetes_ignores
     [
         ("sentinel.replicas=1", "Lower the quorum"),
         ("durability.confirmations=2", "replicas to 4"),
+        ("setup=durable,durability.enabled=false", "contradicts durability.enabled=false"),
+        ("setup=available,durability.enabled=true", "contradicts durability.enabled=true"),
+        ("setup=available,replicas=5,durability.confirmations=2", "contradicts durability.confirmations=2"),
+        ("setup=durable,sentinel.extras=[durable]", "would override setup"),
+        ("setup=durable,replicas=2", "needs three servers"),
         ("stopped=true,persistence.enabled=false", "would delete all data"),
         ("auth.aclUsers.app.permissions=+@read", "has no password"),
     ],

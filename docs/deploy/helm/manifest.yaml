@@ -72,6 +72,11 @@ data:
     dir /data
     protected-mode no
     appendonly yes
+    repl-backlog-size 64mb
+    client-output-buffer-limit replica 1024mb 0 0
+    repl-diskless-sync-delay 1
+    save 3600 1
+    shutdown-on-sigterm nosave
   sentinel.conf: |
     port 26379
     sentinel resolve-hostnames yes
@@ -407,7 +412,7 @@ metadata:
   # The next upgrade compares its values with these.
   annotations:
     trio-sentinel/replicas: "3"
-    trio-sentinel/pod-checksum: ad706aeb64857f5094994c2f3558caca59afa35938996fc9db275245143ffd51
+    trio-sentinel/pod-checksum: f826f59be601c84810293ebef348dcfa09e8108da829658d3a943f8c00cd9a6d
 spec:
   serviceName: shop-server
   replicas: 3
@@ -425,7 +430,7 @@ spec:
         app.kubernetes.io/instance: shop
         app.kubernetes.io/name: trio-sentinel
       annotations:
-        checksum/configuration: fe50924625e595fa9934b2691121be8819698cc9c41b3716834f5b5c9e2f005a
+        checksum/configuration: c618458c13c04ba0175b5030d5e7dba535e6087f04cc7f337c5e1c839d43c4f5
         checksum/passwords: c113db86db3308f75f0b91da49b4ae3331249b59fe78b0c9f08f9bab4ac1498f
         kubectl.kubernetes.io/default-container: server
     spec:
@@ -459,7 +464,7 @@ spec:
           topologyKey: topology.kubernetes.io/zone
           whenUnsatisfiable: ScheduleAnyway
       automountServiceAccountToken: false
-      terminationGracePeriodSeconds: 60
+      terminationGracePeriodSeconds: 600
       initContainers:
         - name: runtime
           image: "registry.example.com/trio-sentinel-runtime:0.2.0"
@@ -503,7 +508,7 @@ spec:
             - --sentinels=shop-sentinel:26379
             - --readiness-port=8379
             - --salvage-dir=/data/salvage
-            - --salvage-max-mb=1000
+            - --salvage-max-mb=1024
             - --
             - docker-entrypoint.sh
             - valkey-server

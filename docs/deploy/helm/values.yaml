@@ -13,23 +13,31 @@ serverImage:
 serverCommand: []
 imagePullSecrets: []
 
+# available: the master never refuses a write, and a failover can lose the latest ones.
+# durable: the master refuses writes rather than lose one that WAIT has confirmed. It needs three servers.
+# If this is empty, three servers or more run in durable mode, unless durability.enabled is false.
+setup: ""
+
 # The number of servers, including the master.
 replicas: 3
 # Stops all pods and keeps their volumes, for changes that cannot be rolled out one pod at a time.
 stopped: false
 
-# Additional lines for valkey.conf, such as "maxmemory 1gb".
+# Additional lines for valkey.conf, such as "maxmemory 1gb". They override the chart's own. The replication buffers are
+# sized from maxmemory, or else from half of resources.limits.memory.
 configuration: ""
 
 durability:
-  # Durable mode and salvage, with three servers or more. The master then refuses writes while it has no replica.
-  enabled: true
-  # The number of replicas that must confirm a write. Clients send WAIT with this number.
-  confirmations: 1
+  # false is the same as "setup: available". Prefer setup.
+  enabled: null
+  # W, the number of replicas that must confirm a write in durable mode. Clients send WAIT with this number.
+  # By default it is 2 with "setup: durable" and five servers or more, and otherwise 1.
+  confirmations: null
 
 persistence:
   # A volume for each server, with "appendonly yes".
   enabled: true
+  # Allow four times the size of the data.
   size: 8Gi
   # Empty for the cluster's default class.
   storageClass: ""
@@ -90,8 +98,9 @@ resources:
   limits: {}
 initResources:
   requests: {cpu: 50m, memory: 32Mi}
-# Must cover the switchover (up to 20 s), the server's wait for its replicas (up to 10 s) and its final save.
-terminationGracePeriodSeconds: 60
+# Must cover the switchover (up to 20 s), the server's wait for its replicas (up to 10 s), and a final save or a first
+# rewrite of the append-only file (about 15 s per GB). A pod that needs less stops sooner.
+terminationGracePeriodSeconds: 600
 # An update waits this long after a server is ready, because cluster DNS may return a pod's old address for 30 s.
 minReadySeconds: 35
 

@@ -15,6 +15,7 @@ protected-mode no
 {{- if .Values.persistence.enabled }}
 appendonly yes
 {{- end }}
+{{- include "trio-sentinel.sizedSettings" . }}
 {{ trim .Values.configuration }}
 {{- end -}}
 
@@ -57,18 +58,17 @@ tls-auth-clients {{ ternary "yes" "no" .authClients }}
 {{- $extras := .Values.sentinel.extras -}}
 {{- $topLevel := `(?m)^\s*log_format\s*=.*$` -}}
 {{- $master := quote .Values.sentinel.masterSet -}}
-{{- $durable := include "trio-sentinel.durable" . -}}
 {{- $tables := dict
   "detect" (printf "crash_after = %v" .Values.sentinel.crashAfterSeconds)
-  "durable" (printf "%s = %d" $master (ternary (int .Values.durability.confirmations) 0 (ne $durable "")))
+  "durable" (printf "%s = %s" $master (include "trio-sentinel.w" .))
   "expected" (printf "sentinels = %d\nservers = %d" (int .Values.sentinel.replicas) (int .Values.replicas))
   "http" (printf "listen = \"[::]:%d\"" (int .Values.metrics.port))
   "kubernetes" (printf "services = {%s = \"%s-master\"}" $master (include "trio-sentinel.name" .))
-  "salvage" (ternary "dir = \"/var/lib/trio-sentinel/salvage\"\nmax_mb = 32" "" (ne $durable ""))
+  "salvage" "dir = \"/var/lib/trio-sentinel/salvage\"\nmax_mb = 32"
 -}}
 {{ regexFind $topLevel $extras }}
 {{- range $table := list "kubernetes" "detect" "expected" "durable" "salvage" "http" }}
-{{- if and (get $tables $table) (not (regexMatch (printf `(?m)^\s*\[%s\]` $table) $extras)) }}
+{{- if not (regexMatch (printf `(?m)^\s*\[%s\]` $table) $extras) }}
 
 [{{ $table }}]
 {{ get $tables $table }}

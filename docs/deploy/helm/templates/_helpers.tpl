@@ -26,9 +26,21 @@ installed one, so values that were added since then are taken from defaults.json
 {{ include "trio-sentinel.name" . }}-server.{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}
 {{- end -}}
 
-{{/* Not empty in durable mode. */}}
-{{- define "trio-sentinel.durable" -}}
-{{- if and .Values.durability.enabled (ge (int .Values.replicas) 3) }}yes{{ end -}}
+{{/* W, the number of replicas that must confirm a write. It is 0 unless the sentinels run in durable mode. */}}
+{{- define "trio-sentinel.w" -}}
+{{- $servers := int .Values.replicas -}}
+{{- if or (eq .Values.setup "available") (eq (toString .Values.durability.enabled) "false") (lt $servers 3) -}}
+0
+{{- else -}}
+{{- .Values.durability.confirmations | default (and (eq .Values.setup "durable") (ge $servers 5) | ternary 2 1) | int -}}
+{{- end -}}
+{{- end -}}
+
+{{/* The bytes of a Kubernetes quantity, such as 1.5Gi, 500M or 2e9. */}}
+{{- define "trio-sentinel.bytes" -}}
+{{- $units := dict "" 1 "m" 1e-3 "k" 1e3 "M" 1e6 "G" 1e9 "T" 1e12 "P" 1e15 "E" 1e18 "Ki" 0x1p10 "Mi" 0x1p20 "Gi" 0x1p30 "Ti" 0x1p40 "Pi" 0x1p50 "Ei" 0x1p60 -}}
+{{- $unit := toString . | regexFind "[A-Za-z]*$" -}}
+{{- mulf (toString . | trimSuffix $unit) (get $units $unit | default 1) | ceil | int64 -}}
 {{- end -}}
 
 {{/* The next three take (list ROOT COMPONENT). */}}

@@ -56,7 +56,7 @@ spec:
         - {{ quote .Values.sentinel.masterSet }}
         - --sentinels={{ $name }}-sentinel:26379
         - --readiness-port=8379
-        {{- if and .Values.durability.enabled .Values.persistence.enabled }}
+        {{- if .Values.persistence.enabled }}
         - --salvage-dir=/data/salvage
         - --salvage-max-mb={{ include "trio-sentinel.salvageMb" .Values.persistence.size }}
         {{- end }}
@@ -128,8 +128,7 @@ spec:
 
 {{/* An eighth of a volume of this size, in MB. */}}
 {{- define "trio-sentinel.salvageMb" -}}
-{{- $mb := get (dict "M" 1 "G" 1000 "T" 1000000) (regexFind "[MGT]" .) | default 0 -}}
-{{- max 1 (divf (mulf (regexFind "^[0-9.]+" .) $mb) 8) -}}
+{{- max 1 (div (include "trio-sentinel.bytes" .) (mul 8 1024 1024)) -}}
 {{- end -}}
 
 {{- define "trio-sentinel.exporter" -}}

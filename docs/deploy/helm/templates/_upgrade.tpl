@@ -28,6 +28,8 @@ be able to connect and log in to each other. "helm template" and "helm rollback"
 {{- if and $live.server $live.sentinel $live.files -}}
   {{- include "trio-sentinel.checkImage" $live -}}
   {{- include "trio-sentinel.checkScale" $live -}}
+  {{- include "trio-sentinel.checkDump" $live -}}
+  {{- include "trio-sentinel.checkWait" $live -}}
   {{- if $running -}}
     {{- include "trio-sentinel.checkFence" $live -}}
     {{- include "trio-sentinel.checkConnections" $live -}}
@@ -70,6 +72,7 @@ be able to connect and log in to each other. "helm template" and "helm rollback"
   {{- include "trio-sentinel.refuse" (list (first .) "persistence.enabled cannot be changed in place. Install a new release and migrate the data to it (moving.md).") -}}
 {{- else if $claim -}}
   {{- $new := include "trio-sentinel.claim" $wanted | fromYaml -}}
+  {{- /* The API server normalises quantities: 1024Mi comes back as 1Gi. */ -}}
   {{- $isResized := ne (include "trio-sentinel.bytes" $claim.resources.requests.storage) (include "trio-sentinel.bytes" $wanted.size) -}}
   {{- if or $isResized (ne (toJson $claim.storageClassName) (toJson $new.storageClassName)) (ne (toJson $claim.accessModes) (toJson $new.accessModes)) -}}
     {{- include "trio-sentinel.refuse" (list (first .) (printf "Kubernetes cannot change the volumes of a StatefulSet (%s). These steps keep the pods running; a new storage class or access mode applies only to new volumes:" $key)
@@ -78,12 +81,6 @@ be able to connect and log in to each other. "helm template" and "helm rollback"
       "Repeat this upgrade, with no other change.") -}}
   {{- end -}}
 {{- end -}}
-{{- end -}}
-
-{{/* The API server normalises quantities: 1024Mi comes back as 1Gi. */}}
-{{- define "trio-sentinel.bytes" -}}
-{{- $units := dict "" 1 "k" 1e3 "M" 1e6 "G" 1e9 "T" 1e12 "Ki" 1024 "Mi" 1048576 "Gi" 1073741824 "Ti" 1099511627776 -}}
-{{- mulf (regexFind "^[0-9.]+" .) (get $units (regexFind "[A-Za-z]*$" .) | default 1) | ceil | int64 -}}
 {{- end -}}
 
 {{/* The master may be among the servers that are removed. Then one that stays must be able to take over. */}}
@@ -108,7 +105,7 @@ be able to connect and log in to each other. "helm template" and "helm rollback"
   {{- $fence := include "trio-sentinel.confirmations" (get .files "sentinel.toml") | int -}}
   {{- if le $after $fence -}}
     {{- include "trio-sentinel.refuse" (list $root (printf "In durable mode the master refuses writes with fewer than %d servers. Turn it off first:" (add1 $fence))
-      "--set durability.enabled=false" (printf "--set replicas=%d" $after)) -}}
+      "--set setup=available" (printf "--set replicas=%d" $after)) -}}
   {{- end -}}
   {{- if and (eq $after 1) (or .isRolling (ne (get $notes "trio-sentinel/pod-checksum") (include "trio-sentinel.serverPod" $root | sha256sum))) -}}
     {{- include "trio-sentinel.refuse" (list $root "The remaining server would restart while the others stop, so it could not take over from the master."
@@ -122,13 +119,37 @@ be able to connect and log in to each other. "helm template" and "helm rollback"
 {{- regexFind `\[durable\]\s+\S+\s*=\s*\d+` . | regexFind `\d+$` | int -}}
 {{- end -}}
 
+{{/* A write that fewer than W replicas have confirmed is not protected, so W must not rise by default. */}}
+{{- define "trio-sentinel.checkWait" -}}
+{{- $before := include "trio-sentinel.confirmations" (get .files "sentinel.toml") | int -}}
+{{- $after := include "trio-sentinel.sentinel.toml" .root | include "trio-sentinel.confirmations" | int -}}
+{{- if and $before (gt $after $before) (not .root.Values.durability.confirmations) (eq .root.Values.setup "durable") -}}
+  {{- include "trio-sentinel.refuse" (list .root (printf "With five servers or more, setup=durable needs %d confirmations for a write, so WAIT %d would no longer protect it. Only the first step is required:" $after $before)
+    (printf "Repeat this upgrade with durability.confirmations=%d." $before) (printf "Make the clients send WAIT %d." $after)
+    (printf "--set durability.confirmations=%d" $after)) -}}
+{{- end -}}
+{{- end -}}
+
+{{/* A server that stops without saving has an old dump. That matters if no running master can replace it. */}}
+{{- define "trio-sentinel.checkDump" -}}
+{{- $values := .root.Values -}}
+{{- $old := get .files "valkey.conf" -}}
+{{- $skipsSave := include "trio-sentinel.directive" (list $old "shutdown-on-sigterm") | contains "nosave" -}}
+{{- $hadFile := include "trio-sentinel.directive" (list $old "appendonly") | eq "yes" -}}
+{{- $isAlone := or (eq (int $values.replicas) 1) $values.stopped (not .isRunning) -}}
+{{- if and $values.persistence.enabled $skipsSave $hadFile $isAlone (not (include "trio-sentinel.appends" .root)) -}}
+  {{- include "trio-sentinel.refuse" (list .root "Without the append-only file, the servers would start from a dump that can be an hour old. Make them save when they stop:"
+    "Add the line \"save 3600 1\" to configuration, and let the servers start with it." "Add \"appendonly no\".") -}}
+{{- end -}}
+{{- end -}}
+
 {{- define "trio-sentinel.checkFence" -}}
 {{- $before := include "trio-sentinel.confirmations" (get .files "sentinel.toml") | int -}}
 {{- $after := include "trio-sentinel.sentinel.toml" .root | include "trio-sentinel.confirmations" | int -}}
 {{- if and (gt $after $before) (le (int .server.status.readyReplicas) $after) -}}
   {{- include "trio-sentinel.refuse" (list .root (printf "Durable mode would refuse writes until %d servers are in sync, and only %d are now. Add the servers first:" (add1 $after) (int .server.status.readyReplicas))
-    (printf "Repeat this upgrade with %s." (ternary "durability.enabled=false" (print "durability.confirmations=" $before) (eq $before 0)))
-    (printf "--set durability.enabled=true,durability.confirmations=%d" $after)) -}}
+    (printf "Repeat this upgrade with %s." (ternary "setup=available,durability.enabled=false" (print "durability.confirmations=" $before) (eq $before 0)))
+    (printf "--set setup=durable,durability.enabled=true,durability.confirmations=%d" $after)) -}}
 {{- end -}}
 {{- end -}}
 

@@ -6,8 +6,25 @@
 {{- if gt (int $values.sentinel.quorum) (int $values.sentinel.replicas) }}
   {{- fail (printf "\n\nsentinel.quorum is %v, but sentinel.replicas is %v, so no failover could start.\nLower the quorum, or add sentinels." $values.sentinel.quorum $values.sentinel.replicas) }}
 {{- end }}
-{{- if and (include "trio-sentinel.durable" .) (gt (add $values.durability.confirmations 2) (int $values.replicas)) }}
-  {{- fail (printf "\n\nWith durability.confirmations=%v, writes would stop whenever a server restarts.\nLower it, or set replicas to %d or more." $values.durability.confirmations (add $values.durability.confirmations 2)) }}
+{{- $enabled := toString $values.durability.enabled }}
+{{- $confirmations := int $values.durability.confirmations }}
+{{- if and (eq $values.setup "durable") (eq $enabled "false") }}
+  {{- fail "\n\nsetup=durable contradicts durability.enabled=false.\nFor durable mode, remove that value or set durability.enabled=true." }}
+{{- end }}
+{{- /* These were the defaults of the chart without "setup", and "helm upgrade --reuse-values" keeps passing them on. */}}
+{{- $isInherited := and (eq $enabled "true") (eq $confirmations 1) }}
+{{- if and (eq $values.setup "available") (ne $enabled "false") (or (eq $enabled "true") $confirmations) (not $isInherited) }}
+  {{- fail (printf "\n\nsetup=available contradicts %s.\nTo run without durable mode, remove the values under durability, or set\ndurability.enabled=false. Otherwise set setup=durable." (ternary "durability.enabled=true" (print "durability.confirmations=" $confirmations) (eq $confirmations 0))) }}
+{{- end }}
+{{- if and $values.setup (regexMatch `(?m)^\s*\[durable\]` $values.sentinel.extras) }}
+  {{- fail "\n\nThe table [durable] in sentinel.extras would override setup.\nRemove the table. To choose W, set durability.confirmations." }}
+{{- end }}
+{{- if and (eq $values.setup "durable") (lt (int $values.replicas) 3) }}
+  {{- fail "\n\nsetup=durable needs three servers, or writes would stop whenever one restarts.\nRaise replicas. To run fewer, set setup=available first." }}
+{{- end }}
+{{- $w := include "trio-sentinel.w" . | int }}
+{{- if and $w (gt (add $w 2) (int $values.replicas)) }}
+  {{- fail (printf "\n\nWith durability.confirmations=%d, writes would stop whenever a server restarts.\nLower it, or set replicas to %d or more." $w (add $w 2)) }}
 {{- end }}
 {{- if and $values.metrics.enabled (not $passwords.sentinel.required) }}
   {{- fail "\n\nmetrics.enabled needs auth.enabled, or a sentinel.password that is required.\nWithout a password, the sentinels serve metrics only inside their own pod." }}
