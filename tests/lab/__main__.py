@@ -50,6 +50,11 @@ SCENARIOS = {
     "upgrade": Scenario(
         "moves.upgrading", "as root: a rolling upgrade from Redis to Valkey, also in the wrong order", one_flavour=False
     ),
+    "size": Scenario(
+        "size.run",
+        "as root: downtime, memory and disk with 1 GB of data, for stock and both set-ups",
+        one_flavour=False,
+    ),
     "systemd": Scenario("systemd.run", "as root: the getting-started guide on empty hosts under systemd, then faults"),
     "cluster": Scenario("cluster.run", "as root: the Helm chart in a real Kubernetes on this machine", False),
     "restarts": Scenario("restarts", "servers under serve are stopped, emptied and restored without data loss", False),

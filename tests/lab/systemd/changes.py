@@ -36,6 +36,30 @@ def switchover(site: Site) -> None:
     site.wait_replaced(master)
 
 
+def change_setup(site: Site) -> None:
+    """To the other set-up and back, without a restart of a server."""
+    before = site.infos("run_id")
+    for _ in range(2):
+        site.user.setup = {"available": "durable", "durable": "available"}[site.user.setup]
+        site.user.follow("Change the set-up")
+        site.apply()
+        site.wait_setup()
+        site.wait_ok()
+    expect(before == site.infos("run_id"), "a server was restarted")
+
+
+def backup(site: Site) -> None:
+    """Both ways of the manual give a current snapshot."""
+    master = site.master()
+    site.ask(master, 6379, "SET", "backup", "of-this-moment")
+    login = "--tls --cacert shop/ca.crt --user operator --pass $(cat shop/passwords/main/operator)"
+    site.user.type(f"redis-cli -h {master.address} {login} --rdb backup.rdb && grep -q of-this-moment backup.rdb")
+    saved = site.administer(master, "LASTSAVE")
+    site.administer(master, "BGSAVE")
+    wait_until(lambda: site.administer(master, "LASTSAVE") != saved, "the dump is written")
+    master.check(f"grep -q of-this-moment /var/lib/trio-sentinel-server/{MASTER}/dump.rdb")
+
+
 def add_host(site: Site) -> None:
     """The inventory's first host is not the master at that time."""
     if site.master() is site.hosts[0]:
@@ -69,14 +93,18 @@ def rebuild_host(site: Site) -> None:
 
 
 def reconfigure(site: Site) -> None:
-    """A setting that needs a restart: while a server is down, while failover is blocked, then with all in order."""
-    host, down = site.master(), next(host for host in site.hosts if host is not site.master())
+    """A setting that needs a restart: while replicas are down, while failover is blocked, then with all in order."""
+    host = site.master()
+    others = [one for one in site.hosts if one is not host]
+    down = others[:1] if site.user.setup == "durable" else others
     site.set_inventory("server_config = ['tcp-backlog 500']\nusers = { cleanup = '~* +@connection +keys +flushdb' }")
-    down.check(f"systemctl stop {SERVER_UNIT}")
-    site.user.expect_refusal(f"{_install(host)} --timeout 10", "has 1 replica online")
-    down.check(f"systemctl start {SERVER_UNIT}")
+    for one in down:
+        one.check(f"systemctl stop {SERVER_UNIT}")
+    site.user.expect_refusal(f"{_install(host)} --timeout 10", f"has {len(others) - len(down)} replica", "online")
+    for one in down:
+        one.check(f"systemctl start {SERVER_UNIT}")
     site.wait_ok()
-    replicas = [one.address for one in site.hosts if one is not host]
+    replicas = [one.address for one in others]
     for address in replicas:
         site.user.type(f"trio-sentinel drain {address}")
     site.user.expect_refusal(f"{_install(host)} --timeout 3", "drained")
@@ -148,7 +176,8 @@ def config_rewrite(site: Site) -> None:
     site.administer(master, "CONFIG", "SET", "maxmemory", "1gb")
     site.administer(master, "CONFIG", "REWRITE")
     found = site.findings(master)
-    expect("no-replicaof" in found and "maxmemory" in found.get("not-as-inventory", ""), f"doctor found {found}")
+    expect("maxmemory" in found.get("not-as-inventory", ""), f"doctor found {found}")
+    expect(("no-replicaof" in found) == (site.user.setup == "durable"), f"doctor found {found}")
     site.administer(master, "CONFIG", "SET", "maxmemory", "0")
     switchover(site)
     site.wait_ok()
@@ -188,6 +217,7 @@ def _change_version(site: Site, commit: str | None) -> None:
     after = site.identities(), site.user.read("shop/passwords/shop/app"), site.user.read("shop/ca.crt")
     expect(before == after, "a sentinel's state or a secret was replaced")
     site.wait_ok()
+    site.wait_setup()
     for host in site.hosts:
         running = json.loads(host.run("trio-sentinel status --json").stdout)["sentinel"]["version"]
         expect((running == VERSION) == (commit is None), f"{host.machine} runs {running}")

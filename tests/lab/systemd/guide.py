@@ -38,6 +38,7 @@ class User:
     workstation: Container
     flavour: Flavour
     transcript: Path
+    setup: str
     earlier: str | None = None
     """The commit that sets the deployment up, unless the working tree does."""
 
@@ -68,7 +69,8 @@ class User:
 
     def follow(self, heading: str, block: int = 0) -> str:
         """Type one block of a section; its output."""
-        return self.type(blocks(heading)[block])
+        option = "" if self.earlier else f" --setup {self.setup}"
+        return self.type(re.sub(r" --setup \w+", option, blocks(heading)[block]))
 
     def type(self, commands: str) -> str:
         """Run commands that must succeed, and keep the directory and the variables for the next ones."""

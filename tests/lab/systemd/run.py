@@ -1,8 +1,9 @@
 """Follows docs/getting-started.md on empty Debian hosts under systemd, and reports the commands and the time that it
 takes. Then two clients write, one through the sentinels and one through HAProxy, during faults and changes.
 
-The run fails if a command of the manual fails, a confirmed write is lost, or `status` does not return to ok. The first
-run builds an image in build/systemd, which needs debootstrap, and micromamba for Valkey.
+The run fails if a command of the manual fails, a confirmed write is lost, or `status` does not return to ok. A
+switchover, a reboot and a change of the set-up may lose no write at all. The first run
+builds an image in build/systemd, which needs debootstrap, and micromamba for Valkey.
 """
 
 from __future__ import annotations
@@ -42,11 +43,14 @@ UPGRADE: tuple[Step, ...] = (
     *(faults.kill, changes.upgrade, faults.partition, changes.roll_back, faults.kill),
     *(changes.upgrade, faults.reboot_all),
 )
+LOSSLESS: tuple[Step, ...] = (changes.switchover, changes.change_setup, faults.reboot)
+"""These may not lose unconfirmed writes either."""
 STEPS: dict[str, Step] = {
     _name(step): step
     for step in (
         *(permissions, faults.kill, faults.partition, faults.reboot, faults.power_cut, faults.late_address),
-        *(changes.switchover, changes.add_host, rotations.renew, rotations.password, rotations.all_secrets),
+        *(changes.switchover, changes.change_setup, changes.backup),
+        *(changes.add_host, rotations.renew, rotations.password, rotations.all_secrets),
         *(changes.remove_host, changes.reconfigure, changes.bad_config, changes.lower_maxmemory),
         *(changes.config_rewrite, changes.upgrade_server, changes.rebuild_host, rotations.lost_secrets),
         *(faults.reboot_all, faults.power_cut_all),
@@ -56,7 +60,10 @@ STEPS: dict[str, Step] = {
 
 def add_options(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--steps", nargs="*", choices=STEPS, default=list(STEPS), metavar="STEP", help=", ".join(STEPS))
-    parser.add_argument("--upgrade-from", metavar="COMMIT", help="set up with that release; upgrade, and roll back")
+    parser.add_argument("--setup", choices=("available", "durable"), default="available")
+    parser.add_argument(
+        "--upgrade-from", metavar="COMMIT", help="set up with that release's default; upgrade, and roll back"
+    )
 
 
 def prepare(options: argparse.Namespace) -> str | None:
@@ -67,14 +74,14 @@ def prepare(options: argparse.Namespace) -> str | None:
 
 
 def run(options: argparse.Namespace) -> int:
-    transcript = options.directory / "transcript"
+    transcript, setup = options.directory / "transcript", "durable" if options.upgrade_from else options.setup
     with open_containers(options.directory, ["host1", "host2", "host3", "host4", "workstation"]) as containers:
         *hosts, spare, workstation = containers
         for container in containers:
             container.boot()
         for container in containers:
             container.wait_booted()
-        site = Site(User(workstation, options.servers, transcript, options.upgrade_from), hosts, spare)
+        site = Site(User(workstation, options.servers, transcript, setup, options.upgrade_from), hosts, spare)
         site.user.prepare([*hosts, spare])
         try:
             _set_up(site)
@@ -82,7 +89,7 @@ def run(options: argparse.Namespace) -> int:
             changes.uninstall(site)
         except redis.RedisError as error:
             raise Wrong(traceback.format_exc()) from error
-    kept = shutil.copy(transcript, Path(image.CACHE, f"transcript-{options.servers.value}"))
+    kept = shutil.copy(transcript, Path(image.CACHE, f"transcript-{options.servers.value}-{setup}"))
     print(f"verdict: good; the commands and their output are in {kept}")
     return 0
 
@@ -103,6 +110,7 @@ def _set_up(site: Site) -> None:
     )
     expect("OK" in site.user.follow("Connect your applications"), "redis-cli cannot write through HAProxy")
     site.update_application()
+    site.wait_setup()
 
 
 def _under_load(site: Site, steps: Sequence[Step]) -> None:
@@ -121,15 +129,16 @@ def _under_load(site: Site, steps: Sequence[Step]) -> None:
             site.wait_ok()
             _wait_writes(writer)
             confirmed = [write for write in writer.writes if write.replicas]
-            present = site.ask(site.master(), 6379, "MGET", *(f"write:{write.number}" for write in confirmed))
-            lost = [write for write, value in zip(confirmed, present, strict=True) if value is None]
+            due = [write for write in writer.writes if write.replicas or (step in LOSSLESS and write.at > began)]
+            present = site.ask(site.master(), 6379, "MGET", *(f"write:{write.number}" for write in due))
+            lost = [write for write, value in zip(due, present, strict=True) if value is None]
             gaps = []
             for kind in ("Sentinel", "HAProxy"):
                 times = [began, *(write.at for write in confirmed if write.server == kind and write.at > began)]
                 gaps.append(f"{max(later - earlier for earlier, later in itertools.pairwise(times)):.1f} s")
             seconds = time.monotonic() - began
             print(f"{name:14}{seconds:8.0f}{len(confirmed):11}{len(lost):6}   {', '.join(gaps)}", flush=True)
-            expect(not lost, f"confirmed writes are lost: {lost[:5]}")
+            expect(not lost, f"writes are lost: {lost[:5]}")
     for host in site.hosts:
         site.user.type(f"ssh root@{host.address} {DOCTOR}")
 

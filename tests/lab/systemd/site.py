@@ -62,6 +62,15 @@ class Site:
 
         wait_until(is_ok, "status is ok", seconds=SETTLE_S, pause=2)
 
+    def wait_setup(self) -> None:
+        """Until the servers have the fence of the user's set-up, or none."""
+        fence = {"available": "0", "durable": "1"}[self.user.setup]
+
+        def has_it() -> bool:
+            return all(self.setting(host, "min-replicas-to-write") == fence for host in self.hosts)
+
+        wait_until(has_it, f"the set-up is {self.user.setup}", seconds=SETTLE_S, pause=1)
+
     def apply(self) -> str:
         return self.user.follow("Apply a change")
 
@@ -69,7 +78,7 @@ class Site:
         """Replace the settings of the master, and run init."""
         inventory = self.user.workstation.root / "root/shop.toml"
         head, table, _ = inventory.read_text().partition(f"[masters.{MASTER}]\n")
-        inventory.write_text(f"{head}{table}{lines}\n")
+        inventory.write_text(f'{head}{table}setup = "{self.user.setup}"\n{lines}\n')
         self.user.type("trio-sentinel init shop")
 
     def findings(self, host: Container) -> dict[str, str]:

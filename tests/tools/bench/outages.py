@@ -32,9 +32,10 @@ from tests.lab.hosts.site import Site
 from tests.tools.bench.failovers import acquainted
 from tests.tools.bench.harness import MASTER, Conn, compile_all, sandbox, wait_for
 from trio_sentinel.provision.config_files import CRASH_AFTER_S, FAILOVER_TIMEOUT_MS
+from trio_sentinel.provision.sizing import defaults_for
 
 FLAVOUR: Final = Flavour.VALKEY9
-SERVER_LINES: Final = ("appendonly yes", "repl-backlog-size 64mb", "repl-diskless-sync-delay 1")
+SERVER_LINES: Final = ("appendonly yes", *defaults_for(()))
 DOWN_AFTER_MS: Final = 5000
 INIT_EXTRAS: Final = f'[durable]\n{MASTER} = 1\n[detect]\ncrash_after = {CRASH_AFTER_S}\n[salvage]\ndir = "salvage"\n'
 RESTART_S, OFF_S, PARTITION_S, UNSYNCED_S = 1.0, 2.0, 15.0, 0.5
@@ -47,7 +48,7 @@ class Setup(enum.Enum):
 
     STOCK = "Redis Sentinel"
     DEFAULT = "default mode"
-    INIT = "set-up of `init`"
+    INIT = "durable set-up"
 
 
 @frozen

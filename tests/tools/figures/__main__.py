@@ -22,6 +22,7 @@ def sections(seed: int) -> dict[str, Callable[[], str]]:
     """What measures each block."""
     return {
         "outages": benchmarks.by_fault,
+        "size": programs.size,
         "failover": partial(benchmarks.compare, benchmarks.FAILOVER),
         "history": partial(programs.history, seed),
         "default-mode": partial(programs.default_mode, seed),

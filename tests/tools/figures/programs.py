@@ -125,7 +125,7 @@ def default_mode(seed: int) -> str:
 def recommended(seed: int) -> str:
     """The profile ``init``."""
     output = _simulate("init", seed, "--no-shrink")
-    return table((f"{RUNS:,} runs from seed {seed}", "set-up of `init`"), [*_rows(INIT, output), _broken(output)])
+    return table((f"{RUNS:,} runs from seed {seed}", "durable set-up"), [*_rows(INIT, output), _broken(output)])
 
 
 def on_call(seed: int) -> str:
@@ -153,6 +153,11 @@ def history(seed: int) -> str:
     cells = {row[0]: row[:0:-1] for row in ([cell.strip() for cell in line.split("|")[1:-1]] for line in lines)}
     head = (f"seed {seed}", "Redis Sentinel", "default mode", "durable mode")
     return table(head, ((name, *cells[name]) for name in HISTORY))
+
+
+def size() -> str:
+    """With 100 MB and 1 GB of data."""
+    return "\n".join(_table_in(_output("tests.lab size")))
 
 
 def load_balancers() -> str:

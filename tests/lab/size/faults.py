@@ -1,0 +1,105 @@
+"""The faults. Each gets a settled deployment and its master's host, and repairs what it has broken."""
+
+from __future__ import annotations
+
+import os
+import signal
+import time
+from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
+
+from attrs import frozen
+
+from tests.lab.harness.generated import NAME, Host
+from tests.lab.harness.machines import SENTINEL_PORT
+from tests.lab.harness.waiting import wait_until
+from tests.lab.harness.writer import Writer
+from tests.lab.size.site import SETTLE_S, STOCK, Site
+
+OFF_S, UNSYNCED_S = 2.0, 0.5
+
+
+@frozen
+class Scene:
+    site: Site
+    master: Host
+    writer: Writer
+
+    def wait_writes(self) -> None:
+        seen = len(self.writer.writes)
+        wait_until(lambda: self.writer.more_than(seen + 50), "writes resume", seconds=SETTLE_S, pause=0.2)
+
+    def crash_server(self, host: Host) -> None:
+        if self.site.setup == STOCK:
+            host.services["server"].send_signal(signal.SIGKILL)
+        else:
+            host.crash_server()
+
+
+def switchover(scene: Scene) -> None:
+    deployment = scene.site.deployment
+    if scene.site.setup == STOCK:
+        deployment.ask(scene.master.address, SENTINEL_PORT, "SENTINEL FAILOVER", NAME)
+    else:
+        wait_until(lambda: deployment.operate("switchover", NAME).returncode == 0, "a switchover", pause=1)
+    wait_until(lambda: scene.site.info(scene.master)["role"] != "master", "the master has moved", seconds=SETTLE_S)
+
+
+def crash(scene: Scene) -> None:
+    scene.crash_server(scene.master)
+    scene.wait_writes()
+
+
+def dead_host(scene: Scene) -> None:
+    scene.master.power_off()
+    scene.wait_writes()
+    scene.master.boot()
+
+
+def dead_host_during_resync(scene: Scene) -> None:
+    replica = scene.site.deployment.others(scene.master)[0]
+    syncs = scene.site.info(scene.master)["sync_full"]
+    scene.crash_server(replica)
+
+    def is_sending() -> bool:
+        info = scene.site.info(scene.master)
+        return info["sync_full"] > syncs and info["rdb_bgsave_in_progress"]
+
+    wait_until(is_sending, "the replica resynchronises", seconds=SETTLE_S, pause=0.1)
+    dead_host(scene)
+
+
+def rolling_restart(scene: Scene) -> None:
+    """The master's host is the first."""
+    for host in (scene.master, *scene.site.deployment.others(scene.master)):
+        for kind in ("server", "sentinel"):
+            host.services[kind].end()
+        host.power_off()
+        time.sleep(OFF_S)
+        host.boot()
+        scene.site.wait_settled()
+
+
+def power_failure(scene: Scene) -> None:
+    hosts = scene.site.hosts
+    synced = {file: file.stat().st_size for host in hosts for file in host.data.glob("appendonlydir/*.incr.aof")}
+    time.sleep(UNSYNCED_S)
+    with ThreadPoolExecutor(len(hosts)) as pool:
+        list(pool.map(Host.power_off, hosts))
+    time.sleep(OFF_S)
+    for file, size in synced.items():
+        with suppress(FileNotFoundError):
+            os.truncate(file, size)
+    for host in hosts:
+        host.boot()
+
+
+FAULTS: dict[Callable[[Scene], None], str] = {
+    switchover: "planned switchover",
+    crash: "the master crashes, and restarts after 1 s",
+    dead_host: "the master's host dies",
+    dead_host_during_resync: "the same, while a replica resynchronises",
+    rolling_restart: "the hosts reboot in turn",
+    power_failure: f"all hosts lose power for {OFF_S:g} s",
+}

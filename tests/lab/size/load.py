@@ -1,0 +1,83 @@
+"""The dataset, and an application that keeps overwriting it without ``WAIT``."""
+
+from __future__ import annotations
+
+import random
+import ssl
+import time
+from collections.abc import Iterator
+from contextlib import closing
+from pathlib import Path
+
+from attrs import define
+
+from tests.lab.harness.connection import Conn
+from tests.lab.harness.generated import NAME
+from tests.lab.harness.processes import Address
+from tests.lab.harness.writer import Client
+
+VALUE_BYTES = 300
+KEYS_PER_MB = 2700
+"""With the server's overhead for each key."""
+PERIOD_S, SENTINEL_TIMEOUT_S = 0.01, 0.3
+_TEXT = random.Random(0).randbytes(2**19).hex()
+
+
+def _value() -> str:
+    """Hexadecimal digits, which the servers cannot compress."""
+    at = random.randrange(len(_TEXT) - VALUE_BYTES)
+    return _TEXT[at : at + VALUE_BYTES]
+
+
+def write_dump(path: Path, keys: int) -> None:
+    """An RDB file of strings, without a checksum."""
+    length = (0x4000 | VALUE_BYTES).to_bytes(2)
+    with path.open("wb") as file:
+        file.write(b"REDIS0009\xfe\x00")
+        for number in range(keys):
+            key = b"key:%d" % number
+            file.write(b"\x00%c%b%b%b" % (len(key), key, length, _value().encode()))
+        file.write(b"\xff" + bytes(8))
+
+
+@define(eq=False, kw_only=True)
+class Application(Client):
+    """A Sentinel client over TLS. Each of its writes is a pipeline, whose last command sets a bit in ``written``."""
+
+    keys: int
+    rate: int
+    password: str
+    tls: ssl.SSLContext
+    sizes: dict[int, int]
+    """How many commands each pipeline had."""
+    _sent_at: float = 0.0
+
+    def write(self, number: int, wait: tuple[int, int] | None) -> Iterator[int]:
+        elapsed_s, self._sent_at = min(time.monotonic() - self._sent_at, 10 * PERIOD_S), time.monotonic()
+        self.sizes[number] = count = max(1, round(self.rate * elapsed_s))
+        commands = [("SET", f"key:{random.randrange(self.keys)}", _value()) for _ in range(count - 1)]
+        try:
+            self._send(*commands, ("SETBIT", "written", number, 1))
+        except OSError:
+            self.close()
+            raise
+        yield 0
+
+    def _connect(self) -> Conn:
+        """It stays with a sentinel until that fails."""
+        try:
+            with closing(self._log_in(self.sentinels[0], SENTINEL_TIMEOUT_S)) as sentinel:
+                master = sentinel.ask("SENTINEL", "GET-MASTER-ADDR-BY-NAME", NAME)
+            if not isinstance(master, list):
+                raise ConnectionError(f"the sentinel names no master: {master}")
+        except OSError:
+            self.sentinels = [*self.sentinels[1:], self.sentinels[0]]
+            raise
+        return self._log_in((master[0], int(master[1])), self.timeout_s)
+
+    def _log_in(self, address: Address, timeout_s: float | None) -> Conn:
+        conn = Conn(address[1], address[0], SENTINEL_TIMEOUT_S)
+        conn.sock.settimeout(timeout_s)
+        conn.sock = self.tls.wrap_socket(conn.sock, server_hostname=address[0])
+        conn.ask("AUTH", "app", self.password)
+        return conn

@@ -1,0 +1,149 @@
+"""Runs six faults under a steady writer, with Redis Sentinel and both set-ups of `init`, for each size of the data.
+It prints the time without writes and the lost writes, and then the time, memory and disk that the hosts need.
+
+The run fails if the available set-up is more than 3 s slower than Redis Sentinel, or if a planned operation of either
+set-up loses a write. With the defaults it needs 8 GB of memory, 15 GB of disk in build/size, and about 40 minutes.
+"""
+
+from __future__ import annotations
+
+import argparse
+import shutil
+import ssl
+import sys
+import time
+from collections.abc import Callable, Iterator, Sequence
+from pathlib import Path
+
+from attrs import Factory, define, frozen
+
+from tests.lab.harness.machines import SENTINEL_PORT, SERVER_PORT
+from tests.lab.harness.processes import REPOSITORY
+from tests.lab.harness.servers import Flavour
+from tests.lab.harness.writer import Writer
+from tests.lab.size import faults, load
+from tests.lab.size.faults import FAULTS, Scene
+from tests.lab.size.site import SETUPS, STOCK, Site, open_site
+from tests.tools.bench.outages import downtime_s
+from tests.tools.figures.pages import table
+
+FOLDER = REPOSITORY / "build/size"
+TOLERANCE_S = 3
+PLANNED = (faults.switchover, faults.rolling_restart)
+Fault = Callable[[Scene], None]
+
+
+@frozen
+class Outcome:
+    without_writes_s: float
+    lost: int
+    settled_s: float
+    """From the fault until both replicas are in sync and have written their append-only files."""
+
+    def __str__(self) -> str:
+        return f"{self.without_writes_s:.1f} s" + (f", {self.lost:,} lost" if self.lost else "")
+
+
+@define
+class Column:
+    """One set-up with one size of the data."""
+
+    setup: str
+    megabytes: int
+    outcomes: dict[Fault, Outcome] = Factory(dict)
+    resources: dict[str, str] = Factory(dict)
+
+
+def add_options(parser: argparse.ArgumentParser) -> None:
+    names = [fault.__name__ for fault in FAULTS]
+    parser.add_argument("--megabytes", type=int, nargs="+", default=[100, 1000], help="default: 100 1000")
+    parser.add_argument("--rate", type=int, default=3000, help="writes a second (default: 3000)")
+    parser.add_argument("--setups", nargs="+", choices=SETUPS, default=SETUPS)
+    parser.add_argument("--faults", nargs="+", choices=names, default=names)
+    parser.add_argument("--servers", type=Flavour, default=Flavour.REDIS70, help="redis-7.0, or chosen for TEST_SERVER")
+
+
+def run(options: argparse.Namespace) -> int:
+    shutil.rmtree(FOLDER, ignore_errors=True)
+    FOLDER.mkdir(parents=True)
+    columns = []
+    for megabytes in options.megabytes:
+        load.write_dump(dump := FOLDER / "dump.rdb", megabytes * load.KEYS_PER_MB)
+        columns += [_measure(Column(setup, megabytes), dump, options) for setup in options.setups]
+        dump.unlink()
+    head = [f"{one.setup}, {one.megabytes:,} MB" for one in columns]
+    rows = [[FAULTS[fault], *(str(one.outcomes[fault]) for one in columns)] for fault in columns[0].outcomes]
+    rows += [[name, *(one.resources[name] for one in columns)] for name in columns[0].resources]
+    print(table(["", *head], rows))
+    wrong = list(_judge(columns))
+    print(*wrong, f"verdict: {'bad' if wrong else 'good'}; the logs are in {FOLDER}", sep="\n")
+    return int(bool(wrong))
+
+
+def _measure(column: Column, dump: Path, options: argparse.Namespace) -> Column:
+    directory = FOLDER / f"{column.setup.split()[0].lower()}-{column.megabytes}"
+    with open_site(directory, options.servers, column.setup, dump) as site:
+        client = load.Application(
+            [(host.address, SENTINEL_PORT) for host in site.hosts],
+            load.PERIOD_S,
+            machine=site.deployment.outside,
+            retry_s=0.02,
+            keys=column.megabytes * load.KEYS_PER_MB,
+            rate=options.rate,
+            password=site.deployment.password("app"),
+            tls=ssl.create_default_context(cafile=site.deployment.ca),
+            sizes={},
+        )
+        used = site.info(site.wait_settled())["used_memory"]
+        with Writer(clients=[client]) as writer:
+            began = time.monotonic()
+            for fault in (one for one in FAULTS if one.__name__ in options.faults):
+                column.outcomes[fault] = outcome = _take(fault, site, writer, client)
+                print(f"  {directory.name}, {fault.__name__}: {outcome!r}", file=sys.stderr, flush=True)
+        writing_s = time.monotonic() - began - sum(one.without_writes_s for one in column.outcomes.values())
+        column.resources = _resources(column, site, used)
+        column.resources["writes a second"] = f"{sum(map(client.sizes.get, writer.acknowledged)) / writing_s:,.0f}"
+    for host in site.hosts:
+        shutil.rmtree(host.data)
+    return column
+
+
+def _take(fault: Fault, site: Site, writer: Writer, client: load.Application) -> Outcome:
+    scene = Scene(site, site.wait_settled(), writer)
+    time.sleep(3)  # the sentinels need a fresh INFO of each server
+    scene.wait_writes()
+    first, began = len(writer.writes) - 1, time.monotonic()
+    fault(scene)
+    master = site.wait_settled()
+    settled_s = time.monotonic() - began
+    scene.wait_writes()
+    writes = writer.writes[first:]
+    reads = (word for one in writes for word in ("GET", "u1", one.number))
+    bits = site.deployment.ask(master.address, SERVER_PORT, "BITFIELD_RO", "written", *reads, user="app")
+    kept_at = [began, *(one.at for one, bit in zip(writes, bits, strict=True) if bit and one.at > began)]
+    lost = sum(client.sizes[one.number] for one, bit in zip(writes, bits, strict=True) if not bit)
+    return Outcome(downtime_s(kept_at, began), lost, settled_s)
+
+
+def _resources(column: Column, site: Site, used: int) -> dict[str, str]:
+    rows = {}
+    for fault, text, count in (
+        (faults.rolling_restart, "one reboot, until the host is in sync", len(site.hosts)),
+        (faults.power_failure, "power failure, until all are in sync", 1),
+    ):
+        if fault in column.outcomes:
+            rows[text] = f"{column.outcomes[fault].settled_s / count:.0f} s"
+    sizes = {"`used_memory` at the start": used, "peak memory of a host": site.memory, "peak disk of a host": site.disk}
+    return rows | {text: f"{count / 1e6:,.0f} MB" for text, count in sizes.items()}
+
+
+def _judge(columns: Sequence[Column]) -> Iterator[str]:
+    stock = {one.megabytes: one.outcomes for one in columns if one.setup == STOCK}
+    for column in (one for one in columns if one.setup != STOCK):
+        for fault, outcome in column.outcomes.items():
+            where = f"WRONG: {column.setup}, {column.megabytes} MB, {fault.__name__}"
+            if fault in PLANNED and outcome.lost:
+                yield f"{where}: writes were lost"
+            other = stock.get(column.megabytes, {}).get(fault, outcome)
+            if column.setup == "available" and outcome.without_writes_s > other.without_writes_s + TOLERANCE_S:
+                yield f"{where}: more than {TOLERANCE_S} s slower than {STOCK}"

@@ -1,0 +1,121 @@
+"""Three hosts with the files of ``init`` and a dataset, and what they consume."""
+
+from __future__ import annotations
+
+import os
+import re
+import shutil
+import threading
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
+from pathlib import Path
+from typing import Any
+
+from attrs import define
+
+from tests.lab.harness.generated import NAME, Generated, Host, open_generated
+from tests.lab.harness.machines import SENTINEL_PORT, SERVER_PORT
+from tests.lab.harness.servers import Flavour
+from tests.lab.harness.waiting import check, wait_until
+
+STOCK = "Redis Sentinel"
+SETUPS = (STOCK, "available", "durable")
+SETTLE_S = 600
+
+
+@define
+class Site:
+    """`memory` and `disk` are the most bytes that one host has used so far."""
+
+    deployment: Generated
+    setup: str
+    memory: int = 0
+    disk: int = 0
+
+    @property
+    def hosts(self) -> list[Host]:
+        return self.deployment.hosts
+
+    def info(self, host: Host) -> dict[str, Any]:
+        return self.deployment.ask(host.address, SERVER_PORT, "INFO")
+
+    def wait_settled(self) -> Host:
+        """Until the sentinels agree, and both replicas are in sync and have written their files. The master's host."""
+
+        def settled() -> Host:
+            infos = {host: self.info(host) for host in self.hosts}
+            (master,) = (host for host, info in infos.items() if info["role"] == "master")
+            for host, info in infos.items():
+                check(not info["aof_rewrite_in_progress"] and not info["aof_rewrite_scheduled"], f"{host} rewrites")
+                check(host is master or info["master_link_status"] == "up", f"{host} has no link")
+                check(info["master_replid"] == infos[master]["master_replid"], f"{host} has another master")
+                check(self._view(host) == (master.address, "master", "2", "2"), f"{host}: {self._view(host)}")
+            return master
+
+        errors = (Exception,)  # also those of a server that loads, and of two masters
+        return wait_until(settled, "the deployment has settled", seconds=SETTLE_S, pause=1, errors=errors)
+
+    def _view(self, host: Host) -> tuple[str, ...]:
+        view = self.deployment.ask(host.address, SENTINEL_PORT, "SENTINEL MASTER", NAME)
+        view = view if isinstance(view, dict) else dict(zip(view[::2], view[1::2], strict=True))
+        return tuple(str(view[name]) for name in ("ip", "flags", "num-slaves", "num-other-sentinels"))
+
+    def sample(self) -> None:
+        for host in self.hosts:
+            with suppress(OSError):  # a process or a file has just gone
+                self.disk = max(self.disk, _disk_bytes(host.machine.directory / "var"))
+                pids = [host.services[kind].pid for kind in ("sentinel", "server") if host.services[kind].alive]
+                self.memory = max(self.memory, sum(map(_memory_bytes, pids)))
+
+
+def _memory_bytes(pid: int) -> int:
+    """Of a process and its descendants. Pages that a fork shares with its parent count once."""
+    found = re.search(r"Pss: +(\d+)", Path(f"/proc/{pid}/smaps_rollup").read_text())
+    children = (one for file in Path(f"/proc/{pid}/task").glob("*/children") for one in file.read_text().split())
+    return (1024 * int(found[1]) if found else 0) + sum(_memory_bytes(int(one)) for one in children)
+
+
+def _disk_bytes(folder: Path) -> int:
+    """Hard links count once."""
+    files = (os.stat(Path(parent, name)) for parent, _, names in os.walk(folder) for name in names)
+    return sum({one.st_ino: one.st_size for one in files}.values())
+
+
+def _use_stock(host: Host, first: Host, flavour: Flavour) -> None:
+    """The same server settings, TLS and timeouts, with the server's own sentinel and without ``serve``."""
+    server_conf = Path(host.services["server"].argv[-1])
+    if host is not first:
+        server_conf.write_text(f"{server_conf.read_text()}replicaof {first.address} {SERVER_PORT}\n")
+    sentinel_conf = host.etc / "sentinel.conf"
+    # It does not know all subcommands in our ACL rules.
+    sentinel_conf.write_text(re.sub(r"(?m)^(user \S+ on \S+) .*", r"\1 &* +@all", sentinel_conf.read_text()))
+    for kind, words in (("server", [server_conf]), ("sentinel", [sentinel_conf, "--sentinel"])):
+        host.services[kind].argv = host.machine.command("setsid", flavour.binary, *map(str, words))
+
+
+@contextmanager
+def open_site(directory: Path, flavour: Flavour, setup: str, dump: Path) -> Iterator[Site]:
+    """The first host starts as the master, with `dump` as its append-only file. No HAProxy runs."""
+    directory.mkdir()
+    with open_generated(directory, flavour, f'setup = "{"available" if setup == STOCK else setup}"') as deployment:
+        site, first = Site(deployment, setup), deployment.hosts[0]
+        (files := first.data / "appendonlydir").mkdir()
+        shutil.copyfile(dump, files / "appendonly.aof.1.base.rdb")
+        (files / "appendonly.aof.manifest").write_text("file appendonly.aof.1.base.rdb seq 1 type b\n")
+        for host in site.hosts:
+            del host.services["haproxy"]
+            if setup == STOCK:
+                _use_stock(host, first, flavour)
+            host.boot()
+        ending = threading.Event()
+
+        def sample() -> None:
+            while not ending.wait(2):
+                site.sample()
+
+        (sampler := threading.Thread(target=sample, daemon=True)).start()
+        try:
+            yield site
+        finally:
+            ending.set()
+            sampler.join()
