@@ -161,23 +161,28 @@ def delete_all_pods(shop: Release) -> None:
 
 
 def enable_aof(shop: Release) -> None:
-    """A single server gets an append-only file."""
-    shop.install("replicas=1", "configuration=appendonly no")
+    """A single server gets an append-only file, and later goes back to dumps."""
+    shop.install("replicas=1,setup=available", "configuration=appendonly no")
     _fill(shop)
     with shop.writing():
         shop.change("configuration=appendonly yes")
+    with shop.writing("and back"):
+        shop.expect_refusal("configuration=appendonly no", saying="save 3600 1")
+        shop.change("configuration=save 3600 1")
+        shop.change("configuration=save 3600 1\nappendonly no")
     _expect_keys(shop)
 
 
 def scale_down(shop: Release) -> None:
     """Five sentinels and five servers become three. Then a node with the master and a sentinel fails."""
     shop.install("replicas=5,sentinel.replicas=5")
+    shop.expect_fence(2 if shop.setup == "durable" else 0)
     shop.move_to(4)
     with shop.writing("scaling"):
         shop.change("replicas=3,sentinel.replicas=3")
     shop.expect_healthy()
     master = shop.master()
-    with shop.writing("node failure", may_lose=True):
+    with shop.writing("node failure", may_lose=True, isolates=True):
         with shop.frozen(master, SENTINELS[2]):
             wait_until(lambda: shop.master() != master and shop.ask("SET", "again", 1), "the master is replaced")
         shop.settle()
@@ -207,9 +212,8 @@ def render_twice(shop: Release) -> None:
     """As Argo CD does it: each rendering generates a password. The update must stop, and log why."""
 
     def apply(*options: str) -> None:
-        shop.kubectl(
-            "apply", "-f", "-", stdin=shop.helm("template", "shop", CHART, "--set=minReadySeconds=0", *options)
-        )
+        values = f"--set=minReadySeconds=0,setup={shop.setup}"
+        shop.kubectl("apply", "-f", "-", stdin=shop.helm("template", "shop", CHART, values, *options))
 
     apply()
     shop.clients.password = shop.secret("password")
@@ -225,16 +229,33 @@ def scale_to_one(shop: Release) -> None:
     shop.install()
     shop.move_to(2)
     with shop.writing():
-        shop.expect_refusal("replicas=1", saying="durability.enabled=false")
-        shop.change("durability.enabled=false")
-        shop.move_to(2)
+        if shop.setup == "durable":
+            shop.expect_refusal("replicas=1", saying="setup=available")
+            shop.expect_refusal("replicas=1,setup=available", saying="Turn it off first")
+            shop.change("setup=available")
+            shop.move_to(2)
         shop.expect_refusal("replicas=1,configuration=maxmemory 1gb", saying="would restart")
         shop.change("replicas=1")
     with shop.writing("and back"):
-        shop.expect_refusal("replicas=3,durability.enabled=true", saying="Add the servers first")
+        shop.expect_refusal("replicas=3,setup=durable", saying="Add the servers first")
         shop.change("replicas=3")
-        shop.change("durability.enabled=true")
+        shop.change(f"setup={shop.setup}")
     shop.expect_healthy()
+
+
+def change_setup(shop: Release) -> None:
+    """The release changes to the other set-up and back. No server restarts, and each set-up survives a switchover."""
+    shop.install()
+    for setup in ("available" if shop.setup == "durable" else "durable", shop.setup):
+        before = [one["metadata"]["uid"] for one in shop.pods("server").values()]
+        with shop.writing(f"to {setup}"):
+            shop.change(f"setup={setup}")
+            shop.expect_fence(int(setup == "durable"))
+            shop.expect_healthy()
+            expect([one["metadata"]["uid"] for one in shop.pods("server").values()] == before, "no server restarts")
+            shop.delete(shop.master())
+            shop.settle()
+        shop.expect_fence(int(setup == "durable"))
 
 
 def starve_sentinels(shop: Release) -> None:
@@ -256,24 +277,31 @@ def upgrade_from_first_release(shop: Release) -> None:
 
 
 def upgrade_from_last_release(shop: Release) -> None:
-    """The same from trio-sentinel 0.1.0 in durable mode."""
-    shop.install(chart=chart_of(shop.place, LAST_RELEASE))
+    """The same from the last release. Unchanged values keep durable mode."""
+    shop.install(f"image.tag={LAST_RELEASE}", chart=chart_of(shop.place, LAST_RELEASE))
+    shop.expect_fence(1)
     _upgrade_and_roll_back(shop, f"image.tag={VERSION}")
 
 
 def _upgrade_and_roll_back(shop: Release, image: str) -> None:
+    def tags() -> set[str]:
+        return {one["spec"]["containers"][0]["image"].rpartition(":")[2] for one in shop.pods("sentinel").values()}
+
     _fill(shop)
     with shop.writing("upgrade"):
         shop.change(image)
     shop.expect_healthy()
-    expect(VERSION in shop.command("--version"), "the new version runs")
+    shop.expect_fence(1)
+    expect("--set setup=available" in shop.helm("get", "notes", "shop"), "the notes say how to choose a set-up")
+    expect(tags() == {VERSION}, "the new version runs")
     with shop.writing("rollback"):
         shop.helm("rollback", "shop")
         shop.settle()
-    expect(VERSION not in shop.command("--version"), "the old version runs")
+    expect(VERSION not in tags(), "the old version runs")
     shop.ask("SET", "rolled-back", 1)
-    with shop.writing("upgrade again"):
-        shop.change(image)
+    with shop.writing("upgrade again, with a set-up"):
+        shop.change(image, f"setup={shop.setup}")
+    shop.expect_fence(int(shop.setup == "durable"))
     expect(shop.ask("GET", "rolled-back"), "a write after the rollback is there")
     _expect_keys(shop)
 
@@ -391,7 +419,7 @@ CASES: dict[str, Callable[[Release], None]] = {
     for case in (
         *(rotate_password, enable_tls, slow_update, slow_update_without_volumes, empty_master_first),
         *(partitioned_master, kill_all, delete_all_pods, enable_aof, scale_down, lose_sentinel_volumes),
-        *(render_twice, scale_to_one, starve_sentinels),
+        *(render_twice, scale_to_one, change_setup, starve_sentinels),
         *(upgrade_from_first_release, upgrade_from_last_release),
         *(enable_authentication, restore_backup, migrate, other_values),
     )

@@ -87,10 +87,11 @@ def stop_api_server(shop: Release) -> None:
 
 
 class Event(NamedTuple):
-    """What happens, and whether it is a failure that may cost unconfirmed writes."""
+    """What happens, and what `Release.writing` must allow for."""
 
     happen: Callable[[Release], None]
     may_lose: bool = False
+    isolates: bool = False
 
 
 EVENTS = {
@@ -98,17 +99,20 @@ EVENTS = {
     "kill-server": Event(kill_server, may_lose=True),
     "kill-container": Event(kill_container, may_lose=True),
     "crash-loop": Event(crash_loop, may_lose=True),
-    "partition": Event(partition, may_lose=True),
+    "partition": Event(partition, may_lose=True, isolates=True),
     "delete-all": Event(delete_all),
     "update-servers": Event(update_servers),
     "update-sentinels": Event(update_sentinels),
     "drain": Event(drain),
     "stop-api-server": Event(stop_api_server, may_lose=True),
 }
+CLUSTER_WIDE = ("drain", "stop-api-server")
+"""These events would disturb other releases."""
 
 
 def measure(shop: Release, name: str) -> None:
     """Let it happen once while clients write, until the release has recovered."""
-    with shop.writing(may_lose=EVENTS[name].may_lose, after_s=1):
-        EVENTS[name].happen(shop)
+    event = EVENTS[name]
+    with shop.writing(may_lose=event.may_lose, isolates=event.isolates, after_s=1):
+        event.happen(shop)
         shop.settle()

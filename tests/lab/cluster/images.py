@@ -21,8 +21,8 @@ ROOT = Path(__file__).parents[3]
 CHART = ROOT / "docs" / "deploy" / "helm"
 PYTHON = re.findall(r"library/python:(\d+\.\d+)-", (CHART / "Containerfile").read_text())[0]
 """The version in the chart's image."""
-FIRST_RELEASE, LAST_RELEASE = "6f253960", "750c067d"
-"""The commits with chart 0.1.0, and with the last chart for trio-sentinel 0.1.0."""
+FIRST_RELEASE, LAST_RELEASE = "6f253960", "b1a527cf"
+"""The commits with chart 0.1.0, and with the last chart that has no value ``setup``."""
 PATH = "PATH=/usr/local/bin:/bin"
 OURS = {"Entrypoint": ["trio-sentinel"], "User": "65532:65532", "Env": [PATH.replace("=", "=/opt/trio-sentinel/bin:")]}
 TOOLS = ("sh", "cat", "cp", "cut", "grep", "head", "id", "ls", "mv", "seq", "sleep", "tar", "test", "timeout", "tr")
@@ -59,8 +59,8 @@ def make_first_release(place: Path) -> Path:
 
 
 def make_last_release(place: Path) -> Path:
-    """The archive of its image."""
-    return _make_release(place, LAST_RELEASE, "trio-sentinel-runtime:0.1.0", _tools(place))
+    """The archive of its image. The tag is the commit, because the version can be the current one."""
+    return _make_release(place, LAST_RELEASE, f"trio-sentinel-runtime:{LAST_RELEASE}", _tools(place))
 
 
 def chart_of(place: Path, commit: str) -> Path:

@@ -21,9 +21,9 @@ from tests.lab.harness.waiting import Wrong
 
 
 @contextmanager
-def _fresh(kind: type[Release], values: str) -> Iterator[Release]:
+def _fresh(kind: type[Release], setup: str, values: str) -> Iterator[Release]:
     remove_released_volumes()
-    shop = kind(f"lab-{uuid.uuid4().hex[:6]}", values)
+    shop = kind(f"lab-{uuid.uuid4().hex[:6]}", setup, values)
     shop.prepare()
     try:
         yield shop
@@ -39,7 +39,8 @@ def _play(shop: Release, name: str, steps: Callable[[], None]) -> None:
         shop.results.append({"is_wrong": True, "error": str(error)})
     logs = str(shop.save_logs()) if any(one["is_wrong"] for one in shop.results) else ""
     for found in shop.results:
-        print(json.dumps({"name": name, "logs": logs, "took_s": time.monotonic() - began_s, **found}), flush=True)
+        about = {"name": name, "setup": shop.setup, "logs": logs, "took_s": time.monotonic() - began_s}
+        print(json.dumps(about | found), flush=True)
     shop.results.clear()
 
 
@@ -54,18 +55,19 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("names", nargs="+")
     parser.add_argument("--times", type=int, default=1)
+    parser.add_argument("--setup", default="")
     parser.add_argument("--set", default="")
     parser.add_argument("--stock", action="store_true")
     given = parser.parse_args()
     if events := [name for name in given.names if name not in CASES]:
-        with _fresh(StockRelease if given.stock else Release, given.set) as shop:
+        with _fresh(StockRelease if given.stock else Release, given.setup, given.set) as shop:
             _play(shop, "install", shop.install)
             for name in events * given.times:
                 _play(shop, name, lambda name=name: measure(shop, name))
             if not given.stock:
                 _play(shop, "uninstall", lambda: _uninstall(shop))
     for name in [name for name in given.names if name in CASES] * given.times:
-        with _fresh(Release, given.set) as shop:
+        with _fresh(Release, given.setup, given.set) as shop:
             _play(shop, name, lambda name=name, shop=shop: CASES[name](shop))
 
 

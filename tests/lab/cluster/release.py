@@ -13,6 +13,7 @@ import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, contextmanager, suppress
+from http.client import HTTPConnection
 from pathlib import Path
 from typing import Any
 
@@ -23,6 +24,8 @@ from tests.lab.harness.waiting import Wrong
 PATIENCE_S = 240
 VOLUMES = 10
 BEFORE_S = 2.0
+PROXY_PORT = 8001
+"""Of the API server, in the cluster's network; see ``node/process-1.sh``."""
 
 
 def run(*words: str | Path, stdin: str | None = None) -> str:
@@ -53,12 +56,13 @@ def wait_until(condition: Callable[[], object], what: str) -> None:
 
 
 class Release:
-    """`values` are given to every ``helm install``."""
+    """`setup` and `values` are given to every ``helm install``, but `setup` only to the current chart."""
 
     ways = ("service", "sentinels")
 
-    def __init__(self, namespace: str, values: str = "") -> None:
+    def __init__(self, namespace: str, setup: str = "", values: str = "") -> None:
         self.namespace = namespace
+        self.setup = setup
         self.clients = Clients(f"{namespace}.svc.cluster.local")
         self.results: list[dict[str, Any]] = []
         """Those of `writing`."""
@@ -88,7 +92,8 @@ class Release:
 
     def install(self, *values: str, chart: Path = CHART) -> None:
         """Install the chart, and wait until it has settled."""
-        self.helm("install", "shop", chart, *_set("minReadySeconds=0", *values, self._values))
+        setup = f"setup={self.setup}" if chart == CHART else ""
+        self.helm("install", "shop", chart, *_set("minReadySeconds=0", setup, *values, self._values))
         with suppress(Wrong):
             self.clients.password = self.secret("password")
         self.settle()
@@ -141,10 +146,16 @@ class Release:
         """An object of the API server."""
         return json.loads(self.kubectl("get", *words, "--output", "json"))
 
+    def _listed(self, group: str, kind: str) -> dict[str, Any]:
+        with closing(HTTPConnection("127.0.0.1", PROXY_PORT, timeout=PATIENCE_S)) as api:
+            api.request("GET", f"/{group}/namespaces/{self.namespace}/{kind}")
+            return {one["metadata"]["name"]: one for one in json.load(api.getresponse())["items"]}
+
     def pods(self, component: str = "") -> dict[str, Any]:
         """By name."""
-        found = {one["metadata"]["name"]: one for one in self.get("pods")["items"]}
-        return {name: one for name, one in found.items() if name.startswith(f"shop-{component}")}
+        return {
+            name: one for name, one in self._listed("api/v1", "pods").items() if name.startswith(f"shop-{component}")
+        }
 
     def secret(self, key: str) -> str:
         """A value of the Secret ``shop``."""
@@ -170,7 +181,7 @@ class Release:
 
     def is_settled(self) -> bool:
         """Whether all pods are current and ready, and every sentinel sees exactly these as healthy."""
-        sets = {one["metadata"]["name"]: one for one in self.get("statefulsets")["items"]}
+        sets = self._listed("apis/apps/v1", "statefulsets")
         for one in sets.values():
             counts = {one["status"].get(f"{kind}eplicas") for kind in ("r", "updatedR", "availableR")}
             if (
@@ -207,14 +218,25 @@ class Release:
         """``trio-sentinel status`` must come to report no problem."""
         wait_until(lambda: self.command("status"), "status is ok")
 
+    def expect_fence(self, confirmations: int) -> None:
+        """Every server must come to need that many replicas for a write. Without durable mode it is 0."""
+
+        def fence(pod: Any) -> int:
+            with closing(self.clients.server(pod["status"]["podIP"])) as server:
+                return int(server.ask("CONFIG", "GET", "min-replicas-to-write")[1])
+
+        wait_until(lambda: set(map(fence, self.pods("server").values())) == {confirmations}, f"W is {confirmations}")
+
     def wait_gone(self, component: str = "") -> None:
         """Wait until there are no such pods."""
         wait_until(lambda: not self.pods(component), "the pods are gone")
 
     @contextmanager
-    def writing(self, name: str = "", *, may_lose: bool = False, after_s: float = 2.0) -> Iterator[None]:
+    def writing(
+        self, name: str = "", *, may_lose: bool = False, isolates: bool = False, after_s: float = 2.0
+    ) -> Iterator[None]:
         """Clients write while the block runs. `may_lose`: a failure is not announced, so writes that no replica has
-        confirmed may be lost."""
+        confirmed may be lost. `isolates`: the master outlives its replacement, and only durable mode fences it."""
         over = threading.Event()
         with ThreadPoolExecutor() as pool:
             writers = {way: pool.submit(write, getattr(self.clients, f"by_{way}"), over) for way in self.ways}
@@ -228,7 +250,8 @@ class Release:
                 over.set()
         found = {way: writer.result() for way, writer in writers.items()}
         counted = "confirmed_lost" if may_lose else "lost"
-        is_wrong = two_masters.result() or any(one[counted] or not one["acknowledged"] for one in found.values())
+        is_split = two_masters.result() and not (isolates and self.setup == "available")
+        is_wrong = is_split or any(one[counted] or not one["acknowledged"] for one in found.values())
         self.results.append(
             {
                 "step": name,

@@ -14,9 +14,10 @@ from typing import Any
 
 from tests.lab.cluster.cases import CASES
 from tests.lab.cluster.cluster import Cluster, Unavailable, open_cluster
-from tests.lab.cluster.events import EVENTS
+from tests.lab.cluster.events import CLUSTER_WIDE, EVENTS
 from tests.lab.cluster.images import make_first_release, make_last_release
 
+SETUPS = ("available", "durable")
 USUAL = ("delete-master", "kill-server")
 COMPARED = ("delete-master", "kill-container", "partition", "update-servers")
 Result = dict[str, Any]
@@ -27,14 +28,16 @@ def add_options(parser: argparse.ArgumentParser) -> None:
     parser.epilog = "\n".join(f"{name}\n    {step.__doc__}" for name, step in steps.items())
 
     def name(word: str) -> str:
-        if word not in (*steps, "cases", "compare", "none"):
+        if word not in (*steps, "cases", "events", "compare", "none"):
             raise ValueError(word)
         return word
 
     parser.add_argument(
-        "names", nargs="*", type=name, default=USUAL, metavar="NAME", help="below; cases; compare; none"
+        "names", nargs="*", type=name, default=USUAL, metavar="NAME", help="below; cases; events; compare; none"
     )
     parser.add_argument("--times", type=int, default=1, help="how often each of them runs (default: 1)")
+    parser.add_argument("--setup", choices=(*SETUPS, "both"), default="durable", help="(default: durable)")
+    parser.add_argument("--jobs", type=int, default=1, help="how many releases run at the same time (default: 1)")
     parser.add_argument("--dir", default="/tmp/trio-sentinel-cluster", help="where packages and the cluster are kept")
     parser.add_argument("--keep", action="store_true", help="leave the cluster running; node/down.sh ends it")
     parser.add_argument("--nodes", type=int, choices=(1, 2), default=1, help="'drain' needs 2 (default: 1)")
@@ -44,7 +47,9 @@ def add_options(parser: argparse.ArgumentParser) -> None:
 
 def run(given: argparse.Namespace) -> int:
     """Returns 1 if anything was wrong."""
-    names = [name for word in given.names for name in (CASES if word == "cases" else [word])]
+    groups = {"cases": list(CASES), "events": [name for name in EVENTS if name != "drain" or given.nodes > 1]}
+    names = [name for word in given.names for name in groups.get(word, [word])]
+    setups = SETUPS if given.setup == "both" else (given.setup,)
     options, place = ("--times", str(given.times), "--set", given.set), Path(given.dir)
     results: list[Result] = []
     try:
@@ -53,15 +58,36 @@ def run(given: argparse.Namespace) -> int:
                 cluster.load(make_first_release(place))
             if "upgrade-from-last-release" in names:
                 cluster.load(make_last_release(place))
-            if played := [name for name in names if name not in ("compare", "none")]:
-                results += _shown(cluster.play(*played, *options))
-                if given.times > 1:
-                    _print_medians({"": [one for one in results if one["name"] in EVENTS]})
+            results += _play(cluster, names, setups, options, given.jobs)
+            if given.times > 1:
+                measured = [one for one in results if one["name"] in EVENTS]
+                _print_medians({f"{setup}, ": [one for one in measured if one["setup"] == setup] for setup in setups})
             if "compare" in names:
-                results += _compare(cluster, options)
+                for setup in setups:
+                    results += _compare(cluster, (*options, "--setup", setup))
     except Unavailable as why:
         print(f"left out: {why}")
     return int(any(one["is_wrong"] for one in results))
+
+
+def _play(
+    cluster: Cluster, names: list[str], setups: tuple[str, ...], options: tuple[str, ...], jobs: int
+) -> list[Result]:
+    """In each set-up, the events share one release, and each case has its own."""
+
+    def play(words: list[str], setup: str) -> list[Result]:
+        return _shown(cluster.play(*words, *options, "--setup", setup), f"{setup}: ")
+
+    events = [name for name in names if name in EVENTS]
+    alone = [name for name in events if name in CLUSTER_WIDE and jobs > 1]
+    releases = [[name for name in events if name not in alone], *([name] for name in names if name in CASES)]
+    with ThreadPoolExecutor(jobs) as pool:
+        plays = [pool.submit(play, words, setup) for words in releases if words for setup in setups]
+        try:
+            results = [found for one in plays for found in one.result()]
+        finally:
+            pool.shutdown(cancel_futures=True)
+    return results + [found for setup in setups if alone for found in play(alone, setup)]
 
 
 def _compare(cluster: Cluster, options: tuple[str, ...]) -> list[Result]:
@@ -78,7 +104,8 @@ def _shown(results: Iterable[Result], prefix: str = "") -> list[Result]:
     for found in results:
         kept.append(found)
         verdict = f"WRONG (logs in {found['logs']})" if found["is_wrong"] else "ok"
-        lines = [f"{prefix}{found['name']} {found.get('step', '')}".strip() + f": {verdict}", found.get("error")]
+        title = f"{prefix}{found['name']} {found.get('step', '')}".strip()
+        lines = [f"{title}: {verdict} after {found['took_s']:.0f} s", found.get("error")]
         for way, one in found.get("clients", {}).items():
             lost = f"{one['lost']} of {one['acknowledged']} lost, {one['confirmed_lost']} confirmed"
             lines.append(f"{way:9} {one['s']:6.2f} s without writes; {lost}  {one['last_error']}".rstrip())

@@ -78,6 +78,7 @@ until kubectl get --raw /readyz >/dev/null 2>&1; do sleep 0.3; done
 log controllers kube-controller-manager --kubeconfig $R/super-admin.conf --service-account-private-key-file $R/pki/sa.key --root-ca-file $R/pki/ca.crt \
   --use-service-account-credentials --leader-elect=false
 log scheduler kube-scheduler --kubeconfig $R/scheduler.conf --leader-elect=false
+log api kubectl proxy --port 8001   # for polling: a kubectl for each request costs more than the pods do
 log dns coredns -conf $R/Corefile
 # There is no provisioner: each scenario creates its own volumes.
 kubectl apply -f - >$R/log/volumes 2>&1 <<Y
