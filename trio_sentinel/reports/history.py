@@ -104,10 +104,12 @@ class DataLoss(Struct, frozen=True, kw_only=True):
     verdict: Verdict
     """``lost``; ``none``; ``possible`` if it may be only hellos, PINGs, expiry and eviction; or ``unknown``."""
     summary: str
-    """Whether confirmed writes were lost, and then `amount`, as text."""
+    """`amount` and `confirmed` as text. It begins with the latter if `uses_wait` is true."""
     confirmed: Confirmed = "unknown"
     """``kept`` if no write that ``WAIT`` confirmed was lost; ``at-risk`` if a power failure may have cut the last
     second; or ``unknown``."""
+    uses_wait: bool = False
+    """Whether a sentinel has seen that clients send ``WAIT``."""
     amount: str = ""
     """How many writes were lost, as text."""
     replid: str

@@ -32,6 +32,7 @@ def loss_in(entry: JournalEntry) -> DataLoss | None:
         verdict=fields["verdict"],
         summary=fields["summary"],
         confirmed=fields.get("confirmed", "unknown"),
+        uses_wait=fields.get("uses_wait", False),
         amount=fields.get("amount", ""),
         replid=fields["replid"],
         epoch=fields.get("config_epoch"),
@@ -77,15 +78,17 @@ def _best(reports: list[DataLoss]) -> DataLoss:
     failed = next((one.not_salvaged for one in (best, *reports) if one.not_salvaged), None)
     told = {one.confirmed for one in reports}
     confirmed: Confirmed = "kept" if "kept" in told and "at-risk" not in told else best.confirmed
+    uses_wait = any(one.uses_wait for one in reports)
     return replace(
         best,
         confirmed=confirmed,
-        summary=summary_of(best.verdict, confirmed, best.amount) if best.amount else best.summary,
+        uses_wait=uses_wait,
+        summary=summary_of(best.verdict, confirmed, best.amount, uses_wait=uses_wait) if best.amount else best.summary,
         where=None if saved or failed else best.where,
         since=None if best.verdict == "none" else max(filter(None, (one.since for one in reports)), default=None),
         salvaged=saved and saved.salvaged,
         salvaged_by=saved and saved.salvaged_by,
-        not_salvaged=None if saved else failed,
+        not_salvaged=saved.not_salvaged if saved else failed,
     )
 
 

@@ -63,7 +63,10 @@ _LOADING_KEY: Final = b"\r\nloading:"
 _AOF_KEY: Final = b"\r\naof_current_size:"
 _AOF_BASE_KEY: Final = b"\r\naof_base_size:"
 _AOF_PENDING_KEY: Final = b"\r\naof_buffer_length:"
-_REMOVED_KEYS: Final = (b"\r\nrdb_last_load_keys_expired:", b"\r\nexpired_keys:", b"\r\nevicted_keys:")
+_REMOVED_KEYS: Final = (
+    *(b"\r\nrdb_last_load_keys_expired:", b"\r\nexpired_keys:", b"\r\nevicted_keys:"),
+    *(b"\r\nexpired_subkeys:", b"\r\nexpired_fields:"),  # of hashes, in Redis and Valkey. Both propagate HDEL
+)
 _REWRITE_KEYS: Final = (b"\r\naof_rewrite_in_progress:", b"\r\naof_rewrite_scheduled:")
 _LOADED_KEY: Final = b"\r\nrdb_last_load_keys_loaded:"
 _NO_SAVES: Final = b"\r\nrdb_saves:0\r"
@@ -417,6 +420,11 @@ def has_every_rewrite_failed(reply: Reply) -> bool:
     """Read the reply to INFO commandstats, which lists CONFIG REWRITE since Redis 7.0."""
     found = _REWRITES.search(reply) if isinstance(reply, bytes) else None
     return found is not None and found[1] == found[2] != b"0"
+
+
+def has_waits(reply: Reply) -> bool:
+    """Whether that reply lists WAIT or WAITAOF."""
+    return isinstance(reply, bytes) and b"\ncmdstat_wait" in reply
 
 
 def position_marker(reply: Reply) -> MarkerReading:

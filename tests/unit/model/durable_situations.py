@@ -19,6 +19,7 @@ from tests.sim.test_durable import (
 from trio_sentinel.model import inputs as i
 from trio_sentinel.model.reasons.reason import Code
 from trio_sentinel.model.reasons.wording import Note
+from trio_sentinel.model.servers.data.restores import NotRestored
 from trio_sentinel.model.servers.durable import detach_address
 from trio_sentinel.model.state import SelectingReplica
 from trio_sentinel.model.values import ServerLink
@@ -89,6 +90,14 @@ def the_furthest_replica_has_priority_zero():
 def eval_is_forbidden():
     made = deployment()
     made._sentinel("s1").feed(i.MarkerWritten(ServerLink(made.name, made.servers[0]), "NOPERM no"))
+    return made
+
+
+@situation(Code.NOT_RESTORED, "master: The backup on 192.0.2.1:6379 was not restored, because failover was not paused")
+def a_restore_was_skipped():
+    made = deployment()
+    title = f"{{title}} {NotRestored.UNPAUSED.note}"
+    made._sentinel("s1").feed(i.SettingHeard(ServerLink(made.name, made.servers[0]), "proc-title-template", title))
     return made
 
 

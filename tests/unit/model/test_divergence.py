@@ -70,7 +70,7 @@ def test_a_demoted_master_is_reported_with_the_exact_amount_when_it_is_resynchro
     loss = after(kit, follower("B", 5000))
     assert (loss.verdict, loss.bytes, loss.exact, loss.replid, loss.epoch) == ("lost", 117_000, True, "A", 0)
     assert loss.since_ms is not None and loss.since_ms < demoted_at_ms == loss.until_ms
-    assert loss.summary == "confirmed writes may be affected. Writes lost: some, at most 117,000 bytes"
+    assert loss.summary == "writes lost: some, at most 117,000 bytes"
     assert loss.where == divergence.NO_SALVAGE
 
 

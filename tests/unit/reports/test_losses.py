@@ -67,13 +67,13 @@ def notices(cluster: Cluster) -> list[Notice]:
 def test_history_shows_the_amount_and_the_times_once_with_the_failover() -> None:
     text = history(after_a_partition())
     assert text.count("data loss") == 1
-    assert f"Writes lost: some, at most {WRITES * WRITE_BYTES // 1000}," in text
+    assert f"writes lost: some, at most {WRITES * WRITE_BYTES // 1000}," in text
     assert "bytes written between 1970" in text
 
 
 def test_history_says_unknown_while_the_old_master_is_dead() -> None:
     cluster = after_a_crash(simple_cluster(1, down_after_ms=2000))
-    assert "Writes lost: unknown, because the server has not come back" in history(cluster)
+    assert "writes lost: unknown, because the server has not come back" in history(cluster)
     assert not notices(cluster)
 
 
@@ -133,6 +133,8 @@ def test_a_proof_about_confirmed_writes_joins_the_best_amount_unless_a_file_may_
     exact = replace(LOSS, exact=True, amount="exactly 3 commands")
     proven = replace(LOSS, verdict="unknown", confirmed="kept", amount="unknown")
     (best,) = best_losses([exact, proven])
+    assert best.summary == "writes lost: exactly 3 commands. None of them was confirmed by WAIT"
+    (best,) = best_losses([exact, replace(proven, uses_wait=True)])
     assert best.summary == "no confirmed write was lost. Unconfirmed writes lost: exactly 3 commands"
     assert best_losses([proven, replace(proven, confirmed="at-risk")])[0].confirmed == "at-risk"
 

@@ -390,3 +390,11 @@ def test_keys_that_expire_while_a_server_loads_count_as_removed() -> None:
     """Otherwise their deletions in the stream would be reported as lost writes."""
     lines = ["role:master", "# Persistence", "loading:0", "rdb_last_load_keys_expired:7", "expired_keys:2"]
     assert readings.info("\r\n".join(lines).encode()).removed_keys == 9
+    for name in ("expired_subkeys", "expired_fields"):  # of hashes
+        assert readings.info("\r\n".join([*lines, f"{name}:5"]).encode()).removed_keys == 14
+
+
+def test_the_command_statistics_show_whether_clients_send_wait() -> None:
+    statistics = b"# Commandstats\r\ncmdstat_set:calls=1\r\n"
+    assert not readings.has_waits(statistics)
+    assert readings.has_waits(statistics + b"cmdstat_wait:calls=1\r\n")

@@ -21,7 +21,7 @@ from trio_sentinel.model.reasons.reason import (
 from trio_sentinel.model.reasons.wording import Note, Phrase
 from trio_sentinel.model.servers import identity
 from trio_sentinel.model.servers.comparison import replicas as comparison
-from trio_sentinel.model.servers.data import positions
+from trio_sentinel.model.servers.data import positions, restores
 from trio_sentinel.model.servers.problems import refusals
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import (
@@ -44,6 +44,9 @@ def problems(s: Situation, master: Master, found: QuorumView) -> Iterator[Reason
         yield from _takes_writes(s, master, replica)
     if (loop := comparison.resync_loop(s, master)) is not None:
         yield loop
+    for address in (master.address, *master.replicas):
+        if (why := restores.skipped(s.server(master, address))) is not None:
+            yield because(Code.NOT_RESTORED, address=shown(s.state, address), why=why.value)
     yield from durability.problems(s, master)
     yield from replication.problems(s, master)
     yield from _stuck_leaders(s, master)

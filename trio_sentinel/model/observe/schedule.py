@@ -176,8 +176,8 @@ def _run_server_timer(s: Situation, observed: ServerObservation, effects: list[E
             poll_ms = min(poll_ms, markers.read(s, master, observed, effects))
         if is_durable or s.state.extras.lifts_fence(master.name):
             poll_ms = min(poll_ms, fence.ask(s, observed, effects))
-        if observed.file_start is not None:
-            fence.ask_title(observed, effects)
+        if observed.file_start is not None or observed.run_id_changed_at_ms is not None:
+            fence.ask_title(s, observed, effects)
         hello_ms = hellos.server_due_ms(s, master, observed)
         covered_ms = hellos.covers_ms(s, master, observed) if hello_ms <= s.now_ms else 0
         with_info = observed.polling.sent_at_ms == s.now_ms and _was_long_ago(s, observed.last_ping_at_ms)

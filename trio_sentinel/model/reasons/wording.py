@@ -207,6 +207,9 @@ class Code(enum.Enum):
     NEVER_REACHED = ("not-agreed/unreached",
         _SEE_AS_DOWN + ", and {needed} must agree, because this one has never reached it")
     TOO_FEW_TO_RESCUE = ("not-agreed/rescue", _SEE_AS_DOWN + ", and {needed} must agree")
+    NOT_RESTORED = ("not-restored",
+        "The backup on {address} was not restored, because {why}",
+        "See the log of serve there, and repeat the restore. Deleting restore.rdb.ignored ends this warning")
 
     # ---- When a failover may begin
     PAUSED = ("paused",

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import Literal, NamedTuple, TypeAlias, TypeVar
+from typing import Final, Literal, NamedTuple, TypeAlias, TypeVar
 
 from msgspec import Struct
 
@@ -16,6 +16,11 @@ Verdict: TypeAlias = Literal["none", "possible", "lost", "unknown"]
 """``possible``: the amount is known, and may be only hellos, PINGs, expiry and eviction."""
 Confirmed: TypeAlias = Literal["kept", "at-risk", "unknown"]
 """What became of the writes that WAIT had confirmed. ``at-risk``: a power failure may have cut them from a file."""
+_AFTER_AMOUNT: Final[dict[Confirmed, str]] = {
+    "kept": ". None of them was confirmed by WAIT",
+    "at-risk": ". The last second may be missing",
+    "unknown": "",
+}
 _Moment = TypeVar("_Moment")
 
 
@@ -26,10 +31,12 @@ def written(since: _Moment | None, until: _Moment | None, shown: Callable[[_Mome
     return f"after {shown(since)}" if until is None else f"between {shown(since)} and {shown(until)}"
 
 
-def summary_of(verdict: Verdict, confirmed: Confirmed, amount: str) -> str:
-    """A report for people: first whether confirmed writes were lost, then how many writes."""
+def summary_of(verdict: Verdict, confirmed: Confirmed, amount: str, *, uses_wait: bool = False) -> str:
+    """A report for people. It begins with the confirmed writes only if clients are known to have any."""
     if verdict == "none":
         return amount
+    if not uses_wait:
+        return f"writes lost: {amount}{_AFTER_AMOUNT[confirmed]}"
     if confirmed == "kept":
         return f"no confirmed write was lost. Unconfirmed writes lost: {amount}"
     if confirmed == "at-risk":
@@ -152,7 +159,7 @@ class SalvageResult(Struct, frozen=True, kw_only=True):
     deletions: int = 0
     """How many of those are DEL, UNLINK or HDEL, which expiry and eviction also put into the stream."""
     problem: str = ""
-    """Why nothing was saved."""
+    """Why nothing was saved, or with a `path`, what is missing there."""
 
 
 class Loss(Struct, frozen=True, kw_only=True):
@@ -160,6 +167,8 @@ class Loss(Struct, frozen=True, kw_only=True):
 
     verdict: Verdict
     confirmed: Confirmed = "unknown"
+    uses_wait: bool = False
+    """Whether clients of this master were seen to send WAIT."""
     replid: str
     """The replication ID under which it was written. Reports with the same ID are about the same writes. Empty for a
     clean stop whose ID is not known."""
@@ -204,4 +213,4 @@ class Loss(Struct, frozen=True, kw_only=True):
     @property
     def summary(self) -> str:
         """See `summary_of`."""
-        return summary_of(self.verdict, self.confirmed, self.amount)
+        return summary_of(self.verdict, self.confirmed, self.amount, uses_wait=self.uses_wait)

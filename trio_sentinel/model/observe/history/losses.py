@@ -21,7 +21,11 @@ def collect(s: Situation, master: Master, observed: ServerObservation) -> list[D
     """The losses that are known after an INFO of this server, once the ledger is up to date. Reports that wait for a
     fact are retried with each INFO of the master."""
     return [
-        DataLossAssessed(subject=s.state.subject_of_server(master, server), loss=loss, at_ms=s.now_ms)
+        DataLossAssessed(
+            subject=s.state.subject_of_server(master, server),
+            loss=replace(loss, uses_wait=s.lineage(master).uses_wait),
+            at_ms=s.now_ms,
+        )
         for server, loss in _losses(s, master, observed)
     ]
 

@@ -14,6 +14,7 @@ from trio_sentinel.model.observe.support import support_of
 from trio_sentinel.model.peers import silence
 from trio_sentinel.model.servers import identity
 from trio_sentinel.model.servers.comparison.replicas import profile_of
+from trio_sentinel.model.servers.data import restores
 from trio_sentinel.model.servers.durable import fence, originals
 from trio_sentinel.model.servers.overrides import pause_of
 from trio_sentinel.model.situation import Situation
@@ -38,14 +39,22 @@ def ask(s: Situation, observed: ServerObservation, effects: list[Effect]) -> Mil
     return asked_at_ms + s.state.timing.info_period_ms
 
 
-def ask_title(observed: ServerObservation, effects: list[Effect]) -> None:
-    """Ask for the title of a restarted server (``servers/data/file_starts.py``), unless `ask` has."""
-    start = observed.file_start
-    if start is None or start.title is not None or start.is_asked or observed.foreign_reason:
+def ask_title(s: Situation, observed: ServerObservation, effects: list[Effect]) -> None:
+    """Ask for the title of a restarted server, unless `ask` does. A loss report waits for that of a server with an
+    append-only file (``file_starts.py``). Any other is requested with the next INFO, and so is one that reports a
+    skipped restore, until ``serve`` withdraws that."""
+    known, start = observed.durability, observed.file_start
+    if known.settings_asked_at_ms is not None or observed.foreign_reason:
         return
-    if observed.durability.settings_asked_at_ms is None:
+    if start is not None and start.title is None and not start.is_asked:
         start.is_asked = True
-        effects.append(ReadSettings(observed.link, ()))
+    else:
+        is_with_info = observed.polling.sent_at_ms == s.now_ms != known.title_asked_at_ms and not observed.loading
+        is_new = known.title_asked_at_ms < (observed.run_id_changed_at_ms or -1)
+        if not (is_with_info and (is_new or restores.skipped(observed) is not None)):
+            return
+    known.title_asked_at_ms = s.now_ms
+    effects.append(ReadSettings(observed.link, ()))
 
 
 def keep_closed(s: Situation, master: Master, observed: ServerObservation, effects: list[Effect]) -> None:
@@ -103,6 +112,8 @@ def answered(s: Situation, heard: i.SettingHeard) -> tuple[str, ...] | None:
     observed = s.observations.servers.get(heard.link)
     if observed is None:
         return None
+    if heard.has_waits:
+        s.lineage(s.state.masters[heard.link.master]).uses_wait = True
     known, start = observed.durability, observed.file_start
     if start is not None and start.title is None and (heard.error or heard.name == originals.TITLE):
         start.title = heard.value
