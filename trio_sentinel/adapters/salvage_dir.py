@@ -1,7 +1,8 @@
 """The salvage directory: one private subdirectory for each salvage, with its data and ``salvage.json``.
 
 1. A salvage is written under a hidden name, and renamed when it is complete and on disk.
-2. The oldest salvages are removed only after a new one is complete. Nothing else in the directory is ever removed.
+2. Salvages are displaced only by a complete one with lost writes: first precautions, then the oldest. Nothing else in
+   the directory is ever removed.
 3. Some of the disk stays free, because the sentinel's votes may be on it.
 
 Everything here blocks, and raises OSError.
@@ -15,6 +16,7 @@ import re
 import shutil
 import tempfile
 import time
+from collections import Counter
 from collections.abc import Callable, Iterator
 from contextlib import suppress
 from datetime import datetime
@@ -23,17 +25,19 @@ from typing import BinaryIO, Final
 
 import msgspec
 from attrs import define, frozen
+from msgspec.structs import replace
 
 from trio_sentinel.files import read_small, sync
 from trio_sentinel.model.settings import Salvage
 from trio_sentinel.reports.salvage import FILE_NAMES, SalvageRecord
-from trio_sentinel.wire.replication_stream import Count, count, running_counts
+from trio_sentinel.wire.replication_stream import Count, Write, count, running_counts, writes_in, writes_in_log
 
 RECORD: Final = "salvage.json"
 DRAFT: Final = ".unfinished-salvage-"
-KEEP_FREE_BYTES: Final = 64 * 1024 * 1024
+MB: Final = 1024 * 1024
+KEEP_FREE_BYTES: Final = 64 * MB
 """More than the journal leaves free, so that it goes on too."""
-CHUNK: Final = 1024 * 1024
+CHUNK: Final = MB
 DAY_S: Final = 24 * 3600
 ABANDONED_S: Final = 3600
 """A draft that has not been written to for this long belongs to a process that died."""
@@ -59,12 +63,25 @@ class Salvaged:
         """Of its data, in bytes."""
         return _size(self.path)
 
+    @property
+    def has_commands(self) -> bool:
+        """Otherwise it is a whole dataset."""
+        return self.record.kind in ("stream", "tail")
+
     def stream(self) -> BinaryIO:
-        """Open the replication stream."""
-        return (self.path / FILE_NAMES["stream"]).open("rb")
+        """Open its commands."""
+        return (self.path / FILE_NAMES[self.record.kind]).open("rb")
+
+    def writes(self) -> Iterator[Write]:
+        """The writes among them. Raises ProtocolError too."""
+        with self.stream() as stream:
+            yield from (writes_in_log if self.record.kind == "tail" else writes_in)(stream)
 
     def count(self) -> Count:
-        """How many writes its stream has. Raises ProtocolError too."""
+        """How many those are. Raises ProtocolError too."""
+        if self.record.kind == "tail":
+            is_deletion = Counter(write.is_deletion for write in self.writes())
+            return Count(is_deletion.total(), is_deletion[True])
         with self.stream() as stream:
             return count(stream)
 
@@ -96,15 +113,34 @@ class SalvageDirectory:
 
     def begin(self, record: SalvageRecord, size: int) -> Draft:
         """Begin a salvage of `size` bytes, if the limits allow it."""
-        limit = self.settings.max_mb * 1024 * 1024
-        if size + sum(map(_size, self.path.glob(f"{DRAFT}*"))) > limit:
-            raise OSError(errno.EFBIG, f"its {size:,} bytes would exceed the limit of {self.settings.max_mb} MB")
+        if size > self.room(record):
+            others = " together with the other salvages" if size <= self.settings.max_mb * MB else ""
+            text = f"its {size:,} bytes would exceed the limit of {self.settings.max_mb} MB{others}"
+            raise OSError(errno.EFBIG, text)
         self.require_space(size)
         return Draft(self, record, Path(tempfile.mkdtemp(prefix=DRAFT, dir=self.path)))
 
+    def room(self, record: SalvageRecord) -> int:
+        """How large this salvage may be by ``max_mb``."""
+        others = salvages_in(self.path) if record.is_precaution else []
+        staying = [*self.path.glob(f"{DRAFT}*"), *(one.path for one in others if not self._is_expired(one))]
+        return max(0, self.settings.max_mb * MB - sum(map(_size, staying)))
+
+    def free_bytes(self) -> int:
+        """How much of the disk salvages may still take."""
+        return shutil.disk_usage(self.path).free - self.keep_free_bytes
+
+    def find(self, record: SalvageRecord, changed_at: datetime) -> Salvaged | None:
+        """An earlier salvage of the same files (see `Draft.commit`)."""
+        names = (_name(one, changed_at) for one in (replace(record, kind="files"), replace(record, kind="tail")))
+        return next(filter(None, (Salvaged.read(self.path / name) for name in names)), None)
+
+    def _is_expired(self, one: Salvaged) -> bool:
+        return self.wall_s() - one.record.at.timestamp() > self.settings.max_days * DAY_S
+
     def require_space(self, size: int) -> None:
         """Raise unless `size` more bytes leave enough of the disk free."""
-        if shutil.disk_usage(self.path).free - size < self.keep_free_bytes:
+        if size > self.free_bytes():
             raise OSError(errno.ENOSPC, f"the disk of {self.path} is nearly full")
 
     def check(self) -> None:
@@ -112,22 +148,25 @@ class SalvageDirectory:
         self.require_space(0)
         Path(tempfile.mkdtemp(prefix=DRAFT, dir=self.path)).rmdir()
 
-    def prune(self, keep: Path | None = None) -> None:
-        """Remove abandoned drafts, salvages that are too old, and the oldest ones while all are too large."""
+    def prune(self, keep: Path | None = None, *, displaces: bool = True) -> None:
+        """Remove abandoned drafts, salvages that are too old, and with `displaces` more while all are too large."""
         now_s = self.wall_s()
         for draft in self.path.glob(f"{DRAFT}*"):
             with suppress(FileNotFoundError):
                 if now_s - max(one.lstat().st_mtime for one in (draft, *draft.rglob("*"))) > ABANDONED_S:
                     shutil.rmtree(draft, ignore_errors=True)
-        sizes = {one: one.size for one in salvages_in(self.path)}
-        excess = sum(sizes.values()) - self.settings.max_mb * 1024 * 1024
+        found = sorted(
+            salvages_in(self.path), key=lambda one: (not self._is_expired(one), not one.record.is_precaution)
+        )
+        sizes = {one: one.size for one in found}
+        excess = sum(sizes.values()) - self.settings.max_mb * MB if displaces else 0
         for one, size in sizes.items():
-            if one.path != keep and (excess > 0 or now_s - one.record.at.timestamp() > self.settings.max_days * DAY_S):
+            if one.path != keep and (excess > 0 or self._is_expired(one)):
                 shutil.rmtree(one.path, ignore_errors=True)
                 excess -= size
 
     def running_counts(self, path: str) -> Iterator[Count]:
-        """Count the writes of a salvaged stream in short steps. One without any is removed."""
+        """Count the writes of a salvaged stream in short steps. One without any is removed, and displaces none."""
         if (salvaged := Salvaged.read(Path(path))) is None:  # a sentinel that shares the directory has removed it
             return
         so_far = Count()
@@ -136,6 +175,9 @@ class SalvageDirectory:
                 yield so_far
         if not so_far.writes:
             shutil.rmtree(path, ignore_errors=True)
+            return
+        with suppress(OSError):
+            self.prune(keep=Path(path))
 
 
 @define(eq=False)
@@ -171,10 +213,7 @@ class Draft:
         self.write(RECORD, msgspec.json.format(msgspec.json.encode(record)) + b"\n")
         for path in (*self._path.rglob("*"), self._path):
             sync(path)
-        at = changed_at or record.at
-        which = f"{record.replid[:8]}-{record.offset}" if record.replid else f"{at:%Y%m%dT%H%M%S.%f}"
-        name = re.sub(r"[^\w.-]|^[.-]", "_", f"{record.master[:64]}-{record.server[:96]}-{which}", flags=re.ASCII)
-        final = self._path.with_name(f"{name}-{record.kind}")
+        final = self._path.with_name(_name(record, changed_at or record.at))
         try:
             self._path.rename(final)
         except OSError:
@@ -182,13 +221,19 @@ class Draft:
                 raise
             self.discard()
         sync(final.parent)
-        with suppress(OSError):
-            self._directory.prune(keep=final)
+        with suppress(OSError):  # whether a stream has writes is known after `running_counts`
+            self._directory.prune(keep=final, displaces=not record.is_precaution and record.kind != "stream")
         return str(final)
 
     def discard(self) -> None:
         """Remove it, unless it was committed."""
         shutil.rmtree(self._path, ignore_errors=True)
+
+
+def _name(record: SalvageRecord, at: datetime) -> str:
+    which = f"{record.replid[:8]}-{record.offset}" if record.replid else f"{at:%Y%m%dT%H%M%S.%f}"
+    name = re.sub(r"[^\w.-]|^[.-]", "_", f"{record.master[:64]}-{record.server[:96]}-{which}", flags=re.ASCII)
+    return f"{name}{'-precaution' if record.is_precaution else ''}-{record.kind}"
 
 
 def _size(directory: Path) -> int:

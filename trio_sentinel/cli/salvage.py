@@ -7,8 +7,9 @@ import shlex
 import sys
 from collections import Counter
 from collections.abc import Iterator, Sequence
+from itertools import groupby, islice
 from pathlib import Path
-from typing import BinaryIO, Final
+from typing import Final
 
 import msgspec
 
@@ -18,7 +19,7 @@ from trio_sentinel.adapters.system import NAME
 from trio_sentinel.cli.client import access
 from trio_sentinel.errors import ConfigError, ProtocolError, StartupError
 from trio_sentinel.terminal import counted, print_error, printable
-from trio_sentinel.wire.replication_stream import Write, encoded, quoted, replay, writes_in
+from trio_sentinel.wire.replication_stream import Write, encoded, quoted, replay
 
 ABOUT: Final = """\
 List the writes that were salvaged before servers were overwritten, show them,
@@ -31,13 +32,19 @@ Examples:
   {NAME} salvage /var/lib/salvage/NAME --pipe | redis-cli --pipe
 
 A replay overwrites newer values of the same keys. If the server has expired or
-evicted keys, choose with --deletions whether to repeat any deletion.
+evicted keys, choose with --deletions whether to repeat any deletion. The tail
+of an append-only file begins with writes that the master may have: choose with
+--overlap whether to repeat them.
 
 Exit status: 0 done; 1 not found, damaged, or refused.
 """
 MAY_BE_EXPIRY: Final = """\
 Expiry or eviction may have caused the deletions in this salvage, and a replay
 would then delete live keys. See --keys, and add --deletions skip or keep"""
+INCOMPLETE: Final = "Writes from before its beginning may be lost too, and were not salvaged"
+MAY_OVERLAP: Final = """\
+This is the tail of an append-only file, and {overlap}.
+A replay would apply those twice. See --commands, and add --overlap skip or keep"""
 HOW_TO_LOAD: Final = """\
 This is a whole dataset, not a list of writes. To read it, start a temporary
 server of the same version on a copy, and compare its keys with the master's:
@@ -65,6 +72,8 @@ def make_parser() -> access.Parser:
     parser.add_argument("--db", metavar="N", type=int, help="the database of the writes before the first SELECT")
     about = "keep or skip DEL, UNLINK and HDEL, which include expiry and eviction"
     parser.add_argument("--deletions", choices=("keep", "skip"), help=about)
+    about = "keep or skip the first writes of a tail, which the master may have. Some of them may be lost too"
+    parser.add_argument("--overlap", choices=("keep", "skip"), help=about)
     return parser
 
 
@@ -103,7 +112,7 @@ def _run(path: Path, given: argparse.Namespace) -> None:
         print(msgspec.json.format(msgspec.json.encode([_document(each) for each in found])).decode())
         return
     lines = [line for each in found for line in _described(each)] or ["Nothing was salvaged."]
-    if one is not None and one.record.kind != "stream":
+    if one is not None and not one.has_commands:
         lines += _how_to_load(one).split("\n")
     elif found:
         lines.append(f"To see one: {NAME} salvage PATH [--keys | --commands | --pipe]")
@@ -123,7 +132,7 @@ def _all(path: Path) -> list[Salvaged]:
 def _count(one: Salvaged) -> int | None:
     """None for a whole dataset or a damaged stream."""
     try:
-        return one.count().writes if one.record.kind == "stream" else None
+        return one.count().writes if one.has_commands else None
     except (ProtocolError, FileNotFoundError):
         return None
 
@@ -135,11 +144,36 @@ def _document(one: Salvaged) -> dict[str, object]:
 
 def _described(one: Salvaged) -> Iterator[str]:
     record, count = one.record, _count(one)
-    kinds = {"stream": "a damaged stream", "snapshot": "a snapshot", "files": "data files"}
+    kinds = {"stream": "a damaged stream", "snapshot": "a snapshot", "files": "data files", "tail": "a damaged tail"}
     what = kinds[record.kind] if count is None else counted(count, "command")
     yield f"{record.at.astimezone():%Y-%m-%d %H:%M:%S}  {record.master}  {record.server}  {what}, {one.size:,} bytes"
     yield f"  {one.path}"
+    if record.kind == "tail" and count is not None:
+        yield f"  Only the tail of the append-only file; {_overlap_text(_overlap(one), count)}."
+    elif record.is_precaution:
+        yield "  A precaution: the master may have all of it."
+    if record.is_partial:
+        yield f"  {INCOMPLETE}."
     yield ""
+
+
+def _overlap(one: Salvaged) -> int:
+    """How many of its first writes the master may have. A transaction is not split."""
+    if one.record.kind != "tail":
+        return 0
+    left, count = one.record.overlap_bytes, 0
+    for _, together in groupby(one.writes(), lambda write: write.transaction):
+        sizes = [len(encoded(write.words)) for write in together]
+        if left is not None and (left := left - sum(sizes)) < 0:
+            break
+        count += len(sizes)
+    return count
+
+
+def _overlap_text(overlap: int, count: int) -> str:
+    if not overlap:
+        return "the master has none of it"
+    return "the master may have " + ("all of it" if overlap == count else f"its first {counted(overlap, 'command')}")
 
 
 def _how_to_load(one: Salvaged) -> str:
@@ -155,39 +189,50 @@ def _how_to_load(one: Salvaged) -> str:
 
 
 def _export(one: Salvaged, given: argparse.Namespace) -> None:
-    if one.record.kind != "stream":
+    if not one.has_commands:
         raise _Unusable(_how_to_load(one))
     if given.pipe and sys.stdout.isatty():
         raise _Unusable("--pipe writes binary data: redirect it, or use --commands")
-    database = given.db
-    if database is None and len(one.record.databases) < 2:
-        database = (*one.record.databases, 0)[0]
-    with one.stream() as stream:
-        unplaced = sum(write.database is None for write in _chosen(stream, given))  # and damage
-        if given.keys:
-            _print_keys(_chosen(stream, given), database)
-            return
-        if unplaced and database is None:
-            had = ", ".join(map(str, one.record.databases))
-            text = f"The stream's initial database is unknown ({counted(unplaced, 'write')})"
-            raise _Unusable(f"{text}. The server had keys in {had}: see --keys, and choose one with --db N")
-        if given.pipe and given.deletions is None and _may_replay_expiry(one):
-            raise _Unusable(MAY_BE_EXPIRY)
-        for command in replay(_chosen(stream, given), database or 0):
-            if given.pipe:
-                sys.stdout.buffer.write(encoded(command))
-            else:
-                print(*map(quoted, command))
+    database, databases = given.db, one.record.databases
+    if database is None and (len(databases) == 1 or not (databases or one.record.kind == "tail")):
+        database = (*databases, 0)[0]
+    unplaced = sum(write.database is None for write in _chosen(one, given))  # and damage
+    if given.keys:
+        _print_keys(_chosen(one, given), database)
+        return
+    if unplaced and database is None:
+        had = f" The server had keys in {', '.join(map(str, databases))}:" if databases else ""
+        text = f"The stream's initial database is unknown ({counted(unplaced, 'write')})"
+        raise _Unusable(f"{text}.{had} {'see' if had else 'See'} --keys, and choose one with --db N")
+    if given.pipe and (choices := list(_missing_choices(one, given))):
+        raise _Unusable("\n".join(choices))
+    if one.record.is_partial:
+        print(INCOMPLETE, file=sys.stderr)
+    for command in replay(_chosen(one, given), database or 0):
+        if given.pipe:
+            sys.stdout.buffer.write(encoded(command))
+        else:
+            print(*map(quoted, command))
+
+
+def _missing_choices(one: Salvaged, given: argparse.Namespace) -> Iterator[str]:
+    if given.overlap is None and (overlap := _overlap(one)):
+        yield MAY_OVERLAP.format(overlap=_overlap_text(overlap, one.count().writes))
+    if given.deletions is None and _may_replay_expiry(one):
+        yield MAY_BE_EXPIRY
 
 
 def _may_replay_expiry(one: Salvaged) -> bool:
-    """If the record does not say whether keys have expired, nothing but deletions suggests it."""
+    """If the record of a stream does not say whether keys have expired, nothing but deletions suggests it."""
     total, removed_keys = one.count(), one.record.removed_keys
-    return total.deletions > 0 and (total.deletions == total.writes if removed_keys is None else removed_keys > 0)
+    if removed_keys is None:
+        return total.deletions > 0 and (total.deletions == total.writes or one.record.kind == "tail")
+    return total.deletions > 0 and removed_keys > 0
 
 
-def _chosen(stream: BinaryIO, given: argparse.Namespace) -> Iterator[Write]:
-    return (write for write in writes_in(stream) if not (given.deletions == "skip" and write.is_deletion))
+def _chosen(one: Salvaged, given: argparse.Namespace) -> Iterator[Write]:
+    writes = islice(one.writes(), _overlap(one) if given.overlap == "skip" else 0, None)
+    return (write for write in writes if not (given.deletions == "skip" and write.is_deletion))
 
 
 def _print_keys(writes: Iterator[Write], first_database: int | None) -> None:

@@ -76,7 +76,7 @@ def make_parser() -> access.Parser:
         help="answer HTTP probes on this port: 200 if the data is loaded and a replica is in sync, otherwise 503",
     )
     parser.add_argument(
-        "--salvage-dir", metavar="DIR", help="save the data files there before the server starts as a replica"
+        "--salvage-dir", metavar="DIR", help="save what the master may lack there before the server starts as a replica"
     )
     usual = Salvage(dir=".")
     for option, kind, default, about in (

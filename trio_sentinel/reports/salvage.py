@@ -8,7 +8,7 @@ from msgspec import Struct
 
 from trio_sentinel.reports.history import Moment
 
-FILE_NAMES: Final = {"stream": "stream.resp", "snapshot": "dump.rdb"}
+FILE_NAMES: Final = {"stream": "stream.resp", "snapshot": "dump.rdb", "tail": "tail.aof"}
 """The file with the data, by the kind of salvage."""
 
 
@@ -18,9 +18,9 @@ class SalvageRecord(Struct, frozen=True, kw_only=True):
     master: str
     server: str
     at: Moment
-    kind: Literal["stream", "snapshot", "files"]
+    kind: Literal["stream", "snapshot", "files", "tail"]
     """``stream``: the replication stream after the fork. ``snapshot``: the whole dataset. ``files``: the data files
-    that ``serve`` found."""
+    that ``serve`` found. ``tail``: the end of the append-only file among them."""
     replid: str = ""
     """The server's replication ID; empty if it is not known."""
     fork_offset: int | None = None
@@ -30,4 +30,10 @@ class SalvageRecord(Struct, frozen=True, kw_only=True):
     databases: tuple[int, ...] = ()
     """Those in which it had keys, other than the position marker."""
     removed_keys: int | None = None
-    """How many keys its process had expired or evicted; None if that is not known."""
+    """How many keys and hash fields its process had expired or evicted; None if that is not known."""
+    is_precaution: bool = False
+    """Whether the master may have all of it. Such a salvage never displaces another one."""
+    is_partial: bool = False
+    """Whether lost writes from before its beginning may be missing."""
+    overlap_bytes: int | None = None
+    """Of a tail: the master has at most this many bytes of its first writes; None if it may have all."""

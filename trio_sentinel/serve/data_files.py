@@ -36,6 +36,7 @@ SIGNAL_FILE: Final = "force-master.signal"
 """An operator creates it to start the master although a replica has more data."""
 BACKUP_FILE: Final = "restore.rdb"
 """A backup that replaces the data at the next start."""
+IGNORED_FILE: Final = f"{BACKUP_FILE}.ignored"
 MAX_MANIFEST_BYTES: Final = 1024 * 1024
 
 
@@ -80,6 +81,16 @@ def incremental_paths(conf: ServerConf) -> list[Path]:
     return paths if all(path.is_file() for path in paths) else []
 
 
+def log_paths(conf: ServerConf) -> list[Path]:
+    """The files that end with commands: the `incremental_paths`, or the only file of Redis 6. Raises OSError."""
+    return [Path(conf.aof_file)] if Path(conf.aof_file).is_file() else incremental_paths(conf)
+
+
+def checkpoints_file(conf: ServerConf) -> Path:
+    """See ``checkpoints.py``."""
+    return Path(f"{conf.aof_file}.offsets")
+
+
 def awaits_rewrite(conf: ServerConf) -> bool:
     """Whether the append-only files still have the data from before a full resynchronisation. The server appends to a
     temporary file meanwhile."""
@@ -108,6 +119,15 @@ def ignores_newer_aof(conf: ServerConf) -> bool:
     return _aof_written_at(conf) > _dumped_at(conf)
 
 
+def is_dump_stale(conf: ServerConf) -> bool:
+    """Whether ``appendonly`` was turned off, and no dump is known to have been saved since the last write to the
+    append-only file. Times alone are no evidence, because a copy of the directory changes them."""
+    if conf.appendonly or not conf.saves_dumps or (stop := _read_stop(conf)) is None or not _has_aof(conf):
+        return False
+    is_unchanged = (stop.dump, stop.aof) == (_dump_identity(conf), _aof_identity(conf))
+    return is_unchanged and _aof_written_at(conf) >= _dumped_at(conf)
+
+
 def convert_dump(conf: ServerConf) -> Path | None:
     """Copy the dump to an append-only file. Returns where an outdated one was moved. Raises OSError. After a crash at
     any point, the next start repeats it."""
@@ -127,11 +147,9 @@ def convert_dump(conf: ServerConf) -> Path | None:
 
 
 def has_whole_backup(conf: ServerConf) -> bool:
-    """Whether `BACKUP_FILE` looks like a complete dump."""
+    """Whether `BACKUP_FILE` looks like a complete dump. Raises OSError."""
     backup = path_of(conf, BACKUP_FILE)
-    with suppress(OSError):
-        return is_whole_dump(_head(backup), _tail(backup))
-    return False
+    return is_whole_dump(_head(backup), _tail(backup))
 
 
 def _tail(path: Path) -> bytes:
@@ -153,7 +171,7 @@ def install_backup(conf: ServerConf) -> Path | None:
 
 def reject_backup(conf: ServerConf) -> Path:
     """Rename `BACKUP_FILE`, so that it cannot take effect at some later start. Raises OSError."""
-    return path_of(conf, BACKUP_FILE).replace(path_of(conf, f"{BACKUP_FILE}.ignored"))
+    return path_of(conf, BACKUP_FILE).replace(path_of(conf, IGNORED_FILE))
 
 
 def note_start(conf: ServerConf) -> None:
@@ -170,13 +188,16 @@ def note_start(conf: ServerConf) -> None:
         _write_stop(conf, (stop if stop and is_current else _stop_now(conf))._replace(was_run_without=True))
 
 
-def note_stop(conf: ServerConf, *, is_clean: bool = False) -> None:
-    """The server has exited. After a clean shutdown, all its data is on the disk."""
+def note_stop(conf: ServerConf, *, is_clean: bool = False, is_in_sync: bool = False) -> None:
+    """The server has exited. After a clean shutdown, all its data is on the disk. `is_in_sync`: it was a replica with a
+    link to its master."""
     if conf.appendonly:
         _write_stop(conf, _stop_now(conf))
         with suppress(OSError):
             if is_clean:
                 _clean_file(conf).write_bytes(_fingerprint(conf))
+            if is_clean and is_in_sync:
+                _in_sync_file(conf).write_bytes(_fingerprint(conf))
 
 
 def was_stop_clean(conf: ServerConf) -> bool:
@@ -184,6 +205,15 @@ def was_stop_clean(conf: ServerConf) -> bool:
     with suppress(OSError):
         return uses_aof(conf) and not exists(conf, BACKUP_FILE) and _head(_clean_file(conf)) == _fingerprint(conf)
     return False
+
+
+def was_stop_in_sync(conf: ServerConf) -> bool:
+    """Whether the append-only files are as a replica left them that was in sync. Raises OSError."""
+    return _head(_in_sync_file(conf)) == _fingerprint(conf)
+
+
+def _in_sync_file(conf: ServerConf) -> Path:
+    return Path(f"{conf.aof_file}.in-sync")
 
 
 def _clean_file(conf: ServerConf) -> Path:
@@ -323,6 +353,7 @@ def _move_aside(conf: ServerConf, paths: Iterable[Path]) -> Path | None:
     present = [path for path in paths if path.exists()]
     if not present:
         return None
+    checkpoints_file(conf).unlink(missing_ok=True)  # the next files get the same names
     prefix = time.strftime("replaced-%Y%m%d-%H%M%S-", time.gmtime())
     aside = Path(mkdtemp(prefix=prefix, dir=path_of(conf, BACKUP_FILE).parent))
     for path in present:

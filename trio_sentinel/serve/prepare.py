@@ -1,21 +1,33 @@
-"""Changes to the server's files before it starts: repairing its configuration, restoring a backup, and enabling the
-append-only file."""
+"""Changes to the server's files before it starts: repairing its configuration, restoring a backup, and enabling or
+disabling the append-only file."""
 
 from __future__ import annotations
 
+import os
 from collections.abc import Sequence
+from contextlib import suppress
+from typing import Final
 
 import trio
 
 from trio_sentinel.adapters.disk import SaveError, save_file
+from trio_sentinel.client.connection import NoAnswer
 from trio_sentinel.errors import StartupError
 from trio_sentinel.interfaces import Log
+from trio_sentinel.model.servers.data.restores import NOTE, NotRestored
 from trio_sentinel.model.values import Address, Level
 from trio_sentinel.serve import data_files, duplicates
-from trio_sentinel.serve.data_files import BACKUP_FILE, SIGNAL_FILE, exists, path_of
+from trio_sentinel.serve.data_files import BACKUP_FILE, IGNORED_FILE, SIGNAL_FILE, exists, path_of
 from trio_sentinel.serve.machine import read_files
 from trio_sentinel.serve.rules import Standing
+from trio_sentinel.serve.sentinels import Sentinels
 from trio_sentinel.serve.server_conf import ServerConf
+from trio_sentinel.wire.fields import fields_of
+from trio_sentinel.wire.marker import TITLE_SETTING
+from trio_sentinel.wire.replies import ErrorText
+
+LOOK_S: Final = 2.0
+AGAIN_S: Final = 0.2
 
 
 def remove_duplicates(words: Sequence[str], log: Log) -> None:
@@ -33,26 +45,60 @@ def remove_duplicates(words: Sequence[str], log: Log) -> None:
         log(Level.NOTICE, f"Removed these lines from {repair.path}: {lines}. {why}")
 
 
-def restore_backup(name: str, conf: ServerConf, standing: Standing | Address, log: Log) -> None:
-    """Install the backup in the data directory, or else rename it. `standing` is the master's address if another server
-    is the master. Raises StartupError."""
+def restore_backup(name: str, conf: ServerConf, standing: Standing | Address, log: Log) -> NotRestored | None:
+    """Install the backup in the data directory, or else rename it and return why. `standing` is the master's address if
+    another server is the master. Raises StartupError."""
     backup = path_of(conf, BACKUP_FILE)
     try:
-        if reason := _reason_not_to_restore(name, conf, standing):
-            log(Level.WARNING, f"Not restoring {backup}: {reason}. Renamed it to {data_files.reject_backup(conf).name}")
-            return
+        if (refusal := _reason_not_to_restore(name, conf, standing)) is not None:
+            renamed = f"Renamed it to {data_files.reject_backup(conf).name}. The server keeps its present data"
+            log(Level.WARNING, f"The restore of {backup} was NOT done: {refusal[1]}. {renamed}")
+            return refusal[0]
         aside = data_files.install_backup(conf)
     except OSError as error:
         raise StartupError(f"Cannot restore {backup}: {error.strerror}. Fix that, or remove the file") from error
     log(Level.WARNING, f"Restored {backup}" + (f". The previous data is in {aside}" if aside else ""))
+    return None
 
 
-def _reason_not_to_restore(name: str, conf: ServerConf, standing: Standing | Address) -> str:
+def _reason_not_to_restore(name: str, conf: ServerConf, standing: Standing | Address) -> tuple[NotRestored, str] | None:
+    pause = f"'trio-sentinel pause {name} --for 1h'"
     if isinstance(standing, Address):
-        return f"the master is {standing}. Run 'trio-sentinel pause {name} --for 1h', and restore it there"
+        return NotRestored.REPLICA, f"the master is {standing}. Run {pause}, and restore it there"
     if standing.replicas and not (standing.paused or standing.is_stock):
-        return f"a replica would take over and overwrite it. First run 'trio-sentinel pause {name} --for 1h'"
-    return "" if data_files.has_whole_backup(conf) else "it is not a complete RDB file"
+        return NotRestored.UNPAUSED, f"a replica would take over and overwrite it. First run {pause}"
+    try:
+        return None if data_files.has_whole_backup(conf) else (NotRestored.INCOMPLETE, NotRestored.INCOMPLETE.value)
+    except OSError as error:
+        return NotRestored.UNREADABLE, f"user {os.geteuid()} cannot read it: {error.strerror}"
+
+
+async def withdraw_restore_note(sentinels: Sentinels, conf: ServerConf) -> None:
+    """Once the operator has removed the ignored backup, take the note about it out of the server's title."""
+    while True:
+        await trio.sleep(LOOK_S)
+        if exists(conf, IGNORED_FILE) or exists(conf, BACKUP_FILE):  # renamed back, it still awaits its restart
+            continue
+        with suppress(NoAnswer):
+            title = fields_of(await sentinels.tell(conf.here, "CONFIG", "GET", TITLE_SETTING)).get(TITLE_SETTING)
+            if title is not None:
+                await sentinels.tell(conf.here, "CONFIG", "SET", TITLE_SETTING, NOTE.sub("", str(title)))
+            return
+
+
+async def disable_aof(sentinels: Sentinels, conf: ServerConf, log: Log) -> bool:
+    """Apply ``appendonly no`` to a server that was started with its append-only file, once it has loaded that. Returns
+    whether it has obeyed."""
+    while True:
+        with suppress(NoAnswer):
+            if (await sentinels.info(conf.here) or {}).get("loading") == "0":
+                reply = await sentinels.tell(conf.here, "CONFIG", "SET", "appendonly", "no")
+                if not isinstance(reply, ErrorText):
+                    return True
+                if not reply.text.startswith(("LOADING", "BUSY")):
+                    log(Level.WARNING, f"The append-only file stays enabled until the next start: {reply.text}")
+                    return False
+        await trio.sleep(AGAIN_S)
 
 
 async def prepare_files(conf: ServerConf, log: Log, *, is_master: bool) -> None:

@@ -206,13 +206,18 @@ def _lead_over_nothing(standing: Standing, replica: Replica, mine: Point) -> Lea
     return Lead.POSSIBLE if replica.is_master or could_take_over else Lead.NONE
 
 
-def master_has(info: Fields, saved: Saved) -> bool:
-    """Whether the master with this INFO is known to have all the data in a server's files."""
+def history_of(info: Fields) -> dict[str, int]:
+    """Up to which offset the server with this INFO has each replication ID that it reports."""
     ends = {
         info.get("master_replid2"): number(info, "second_repl_offset") - 1,
         info.get("master_replid"): number(info, "master_repl_offset", -1),
     }
-    return bool(saved.history) and saved.offset <= ends.get(saved.history, -1)
+    return {str(replid): end for replid, end in ends.items() if replid and end >= 0}
+
+
+def master_has(info: Fields, saved: Saved) -> bool:
+    """Whether the master with this INFO is known to have all the data in a server's files."""
+    return saved.offset <= history_of(info).get(saved.history, -1)
 
 
 def is_in_sync(standing: Standing, replica: Replica) -> bool:

@@ -89,6 +89,10 @@ class ServerConf:
     """Empty for standard output."""
     dump: str = "./dump.rdb"
     appendonly: bool = False
+    saves_dumps: bool = True
+    """False with ``save ""``."""
+    skips_last_dump: bool = False
+    """Whether it saves no dump on SIGTERM, whatever its `save` rules are."""
     aof_dir: str = "./appendonlydir"
     aof_file: str = "./appendonly.aof"
     """The single append-only file of Redis 6. Later versions move it into `aof_dir`."""
@@ -149,6 +153,8 @@ def read(words: Sequence[str], files: Reader) -> ServerConf:
         daemonize=is_on("daemonize"),
         dump=path(values.get("dbfilename", "dump.rdb")),
         appendonly=is_on("appendonly"),
+        saves_dumps=values.get("save") != "",
+        skips_last_dump="nosave" in values.get("shutdown-on-sigterm", "").lower().split(),
         aof_dir=path(values.get("appenddirname", "appendonlydir")),
         aof_file=path(values.get("appendfilename", "appendonly.aof")),
         title=values.get(TITLE_SETTING, TITLE),

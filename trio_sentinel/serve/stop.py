@@ -6,25 +6,32 @@ stays for a moment: a master that finds no successor pauses writes while its rep
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from contextlib import suppress
 from typing import Final
 
 import trio
+from attrs import Factory, define
 from trio_util import move_on_when
 
 from trio_sentinel.client.connection import NoAnswer
 from trio_sentinel.interfaces import Log
 from trio_sentinel.model.values import Address, Level
+from trio_sentinel.serve.checkpoints import is_writing_first_file
 from trio_sentinel.serve.handover import AGAIN_S, ANSWER_S, SWITCH_S, hand_over
 from trio_sentinel.serve.machine import is_here
 from trio_sentinel.serve.rules import relief_awaited
 from trio_sentinel.serve.sentinels import Sentinels, wait_named
 from trio_sentinel.serve.server_conf import ServerConf
+from trio_sentinel.wire.fields import Fields
+from trio_sentinel.wire.replies import ErrorText
 
 TOGETHER_S: Final = 1.0
 """A replica stays this long, in case its master is stopping too ..."""
 LINGER_S: Final = 8.0
 """... and up to this long while no sentinel answers, because the master then needs longer to give up."""
+INSIST_S: Final = 5.0
+"""A server that goes on running gets SIGTERM again after this time, while a master's writes are still paused."""
 
 
 async def step_down(sentinels: Sentinels, conf: ServerConf, log: Log) -> None:
@@ -96,10 +103,72 @@ async def pause_if_master(sentinels: Sentinels, conf: ServerConf) -> None:
             await sentinels.tell(conf.here, "CLIENT", "PAUSE", str(int(SWITCH_S * 1000)), "WRITE")
 
 
-async def is_appending(sentinels: Sentinels, conf: ServerConf) -> bool:
-    """Whether the server writes its append-only file. It exits with 0 even if it does not."""
-    info = await sentinels.info(conf.here) or {}
-    return (info.get("aof_enabled"), info.get("aof_last_write_status")) == ("1", "ok")
+@define
+class Shutdown:
+    """Sends the stop signal until the server obeys, and keeps what the server reported before the last one."""
+
+    sentinels: Sentinels
+    conf: ServerConf
+    log: Log
+    _info: Fields = Factory(dict)
+    _has_file: bool = True
+
+    @property
+    def is_appending(self) -> bool:
+        """Whether the server writes its append-only file. It exits with 0 even if it does not."""
+        return self._has_file and (self._info.get("aof_enabled"), self._info.get("aof_last_write_status")) == (
+            "1",
+            "ok",
+        )
+
+    @property
+    def is_in_sync(self) -> bool:
+        """Whether it is a replica with a link to its master."""
+        return self._info.get("master_link_status") == "up"
+
+    async def prepare(self) -> None:
+        """Before each signal."""
+        await pause_if_master(self.sentinels, self.conf)
+        self._info = info = await self.sentinels.info(self.conf.here) or {}
+        self._has_file = not is_writing_first_file(self.conf, info)
+        if (
+            self.conf.appendonly
+            and self.conf.skips_last_dump
+            and (info.get("aof_enabled"), info.get("loading")) == ("0", "0")
+        ):
+            # CONFIG SET has disabled the append-only file, so only a dump would have the writes since then.
+            with suppress(NoAnswer):
+                reply = await self.sentinels.tell(self.conf.here, "CONFIG", "SET", "shutdown-on-sigterm", "default")
+                if isinstance(reply, ErrorText):
+                    text = "The append-only file is disabled, and the server will stop without saving a dump"
+                    self.log(Level.WARNING, f"{text}: {reply.text}")
+
+    async def insist(self, terminate: Callable[[], None]) -> None:
+        """Run from the first signal until cancelled. A server refuses to exit until it has rewritten its append-only
+        file after a full resynchronisation, or if it cannot save its dump, and then forgets the signal."""
+        waited, warned, signalled_at = False, False, trio.current_time()
+        while True:
+            await trio.sleep(AGAIN_S)
+            # A server that is saving its last dump does not answer, and one that waits for replicas reports that.
+            if (info := await self.sentinels.info(self.conf.here)) is None or "shutdown_in_milliseconds" in info:
+                continue
+            if is_writing_first_file(self.conf, info):
+                if not waited:
+                    text = "The server cannot stop until it has rewritten its append-only file. Waiting for that"
+                    self.log(Level.NOTICE, text)
+                waited, self._has_file = True, False
+                if info.get("role") == "master":
+                    await pause_if_master(self.sentinels, self.conf)
+                continue
+            if self._has_file:
+                if trio.current_time() - signalled_at < INSIST_S:
+                    continue
+                if not warned:
+                    self.log(Level.WARNING, f"The server has not stopped. See its log. Retrying every {INSIST_S:g} s")
+                warned = True
+            await self.prepare()
+            terminate()
+            signalled_at = trio.current_time()
 
 
 async def end_drain(sentinels: Sentinels, conf: ServerConf) -> None:

@@ -8,7 +8,7 @@ from collections.abc import Sequence
 from typing import Final
 
 import trio
-from attrs import frozen
+from attrs import evolve, frozen
 from msgspec.structs import replace
 from trio_util import move_on_when, wait_any
 
@@ -18,11 +18,21 @@ from trio_sentinel.client.connection import NoAnswer
 from trio_sentinel.errors import StartupError
 from trio_sentinel.follow.settings import Settings
 from trio_sentinel.interfaces import Log
+from trio_sentinel.model.servers.data.restores import NotRestored
 from trio_sentinel.model.servers.durable import detach_address
 from trio_sentinel.model.settings import Salvage
 from trio_sentinel.model.values import Address, Level
 from trio_sentinel.serve.aof_tail import position_note
-from trio_sentinel.serve.data_files import BACKUP_FILE, exists, note_stop, was_stop_clean, was_stop_noted
+from trio_sentinel.serve.checkpoints import record_checkpoints
+from trio_sentinel.serve.data_files import (
+    BACKUP_FILE,
+    exists,
+    is_dump_stale,
+    note_start,
+    note_stop,
+    was_stop_clean,
+    was_stop_noted,
+)
 from trio_sentinel.serve.machine import (
     CANNOT_START,
     ended_with,
@@ -33,13 +43,19 @@ from trio_sentinel.serve.machine import (
     status_of,
 )
 from trio_sentinel.serve.position import report_positions
-from trio_sentinel.serve.prepare import prepare_files, remove_duplicates, restore_backup
+from trio_sentinel.serve.prepare import (
+    disable_aof,
+    prepare_files,
+    remove_duplicates,
+    restore_backup,
+    withdraw_restore_note,
+)
 from trio_sentinel.serve.promotion import become_master
 from trio_sentinel.serve.salvage import keep_files
 from trio_sentinel.serve.sentinels import OWN_SERVER_S, Sentinels, open_sentinels
 from trio_sentinel.serve.server_conf import ServerConf, with_master
 from trio_sentinel.serve.start import find_master, wait_standing
-from trio_sentinel.serve.stop import end_drain, is_appending, is_named, pause_if_master, step_down
+from trio_sentinel.serve.stop import Shutdown, end_drain, is_named, step_down
 from trio_sentinel.wire.marker import start_note
 from trio_sentinel.wire.replies import ErrorText
 
@@ -83,6 +99,7 @@ class Supervisor:
         """Set by the second stop signal."""
         self._stop_signal = signal.SIGTERM
         self._preparing = trio.CancelScope()
+        self._not_restored: NotRestored | None = None
 
     async def run(self) -> int:
         """Run the server to its end; the exit status."""
@@ -95,7 +112,12 @@ class Supervisor:
         return status
 
     async def _run(self, nursery: trio.Nursery) -> int:
-        plan, master, note = self._plan, None, ""
+        configured, master, note = self._plan, None, ""
+        if is_dump_stale(configured.conf):
+            text = "appendonly is off, but the dump lacks the last writes. Loading the append-only file once more"
+            self._log(Level.NOTICE, text)
+            self._plan = _with_aof(configured)
+        plan = self._plan
         if plan.conf.here.port and await is_taken(plan.conf.here):
             # Without this, a live master would be replaced as if it had crashed.
             self._log(Level.WARNING, f"A server is already listening on {plan.conf.here}. Stop it first")
@@ -107,6 +129,7 @@ class Supervisor:
                     master = await self._prepare(sentinels)
                     note = "" if master is None else await position_note(plan.conf, saw_exit=saw_exit)
                     note = start_note(note, was_clean=was_clean, now_s=int(time.time()))
+                    note = f"{note} {self._not_restored.note}".strip() if self._not_restored else note
             except StartupError as error:
                 self._log(Level.WARNING, str(error))
                 return REFUSED
@@ -118,17 +141,22 @@ class Supervisor:
             except StartupError as error:
                 self._log(Level.WARNING, str(error))
                 return CANNOT_START
-            if plan.conf.appendonly and plan.conf.here.port:
-                nursery.start_soon(
-                    report_positions, plan.conf, replace(plan.servers, timeout_s=OWN_SERVER_S), self._log
-                )
+            if self._not_restored is not None:
+                nursery.start_soon(withdraw_restore_note, sentinels, plan.conf)
+            if plan is not configured:
+                nursery.start_soon(self._disable_aof, sentinels, configured)
+            elif plan.conf.appendonly and plan.conf.here.port:
+                own = replace(plan.servers, timeout_s=OWN_SERVER_S)
+                nursery.start_soon(report_positions, plan.conf, own, self._log)
+                if plan.salvage is not None:
+                    nursery.start_soon(record_checkpoints, plan.conf, own)
             async with move_on_when(wait_any, server.wait, self._stop.wait):
                 await self._after_start(sentinels, master)
         await wait_any(server.wait, self._stop.wait)
         if server.poll() is None:
             return status_of(await self._shut_down(server))
         code = await server.wait()
-        note_stop(plan.conf, is_clean=code == 0)
+        note_stop(self._plan.conf, is_clean=code == 0)
         where = f". See its log, {plan.conf.logfile}" if plan.conf.logfile else ""
         self._log(Level.WARNING, f"The server exited with {ended_with(code)}{where}")
         async with move_on_when(self._stop.wait):
@@ -139,13 +167,20 @@ class Supervisor:
         """Get the server's files ready. Returns its master, like `find_master`. Raises StartupError."""
         plan, conf = self._plan, self._plan.conf
         if exists(conf, BACKUP_FILE):
-            restore_backup(sentinels.name, conf, await wait_standing(sentinels, conf, self._log), self._log)
+            standing = await wait_standing(sentinels, conf, self._log)
+            self._not_restored = restore_backup(sentinels.name, conf, standing, self._log)
         master = await find_master(sentinels, conf, plan.failover_timeout_s, self._log, starting=True)
         if master is not None and plan.salvage is not None:
             await keep_files(sentinels, master, conf, plan.salvage, self._log)
         await prepare_files(conf, self._log, is_master=master is None)
         remove_duplicates(plan.words, self._log)
         return master
+
+    async def _disable_aof(self, sentinels: Sentinels, configured: Plan) -> None:
+        """`sentinels` may be closed by now, which does not affect commands to servers."""
+        if await disable_aof(sentinels, configured.conf, self._log):
+            self._plan = configured
+            note_start(configured.conf)
 
     async def _after_start(self, sentinels: Sentinels, master: Address | None) -> None:
         async with trio.open_nursery() as nursery:
@@ -193,19 +228,20 @@ class Supervisor:
         """Stop the server without losing a write. Returns its exit code."""
         plan = self._plan
         async with open_sentinels(plan.settings, plan.sentinels, plan.servers, plan.conf.here) as sentinels:
-            is_saving = False
+            shutdown = Shutdown(sentinels, plan.conf, self._log)
             async with move_on_when(wait_any, server.wait, self._hurry.wait):
                 with trio.move_on_after(plan.handover_timeout_s) as scope:
                     await step_down(sentinels, plan.conf, self._log)
                 if scope.cancelled_caught:
                     missing = "No switchover" if await is_named(sentinels, plan.conf) else "The wait has not ended"
                     self._log(Level.WARNING, f"{missing} within {plan.handover_timeout_s:g} s. Stopping the server")
-                await pause_if_master(sentinels, plan.conf)
-                is_saving = await is_appending(sentinels, plan.conf)
+                await shutdown.prepare()
             self._hurry.set()  # from now on the server gets every signal
             server.send_signal(self._stop_signal)
+            async with move_on_when(server.wait):
+                await shutdown.insist(server.terminate)  # a second SIGINT would skip the last save
             code = await server.wait()
-            note_stop(plan.conf, is_clean=code == 0 and is_saving)
+            note_stop(self._plan.conf, is_clean=code == 0 and shutdown.is_appending, is_in_sync=shutdown.is_in_sync)
             await end_drain(sentinels, plan.conf)
         return code
 
@@ -215,6 +251,12 @@ class Supervisor:
         with trio.move_on_after(REPLACED_S):
             async with open_sentinels(plan.settings, plan.sentinels, plan.servers, plan.conf.here) as sentinels:
                 await find_master(sentinels, plan.conf, plan.failover_timeout_s, self._log)
+
+
+def _with_aof(plan: Plan) -> Plan:
+    at = len(plan.words) - (plan.words[-1] == "-")
+    words = [*plan.words[:at], "--appendonly", "yes", *plan.words[at:]]
+    return evolve(plan, words=words, conf=evolve(plan.conf, appendonly=True))
 
 
 def _role(master: Address | None) -> str:

@@ -9,7 +9,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable, Iterator
 from functools import cache, lru_cache
-from io import SEEK_CUR
+from io import SEEK_CUR, SEEK_END
 from itertools import chain, groupby, islice
 from typing import BinaryIO, Final, Literal, NamedTuple, TypeAlias
 
@@ -35,6 +35,10 @@ _MARKER_COMMANDS: Final = frozenset({(b"SET", 3), (b"DEL", 2), (b"UNLINK", 2)})
 """Names and numbers of words. Eviction may use UNLINK."""
 _ARRAY: Final = re.compile(rb"\*([1-9][0-9]{0,9})\r\n")
 _BULK: Final = re.compile(rb"\$([0-9]{1,12})\r\n")
+_ANNOTATION: Final = re.compile(rb"#[!-~]{1,100}\r\n")
+_BEGINNING: Final = re.compile(rb"(?:#TS:[0-9]{1,19}\r\n)?\*[1-9][0-9]{0,9}\r\n\$[0-9]{1,2}\r\n[A-Za-z_]")
+_SELECT: Final = b"*2\r\n$6\r\nSELECT\r\n"
+_DATABASE: Final = re.compile(rb"\$[1-9]\r\n([0-9]{1,9})\r\n")
 _MAX_HEADER: Final = 16
 _MAX_HEAD: Final = 128
 _HEAD: Final = re.compile(
@@ -125,6 +129,76 @@ def writes_in(stream: BinaryIO) -> Iterator[Write]:
         transaction += not is_open
 
 
+def writes_in_log(log: BinaryIO) -> Iterator[Write]:
+    """The writes in the tail of an append-only file, which has annotations, and may end with a part of a command or of
+    a transaction, or with zeros. Raises ProtocolError for other damage."""
+    size, database, transaction, is_open = log.seek(0, SEEK_END), None, 0, False
+    waiting: list[Write] = []
+    log.seek(0)
+    while words := _command_in_log(log, size):
+        kind = _kind(words, len(words))
+        if kind == "select" and len(words) == 2 and _is_number(words[1]):
+            database = int(words[1])
+        elif kind in ("multi", "exec"):
+            is_open = kind == "multi"
+        elif kind in ("write", "deletion"):
+            waiting.append(Write(database, words, transaction))
+        if not is_open:
+            yield from waiting
+            waiting, transaction = [], transaction + 1
+
+
+def _command_in_log(log: BinaryIO, size: int) -> Words:
+    """Empty at the end."""
+    while (first := log.read(1)) == b"#":
+        log.readline()
+    log.seek(-len(first), SEEK_CUR)
+    try:
+        return tuple([_word(log, most=size) for _ in range(_number(log, _ARRAY, "expected a command"))])
+    except ProtocolError:
+        if any(chunk.strip(b"\0") for chunk in iter(lambda: log.read(STEP_BYTES), b"")):
+            raise
+        return ()
+
+
+def first_command(data: bytes) -> int | None:
+    """Where the first command begins in bytes from the middle of a stream. What looks like one inside a value is
+    recognised at the end of that value, if `data` reaches so far."""
+    at = 0
+    while found := _BEGINNING.search(data, at):
+        if (damaged_at := _damage(data, found.start())) is None:
+            return found.start()
+        at = max(damaged_at, found.end())
+    return None
+
+
+def last_select(data: bytes) -> int | None:
+    """The database of the last SELECT in such bytes."""
+    at = data.rfind(_SELECT)
+    found = None if at < 0 else _DATABASE.match(data, at + len(_SELECT))
+    return None if found is None or _damage(data, at) is not None else int(found[1])
+
+
+def _damage(data: bytes, at: int) -> int | None:
+    """Where `data` stops being commands; None if it only ends."""
+    end = len(data.rstrip(b"\0"))
+    while at < end:
+        if header := _ANNOTATION.match(data, at):
+            at = header.end()
+            continue
+        header = _ARRAY.match(data, at)
+        length, at = (int(header[1]), header.end()) if header else (0, at)
+        for _ in range(length):
+            if (header := _BULK.match(data, at)) is None:
+                break
+            at = header.end() + int(header[1]) + 2
+            if at <= end and data[at - 2 : at] != b"\r\n":
+                return header.start()
+        if header is None:
+            return at if data.find(b"\n", at, end) >= 0 or end - at > _MAX_HEADER else None
+    return None
+
+
 def is_marker_command(words: Words, length: int | None = None) -> bool:
     """Whether it sets or deletes the position marker, and nothing else. With `length`, two words are enough."""
     return words[1:2] == (_MARKER_KEY,) and (words[0].upper(), length or len(words)) in _MARKER_COMMANDS
@@ -173,12 +247,12 @@ def _short_pieces() -> re.Pattern[bytes]:
     return re.compile(rb"(?=.{%d})(%b)?(?:%b)*|(.+)" % (_MAX_HEAD, _HEAD.pattern, word), re.DOTALL)
 
 
-def _word(stream: BinaryIO, *, skip: bool = False) -> bytes:
+def _word(stream: BinaryIO, *, skip: bool = False, most: int | None = None) -> bytes:
     size, word = _number(stream, _BULK, "malformed argument"), b""
     if skip:
         stream.seek(size, SEEK_CUR)
     else:
-        word = stream.read(size)
+        word = stream.read(size if most is None else min(size, most))
     if stream.read(2) != b"\r\n":
         raise ProtocolError(f"malformed argument before byte {stream.tell()}")
     return word

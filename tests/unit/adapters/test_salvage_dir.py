@@ -8,6 +8,7 @@ from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
 import pytest
+from msgspec.structs import replace
 
 from tests.unit.wire.test_replication_stream import stream
 from trio_sentinel.adapters.salvage_dir import ABANDONED_S, SalvageDirectory, salvages_in
@@ -46,7 +47,7 @@ def test_the_oldest_salvages_go_when_a_new_one_is_complete(tmp_path: Path) -> No
         save(store, record(offset, days=days), bytes(400 * KB))
     store.begin(record(9), 900 * KB).discard()
     assert offsets(tmp_path) == [1, 2]
-    save(store, record(3), bytes(400 * KB))
+    save(store, replace(record(3), kind="snapshot"), bytes(400 * KB))
     assert offsets(tmp_path) == [2, 3]
     assert (tmp_path / "other" / "file").exists()
 
@@ -95,3 +96,12 @@ def test_a_stream_without_writes_is_not_kept(tmp_path: Path) -> None:
     assert [*store.running_counts(str(save(store, record(1), stream("PING,PUBLISH a b"))))] == [(0, 0)]
     assert [*store.running_counts(str(save(store, record(2), stream("PING,SET a b"))))] == [(1, 0)]
     assert offsets(tmp_path) == [2]
+
+
+def test_a_stream_displaces_others_only_if_it_has_writes(tmp_path: Path) -> None:
+    store = directory(tmp_path)
+    save(store, record(1, days=1), bytes(1024 * KB))
+    list(store.running_counts(str(save(store, record(2), stream("PING")))))
+    assert offsets(tmp_path) == [1]
+    list(store.running_counts(str(save(store, record(3), stream("SET a b")))))
+    assert offsets(tmp_path) == [3]

@@ -14,6 +14,7 @@ from attrs import evolve
 from tests.unit.serve.fakes import FOLLOWER, ME, OTHER
 from tests.unit.serve.test_saved import HISTORY, OFFSET, REST
 from trio_sentinel.errors import StartupError
+from trio_sentinel.model.servers.data.restores import NotRestored
 from trio_sentinel.model.values import Address
 from trio_sentinel.serve import data_files, server_conf
 from trio_sentinel.serve.data_files import note_stop, saved_data
@@ -179,3 +180,23 @@ def test_a_stop_is_clean_until_the_next_start_and_while_the_files_are_unchanged(
     shutil.copy2(conf.aof_file, tmp_path / "copy")
     (tmp_path / "copy").replace(conf.aof_file)
     assert not data_files.was_stop_clean(conf), "a backup was restored"
+
+
+def test_a_backup_that_cannot_be_read_is_not_called_incomplete(conf: ServerConf, tmp_path: Path) -> None:
+    (tmp_path / "restore.rdb").mkdir()  # root may read any file
+    log: list[str] = []
+    assert restore_backup("m", conf, PAUSED, lambda level, text: log.append(text)) is NotRestored.UNREADABLE
+    assert "was NOT done" in log[0] and "cannot read it: Is a directory" in log[0]
+
+
+def test_a_dump_is_stale_only_while_the_append_only_file_is_known_to_be_newer(conf: ServerConf) -> None:
+    without = evolve(conf, appendonly=False)
+    Path(conf.dump).write_bytes(dump(-3600))
+    write_aof(conf)
+    assert not data_files.is_dump_stale(without), "a copy of the directory may have changed the times"
+    note_stop(conf)
+    assert data_files.is_dump_stale(without) and not data_files.is_dump_stale(evolve(without, saves_dumps=False))
+    data_files.note_start(without)
+    assert data_files.is_dump_stale(without), "it has crashed before its first dump"
+    Path(conf.dump).write_bytes(dump(-1800))
+    assert not data_files.is_dump_stale(without), "the clock was set back"

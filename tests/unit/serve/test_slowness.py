@@ -28,7 +28,7 @@ from trio_sentinel.serve.rules import Standing
 from trio_sentinel.serve.salvage import keep_files
 from trio_sentinel.serve.sentinels import LATE, Sentinels, wait_named
 from trio_sentinel.serve.start import find_master
-from trio_sentinel.serve.stop import is_appending, pause_if_master, step_down
+from trio_sentinel.serve.stop import Shutdown, pause_if_master, step_down
 from trio_sentinel.wire import resp
 
 INFO = b"role:master\r\naof_enabled:1\r\naof_last_write_status:ok\r\n"
@@ -86,7 +86,8 @@ async def test_a_master_that_an_fsync_blocks_is_paused_and_stops_cleanly(
     network.delay_s = lambda command: 10 if command == "INFO" else 0
     await pause_if_master(network.sentinels(), CONF)
     assert network.commands[-1] == "CLIENT PAUSE 10000 WRITE"
-    assert await is_appending(network.sentinels(), CONF)
+    await (shutdown := Shutdown(network.sentinels(), CONF, lambda level, text: None)).prepare()
+    assert shutdown.is_appending
 
 
 async def test_a_command_with_a_late_reply_goes_to_no_second_sentinel(
@@ -211,7 +212,7 @@ async def test_a_salvage_that_only_waits_for_its_fsync_is_kept(
     conf, kept, sentinels = files(tmp_path, WRITE), tmp_path / "salvage", FakeSentinels()
     committed = threading.Event()
     monkeypatch.setattr(salvage_dir, "sync", disk.block)
-    monkeypatch.setattr(salvage_dir.SalvageDirectory, "prune", lambda self, keep: committed.set())
+    monkeypatch.setattr(salvage_dir.SalvageDirectory, "prune", lambda self, **_: committed.set())
     async with trio.open_nursery() as nursery:
         nursery.start_soon(keep_files, sentinels, OTHER, conf, Salvage(dir=str(kept)), sentinels.write)
         await disk.take(mock_clock, 600)

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from pathlib import Path
+
 import pytest
 import trio
 from attrs import evolve
@@ -9,7 +11,7 @@ from trio.testing import MockClock
 
 from tests.unit.serve.fakes import CONF, FOLLOWER, ME, OTHER, THIRD, FakeSentinels
 from trio_sentinel.serve.rules import Replica, Standing
-from trio_sentinel.serve.stop import LINGER_S, TOGETHER_S, pause_if_master, step_down
+from trio_sentinel.serve.stop import INSIST_S, LINGER_S, TOGETHER_S, Shutdown, pause_if_master, step_down
 
 LINKED = {CONF.here: {"role": "slave", "master_link_status": "up"}}
 
@@ -111,3 +113,30 @@ async def test_a_master_whose_replicas_are_stopping_pauses_writes_immediately(au
     assert await seconds(sentinels) == 0
     await pause_if_master(sentinels, CONF)
     assert (sentinels.orders, sentinels.commands) == ([], ["CLIENT PAUSE 10000 WRITE"])
+
+
+async def test_sigterm_is_repeated_when_the_first_rewrite_has_ended(tmp_path: Path, autojump_clock: MockClock) -> None:
+    conf, signals = evolve(CONF, aof_dir=str(tmp_path)), []
+    await trio.Path(tmp_path, "temp-appendonly.aof.incr").touch()
+    info = {"aof_enabled": "1", "aof_last_write_status": "ok", "aof_rewrite_in_progress": "1"}
+    sentinels = FakeSentinels(infos={conf.here: info})
+    shutdown = Shutdown(sentinels, conf, sentinels.write)
+    await shutdown.prepare()
+    async with trio.open_nursery() as nursery:
+        nursery.start_soon(shutdown.insist, lambda: signals.append(trio.current_time()))
+        await trio.sleep(60)
+        assert (signals, len(sentinels.log), shutdown.is_appending) == ([], 1, False)
+        info["aof_rewrite_in_progress"] = "0"
+        await trio.sleep(1)
+        assert (len(signals), shutdown.is_appending) == (1, True)
+        await trio.sleep(INSIST_S)
+        assert len(signals) == 2 and "has not stopped" in sentinels.log[-1]
+        nursery.cancel_scope.cancel()
+
+
+async def test_a_server_whose_append_only_file_was_disabled_saves_a_last_dump() -> None:
+    conf = evolve(CONF, appendonly=True, skips_last_dump=True)
+    for enabled, commands in (("1", []), ("0", ["CONFIG SET shutdown-on-sigterm default"])):
+        sentinels = FakeSentinels(infos={conf.here: {"aof_enabled": enabled, "loading": "0"}})
+        await Shutdown(sentinels, conf, sentinels.write).prepare()
+        assert sentinels.commands == commands

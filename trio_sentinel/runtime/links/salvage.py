@@ -2,8 +2,9 @@
 
 1. The fence is CLIENT PAUSE WRITE with a timeout. No setting changes, so CONFIG REWRITE has nothing to persist, and if
    this sentinel dies or the task is cancelled, the server ends the pause by itself.
-2. PSYNC from the fork returns the lost commands, or a snapshot if the backlog does not reach back that far. A replica
-   without a link refuses PSYNC, so it is made a master while it is paused.
+2. PSYNC from the fork returns the lost commands, or a snapshot if the backlog does not reach back that far. Of a large
+   dataset, the last commands are kept instead. A replica without a link refuses PSYNC, so it is made a master while it
+   is paused.
 3. Sentinels need no lock. A reader appears in INFO as a replica with port 0, and each sentinel waits until there is
    none before it sends REPLICAOF.
 4. Whatever fails, the server is demoted by the deadline, unless the model's decision no longer stands.
@@ -34,7 +35,7 @@ from trio_sentinel.model.values import Address, InfoReading, Level, Role
 from trio_sentinel.reports.salvage import FILE_NAMES, SalvageRecord
 from trio_sentinel.runtime.links.conversation import Conversation, ConversationError
 from trio_sentinel.wire import marker, readings, server_commands
-from trio_sentinel.wire.replication_stream import Count
+from trio_sentinel.wire.replication_stream import Count, first_command
 from trio_sentinel.wire.replies import ErrorReply
 
 ANSWER_S: Final = 2.0
@@ -44,10 +45,15 @@ READER_S: Final = 0.2
 ATTEMPTS: Final = 5
 """Each other sentinel that begins a salvage closes our connection once."""
 BATCH_BYTES: Final = 1024 * 1024
+SNAPSHOT_BYTES_PER_S: Final = 64 * 1024 * 1024
+"""A server saves and sends about this much of its memory in a second ..."""
+MEMORY_PER_SNAPSHOT: Final = 3
+"""... and is assumed to use at most this many times the size of its snapshot."""
 MAX_LINE: Final = 1024
 UNPAUSE: Final = ("CLIENT", "UNPAUSE")
 OUTDATED: Final = "the master failed or was replaced during the salvage"
 _DATABASE: Final = re.compile(rb"\r\ndb([0-9]{1,9}):keys=([0-9]{1,19})")
+_DATASET: Final = re.compile(rb"\r\nused_memory_dataset:([0-9]{1,19})")
 _NEW_REPLID: Final = re.compile(rb"\+FULLRESYNC (\w+)")
 _SNAPSHOT: Final = re.compile(rb"\$([0-9]{1,18})")
 T = TypeVar("T")
@@ -71,6 +77,9 @@ class SalvageStore(Protocol):
 
     def begin(self, record: SalvageRecord, size: int) -> SalvageDraft:
         """Begin a salvage of `size` bytes, if the limits allow it."""
+
+    def room(self, record: SalvageRecord) -> int:
+        """How large this salvage may be."""
 
     def running_counts(self, path: str) -> Iterator[Count]:
         """Count the writes of a salvaged stream in short steps. One without any is removed."""
@@ -113,7 +122,7 @@ class Salvaging:
         if demoted:
             return
         is_current = self._is_current() and not self._is_taken_over
-        problem = "" if self._result.path else self._result.problem or ("" if is_current else OUTDATED)
+        problem = self._result.problem or ("" if is_current or self._result.path else OUTDATED)
         self._report(replace(self._result, fenced=False, commands=None, problem=problem), unreachable=is_current)
         if self._result.fenced and not is_current:  # it may be the next master
             with trio.move_on_after(ANSWER_S), suppress(ConversationError, _Refused):
@@ -179,9 +188,31 @@ class Salvaging:
                 offset=point.offset,
                 databases=databases,
                 removed_keys=reading.removed_keys,
+                is_precaution=fork is None,
             )
-            await self._copy(server, record, fork)
+            start = await self._start_of(record, fork, reading, text)
+            await self._copy(server, replace(record, is_partial=start != fork), start)
             self._report(self._result)  # while we still count as a reader, so that it has not been demoted yet
+
+    async def _start_of(
+        self, record: SalvageRecord, fork: Point | None, reading: InfoReading, info: bytes
+    ) -> Point | None:
+        """Where the copy begins. A snapshot that cannot be completed would cost the server a fork, delay its demotion
+        until the deadline, and save nothing."""
+        room, end = await self._in_thread(self.store.room, record), record.offset or 0
+        oldest = max(reading.backlog_from or 0, end - room)
+        if fork is not None and fork.offset >= oldest:
+            return fork
+        memory = int(found[1]) if (found := _DATASET.search(info)) else 0
+        fits = memory <= MEMORY_PER_SNAPSHOT * room
+        is_in_backlog = fork is not None and fork.offset >= (reading.backlog_from or 0)
+        if fork is None or reading.backlog_from is None or oldest >= end:
+            if not fits:
+                raise _Refused(f"its dataset of {memory:,} bytes does not fit into the {room:,} that max_mb leaves")
+            return fork
+        if fits and memory <= SNAPSHOT_BYTES_PER_S * self.timeout_s and not is_in_backlog:
+            return fork
+        return Point(record.replid, oldest)
 
     async def _fence(self, server: Conversation) -> tuple[InfoReading, bytes]:
         """Pause the server's writes, and disconnect its clients so that they look for the master. Returns its INFO."""
@@ -213,17 +244,21 @@ class Salvaging:
         if answer.startswith(b"+CONTINUE") and fork is not None:
             size = (record.offset or 0) - fork.offset
         elif answer.startswith(b"+FULLRESYNC") and (found := _SNAPSHOT.fullmatch(await _line(server, unread))):
-            record, size = replace(record, kind="snapshot"), int(found[1])
+            record, size = replace(record, kind="snapshot", is_partial=False), int(found[1])
         else:
             raise self._refusal(answer.removeprefix(b"-"), "PSYNC", "psync")
         draft = await self._in_thread(self.store.begin, record, size)
+        is_aligned, copied = not record.is_partial, size
         try:
             while size:
                 while len(unread) < min(size, BATCH_BYTES):
                     unread += await server.receive_bytes()
                 batch = bytes(unread[:size])
-                await self._in_thread(draft.write, FILE_NAMES[record.kind], batch)
                 size -= len(batch)
+                if not is_aligned:  # the backlog begins inside a command
+                    at = await self._in_thread(first_command, batch)
+                    batch, is_aligned = (b"", False) if at is None else (batch[at:], True)
+                await self._in_thread(draft.write, FILE_NAMES[record.kind], batch)
                 unread.clear()
             self._is_copied = True
             path = await self._in_thread(draft.commit)
@@ -236,8 +271,13 @@ class Salvaging:
         self._result = replace(self._result, path=path)
         if record.kind == "stream":
             count = await self._count(path)
-            self._result = replace(self._result, path=path if count.writes else "", commands=count.writes)
-            self._result = replace(self._result, deletions=count.deletions)
+            self._result = replace(self._result, path=path if count.writes else "")
+            if record.is_partial:  # its count is not that of the loss
+                missing = (record.offset or 0) - (record.fork_offset or 0) - copied
+                problem = f"the first {missing:,} bytes of the stream, which exceeded the backlog or max_mb"
+                self._result = replace(self._result, problem=problem)
+            else:
+                self._result = replace(self._result, commands=count.writes, deletions=count.deletions)
         if self._result.path:
             self.log(Level.WARNING, f"Salvaged the diverged data of {record.server} of {record.master} to {path}")
 

@@ -203,7 +203,7 @@ async def test_counting_ends_at_the_deadline_and_keeps_the_salvage(
 
 
 async def test_a_bug_in_the_store_does_not_stop_the_demotion(server: OldMaster, autojump_clock: MockClock) -> None:
-    server.salvaging.store = SimpleNamespace(begin=lambda record, size: 1 / 0)
+    server.salvaging.store = SimpleNamespace(begin=lambda record, size: 1 / 0, room=lambda record: 1000)
     await server.salvaging.run()
     assert (server.heard[-1].result.problem, server.is_demoted) == ("unexpected error: ZeroDivisionError", True)
 
@@ -271,3 +271,17 @@ async def test_a_complete_copy_outlasts_the_deadline(
     assert server.is_demoted
     assert await trio.Path(str(abandoned[0]()), "stream.resp").read_bytes() == LOST
     assert "the copy is complete" in server.heard[0].result.problem
+
+
+@pytest.mark.parametrize(("memory", "offset"), [(10**9, FORK + 6), (1000, FORK + 1)])
+async def test_past_the_backlog_a_large_dataset_gets_no_snapshot(
+    server: OldMaster, autojump_clock: MockClock, memory: int, offset: int
+) -> None:
+    server.keyspace = [f"used_memory_dataset:{memory}", f"repl_backlog_first_byte_offset:{FORK + 6}"]
+    server.psync = [b"+CONTINUE\r\n" + LOST[offset - FORK - 1 :]]
+    await server.salvaging.run()
+    assert f"PSYNC A {offset}" in server.commands and server.is_demoted
+    result = server.heard[-1].result
+    kept = Salvaged.read(Path(result.path))
+    assert kept is not None and kept.record.is_partial == bool(result.problem) == (result.commands is None)
+    assert kept.count().writes == (1 if memory > 1000 else 2)

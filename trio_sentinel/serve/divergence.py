@@ -1,0 +1,122 @@
+"""Which part of a server's files the master may lack. Everything here blocks, and raises OSError.
+
+| what the master's INFO and the checkpoints show | what is salvaged |
+|---|---|
+| the master has a checkpoint | the append-only file from there |
+| the fork is before the first checkpoint, as after a rewrite; or the master is empty | all files, or else the tail |
+| nothing, and the server stopped as a replica that was in sync | nothing |
+| nothing, as after a power failure of all hosts | a short tail, or all files if they are no larger |
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from pathlib import Path
+from typing import Final
+
+from attrs import frozen
+
+from trio_sentinel.serve.checkpoints import Checkpoint, places_of, read_checkpoints
+from trio_sentinel.serve.data_files import data_paths, log_paths, was_stop_in_sync
+from trio_sentinel.serve.rules import history_of, master_has
+from trio_sentinel.serve.saved import Saved
+from trio_sentinel.serve.server_conf import ServerConf
+from trio_sentinel.wire.fields import Fields
+from trio_sentinel.wire.replication_stream import first_command, last_select
+
+MB: Final = 1024 * 1024
+PRECAUTION_BYTES: Final = 32 * MB
+"""Without a fork, the tail has at least this size ..."""
+PRECAUTION_CHECKPOINTS: Final = 10
+"""... and begins this many checkpoints before the server was last replicated."""
+SELECT_BYTES: Final = 256 * MB
+"""The database in which a tail begins is searched for this far back."""
+
+
+@frozen(kw_only=True)
+class Divergence:
+    """What should be salvaged. Places count the bytes of the `log_paths`, one after the other."""
+
+    is_certain: bool
+    """Whether the master is known to lack some of it."""
+    needs_all_files: bool = False
+    start: int | None = None
+    """Where the tail begins; None if there is no append-only file."""
+    shared: Checkpoint | None = None
+    """The checkpoint at `start`, if the master has it."""
+    fork_offset: int | None = None
+    overlap: int | None = None
+    """Then it has at most this many bytes of the writes that follow."""
+
+
+def divergence_of(conf: ServerConf, saved: Saved, master: Fields) -> Divergence | None:
+    """`master` is the master's INFO, or empty if that is not known. None: nothing needs to be salvaged."""
+    ends = history_of(master)
+    has_keys = any(name.startswith("db") and name[2:].isdecimal() for name in master)
+    is_empty = (master.get("role"), master.get("loading")) == ("master", "0") and not has_keys
+    if not saved.is_log:
+        is_certain = is_empty or saved.history in ends
+        return None if master_has(master, saved) else Divergence(is_certain=is_certain, needs_all_files=True)
+    paths, checkpoints = log_paths(conf), read_checkpoints(conf)
+    places, end = places_of(checkpoints, paths), size_of(paths)
+    known = [one for one in checkpoints if one.replid in ends]
+    shared = [one for one in known if one.offset <= ends[one.replid]]
+    beyond = known[known.index(shared[-1]) + 1 :] if shared else known
+    beyond = [one for one in beyond if one not in shared]
+    if was_stop_in_sync(conf) and not (beyond or (is_empty and not shared)):
+        return None
+    # A file that is measured during a write can end inside a command.
+    usable = (one for one in reversed(shared) if one in places and _begins_command(paths, places[one]))
+    if (last := next(usable, None)) is not None:
+        start, fork = places[last], ends[last.replid]
+        bounds = (places[one] + one.pending - start for one in beyond if one in places)
+        overlap = min([fork - last.offset + last.pending, *bounds])
+        # SELECT and timestamps are in the file without being in the stream.
+        is_certain = end - start > overlap + overlap // 16 + 64
+        found = Divergence(is_certain=is_certain, start=start, shared=last, fork_offset=fork, overlap=overlap)
+        return found if start < end else None
+    if beyond or is_empty:
+        return Divergence(is_certain=True, needs_all_files=True, start=0)
+    replicated = [place for one, place in places.items() if one.is_replicated] or [*places.values()][:1]
+    start = max(0, min([end - PRECAUTION_BYTES, *replicated[-PRECAUTION_CHECKPOINTS:]]))
+    return Divergence(is_certain=False, needs_all_files=size_of(data_paths(conf)) <= PRECAUTION_BYTES, start=start)
+
+
+def size_of(paths: Sequence[Path]) -> int:
+    """Of these files together."""
+    return sum(path.stat().st_size for path in paths)
+
+
+def chunks_from(paths: Sequence[Path], place: int) -> Iterator[bytes]:
+    """The bytes of these files after `place`."""
+    for path in paths:
+        with path.open("rb") as file:
+            file.seek(place)
+            while chunk := file.read(MB):
+                yield chunk
+        place = max(0, place - path.stat().st_size)
+
+
+def next_command(paths: Sequence[Path], place: int) -> int:
+    """The place of the first command that begins at `place` or later; the end if there is none."""
+    for chunk in chunks_from(paths, place):
+        if (found := first_command(chunk)) is not None:
+            return place + found
+        place += len(chunk)
+    return place
+
+
+def database_at(paths: Sequence[Path], place: int) -> int | None:
+    """The database that is selected there; None if that is not known."""
+    for start in range(place - MB, max(0, place - SELECT_BYTES) - MB, -(MB - 64)):  # a SELECT may span two windows
+        chunks, window = chunks_from(paths, max(0, start)), b""
+        while len(window) < MB and (chunk := next(chunks, b"")):
+            window += chunk
+        if (found := last_select(window[: MB + min(0, start)])) is not None:
+            return found
+    return None
+
+
+def _begins_command(paths: Sequence[Path], place: int) -> bool:
+    head = next(chunks_from(paths, place), b"")[:4096].rstrip(b"\0")
+    return len(head) < 16 or first_command(head) == 0
