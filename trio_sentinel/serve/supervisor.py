@@ -133,6 +133,8 @@ class Supervisor:
             except StartupError as error:
                 self._log(Level.WARNING, str(error))
                 return REFUSED
+            if plan is not configured:
+                note_start(configured.conf)  # if this start fails, the next one must load the append-only file too
             if self._stop.is_set():
                 return 0
             self._log(Level.NOTICE, f"Starting the server as {_role(master)}")

@@ -100,6 +100,7 @@ def test_the_page_names_every_field() -> None:
         "salvaged": "x",
         "not_salvaged": "x",
         "where": "x",
+        "uses_wait": True,
     }
     drain = Switchover(until_ms=1, origin=Origin(), drained="db1")
     full: list[e.Event] = [
