@@ -108,7 +108,9 @@ def _shown(results: Iterable[Result], prefix: str = "") -> list[Result]:
         lines = [f"{title}: {verdict} after {found['took_s']:.0f} s", found.get("error")]
         for way, one in found.get("clients", {}).items():
             lost = f"{one['lost']} of {one['acknowledged']} lost, {one['confirmed_lost']} confirmed"
-            lines.append(f"{way:9} {one['s']:6.2f} s without writes; {lost}  {one['last_error']}".rstrip())
+            longest_s = max((gap_s for _, gap_s in one["gaps"]), default=0)  # on a busy machine, short gaps add up
+            down = f"{one['s']:6.2f} s without writes, at most {longest_s:.2f} s at a time"
+            lines.append(f"{way:9} {down}; {lost}  {one['last_error']}".rstrip())
         if "masters" in found:
             lines.append(f"{' -> '.join(found['masters'])}; two masters for {found['two_masters_s']:.1f} s")
         print("\n  ".join(filter(None, lines)), flush=True)
