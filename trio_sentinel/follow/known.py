@@ -65,6 +65,10 @@ class Connections:
             self._open[connection] = address, partial(close or shut_down, link)
             return True
 
+    def allows(self, address: Address) -> bool:
+        """Whether a connection may lead to this server."""
+        return address in self._allowed
+
     def counts(self) -> Counter[Address]:
         """How many lead to each server."""
         with self._lock:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import time
 from typing import Final
 
@@ -13,6 +14,7 @@ from trio_sentinel.model.values import Address
 
 AVOIDED_S: Final = 1.0
 """A replica to which a connection failed is the last choice for this long."""
+_FENCED: Final = re.compile(r"(Transaction discarded because of: )?NOREPLICAS ")
 
 
 class MasterTarget:
@@ -72,6 +74,11 @@ class MasterTarget:
         """Whether an error reply says that the server is no longer a master: to a write, or to a command that waited
         for data."""
         return type(error).__name__ in ("ReadOnlyError", "UnblockedError") or str(error).startswith("UNBLOCKED")
+
+    def tells_fence(self, error: Exception) -> bool:
+        """Whether an error reply says that the master has too few replicas to write. That passes like an outage, with
+        or without a failover, but libraries retry only connection errors."""
+        return _FENCED.match(str(error)) is not None
 
 
 class Followed:

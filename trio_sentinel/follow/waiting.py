@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import asyncio
 import sys
-from collections.abc import Callable
-from contextlib import suppress
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
 
 try:
     import anyio
@@ -28,6 +28,24 @@ async def wait_address(target: MasterTarget, timeout_s: float) -> Address:
                 return address
             await wait_change(target.known, told)
     raise target.failure()
+
+
+@contextmanager
+def until_moved(target: MasterTarget, address: Address) -> Iterator[None]:
+    """Cancel the block, which connects to `address`, when that is the wrong server. Then raises OSError."""
+    run_soon = _run_soon()
+    with anyio.CancelScope() as scope:
+
+        def ring() -> None:
+            if not target.connections.allows(address):
+                with suppress(RuntimeError):  # the event loop has ended
+                    run_soon(scope.cancel)
+
+        with target.known.ringing(ring):
+            ring()
+            yield
+    if scope.cancelled_caught:
+        raise ConnectionAbortedError("the master has moved")
 
 
 async def wait_change(known: Known, told: Told) -> None:

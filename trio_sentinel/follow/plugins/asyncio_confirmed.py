@@ -39,6 +39,8 @@ def _connection_class(library: ModuleType) -> type[Any]:
     class ConfirmingConnection(base):  # type: ignore[misc]
         """Sends INFO with a write and WAIT after it, and never sends a write again."""
 
+        _retries_fence = False  # the caller gets WriteRefused
+
         def __init__(self, *, confirmation: Confirmation, **options: Any) -> None:
             self._confirmation = confirmation
             self._write: Write | None = None

@@ -10,7 +10,7 @@ from typing import Any
 from trio_sentinel.follow.known import shut_down
 from trio_sentinel.follow.plugins.options import NoAddress, Patience, pool_options, relied_on
 from trio_sentinel.follow.targets import MasterTarget
-from trio_sentinel.follow.waiting import wait_address
+from trio_sentinel.follow.waiting import until_moved, wait_address
 from trio_sentinel.model.values import Address
 
 
@@ -27,6 +27,9 @@ def connection_class(library: ModuleType) -> type[Any]:
 
     class FollowingConnection(base):  # type: ignore[misc]
         """Leads to the target, even when it connects again."""
+
+        _retries_fence = True
+        """Whether NOREPLICAS becomes a connection error."""
 
         def __init__(self, *, target: MasterTarget, **options: Any) -> None:
             self._target = target
@@ -56,8 +59,11 @@ def connection_class(library: ModuleType) -> type[Any]:
             while True:
                 self.host, self.port = address = await self._find()
                 try:
-                    await super()._connect()
+                    with until_moved(self._target, address):
+                        await super()._connect()
                 except OSError:  # it has just died; when there is a new one, or it is back, the second try succeeds
+                    if not self._target.connections.allows(address):
+                        continue  # the master has moved, which has ended the attempt
                     self._target.failed(address)
                     if has_failed:
                         raise
@@ -79,6 +85,9 @@ def connection_class(library: ModuleType) -> type[Any]:
             try:
                 return await super().read_response(*args, **options)
             except library.ResponseError as error:
+                if self._retries_fence and self._target.tells_fence(error):
+                    await self.disconnect(nowait=True)
+                    raise library.ConnectionError(str(error)) from error
                 if not self._must_leave(error):
                     raise
                 await self._leave()

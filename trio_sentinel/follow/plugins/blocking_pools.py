@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import socket
 from collections.abc import Callable
-from functools import cache
+from functools import cache, partial
 from types import ModuleType
 from typing import Any
 
 from trio_sentinel.follow.known import shut_down
+from trio_sentinel.follow.plugins import dialing
 from trio_sentinel.follow.plugins.options import NoAddress, Patience, pool_options, relied_on
 from trio_sentinel.follow.targets import MasterTarget
 from trio_sentinel.model.values import Address
@@ -28,12 +29,15 @@ def connection_class(library: ModuleType) -> type[Any]:
     class FollowingConnection(base):  # type: ignore[misc]
         """Leads to the target, even when it connects again."""
 
+        _retries_fence = True
+        """Whether NOREPLICAS becomes a connection error."""
+
         def __init__(self, *, target: MasterTarget, **options: Any) -> None:
             self._target = target
             self._patience = Patience(target.settings.timeout)
             self._address: Address | None = None
             super().__init__(**options)
-            relied_on(self, "_sock")
+            relied_on(self, "_sock", *dialing.OPTIONS)
 
         def connect(self) -> None:
             """Pools call it before each use."""
@@ -54,6 +58,8 @@ def connection_class(library: ModuleType) -> type[Any]:
                 try:
                     link = self._open(address)
                 except OSError:  # it has just died; when there is a new one, or it is back, the second try succeeds
+                    if not self._target.connections.allows(address):
+                        continue  # the master has moved, which has ended the attempt
                     self._target.failed(address)
                     if has_failed:
                         raise
@@ -69,9 +75,19 @@ def connection_class(library: ModuleType) -> type[Any]:
                 return self._target.wait(left_s)
 
         def _open(self, address: Address) -> socket.socket:
-            link: socket.socket = super()._connect()
-            tls = self._target.settings.server_login.tls
-            return link if tls is None else tls.wrap_socket(link, server_hostname=address.host)
+            connections, tls = self._target.connections, self._target.settings.server_login.tls
+            link = dialing.dial(self, partial(connections.allows, address))
+            if tls is None:
+                return link
+            secure = tls.wrap_socket(link, server_hostname=address.host, do_handshake_on_connect=False)
+            try:
+                if not connections.add(self, address, secure):  # now, because a frozen server never ends the handshake
+                    raise ConnectionAbortedError("the master has moved")
+                secure.do_handshake()
+            except BaseException:
+                secure.close()
+                raise
+            return secure
 
         def _error_message(self, exception: BaseException) -> str:
             return str(exception) if isinstance(exception, NoAddress) else str(super()._error_message(exception))
@@ -80,6 +96,9 @@ def connection_class(library: ModuleType) -> type[Any]:
             try:
                 return super().read_response(*args, **options)
             except library.ResponseError as error:
+                if self._retries_fence and self._target.tells_fence(error):
+                    self.disconnect()
+                    raise library.ConnectionError(str(error)) from error
                 if not self._must_leave(error):
                     raise
                 self._leave()

@@ -48,6 +48,7 @@ def open_client(target: MasterTarget, confirmation: Confirmation, options: dict[
 class ConfirmingConnection(FollowingConnection):
     """Sends INFO with a write and WAIT after it, and never sends a write again."""
 
+    _retries_fence = False  # the caller gets WriteRefused
     _write: Write | None = None
     _info: Any = None
     """The request for the position of that write."""

@@ -14,7 +14,7 @@ from coredis.pool import ConnectionPool
 from trio_sentinel.follow.known import shut_down
 from trio_sentinel.follow.plugins.options import Patience, relied_on
 from trio_sentinel.follow.targets import MasterTarget
-from trio_sentinel.follow.waiting import wait_address
+from trio_sentinel.follow.waiting import until_moved, wait_address
 from trio_sentinel.model.values import Address
 
 
@@ -57,6 +57,9 @@ class FollowingPool(ConnectionPool["FollowingConnection"]):
 class FollowingConnection(TCPConnection):
     """Leads to where the target is when it is opened."""
 
+    _retries_fence = True
+    """Whether NOREPLICAS becomes a connection error."""
+
     def __init__(self, location: Location, **options: Any) -> None:
         super().__init__(location, **options)
         self._target = location.target
@@ -76,8 +79,11 @@ class FollowingConnection(TCPConnection):
             self.host, self.port = address
             self.location = TCPLocation(*address)
             try:
-                stream = await super()._connect()
+                with until_moved(self._target, address):
+                    stream = await super()._connect()
             except OSError:  # it has just died; when there is a new one, or it is back, the second try succeeds
+                if not self._target.connections.allows(address):
+                    continue  # the master has moved, which has ended the attempt
                 self._target.failed(address)
                 if has_failed:
                     raise
@@ -94,6 +100,8 @@ class FollowingConnection(TCPConnection):
 
     def hear_error(self, error: RedisError) -> Exception:
         """What the program gets for an error reply."""
+        if self._retries_fence and self._target.tells_fence(error):
+            return LostConnection(str(error))  # the connection stays, because other tasks read over it
         if self._address is None or not self._target.tells_demotion(error):
             return error
         self._leave()
