@@ -39,6 +39,7 @@ if TYPE_CHECKING:
     from trio_sentinel.model.diagnosis.causes import Diagnosis as Diagnosis
     from trio_sentinel.model.reasons.reason import Reason as Reason
     from trio_sentinel.model.servers.comparison.rules import Difference as Difference
+    from trio_sentinel.model.settings import Balancers as Balancers
     from trio_sentinel.model.settings import Detect as Detect
     from trio_sentinel.model.settings import Expected as Expected
     from trio_sentinel.model.settings import Salvage as Salvage
@@ -86,7 +87,7 @@ if not TYPE_CHECKING:  # a type checker must not take a misspelt name for one th
         "trio_sentinel.library.config": "ANY_PORT BufferLimit Monitor SentinelConfig Tls",
         "trio_sentinel.library.opening": "open_sentinel",
         "trio_sentinel.library.sentinel": "GlobalChanges MasterChanges Sentinel",
-        "trio_sentinel.model.settings": "Detect Expected Salvage Zones",
+        "trio_sentinel.model.settings": "Balancers Detect Expected Salvage Zones",
         "trio_sentinel.model.values": "Address Origin",
         "trio_sentinel.model.views": "MasterView PeerView QuorumView ReplicaView",
         "trio_sentinel.model.servers.comparison.rules": "Difference",

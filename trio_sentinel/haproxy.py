@@ -20,6 +20,8 @@ from trio_sentinel.model.values import Address, is_ip
 HTTP_PORT: Final = 8080
 CHECK_PORT: Final = 8099
 """HAProxy sends its own health checks to this loopback port, and passes them on to a sentinel."""
+NOTICE_S: Final = 0.1
+"""For ``[balancers] notice``: a held check is answered immediately, and the next one begins 10 ms after the last."""
 PERMISSIONS: Final = "-@all +sentinel|get-master-addr-by-name"
 MAX_CLIENTS: Final = 9500
 """On all ports of one proxy. A server accepts 10,000 by default, and needs some for its replicas and the sentinels."""
@@ -224,6 +226,9 @@ frontend {name}.read
 
 # A server's name is its address as the sentinels report it, because the check sends that name.
 backend {name}.master
+    # In a switchover no server is up for a moment. A new connection waits for that to pass.
+    tcp-request inspect-delay 250ms
+    tcp-request content accept if {{ nbsrv gt 0 }} || WAIT_END
     # While the master is dead, a new connection waits up to 5 s for its successor.
     timeout connect 100ms
     retries 50

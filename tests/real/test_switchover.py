@@ -5,12 +5,14 @@ from __future__ import annotations
 import json
 import subprocess
 import sys
+from contextlib import ExitStack, closing
 from typing import Any
 
 import pytest
 
+from tests.lab.harness.connection import Conn
 from tests.lab.harness.lab import Flavour, Kind, Lab, Monitor, Sentinel
-from tests.lab.harness.servers import ALL_FLAVOURS, DataServer
+from tests.lab.harness.servers import ALL_FLAVOURS, FLAVOURS, DataServer
 from tests.lab.harness.writer import Writer
 
 pytestmark = [pytest.mark.real, pytest.mark.any_server]
@@ -81,3 +83,28 @@ def test_a_switchover_without_a_majority_is_refused(lab: Lab) -> None:
     lab.wait_until(lambda: refusals("--plan")[:1] == ["no-majority"], "the others are down")
     assert refusals()[:1] == ["noquorum"]
     assert servers[0].role == "master"
+
+
+@pytest.mark.parametrize("flavour", FLAVOURS, ids=lambda flavour: flavour.value)
+def test_blocked_clients_see_a_closed_connection_and_the_permission_for_that_is_optional(
+    lab: Lab, flavour: Flavour
+) -> None:
+    first = lab.server(flavour)
+    second = lab.server(flavour, replica_of=first)
+    second.ask("ACL", "SETUSER", "default", "-client|list")
+    (sentinel,) = lab.quorum([Kind.OURS], Monitor(first.port, quorum=1), replicas=1)
+    blocking = (("BRPOP", "jobs", 0), ("XREAD", "BLOCK", 0, "STREAMS", "events", "$"))
+    with ExitStack() as stack:
+        crowd = [stack.enter_context(closing(Conn(first.port, timeout_s=60))) for _ in range(20)]
+        for idle in crowd:  # CLIENT LIST gets longer than any INFO that is kept
+            idle.ask("CLIENT", "SETNAME", "x" * 20_000)
+        blocked = [stack.enter_context(closing(Conn(first.port, timeout_s=60))) for _ in blocking]
+        for conn, words in zip(blocked, blocking, strict=True):
+            conn.send(*words)
+        lab.wait_until(lambda: first.info("clients")["blocked_clients"] == 2, "the clients are blocked")
+        assert switchover(sentinel, "--timeout", "30")["result"] == "moved"
+        for conn in blocked:
+            with pytest.raises(ConnectionError):
+                conn.read()
+    lab.wait_agreement([sentinel], [first, second])
+    assert switchover(sentinel, "--timeout", "30")["result"] == "moved"

@@ -16,6 +16,7 @@ from attrs import field, frozen
 from trio_sentinel.model.settings import (
     DEFAULT_DOWN_AFTER_MS,
     DEFAULT_FAILOVER_TIMEOUT_MS,
+    Balancers,
     Detect,
     Expected,
     Salvage,
@@ -179,6 +180,7 @@ class SentinelConfig:
     zones: Zones = field(factory=Zones)
     expected: Expected = field(factory=Expected)
     salvage: Salvage | None = None
+    balancers: Balancers = field(factory=Balancers)
 
 
 LONG_S: Final = {"down_after": 600, "failover_timeout": 7200}

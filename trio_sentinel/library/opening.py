@@ -151,6 +151,7 @@ def _load_code(config: SentinelConfig) -> _Loaded:
         notify=config.notify,
         kubernetes=config.kubernetes,
         detect=config.detect,
+        balancers=config.balancers,
         durable=dict(config.durable),
         salvage=config.salvage,
         zones=config.zones,

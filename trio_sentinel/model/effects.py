@@ -24,6 +24,7 @@ from trio_sentinel.model.values import (
     LinkId,
     Members,
     Millis,
+    Notice,
     PeerLink,
     RunId,
     ServerLink,
@@ -213,6 +214,14 @@ class SendOverrides(Struct, frozen=True):
     """How long each of them still holds."""
 
 
+class SendNotice(Struct, frozen=True):
+    """Announce a handover to another sentinel. Stock sentinels accept the message and ignore it."""
+
+    audible: ClassVar[bool] = True
+    link: PeerLink
+    notice: Notice
+
+
 class SendMembers(Struct, frozen=True):
     """Send a master's server list to another sentinel, in durable mode. Stock sentinels accept the message and ignore
     it."""
@@ -381,6 +390,7 @@ Effect: TypeAlias = (
     | AskPeer
     | SendOverrides
     | SendMembers
+    | SendNotice
     | Promote
     | Repoint
     | PauseWriters

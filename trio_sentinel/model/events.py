@@ -701,6 +701,17 @@ class WritersPaused(Struct, frozen=True, kw_only=True):
     at_ms: Millis
 
 
+class HandoverAnnounced(Struct, frozen=True, kw_only=True):
+    """Switchover: the master's role checks fail for at most `length_ms`, because it is about to become a replica. `by`
+    is the leader, or None for this sentinel. A length of 0 withdraws the notice."""
+
+    durable: ClassVar[bool] = False
+    subject: Subject
+    length_ms: Millis
+    by: RunId | None = None
+    at_ms: Millis
+
+
 class MasterDemoted(Struct, frozen=True, kw_only=True):
     """Switchover without FAILOVER: the paused master was demoted. It follows the replica at `address`, which has caught
     up and is promoted next. ``subject`` is the master."""
@@ -865,6 +876,7 @@ Event: TypeAlias = (
     | FenceFailed
     | ReplicaSelected
     | WritersPaused
+    | HandoverAnnounced
     | MasterDemoted
     | PromotionSent
     | PromotionSeen

@@ -13,6 +13,7 @@ from msgspec.structs import replace
 from trio_sentinel.model import events as e
 from trio_sentinel.model.records.ledger import Entry, Ledger
 from trio_sentinel.model.state import (
+    AnnouncedHandover,
     Failover,
     FailoverMode,
     Master,
@@ -432,6 +433,13 @@ def _writers_paused(state: SentinelState, event: e.WritersPaused) -> None:
     _enter_phase(master, phase, failover.phase_since_ms)
 
 
+def _handover_announced(state: SentinelState, event: e.HandoverAnnounced) -> None:
+    master = _master(state, event)
+    master.handover = AnnouncedHandover(
+        by=event.by, config_epoch=master.config_epoch, since_ms=event.at_ms, until_ms=event.at_ms + event.length_ms
+    )
+
+
 def _master_demoted(state: SentinelState, event: e.MasterDemoted) -> None:
     master = _master(state, event)
     failover = _running(master)
@@ -550,6 +558,7 @@ EVOLVE: dict[type[e.Event], Callable[[SentinelState, Any], None]] = {
     e.FenceFailed: _nothing,
     e.ReplicaSelected: _replica_selected,
     e.WritersPaused: _writers_paused,
+    e.HandoverAnnounced: _handover_announced,
     e.MasterDemoted: _master_demoted,
     e.PromotionSent: _promotion_sent,
     e.PromotionSeen: _promotion_seen,

@@ -22,6 +22,7 @@ from trio_sentinel.model.effects import (
     ReadSettings,
     Repoint,
     RunReconfigScript,
+    SendNotice,
     SetFence,
     UnpauseWriters,
 )
@@ -30,7 +31,7 @@ from trio_sentinel.model.servers.data import salvage
 from trio_sentinel.model.servers.durable import detach_address, fence, markers
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import FailoverMode, Master
-from trio_sentinel.model.values import Address, Epoch
+from trio_sentinel.model.values import Address, Epoch, Notice
 
 
 def react(s: Situation, event: e.Event, script: str | None) -> Iterator[Effect]:
@@ -68,6 +69,13 @@ def _promotion_sent(s: Situation, event: e.PromotionSent) -> Iterator[Effect]:
 
 def _writers_paused(s: Situation, event: e.WritersPaused) -> Iterator[Effect]:
     yield PauseWriters(_master(s, event).link(), event.pause_ms, everybody=event.everybody)
+
+
+def _handover_announced(s: Situation, event: e.HandoverAnnounced) -> Iterator[Effect]:
+    master = _master(s, event)
+    if event.by is None:
+        notice = Notice(s.state.my_id, master.name, master.config_epoch, event.length_ms)
+        yield from (SendNotice(s.peer(run_id).link, notice) for run_id in master.peers)
 
 
 def _master_demoted(s: Situation, event: e.MasterDemoted) -> Iterator[Effect]:
@@ -186,6 +194,7 @@ def _master_switched(s: Situation, event: e.MasterSwitched) -> Iterator[Effect]:
 REACT: dict[type[e.Event], Callable[[Situation, Any], Iterator[Effect]]] = {
     e.LeaderElected: _leader_elected,
     e.WritersPaused: _writers_paused,
+    e.HandoverAnnounced: _handover_announced,
     e.FailoverAborted: _failover_aborted,
     e.ServerDetached: _server_detached,
     e.ServerAttached: _server_attached,

@@ -15,6 +15,7 @@ from trio_sentinel.model.values import Address, Millis, RunId, canonical_ip
 DEFAULT_DOWN_AFTER_MS = 30_000
 DEFAULT_FAILOVER_TIMEOUT_MS = 180_000
 MOST_CONFIRMATIONS: Final = 16
+LONGEST_NOTICE_S: Final = 0.5
 CRASH_AFTER_S: Final = (0.05, 60)
 """In less time no connection is tried twice. A larger number is probably meant in milliseconds."""
 
@@ -94,6 +95,23 @@ class Detect(Struct, frozen=True, kw_only=True):
         return None if self.crash_after is None else round(1000 * self.crash_after)
 
 
+class Balancers(Struct, frozen=True, kw_only=True):
+    """The table ``[balancers]``: load balancers that use the role checks (docs/load-balancing.md)."""
+
+    notice: float = 0
+    """In a switchover, fail the master's role checks on all sentinels this many seconds (up to 0.5) before it becomes a
+    replica. Writes are paused for that much longer. Off by default."""
+
+    def __post_init__(self) -> None:
+        if not 0 <= self.notice <= LONGEST_NOTICE_S:
+            raise ValueError(f"'notice' must be 0 to {LONGEST_NOTICE_S} seconds, not {self.notice:g}")
+
+    @property
+    def notice_ms(self) -> Millis:
+        """The same in ms."""
+        return round(1000 * self.notice)
+
+
 class Salvage(Struct, frozen=True, kw_only=True):
     """The table ``[salvage]``: save a server's diverged writes before it is overwritten (docs/durability.md)."""
 
@@ -171,6 +189,7 @@ class ExtraSettings(Struct, frozen=True, kw_only=True):
     that file. All of them reach ``SentinelState.extras`` together."""
 
     detect: Detect = Detect()
+    balancers: Balancers = Balancers()
     expected: Expected = Expected()
     salvage: Salvage | None = None
     zones: Zones = Zones()

@@ -209,6 +209,16 @@ class Peer(Struct, kw_only=True):
     s_down_since_ms: Millis | None = None
 
 
+class AnnouncedHandover(Struct, frozen=True, kw_only=True):
+    """A notice that the master of `config_epoch` is about to hand over (``decide/notices.py``)."""
+
+    by: RunId | None
+    """The leader; None for this sentinel."""
+    config_epoch: Epoch
+    since_ms: Millis
+    until_ms: Millis
+
+
 class Master(Struct, kw_only=True):
     """The state of one monitored master."""
 
@@ -243,9 +253,16 @@ class Master(Struct, kw_only=True):
     held: bool = False
     """Whether it was told that an order of an operator keeps it from being replaced, although it is down."""
     rebooting_since_ms: Millis | None = None
+    handover: AnnouncedHandover | None = None
+    """The last notice, which may have ended."""
     ledger: Ledger = Ledger()
     replicas: dict[Address, Replica] = field(default_factory=dict)
     peers: dict[RunId, Peer] = field(default_factory=dict)
+
+    def is_handing_over(self, now_ms: Millis) -> bool:
+        """Whether a notice holds: its server is about to become a replica, and no successor is known yet."""
+        notice = self.handover
+        return notice is not None and notice.config_epoch == self.config_epoch and now_ms < notice.until_ms
 
     @property
     def histories(self) -> tuple[str, ...]:

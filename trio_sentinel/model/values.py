@@ -216,6 +216,15 @@ class Hello(Struct, frozen=True, kw_only=True):
         )
 
 
+class Notice(Struct, frozen=True):
+    """`sender` is about to make the master of this `config_epoch` hand over. A `length_ms` of 0 withdraws that."""
+
+    sender: RunId
+    master: str
+    config_epoch: Epoch
+    length_ms: Millis
+
+
 class Members(Struct, frozen=True):
     """What a sentinel in durable mode knows of one master."""
 

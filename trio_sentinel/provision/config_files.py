@@ -59,6 +59,7 @@ def sentinel_toml(deployment: Deployment, group: Group, host: str) -> str:
         "peers": {"secret_file": PEER_SECRET, "require": True},
         "durable": {master.name: master.durable for master in group.masters},  # 0 removes an earlier fence
         "detect": {"crash_after": CRASH_AFTER_S},
+        "balancers": {"notice": haproxy.NOTICE_S},
         "salvage": {"dir": f"{SENTINEL_STATE}/salvage", "max_mb": SALVAGE_MB},
         "http": {"listen": str(Address(host if is_ip(host) else "::", group.http_port)), "tls": True},
         "zones": {"exclude": group.exclude_zones} if group.exclude_zones else {},

@@ -36,7 +36,7 @@ ON_SERVERS: Final = {
     SENTINEL: f"&{HELLO_CHANNEL} {_CONNECT} {marker.PERMISSIONS} "
     + _allow(
         "info publish subscribe multi exec slaveof failover psync script|kill acl|list "
-        "config|rewrite config|get config|set client|kill client|pause client|unpause"
+        "config|rewrite config|get config|set client|kill client|list client|pause client|unpause"
     ),
     OPERATOR: "+@admin +@connection " + _allow("info role dbsize memory|stats memory|doctor"),
     MONITORING: f"{_CONNECT} " + _allow("info role client|list slowlog|len latency|latest latency|histogram"),

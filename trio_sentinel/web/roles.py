@@ -79,8 +79,14 @@ def why_no_majority(name: str, support: Support | None) -> str | None:
 def after_switch(master: MasterReport, switch: Switch) -> MasterReport | str:
     """The report with its new address, or why this sentinel cannot vouch for that."""
     if switch.support.config_epoch <= master.config_epoch:
-        return master  # it is at least as new
+        return with_notice(master, switch.support)  # its address is at least as new
     return why_no_majority(master.name, switch.support) or replace(master, address=switch.address)
+
+
+def with_notice(master: MasterReport, support: Support | None) -> MasterReport:
+    """The report, in which no server is the master while that is about to hand over."""
+    is_leaving = support is not None and support.is_handing_over and support.config_epoch == master.config_epoch
+    return replace(master, address="changing in a switchover") if is_leaving else master
 
 
 def _why_no_primary(master: MasterReport, address: str, lag: int | None = None) -> str | None:

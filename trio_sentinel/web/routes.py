@@ -150,8 +150,9 @@ class Routes:
 
     async def _vouched_master(self, name: str) -> MasterReport | str:
         """The report on a master, or why this sentinel cannot answer for it."""
-        no_majority = roles.why_no_majority(name, await self.reports.support(name))
-        return no_majority or await self.reports.master(name) or f"No such master: {name}"
+        support = await self.reports.support(name)
+        master = roles.why_no_majority(name, support) or await self.reports.master(name) or f"No such master: {name}"
+        return master if isinstance(master, str) else roles.with_notice(master, support)
 
     async def majority(self, request: Request) -> Response:
         """Whether this sentinel can answer role checks."""

@@ -10,6 +10,7 @@ from attrs import define, field, frozen
 
 from trio_sentinel.model.diagnosis.steps import shown
 from trio_sentinel.model.observe.support import Support
+from trio_sentinel.model.state import AnnouncedHandover
 from trio_sentinel.model.values import Address
 from trio_sentinel.running import Running
 
@@ -56,16 +57,17 @@ class Switches:
             waiting.happened.set()
 
     async def watch(self, sentinel: Running, announce: Announce) -> None:
-        """Announce the watched masters whose address may have changed, until cancelled."""
-        known: dict[str, Address] = {}
+        """Announce the watched masters whose address or notice of a handover may have changed, until cancelled."""
+        known: dict[str, tuple[Address, AnnouncedHandover | None]] = {}
         while True:
             await sentinel.wait_change()
             state = sentinel.bridge.state
-            now = {name: state.masters[name].current_address for name in self._watched if name in state.masters}
+            masters = (state.masters[name] for name in self._watched if name in state.masters)
+            now = {master.name: (master.current_address, master.handover) for master in masters}
             switches = {
                 name: Switch(shown(state, address), support)
-                for name, address in now.items()
-                if known.get(name) != address and (support := sentinel.support(name)) is not None
+                for name, (address, notice) in now.items()
+                if known.get(name) != (address, notice) and (support := sentinel.support(name)) is not None
             }
             if switches:
                 announce(switches)

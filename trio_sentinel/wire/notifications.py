@@ -396,6 +396,7 @@ TABLE: Final[dict[type[e.Event], _Row]] = {
     e.FenceSet: _fence_set,
     e.FenceFailed: _fence_failed,
     e.WritersPaused: _not_published,
+    e.HandoverAnnounced: _not_published,
     e.MasterDemoted: _not_published,
     e.PromotionSent: _about_subject((NOTICE, "+failover-state-wait-promotion")),
     e.PromotionSeen: _not_published,  # not on disk yet: PromotionPublished follows

@@ -478,3 +478,15 @@ def ping_text(reply: Reply) -> str:
         return text.rstrip(".")
     sentences, _, _ = text.rpartition(". ")
     return sentences or f"{text.rpartition(' ')[0] or text}..."
+
+
+_BLOCKING_CLIENT: Final = re.compile(
+    rb"^id=(\d{1,19}) .* cmd=(?:b[lr]pop|brpoplpush|blmove|blmpop|bzpopm(?:in|ax)|bzmpop|xread|xreadgroup)\b",
+    re.MULTILINE,
+)
+
+
+def blocking_clients(reply: Reply) -> tuple[int, ...]:
+    """From CLIENT LIST, the IDs of the clients whose last command can wait for data. One that is not waiting now may
+    be by the time of the handover. Empty if the command was denied."""
+    return tuple(map(int, _BLOCKING_CLIENT.findall(reply))) if isinstance(reply, bytes) else ()

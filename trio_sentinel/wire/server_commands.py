@@ -13,7 +13,7 @@
 from __future__ import annotations
 
 import enum
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from functools import lru_cache
 from typing import Any, Final, NamedTuple, TypeAlias
 
@@ -33,6 +33,7 @@ from trio_sentinel.model.effects import (
     Repoint,
     SayHello,
     SendMembers,
+    SendNotice,
     SendOverrides,
     SendPing,
     SetFence,
@@ -41,7 +42,7 @@ from trio_sentinel.model.effects import (
 )
 from trio_sentinel.model.servers.durable.fence import REQUIRED
 from trio_sentinel.model.values import Address, Channel, Hello, RunId
-from trio_sentinel.wire import marker, members, overrides, resp
+from trio_sentinel.wire import marker, members, notices, overrides, resp
 from trio_sentinel.wire.proofs import Call, Keys, Signer
 
 HELLO_CHANNEL: Final = "__sentinel__:hello"
@@ -57,6 +58,7 @@ class Awaited(enum.Enum):
     PONG = "the reply to PING"
     INFO = "the reply to INFO"
     PAUSE = "the reply to CLIENT PAUSE"
+    CLIENTS = "the reply to CLIENT LIST"
     PROOF = "the reply to SENTINEL PROVE"
     SETTING = "the reply to CONFIG GET or CONFIG SET"
     STATISTICS = "the reply to INFO commandstats"
@@ -89,9 +91,11 @@ class Branch(NamedTuple):
     otherwise: Order
 
 
-Expected: TypeAlias = Awaited | Sequel | Fallback | Branch | SayHello | AskPeer | SendOverrides | SendMembers
+Expected: TypeAlias = (
+    Awaited | Sequel | Fallback | Branch | SayHello | AskPeer | SendOverrides | SendMembers | SendNotice
+)
 """The reply to a hello or a question is expected as that effect, because the model needs its values."""
-PROVEN: Final = (SayHello, AskPeer, SendOverrides, SendMembers)
+PROVEN: Final = (SayHello, AskPeer, SendOverrides, SendMembers, SendNotice)
 """What has a proof, and gets one with the reply, where sentinels authenticate."""
 
 
@@ -213,6 +217,11 @@ def tell_members(effect: SendMembers) -> Order:
     return Order(_publish(members.message(effect.members)), (effect,))
 
 
+def give_notice(effect: SendNotice) -> Order:
+    """PUBLISH the notice of a handover to another sentinel, where hellos go."""
+    return Order(_publish(notices.message(effect.notice)), (effect,))
+
+
 def promote(renamed: Renamed | None, *, keeps_clients: bool = False, saves_role: bool = True) -> Order:
     """Make the server a master, save that, and close the connections of its clients. INFO follows, to see the new role
     immediately. With `keeps_clients`, `kill_clients` saves it later."""
@@ -282,9 +291,9 @@ def repoint(effect: Repoint, renamed: Renamed | None) -> Order:
 
 
 def pause_writers(effect: PauseWriters, renamed: Renamed | None) -> Order:
-    """Pause the writers of a master. INFO follows, for its replication offset."""
-    lines = (("CLIENT", "PAUSE", str(effect.pause_ms), "WRITE"), ("INFO",))
-    return Order(commands(renamed, *lines), (Awaited.PAUSE, Awaited.INFO))
+    """Pause the writers of a master, and list its clients for `hand_over`. INFO follows, for its replication offset."""
+    lines = (("CLIENT", "PAUSE", str(effect.pause_ms), "WRITE"), ("CLIENT", "LIST", "TYPE", "normal"), ("INFO",))
+    return Order(commands(renamed, *lines), (Awaited.PAUSE, Awaited.CLIENTS, Awaited.INFO))
 
 
 def unpause_writers(effect: UnpauseWriters, renamed: Renamed | None) -> Order:
@@ -304,17 +313,22 @@ LONGEST_PAUSE_MS: Final = 6000
 """If this sentinel dies now, nothing else ends the pause of the clients that are connected there."""
 
 
-def hand_over(effect: HandOver, renamed: Renamed | None) -> Order:
+def hand_over(effect: HandOver, renamed: Renamed | None, blocking: Sequence[int] = ()) -> Order:
     """Make a master pause its writers and hand over to one of its replicas by itself (protocol/failover.md 5.3).
 
     With FORCE it waits at most FORCED_AFTER_MS for the replica to confirm that it has everything.
+
+    The clients with the IDs in `blocking` are disconnected first, or they would get ``UNBLOCKED``, which libraries do
+    not retry. The others stay, because a confirmed write needs its reply. An ACL that denies this does not stop the
+    transaction.
     """
     timeout = str(effect.timeout_ms)
     target: tuple[str, ...] = ("FAILOVER", "TO", effect.host, str(effect.port))
     target += ("FORCE", "TIMEOUT", str(FORCED_AFTER_MS)) if effect.at_once else ("TIMEOUT", timeout)
     pause = str(min(effect.timeout_ms, LONGEST_PAUSE_MS)) if effect.at_once else timeout
     lines = (("MULTI",), ("CLIENT", "PAUSE", pause, "WRITE"), target, ("EXEC",))
-    return Order(commands(renamed, *lines), _NOTHING * len(lines))
+    kills = [("CLIENT", "KILL", "ID", str(client)) for client in blocking]
+    return Order(commands(renamed, *kills, *lines), (Awaited.UNUSED,) * len(kills) + _NOTHING * len(lines))
 
 
 def kill_clients(
@@ -358,6 +372,7 @@ ORDERS: Final[dict[type, Callable[[Any, str, Renamed | None], Order]]] = {
     AskPeer: lambda effect, local_host, renamed: ask(effect),
     SendOverrides: lambda effect, local_host, renamed: tell_orders(effect),
     SendMembers: lambda effect, local_host, renamed: tell_members(effect),
+    SendNotice: lambda effect, local_host, renamed: give_notice(effect),
     Promote: lambda effect, local_host, renamed: promote(
         renamed, keeps_clients=effect.keeps_clients, saves_role=effect.saves_role
     ),

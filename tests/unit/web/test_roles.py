@@ -10,9 +10,11 @@ import trio
 from tests.unit.web.http import NOBODY, open_port
 from trio_sentinel.client.access import Access
 from trio_sentinel.client.connection import open_connection
+from trio_sentinel.model.values import Notice, RunId
 from trio_sentinel.reports.status import FailoverReport, InstanceState, MasterReport, ReplicaReport
 from trio_sentinel.web.access import Refused
 from trio_sentinel.web.roles import CHECKS, address_of, size_of
+from trio_sentinel.wire import notices
 
 
 def replica(address: str, *, state: InstanceState = "ok", up: bool = True, lag: int | None = 0) -> ReplicaReport:
@@ -141,3 +143,23 @@ async def test_a_switch_ends_a_long_poll(tmp_path: Path, monkeypatch: pytest.Mon
         hello = f"127.0.0.1,7,{'a' * 40},5,mymaster,127.0.0.1,8,5"
         async with open_connection(str(tmp_path / "s"), Access()) as connection:
             assert await connection.ask("PUBLISH", "__sentinel__:hello", hello) == 1
+
+
+async def test_the_notice_of_a_handover_and_its_end_each_end_a_long_poll(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("trio_sentinel.web.routes.RECHECK_S", 1e9)
+    path, peer = f"/masters/mymaster/primary?address=127.0.0.1:{NOBODY}&wait=60", RunId("a" * 40)
+    async with open_port(tmp_path) as port, open_connection(str(tmp_path / "s"), Access()) as connection:
+
+        async def publish(payload: str) -> None:
+            await trio.sleep(0.2)
+            assert await connection.ask("PUBLISH", "__sentinel__:hello", payload) == 1
+
+        await publish(f"127.0.0.1,7,{peer},0,mymaster,127.0.0.1,{NOBODY},0")
+        for length_ms, state, status in ((6000, "UP", 409), (0, "DOWN", 200)):
+            async with trio.open_nursery() as nursery:
+                nursery.start_soon(publish, notices.message(Notice(peer, "mymaster", 0, length_ms)).decode())
+                ends_at_s = trio.current_time() + 60
+                assert (await port.ask(path, x_haproxy_server_state=state)).status == status
+                assert trio.current_time() < ends_at_s

@@ -104,8 +104,8 @@ def test_the_reconfigure_transaction(abort: bool) -> None:
 
 def test_writers_are_paused_with_info_right_behind_and_let_go_again() -> None:
     order = server_commands.pause_writers(PauseWriters(LINK, 6000), None)
-    assert lines(order) == ["CLIENT PAUSE 6000 WRITE", "INFO"]
-    assert order.expected == (Awaited.PAUSE, Awaited.INFO)
+    assert lines(order) == ["CLIENT PAUSE 6000 WRITE", "CLIENT LIST TYPE normal", "INFO"]
+    assert order.expected == (Awaited.PAUSE, Awaited.CLIENTS, Awaited.INFO)
     assert lines(server_commands.unpause_writers(UnpauseWriters(LINK, abort_handover=False), None)) == [
         "CLIENT UNPAUSE"
     ]

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from trio_sentinel.model.decide import notices
 from trio_sentinel.model.decide.attempt import abort, ends_ms
 from trio_sentinel.model.events import Abort, Event, MasterDemoted, PromotionSent, WritersPaused
 from trio_sentinel.model.observations import lag_bytes
@@ -83,7 +84,11 @@ def _order_handover(
         yield abort(s, master, Abort.NO_GOOD_REPLICA, f"{told_of(phase.candidate, missing)}. {missing.hint}")
     elif _is_careful(failover) and waited and (why := _too_far_behind(s, master, phase.candidate)):
         yield abort(s, master, Abort.MASTER_TIMEOUT, why)
-    elif has_all or waited or s.server(master).writers_paused is False:
+    elif not (has_all or waited or s.server(master).writers_paused is False):
+        return
+    elif (notice := notices.to_give(s, master, paused_at_ms)) is not None:
+        yield notice
+    elif s.now_ms >= notices.ready_at_ms(s, master):
         yield PromotionSent(
             subject=s.state.subject_of_replica(master, phase.candidate),
             address=phase.candidate,
@@ -106,7 +111,10 @@ def _exchange_roles(s: Situation, master: Master, phase: SendingPromotion, pause
         if observed.writers_paused is False:
             yield abort(s, master, Abort.MASTER_TIMEOUT, "it refused to pause writes")
         elif _has_caught_up(s, master, phase):
-            yield MasterDemoted(subject=subject, address=phase.candidate, at_ms=s.now_ms)
+            if (notice := notices.to_give(s, master, paused_at_ms)) is not None:
+                yield notice
+            elif s.now_ms >= notices.ready_at_ms(s, master):
+                yield MasterDemoted(subject=subject, address=phase.candidate, at_ms=s.now_ms)
         elif s.now_ms >= paused_at_ms + _catch_up_ms(master):
             yield abort(s, master, Abort.MASTER_TIMEOUT, f"{phase.candidate} did not catch up in time")
         return
@@ -200,7 +208,9 @@ def _catch_up_ms(master: Master) -> Millis:
 def due(s: Situation, master: Master, failover: Failover, phase: SendingPromotion) -> Iterator[Millis]:
     """When a step of the handover runs out of time."""
     yield max(failover.phase_since_ms, ends_ms(s, master, failover) - HANDOVER_MIN_MS) + 1
-    if phase.demoted_at_ms is not None:
+    if s.now_ms < (ready_at_ms := notices.ready_at_ms(s, master)):
+        yield ready_at_ms
+    elif phase.demoted_at_ms is not None:
         yield phase.demoted_at_ms + s.limit_ms(master, DEMOTION_MS)
     elif phase.paused_at_ms is not None and not _knows_failover(s, master):
         yield phase.paused_at_ms + _catch_up_ms(master)

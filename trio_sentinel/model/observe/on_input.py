@@ -226,6 +226,7 @@ PERCEIVE: dict[type[i.Input], Callable[[Situation, Any], tuple[str, ...] | None]
     i.OpinionHeard: questions.answered,
     i.StandingOrdersHeard: overrides.answered,
     i.MembersHeard: members.heard,
+    i.NoticeHeard: _no_masters,
     i.TimePassed: _no_masters,
     i.ConfigSaved: _no_masters,
     i.ConfigSaveFailed: _no_masters,

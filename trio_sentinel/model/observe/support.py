@@ -35,6 +35,8 @@ class Support(Struct, frozen=True, kw_only=True):
     unheard: int
     """Of the missing ones, those from which no hello has come for a long time either."""
     config_epoch: Epoch
+    is_handing_over: bool = False
+    """Whether the master of this epoch is about to become a replica."""
 
     @property
     def in_minority(self) -> bool:
@@ -56,6 +58,7 @@ def support_of(s: Situation, master: Master) -> Support:
         missing=len(missing),
         unheard=sum(s.opinion(master, run_id).hello_at_ms < long_ago_ms for run_id in missing),
         config_epoch=master.config_epoch,
+        is_handing_over=master.is_handing_over(s.now_ms),
     )
 
 

@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterable
 from typing import Final
 
 from trio_sentinel.errors import CommandRefused
-from trio_sentinel.model.inputs import BadHelloHeard, HelloHeard, MembersHeard, StandingOrdersHeard
+from trio_sentinel.model.inputs import BadHelloHeard, HelloHeard, MembersHeard, NoticeHeard, StandingOrdersHeard
 from trio_sentinel.runtime.clients import (
     acl_commands,
     client_commands,
@@ -20,7 +20,7 @@ from trio_sentinel.runtime.clients.listing import client_summary, note_change
 from trio_sentinel.runtime.clients.outbox import NOTHING, Reply
 from trio_sentinel.runtime.clients.registry import CommandHandler
 from trio_sentinel.runtime.clients.session import Session
-from trio_sentinel.wire import info, members, overrides, readings, resp
+from trio_sentinel.wire import info, members, notices, overrides, readings, resp
 from trio_sentinel.wire.command_docs import help_lines
 from trio_sentinel.wire.command_replies import reply_to_command
 from trio_sentinel.wire.requests import refuse
@@ -182,6 +182,8 @@ def publish(session: Session, argv: Argv) -> Reply:
         model.hear(StandingOrdersHeard(*told, model.wall_ms()))
     elif (listed := members.in_message(argv[2])) is not None:
         model.hear(MembersHeard(listed))
+    elif (notice := notices.in_message(argv[2])) is not None:
+        model.hear(NoticeHeard(notice))
     elif (bad := readings.bad_hello(argv[2])) is not None:
         model.hear(BadHelloHeard(*bad))
     return resp.integer(1)

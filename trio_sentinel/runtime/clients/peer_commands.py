@@ -7,13 +7,13 @@ from typing import Final
 
 from trio_sentinel.errors import CommandRefused
 from trio_sentinel.model.effects import Answer, AnswerOpinion
-from trio_sentinel.model.inputs import HelloHeard, MembersHeard, StandingOrdersHeard
+from trio_sentinel.model.inputs import HelloHeard, MembersHeard, NoticeHeard, StandingOrdersHeard
 from trio_sentinel.model.values import Address, Proof
 from trio_sentinel.runtime.clients.accounts import PROVEN_PEER
 from trio_sentinel.runtime.clients.outbox import Reply
 from trio_sentinel.runtime.clients.registry import CommandHandler
 from trio_sentinel.runtime.clients.session import Session
-from trio_sentinel.wire import answers, members, overrides, readings, requests, resp
+from trio_sentinel.wire import answers, members, notices, overrides, readings, requests, resp
 from trio_sentinel.wire.proofs import NONCE, REFUSED, Signer, answer_call
 from trio_sentinel.wire.requests import refuse
 from trio_sentinel.wire.resp import Argv, decode
@@ -66,6 +66,8 @@ def signed(session: Session, argv: Argv) -> Reply:
             model.hear(StandingOrdersHeard(*told, model.wall_ms(), proof))
         elif (listed := members.in_message(words[2])) is not None:
             model.hear(MembersHeard(listed, Proof.LIVE if listed.sender == signer.run_id else Proof.NONE))
+        elif (notice := notices.in_message(words[2])) is not None:
+            model.hear(NoticeHeard(notice, Proof.LIVE if notice.sender == signer.run_id else Proof.NONE))
         return _with_proof(signer, number, resp.integer(1))
     if verb == b"sentinel" and len(words) == 6:
 

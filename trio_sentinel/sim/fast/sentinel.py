@@ -456,6 +456,9 @@ class SimSentinel:
             connection.slots.pop()
             if isinstance(self.engine, Engine):
                 self.feed(i.MembersHeard(item.members, proof))
+        elif kind is fx.SendNotice:
+            connection.slots.pop()
+            self.feed(i.NoticeHeard(item.notice, proof))
         self._flush(connection)
         return Delivery.DONE
 
@@ -739,6 +742,7 @@ EFFECT_HANDLERS: dict[type[fx.Effect], Callable[[SimSentinel, Any], None]] = {  
     fx.Introduce: SimSentinel._introduce,
     fx.AskPeer: SimSentinel._ask_peer,
     fx.SendMembers: SimSentinel._send,
+    fx.SendNotice: SimSentinel._send,
     fx.SendOverrides: SimSentinel._send,
     fx.Promote: SimSentinel._send_and_poll,
     fx.Repoint: SimSentinel._send_and_poll,

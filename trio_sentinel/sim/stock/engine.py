@@ -405,6 +405,7 @@ HANDLERS: Final[dict[type[i.Input], Callable[[StockEngine, Any], None]]] = {
     i.MasterStopped: StockEngine._unheard,
     i.OpinionHeard: replies.opinion_heard,
     i.MembersHeard: StockEngine._unheard,
+    i.NoticeHeard: StockEngine._unheard,
     i.SalvageEnded: StockEngine._unheard,
     i.StandingOrdersHeard: StockEngine._unheard,
     i.OpinionAsked: StockEngine._opinion_asked,
