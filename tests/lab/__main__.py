@@ -56,6 +56,9 @@ SCENARIOS = {
         one_flavour=False,
     ),
     "systemd": Scenario("systemd.run", "as root: the getting-started guide on empty hosts under systemd, then faults"),
+    "workers": Scenario(
+        "workers.run", "as root: Celery and RQ workers under five faults, with the files of init", one_flavour=False
+    ),
     "cluster": Scenario("cluster.run", "as root: the Helm chart in a real Kubernetes on this machine", False),
     "restarts": Scenario("restarts", "servers under serve are stopped, emptied and restored without data loss", False),
     "confirmed": Scenario("confirmed_writers", "switchovers under nine writers of confirmed_client", False),

@@ -8,7 +8,7 @@ from typing import Final
 import msgspec
 from msgspec.structs import replace
 
-from trio_sentinel.provision import config_files, manifest, release, units
+from trio_sentinel.provision import config_files, manifest, release, units, urls
 from trio_sentinel.provision.config_files import PEER_SECRET, WEBHOOK_SECRET
 from trio_sentinel.provision.deployment import Deployment, Group
 from trio_sentinel.provision.manifest import (
@@ -53,6 +53,9 @@ def render(deployment: Deployment, vault: Vault) -> dict[str, bytes]:
         handed_out = [f"{group.name}/{OPERATOR}", f"{group.name}/{MONITORING}"]
         handed_out += [f"{master.name}/{user}" for master in group.masters for user in master.users]
         texts |= {f"{PASSWORDS}/{name}": f"{vault.secrets[name].current}\n" for name in handed_out}
+        for master in group.masters:
+            for user in master.users:
+                texts[urls.path_of(master, user)] = urls.render(deployment, group, master, user, vault)
         for host in group.hosts:
             own = {path: (text.encode(), reader) for path, text, reader in _host_files(deployment, group, host, vault)}
             entries = {path: _entry(path, content, reader) for path, (content, reader) in own.items()}

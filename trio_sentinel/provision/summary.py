@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Final
 
 from trio_sentinel.model.values import Address
-from trio_sentinel.provision import config_files, manifest, release, vault
+from trio_sentinel.provision import config_files, manifest, release, urls, vault
 from trio_sentinel.provision.contents import CA_CERTIFICATE, PASSWORDS, host_folder
 from trio_sentinel.provision.deployment import Group, Master, Setup
 from trio_sentinel.provision.permissions import APP
@@ -163,6 +163,7 @@ def _clients_affected(plan: Plan, group: Group, master: Master) -> bool:
 
 
 def _application(folder: Path, group: Group, master: Master) -> Iterator[tuple[str, str]]:
+    yield "URLs", f"in {folder}/{urls.path_of(master, APP)}; see docs/frameworks.md"
     yield "sentinels", " ".join(map(str, group.sentinels))
     yield "master name", master.name
     others = "".join(f"; also {user}" for user in master.users if user != APP)

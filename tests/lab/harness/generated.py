@@ -1,4 +1,4 @@
-"""Hosts that run the files of ``init`` with the units' command lines, without systemd: TLS, ACLs, ``serve`` and HAProxy.
+"""Hosts that run the files of ``init`` with the units' command lines: TLS, ACLs, ``serve`` and HAProxy.
 
 Each host has a folder that stands for its root directory, and the paths in its files are changed to match. Accounts and
 the units' sandbox are left to the scenario ``systemd``.
@@ -200,7 +200,7 @@ class Generated:
         return [one for one in self.hosts if one is not host]
 
     def wait_healthy(self, seconds: float = 120) -> Host:
-        """Wait until all sentinels know everybody and agree, and all replicas are in sync. Returns the master's host."""
+        """The master's host, once all sentinels know everybody and agree, and all replicas are in sync."""
         others = len(self.hosts) - 1
 
         def healthy() -> Host:

@@ -17,7 +17,7 @@ pytestmark = [pytest.mark.real, pytest.mark.slow]
 ROOT = Path(__file__).resolve().parents[3]
 PAGE = (ROOT / "docs/frameworks.md").read_text()
 LIMIT_S = 90
-READ_URL = "?replicas=yes&max_lag=5&or_master=yes"
+READ_URL = "&replicas=yes&max_lag=5&or_master=yes"
 
 CELERY = """
 from tasks import add
@@ -27,7 +27,7 @@ assert add.delay(3, 4).get(timeout=80) == 7
 """
 DJANGO = """
 import django.conf, settings
-locations = [os.environ["REDIS_URL"], os.environ["READ_URL"]]
+locations = [os.environ["FOLLOW_URL"], os.environ["READ_URL"]]
 settings.CACHES["reading"] = {**settings.CACHES["default"], "LOCATION": locations}
 django.conf.settings.configure(CACHES=settings.CACHES)
 from django.core.cache import caches
@@ -85,8 +85,8 @@ PROGRAMS = {"celery": CELERY, "django": DJANGO, "rq": RQ, "fastapi": FASTAPI}
 def test_it_goes_on_at_the_new_master(name: str, local_deployment: LocalDeployment, tmp_path: Path) -> None:
     assert READ_URL in PAGE
     write_programs(tmp_path)
-    url = f"sentinel://{','.join(map(str, local_deployment.sentinels))}/mymaster"
-    environment = {**os.environ, "REDIS_URL": url, "READ_URL": url + READ_URL, "PYTHONPATH": str(ROOT)}
+    url = f"sentinel://{','.join(map(str, local_deployment.sentinels))}/mymaster?timeout=10"
+    environment = {**os.environ, "FOLLOW_URL": url, "READ_URL": url + READ_URL, "PYTHONPATH": str(ROOT)}
     log = (tmp_path / "log").open("w")
     options = {"cwd": tmp_path, "env": environment, "stderr": log, "text": True}
     running = []

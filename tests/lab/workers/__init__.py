@@ -1,0 +1,1 @@
+"""Celery and RQ workers on a deployment from ``init``, under faults."""
