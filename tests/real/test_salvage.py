@@ -327,7 +327,7 @@ def test_serve_keeps_the_files_of_an_old_master(lab: Lab, flavour: Flavour, line
     lab.start(master)
     lab.wait_until(lambda: master.follows(replica) and master.ask("DBSIZE") == 1, "the old master is overwritten")
     (found,) = json.loads(command("salvage", lab.directory / "kept", "--json"))
-    assert found["kind"] == "files"
+    assert found["kind"] in (("tail", "files") if lines else ("files",))  # a tail needs a checkpoint before the fork
     assert any(b"order299" in one.read_bytes() for one in Path(found["path"]).rglob("*") if one.is_file())
     assert report(lab, sentinel, master)["verdict"] in ("lost", "unknown")
 

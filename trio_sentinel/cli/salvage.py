@@ -44,7 +44,8 @@ would then delete live keys. See --keys, and add --deletions skip or keep"""
 INCOMPLETE: Final = "Writes from before its beginning may be lost too, and were not salvaged"
 MAY_OVERLAP: Final = """\
 This is the tail of an append-only file, and {overlap}.
-A replay would apply those twice. See --commands, and add --overlap skip or keep"""
+See --commands, and add --overlap skip or keep. The first may omit lost writes,
+and the second may apply writes twice"""
 HOW_TO_LOAD: Final = """\
 This is a whole dataset, not a list of writes. To read it, start a temporary
 server of the same version on a copy, and compare its keys with the master's:

@@ -10,6 +10,7 @@
 
 from __future__ import annotations
 
+import time
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import Final
@@ -29,8 +30,8 @@ PRECAUTION_BYTES: Final = 32 * MB
 """Without a fork, the tail has at least this size ..."""
 PRECAUTION_CHECKPOINTS: Final = 10
 """... and begins this many checkpoints before the server was last replicated."""
-SELECT_BYTES: Final = 256 * MB
-"""The database in which a tail begins is searched for this far back."""
+SELECT_S: Final = 0.3
+"""The database in which a tail begins is searched for this long. The last SELECT can be gigabytes before it."""
 
 
 @frozen(kw_only=True)
@@ -108,12 +109,15 @@ def next_command(paths: Sequence[Path], place: int) -> int:
 
 def database_at(paths: Sequence[Path], place: int) -> int | None:
     """The database that is selected there; None if that is not known."""
-    for start in range(place - MB, max(0, place - SELECT_BYTES) - MB, -(MB - 64)):  # a SELECT may span two windows
+    deadline = time.monotonic() + SELECT_S
+    for start in range(place - MB, -MB, -(MB - 64)):  # a SELECT may span two windows
         chunks, window = chunks_from(paths, max(0, start)), b""
         while len(window) < MB and (chunk := next(chunks, b"")):
             window += chunk
         if (found := last_select(window[: MB + min(0, start)])) is not None:
             return found
+        if time.monotonic() > deadline:
+            break
     return None
 
 

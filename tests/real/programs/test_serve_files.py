@@ -4,19 +4,17 @@ from __future__ import annotations
 
 import pytest
 
-from tests.lab.harness.lab import Flavour, Kind, Lab, Monitor
+from tests.lab.harness.lab import Kind, Lab, Monitor
 from tests.lab.harness.served import served_servers
-from tests.lab.harness.servers import FLAVOURS
-from tests.real.test_durable import master_of
+from tests.lab.harness.servers import DEFAULT
+from trio_sentinel.wire.marker import TITLE_SETTING
 
-pytestmark = [pytest.mark.real, pytest.mark.any_server, pytest.mark.long, pytest.mark.parametrize("flavour", FLAVOURS)]
+pytestmark = [pytest.mark.real, pytest.mark.any_server, pytest.mark.long]
 
 
-def test_no_write_is_lost_when_appendonly_is_turned_off_and_a_skipped_restore_is_reported(
-    lab: Lab, flavour: Flavour
-) -> None:
-    flavour.needs_redis_7("shutdown-on-sigterm")
-    (server,) = served_servers(lab, count=1, flavour=flavour)
+def test_no_write_is_lost_when_appendonly_is_turned_off_and_a_skipped_restore_is_noted(lab: Lab) -> None:
+    DEFAULT.needs_redis_7("shutdown-on-sigterm")
+    (server,) = served_servers(lab, count=1)
     sentinel = lab.sentinel(Kind.OURS, Monitor(server.port, down_after_ms=60_000))
     server.follow([sentinel.port])
     plain = server.conf_path.read_text() + "save 3600 1\n"
@@ -24,7 +22,6 @@ def test_no_write_is_lost_when_appendonly_is_turned_off_and_a_skipped_restore_is
     lab.start(server)
     server.ask("SAVE")
     server.ask("SET", "a", "1")
-    lab.wait_until(lambda: sentinel.client.sentinel_master("mymaster")["runid"], "the sentinel knows the process")
     server.terminate()
 
     server.conf_path.write_text(f"{plain}appendonly no\n")
@@ -33,12 +30,12 @@ def test_no_write_is_lost_when_appendonly_is_turned_off_and_a_skipped_restore_is
     lab.wait_until(lambda: server.info("persistence")["aof_enabled"] == 0, "the append-only file is disabled")
     assert server.ask("INCR", "a") == 2
 
-    def is_reported() -> bool:
-        return "not-restored" in [one["code"] for one in master_of(sentinel)["problems"]]
+    def is_noted() -> bool:
+        return "unrestored=incomplete" in server.client.config_get(TITLE_SETTING)[TITLE_SETTING]
 
-    lab.wait_until(is_reported, "status warns")
+    assert is_noted()
     (server.directory / "restore.rdb.ignored").unlink()
-    lab.wait_until(lambda: not is_reported(), "the warning ends")
+    lab.wait_until(lambda: not is_noted(), "the note is withdrawn")
     server.terminate()
 
     server.conf_path.write_text(f"{plain}appendonly yes\n")

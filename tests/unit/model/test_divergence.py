@@ -6,7 +6,7 @@ import pytest
 
 from tests.unit.model.given import MASTER, NAME, P1, P2, R1, R2, Given, given, master_info, replica_info
 from trio_sentinel.model import events as e
-from trio_sentinel.model.inputs import SalvageEnded
+from trio_sentinel.model.inputs import SalvageEnded, SettingHeard
 from trio_sentinel.model.records.loss import Loss, SalvageResult
 from trio_sentinel.model.servers.data import divergence, file_starts
 from trio_sentinel.model.settings import ExtraSettings
@@ -72,6 +72,14 @@ def test_a_demoted_master_is_reported_with_the_exact_amount_when_it_is_resynchro
     assert loss.since_ms is not None and loss.since_ms < demoted_at_ms == loss.until_ms
     assert loss.summary == "writes lost: some, at most 117,000 bytes"
     assert loss.where == divergence.NO_SALVAGE
+
+
+def test_a_report_begins_with_confirmed_writes_once_a_client_has_sent_wait() -> None:
+    kit = healthy()
+    for has_waits in (True, False):  # the server restarts, or its statistics are reset
+        kit.hear(SettingHeard(ServerLink(NAME, MASTER), "statistics", has_waits=has_waits))
+    loss = after(replace_master(kit), old_master(50_000), follower("A", 118_000), follower("B", 5000))
+    assert loss.summary == "confirmed writes may be affected. Writes lost: some, at most 117,000 bytes"
 
 
 @pytest.mark.parametrize(("removed_keys", "verdict"), [(9000, "lost"), (10_000, "possible")])

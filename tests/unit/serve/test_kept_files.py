@@ -52,13 +52,17 @@ class Server:
         return UNRELATED | {"master_replid2": "A", "second_repl_offset": str(self.offset + 1)}
 
     def start(self, master: dict[str, str]) -> list[Salvaged]:
-        sentinels, settings = FakeSentinels(infos={OTHER: master}, log=self.log), Salvage(dir=str(self.kept), max_mb=1)
+        sentinels, settings = (
+            FakeSentinels(infos={OTHER: master}, log=self.log),
+            Salvage(dir=str(self.kept), max_mb=1, timeout=600),
+        )
         trio.run(keep_files, sentinels, OTHER, self.conf, settings, sentinels.write)
         return salvages_in(self.kept) if self.kept.exists() else []
 
 
 @pytest.fixture
-def server(tmp_path: Path) -> Server:
+def server(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Server:
+    monkeypatch.setattr(divergence, "SELECT_S", 600)
     return Server(tmp_path)
 
 
