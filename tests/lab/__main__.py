@@ -46,6 +46,7 @@ SCENARIOS = {
     "haproxy": Scenario("balancers.run", "as root: failover times and split brain behind HAProxy, and keepalived"),
     "swap": Scenario("moves.swapping", "as root: two deployments swap their addresses for ten minutes"),
     "replace": Scenario("moves.replacing", "as root: all machines of a deployment are replaced while a client writes"),
+    "import": Scenario("moves.importing", "as root: a running deployment moves to one from init without data loss"),
     "sites": Scenario("sites.run", "as root: two sites, and the manual change from one to the other"),
     "upgrade": Scenario(
         "moves.upgrading", "as root: a rolling upgrade from Redis to Valkey, also in the wrong order", one_flavour=False
@@ -82,7 +83,8 @@ def main(words: list[str]) -> int:
         return module.run(parser.parse_args(words[1:]))
     if scenario.one_flavour:
         flavours = ", ".join(one.value for one in Flavour if one is not Flavour.CHOSEN)
-        parser.add_argument("--servers", type=Flavour, default=Flavour.VALKEY9, help=f"{flavours} (default: the first)")
+        default = parser.get_default("servers") or Flavour.VALKEY9
+        parser.add_argument("--servers", type=Flavour, default=default, help=f"{flavours} (default: {default.value})")
     options = parser.parse_args(words[1:])
     if INSIDE not in os.environ and hasattr(module, "prepare") and (missing := module.prepare(options)):
         print(missing, file=sys.stderr)

@@ -48,6 +48,11 @@ Run a server:
                                 start it in the role that the sentinels assign,
                                 and switch over before it stops
 
+Migrate:
+  {NAME} import NAME HOST:PORT
+                                copy a running server into an empty deployment,
+                                and cut over without losing a write
+
 After a data loss:
   {NAME} salvage PATH    list and export the writes that were salvaged
 

@@ -331,6 +331,14 @@ class PersistenceChanged(Struct, frozen=True, kw_only=True):
     memory_only: tuple[Address, ...]
 
 
+class EmptinessChanged(Struct, frozen=True, kw_only=True):
+    """The master has had no keys for a while, or has some now."""
+
+    durable: ClassVar[bool] = False
+    subject: Subject
+    is_empty: bool
+
+
 class DataLossAssessed(Struct, frozen=True, kw_only=True):
     """A resynced, restarted or replaced server was checked for data loss."""
 
@@ -843,6 +851,7 @@ Event: TypeAlias = (
     | InSyncChanged
     | HoldersChanged
     | PersistenceChanged
+    | EmptinessChanged
     | ProcessesChanged
     | DataLossAssessed
     | RebootOver
@@ -901,6 +910,7 @@ SAVED_SOON: frozenset[type[Event]] = frozenset(
         InSyncChanged,
         HoldersChanged,
         PersistenceChanged,
+        EmptinessChanged,
         ProcessesChanged,
         StandingOrderExpired,
     }

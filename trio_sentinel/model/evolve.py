@@ -273,6 +273,11 @@ def _persistence_changed(state: SentinelState, event: e.PersistenceChanged) -> N
     master.ledger = replace(master.ledger, memory_only=event.memory_only)
 
 
+def _emptiness_changed(state: SentinelState, event: e.EmptinessChanged) -> None:
+    master = _master(state, event)
+    master.ledger = replace(master.ledger, is_empty=event.is_empty)
+
+
 def _reboot_over(state: SentinelState, event: e.RebootOver) -> None:
     _master(state, event).rebooting_since_ms = None
 
@@ -525,6 +530,7 @@ EVOLVE: dict[type[e.Event], Callable[[SentinelState, Any], None]] = {
     e.InSyncChanged: _in_sync_changed,
     e.HoldersChanged: _holders_changed,
     e.PersistenceChanged: _persistence_changed,
+    e.EmptinessChanged: _emptiness_changed,
     e.ProcessesChanged: _processes_changed,
     e.DataLossAssessed: _nothing,
     e.RebootOver: _reboot_over,

@@ -38,7 +38,8 @@ ON_SERVERS: Final = {
         "info publish subscribe multi exec slaveof failover psync script|kill acl|list "
         "config|rewrite config|get config|set client|kill client|list client|pause client|unpause"
     ),
-    OPERATOR: "+@admin +@connection " + _allow("info role dbsize memory|stats memory|doctor"),
+    # FLUSHALL is for `import --replace`. With REPLICAOF, this user can erase the data anyway.
+    OPERATOR: "+@admin +@connection " + _allow("info role dbsize memory|stats memory|doctor flushall"),
     MONITORING: f"{_CONNECT} " + _allow("info role client|list slowlog|len latency|latest latency|histogram"),
 }
 DEFAULT_ON_SERVERS: Final = "user default off resetpass ~* &* +@all"

@@ -140,6 +140,14 @@ class MasterReport(Struct, frozen=True, kw_only=True):
     """Whether this sentinel reaches a majority of the sentinels. If not, the master may have been replaced."""
     diagnosis: Diagnosis | None = None
     """The one cause and next step, whenever anything is wrong."""
+    empty: bool = False
+    """Whether it has had no keys of its own lately, so that it may import those of another server."""
+
+
+def is_importing(master: MasterReport) -> bool:
+    """Whether the master copies an outside server, and the sentinels leave it to that."""
+    found = master.diagnosis
+    return master.state == "ok" and found is not None and found.outage and found.cause.code == Code.MIGRATING.code
 
 
 class OwnReport(Struct, frozen=True, kw_only=True):
@@ -308,6 +316,7 @@ def report_of_master(
         version=_version(observations.servers.get((master.name, master.current_address))),
         not_compared=outlook.not_compared,
         reaches_majority=outlook.reaches_majority,
+        empty=master.ledger.is_empty,
     )
     return diagnosed(report, outlook.incident)
 

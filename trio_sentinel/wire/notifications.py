@@ -361,6 +361,7 @@ TABLE: Final[dict[type[e.Event], _Row]] = {
     e.InSyncChanged: _not_published,
     e.HoldersChanged: _not_published,
     e.PersistenceChanged: _not_published,
+    e.EmptinessChanged: _not_published,
     e.ProcessesChanged: _not_published,
     e.DataLossAssessed: _data_loss,
     e.RebootOver: _not_published,

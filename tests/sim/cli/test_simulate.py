@@ -521,7 +521,7 @@ def test_every_event_has_a_text_or_is_left_out_on_purpose() -> None:
         GlobalsChanged CommandRun TimingChanged CrashPointsSet FlushOrdered StandingOrdersRestored
         NameLearnt PeerMoved PeerAddressSpread ServerRebooted ServerIdentified RebootOver
         EpochRaised VoteSaved SelectionBegun ReconfigurationBegun ReconfInProgress HistoryFound InSyncChanged
-        HoldersChanged ProcessesChanged PersistenceChanged
+        HoldersChanged ProcessesChanged PersistenceChanged EmptinessChanged
     """
     assert {event.__name__ for event in set(Event.__args__) - EVENT_TEXTS.keys()} == set(left_out.split())
 

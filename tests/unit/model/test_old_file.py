@@ -11,7 +11,8 @@ from trio_sentinel.model import events as e
 from trio_sentinel.model import inputs as i
 from trio_sentinel.model.observations import Claim
 from trio_sentinel.model.servers.identity import CLAIM_MS
-from trio_sentinel.model.values import Hello, ServerLink
+from trio_sentinel.model.values import Hello, Proof, RunId, ServerLink
+from trio_sentinel.reports.status import is_importing, status
 
 PROMOTED = {"run_id": "1" * 40, "replid": "1" * 40, "replid2": "2" * 40, "replid2_until": 500}
 
@@ -222,3 +223,95 @@ def test_the_server_that_is_only_being_checked_is_never_saved_as_a_replica() -> 
     kit.servers[R1].reachable = False
     assert kit.info(MASTER, FOLLOWS_R1).one(e.ReplicaFound).upstream
     assert kit.disk.masters[0].replicas == ()
+
+
+def in_use(keys: int) -> Given:
+    """A deployment whose master has written under a replication ID of its own."""
+    kit = given()
+    have(kit, keys)
+    kit.wait(30_000)
+    return kit
+
+
+def have(kit: Given, keys: int) -> None:
+    kit.info(MASTER, master_info(run_id="a" * 40, replid="e" * 40, keys=keys, replicas=(R1, R2)))
+    for replica in (R1, R2):
+        kit.info(replica, replica_info(run_id=str(replica.host[-1]) * 40, replid="e" * 40, keys=keys))
+
+
+def redirect(kit: Given, **changes: object) -> bool:
+    """Let the master copy the old service; whether it is marked as down then."""
+    fields = {"run_id": "a" * 40, "replid": "1" * 40, "keys": 9, "replicas": (R1, R2), **changes}
+    kit.info(MASTER, replica_info(OLD_SERVICE, **fields))
+    return kit.wait(60_000).has(e.WentDown)
+
+
+@pytest.mark.parametrize("restarts", [False, True])
+@pytest.mark.parametrize("keys", [0, 1])
+def test_only_a_master_that_was_empty_keeps_copying_an_outside_server(keys: int, restarts: bool) -> None:
+    kit = in_use(keys)
+    if restarts:
+        kit.servers[MASTER].info = replica_info(OLD_SERVICE, run_id="a" * 40, replid="1" * 40, keys=9)
+        kit.restart()
+    assert redirect(kit) == bool(keys)
+
+
+@pytest.mark.parametrize(("empty_ms", "is_replaced"), [(5000, True), (40_000, False)])
+def test_a_master_that_is_empty_only_for_a_moment_is_still_replaced(empty_ms: int, is_replaced: bool) -> None:
+    kit = in_use(1)
+    have(kit, 0)
+    kit.wait(empty_ms)
+    assert redirect(kit) == is_replaced
+
+
+def test_keys_that_only_a_replica_has_reported_count_too() -> None:
+    kit = in_use(0)
+    kit.info(MASTER, replica_info(OLD_SERVICE, run_id="a" * 40, replid="1" * 40, keys=9))
+    kit.info(R1, replace(kit.servers[R1].info, keys=1))
+    assert redirect(kit)
+
+
+def test_an_emptied_master_may_copy_the_same_server_again_and_loses_nothing() -> None:
+    kit = in_use(0)
+    redirect(kit)
+    for replid, fork in (("e" * 39 + "1", 1001), ("e" * 39 + "2", 9001)):
+        forked = {"replid": replid, "replid2": "1" * 40, "replid2_until": fork, "keys": 0}
+        kit.info(MASTER, master_info(run_id="a" * 40, written_offset=fork + 5000, replicas=(R1, R2), **forked))
+        assert not kit.wait(30_000).has(e.DataLossAssessed)
+        assert not redirect(kit, repl_offset=9000)
+
+
+def test_an_empty_master_that_restarts_with_an_outdated_replicaof_is_replaced() -> None:
+    assert redirect(in_use(0), run_id="b" * 40, master_link_up=False, keys=0)
+
+
+def test_no_empty_replica_takes_over_while_the_master_loads_its_copy() -> None:
+    assert not redirect(in_use(0), loading=True, master_link_up=False, replid="e" * 40, keys=0)
+
+
+def test_the_replicated_hellos_of_the_old_sentinels_are_ignored() -> None:
+    kit = in_use(0)
+    redirect(kit)
+    kit.hello(P1)
+    hello = Hello(
+        host="10.9.9.9",
+        port=26379,
+        run_id=RunId("9" * 40),
+        current_epoch=7,
+        master=NAME,
+        master_host=OLD_SERVICE.host,
+        master_port=OLD_SERVICE.port,
+        config_epoch=7,
+    )
+    kit.hear(i.HelloHeard(hello, Proof.NONE, server=ServerLink(NAME, MASTER)))
+    assert (kit.master.address, kit.master.peers.keys()) == (MASTER, {P1, P2})
+
+
+@pytest.mark.parametrize(("linked", "option"), [(True, "--finish"), (False, "--abort")])
+def test_the_only_advice_during_an_import_is_how_to_end_it(linked: bool, option: str) -> None:
+    kit = in_use(0)
+    redirect(kit, master_link_up=linked)
+    (master,) = status(kit.engine.state, kit.engine.observations, kit.now_ms).masters
+    assert is_importing(master)
+    assert master.next_command == f"trio-sentinel import {NAME} {OLD_SERVICE} {option}"
+    assert master.diagnosis is not None and not any(one.hint for one in master.diagnosis.details)

@@ -238,6 +238,7 @@ CASES: list[tuple[e.Event, list[Line]]] = [
     ),
     (e.ProcessesChanged(subject=MASTER, processes=()), []),
     (e.PersistenceChanged(subject=MASTER, memory_only=(TWO,)), []),
+    (e.EmptinessChanged(subject=MASTER, is_empty=True), []),
     (e.HoldersChanged(subject=MASTER, superseded=(TWO,), readers=()), []),
     (e.MasterReinstated(subject=MASTER, epoch=1, retry_at_ms=0), [(W, "+reinstate-master", MASTER_TEXT)]),
     (e.ReplicaConverted(subject=REPLICA, address=TWO), [(N, "+convert-to-slave", REPLICA_TEXT)]),

@@ -25,7 +25,7 @@ from trio_sentinel.model.reasons.wording import Note
 from trio_sentinel.model.servers.comparison.rules import Severity
 from trio_sentinel.reports.cluster import AskedSentinel, ClusterReport, is_alone
 from trio_sentinel.reports.history import DataLoss
-from trio_sentinel.reports.status import MasterReport, ReplicaReport, SentinelReport
+from trio_sentinel.reports.status import MasterReport, ReplicaReport, SentinelReport, is_importing
 from trio_sentinel.terminal import counted
 
 SHOWN_WHOLE: Final = 10
@@ -52,6 +52,8 @@ def _has(master: MasterReport, code: Code) -> bool:
 
 def _refusal(master: MasterReport) -> str:
     """How a master that answers fails its clients."""
+    if is_importing(master):
+        return "IMPORTING"
     if _has(master, Code.LOADING):
         return "LOADING"
     is_only_full = _has(master, Code.MAXCLIENTS) and not (

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from trio_sentinel.model.events import (
+    EmptinessChanged,
     Event,
     HistoryFound,
     HoldersChanged,
@@ -24,6 +25,9 @@ from trio_sentinel.model.values import Address, Epoch, InfoReading, Role
 
 MAX_READERS = 32
 """More tools than this are not remembered. A few are enough to prevent a failover."""
+EMPTY_MS = 15_000
+"""A master that had keys counts as empty after this time, in which every replica has reported too. A queue that runs
+empty for a moment does not."""
 
 
 def hear_info(s: Situation, master: Master, observed: ServerObservation, reading: InfoReading) -> Iterator[Event]:
@@ -32,9 +36,19 @@ def hear_info(s: Situation, master: Master, observed: ServerObservation, reading
         return
     yield from _record_data(s, master, observed, reading)
     # Last, because only a ledger with an entry is saved, and the master's first INFO makes one.
+    yield from _record_emptiness(s, master, observed)
     if reading.has_no_file != (observed.address in master.ledger.memory_only) and master.ledger.entries:
         servers = ({*master.ledger.memory_only} ^ {observed.address}).intersection(membership.members(master))
         yield PersistenceChanged(subject=s.state.subject_of_master(master), memory_only=tuple(sorted(servers)))
+
+
+def _record_emptiness(s: Situation, master: Master, observed: ServerObservation) -> Iterator[Event]:
+    """Any server can show that there are keys. Only the master can show that there are none."""
+    seen_at_ms = s.lineage(master).keys_seen_at_ms
+    is_empty = seen_at_ms is None or s.now_ms - seen_at_ms > EMPTY_MS
+    writes = observed.is_configured_master and master.role is Role.MASTER and observed.replid == master.ledger.newest
+    if is_empty != master.ledger.is_empty and (writes or not is_empty):
+        yield EmptinessChanged(subject=s.state.subject_of_master(master), is_empty=is_empty)
 
 
 def _record_data(s: Situation, master: Master, observed: ServerObservation, reading: InfoReading) -> Iterator[Event]:

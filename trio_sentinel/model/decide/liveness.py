@@ -76,7 +76,8 @@ def down_causes(s: Situation, master: Master) -> Iterator[tuple[Code, Millis, Mi
     unknown = observed.command.open and not observed.identified  # the right server may be there again
     if observed.foreign_reason and (master.s_down or not unknown):
         yield Code.FOREIGN_MASTER, observed.foreign_since_ms, master.settings.down_after_ms
-    if master.role is Role.REPLICA and not positions.copies_outside_server(s, master):
+    is_copying = positions.copies_outside_server(s, master)
+    if master.role is Role.REPLICA and not is_copying:
         wrong_role_ms = master.settings.down_after_ms + UNTOLD_PERIODS * s.state.timing.publish_period_ms
         if observed.restarted_at_ms is not None and master.role_since_ms <= observed.restarted_at_ms:
             wrong_role_ms = RESTARTED_MS  # its first configuration makes it a replica, and there is no master
@@ -87,7 +88,7 @@ def down_causes(s: Situation, master: Master) -> Iterator[tuple[Code, Millis, Mi
         yield Code.MASTER_LOST_DATA, observed.restart.seen_at_ms, 0
     if s.confirmations(master) and (at_ms := unsettled.unsettled_at_ms(s, master)) < NEVER_MS:
         yield Code.UNSETTLED, at_ms, 0
-    if observed.loading and (since_ms := restarts.loading_since_ms(s, master)) is not None:
+    if observed.loading and not is_copying and (since_ms := restarts.loading_since_ms(s, master)) is not None:
         yield Code.LOADING, since_ms, master.settings.down_after_ms
     if master.rebooting_since_ms is not None:
         yield Code.MASTER_REBOOTED, master.rebooting_since_ms, master.settings.reboot_down_after_ms

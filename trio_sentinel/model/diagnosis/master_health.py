@@ -65,7 +65,7 @@ def _of_master(s: Situation, master: Master) -> Iterator[Reason]:
         if code in (Code.MASTER_GONE, Code.MASTER_LOST_DATA) or s.now_ms - since_ms > min(quiet_ms, limit_ms):
             yield _doubt(s, master, code, s.now_ms - since_ms, limit_ms)
     if positions.copies_outside_server(s, master):
-        yield because(Code.MIGRATING, leader=observed.replicates_from)
+        yield replication.of_import(s, master)
     if observed.loading and observed.command.open:
         reason = because(Code.MASTER_LOADING, master=master.name)
         yield noted(reason, Note.REPLICA_TAKES_OVER) if Code.LOADING in codes else reason

@@ -21,6 +21,7 @@ from trio_sentinel.model.reasons.reason import LOGIN, Code, Reason, because, len
 from trio_sentinel.model.reasons.wording import Phrase, Step
 from trio_sentinel.model.records.override_kinds import Drain, Pause
 from trio_sentinel.model.servers.comparison.replicas import profile_of
+from trio_sentinel.model.servers.data import positions
 from trio_sentinel.model.servers.data.ranking import awaited
 from trio_sentinel.model.servers.durable import choice, detach_address, membership
 from trio_sentinel.model.servers.overrides import active, drain_of
@@ -101,6 +102,11 @@ def _first(reasons: Reasons, wanted: frozenset[str]) -> Reason | None:
 
 
 def _while_up(s: Situation, master: Master, blockers: Reasons, problems: Reasons) -> Iterator[Diagnosis]:
+    if positions.copies_outside_server(s, master):
+        observed = s.server(master)
+        row = Step.FINISH_IMPORT if observed.master_link_up or observed.syncing else Step.RESUME_IMPORT
+        found = step(row, master=master.name, leader=observed.replicates_from)
+        yield diagnosis(replication.of_import(s, master), found)
     if cause := problems.get(Code.LOADING.code):
         yield diagnosis(cause, step(Step.WAIT_FOR_LOAD))
     if master.failover is None and (cause := problems.get(Code.WRITERS_PAUSED.code)):

@@ -37,6 +37,14 @@ def problems(s: Situation, master: Master) -> Iterator[Reason]:
         yield because(Code.NOT_REPLICATED)
 
 
+def of_import(s: Situation, master: Master) -> Reason:
+    """The state of a master that copies an outside server."""
+    observed = s.server(master)
+    is_arriving = observed.syncing or observed.loading
+    row = Code.MIGRATING if observed.master_link_up else Code.FIRST_COPY if is_arriving else Code.SOURCE_SILENT
+    return because(row, leader=observed.replicates_from)
+
+
 def replicates(s: Situation, master: Master, replica: Replica) -> bool:
     """Whether a replica receives the writes of the master."""
     if _reports_a_link(s, master, replica):

@@ -176,8 +176,12 @@ class Code(enum.Enum):
         "Restart it. If a replica has been promoted, the old master rejoins as a replica")
     MASTER_IS_REPLICA = ("master-is-replica", "The master has reported the replica role for {since}", "")
     MIGRATING = ("master-is-replica/migration",
-        "The master replicates from {leader}, which is not monitored. It accepts no writes",
-        "In a migration, cut over with REPLICAOF NO ONE on the master. Otherwise monitor that address instead")
+        "The master replicates from {leader}, which is not monitored. It accepts no writes", "")
+    FIRST_COPY = ("master-is-replica/first-copy",
+        "The master is receiving the data of {leader}, which is not monitored. It accepts no writes", "")
+    SOURCE_SILENT = ("master-is-replica/no-link",
+        "The master is set to replicate from {leader}, which is not monitored, and has no link to it. It accepts no "
+        "writes", "")
     MASTER_REBOOTED = ("master-rebooted",
         "The master restarted {since} ago and does not answer yet", "It may still be loading its data")
     MASTER_LOST_DATA = ("master-lost-data",
@@ -974,6 +978,12 @@ class Step(enum.Enum):
         "If that is impossible, bring back the master {address}. This can lose writes: if it restarts empty or with "
         "older data, returning replicas copy that",)
     RUN_UNCONFIRMED = ('If that is impossible, see "Running without enough replicas" in docs/durability.md',)
+    FINISH_IMPORT = (
+        "If this is not a migration, monitor {leader} instead. Otherwise, when you are ready to move the clients",
+        "trio-sentinel import {master} {leader} --finish")
+    RESUME_IMPORT = (
+        "If the link does not come up, read the master's log. To abort the migration",
+        "trio-sentinel import {master} {leader} --abort")
     DETACH = (
         "If {leader} is permanently lost, make its replica the master",
         "redis-cli -h {host} -p {port} REPLICAOF NO ONE")

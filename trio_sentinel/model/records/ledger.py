@@ -79,6 +79,8 @@ class Ledger(Struct, frozen=True):
     returning: tuple[Address, ...] = ()
     """Durable mode: the superseded replicas that were waiting for a snapshot at the master's last INFO. A partition may
     hide the end of that wait. So their data is compared, and one that is missing is a holder."""
+    is_empty: bool = False
+    """Whether the master's timeline has no keys of an application, so that a copy of another server erases nothing."""
 
     @property
     def replids(self) -> tuple[str, ...]:

@@ -8,12 +8,13 @@
     # trio-sentinel reader: NAME HOST PORT TOOL-HOST 0
     # trio-sentinel process: NAME HOST PORT SERVER-HOST SERVER-PORT RUN-ID caught-up|restarted
     # trio-sentinel memory only: NAME HOST PORT SERVER-HOST SERVER-PORT
+    # trio-sentinel empty: NAME HOST PORT ID
 
 1. They are comments, which redis-sentinel and valkey-sentinel keep and ignore. These read a line in pieces of 1024
    bytes, so it must be shorter (as in ``wire/overrides.py``): the oldest IDs are left out.
 2. They hold for one address of the master. If an operator or another program has changed that since, they are ignored.
 3. The first line is all that format 2 has. It says which entries there are, and the second one adds to them.
-4. Earlier versions keep the last five unchanged. So a replica is superseded only while it is also out of sync.
+4. Earlier versions keep the last six unchanged. So a replica is superseded only while it is also out of sync.
 """
 
 from __future__ import annotations
@@ -32,6 +33,7 @@ from trio_sentinel.wire.resp import decode
 
 IDS, TIMELINE, OUT_OF_SYNC = "replication ids", "timeline", "out of sync"
 SUPERSEDED, RETURNING, READER, PROCESS, MEMORY_ONLY = "superseded", "returning", "reader", "process", "memory only"
+EMPTY: Final = "empty"
 CAUGHT_UP, RESTARTED = "caught-up", "restarted"
 _ID: Final = "[0-9a-f]{40}"
 _NUMBER: Final = "-?[0-9]{1,20}"
@@ -42,6 +44,7 @@ _FORMS: Final = {
     SUPERSEDED: re.compile("[^ ]+ [0-9]{1,5}"),
     RETURNING: re.compile("[^ ]+ [0-9]{1,5}"),
     MEMORY_ONLY: re.compile("[^ ]+ [0-9]{1,5}"),
+    EMPTY: re.compile(_ID),
     READER: re.compile("[^ ]+ 0"),
     PROCESS: re.compile(f"[^ ]+ [0-9]{{1,5}} [^ ]+ ({CAUGHT_UP}|{RESTARTED})"),
 }
@@ -61,7 +64,7 @@ class Comment(NamedTuple):
     @property
     def item(self) -> str:
         """What differs between lines of one kind about one master."""
-        return "" if self.kind in (IDS, TIMELINE) else " ".join(self.words[:2])
+        return "" if self.kind in (IDS, TIMELINE, EMPTY) else " ".join(self.words[:2])
 
 
 def lines(master: MasterSnapshot) -> Iterator[tuple[str, str, bytes]]:
@@ -82,6 +85,8 @@ def lines(master: MasterSnapshot) -> Iterator[tuple[str, str, bytes]]:
         wanted += [(kind, [*map(str, address)], []) for address in addresses]
     for address, run_id, has_caught_up in ledger.processes:
         wanted.append((PROCESS, [*map(str, address), run_id, CAUGHT_UP if has_caught_up else RESTARTED], []))
+    if ledger.is_empty and ledger.newest is not None:
+        wanted.append((EMPTY, [ledger.newest], []))
     for kind, first, optional in wanted if master.histories else ():
         start = _STARTS[kind] + b"%s %s %d" % (
             lexer.word(master.name),
@@ -139,6 +144,7 @@ def _with_ledger(master: MasterSnapshot, comments: Sequence[Comment]) -> MasterS
         readers=tuple(sorted(readers)),
         memory_only=tuple(sorted(memory_only)),
         processes=tuple(sorted(_process(*one.words) for one in comments if one.kind == PROCESS)),
+        is_empty=histories[-1] in last.get(EMPTY, ()),
     )
     return replace(master, histories=histories, ledger=ledger)
 

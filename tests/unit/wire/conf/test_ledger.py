@@ -40,6 +40,11 @@ def test_they_are_kept_in_a_comment() -> None:
     assert line.startswith(b"#")
 
 
+def test_that_the_master_is_empty_is_kept() -> None:
+    whole = replace(LEDGER, is_empty=True)
+    assert load(written(IDS[:3], whole)).snapshot.masters[0].ledger == whole
+
+
 def test_the_servers_without_a_file_are_kept() -> None:
     whole = replace(LEDGER, memory_only=(Address("10.0.0.2", 6379), Address("127.0.0.1", 6379)))
     assert load(written(IDS[:3], whole)).snapshot.masters[0].ledger == whole

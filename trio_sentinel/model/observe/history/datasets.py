@@ -11,6 +11,7 @@ from trio_sentinel.model.records.ledger import NO_REPLID, Fork, Point, note_fork
 from trio_sentinel.model.records.loss import FileTail
 from trio_sentinel.model.servers.data.positions import file_growth, following_replicas, is_rewritten, unsynced_replicas
 from trio_sentinel.model.servers.data.writes import DELETION_BYTES, hello_bytes
+from trio_sentinel.model.servers.durable import markers
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master
 from trio_sentinel.model.values import InfoReading, Role
@@ -60,6 +61,16 @@ def note(s: Situation, master: Master, observed: ServerObservation, reading: Inf
         del forks[oldest]
         s.lineage(master).file_tails.pop(oldest, None)
     observed.data = data
+    # Only the newest entry counts: after an interrupted import, an older one is the source's replication ID.
+    is_of_master = (observed.is_configured_master and data.as_master) or replid == master.ledger.newest
+    if is_of_master and (reading.keys is None or reading.keys > _own_keys(s, master)):
+        s.lineage(master).keys_seen_at_ms = s.now_ms
+
+
+def _own_keys(s: Situation, master: Master) -> int:
+    """How many keys the sentinels have written themselves: the position marker, or none."""
+    is_marked = s.confirmations(master) and markers.are_needed(s, master)
+    return 1 if is_marked and not s.server(master).durability.marker_error else 0
 
 
 def _is_promoted(reading: InfoReading) -> bool:

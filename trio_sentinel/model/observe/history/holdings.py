@@ -24,6 +24,8 @@ def note(s: Situation, master: Master, observed: ServerObservation, reading: Inf
     data, holdings = observed.data, observed.holdings
     if data is None or reading.replid is None:
         return
+    if master.ledger.is_empty and reading.replid != master.ledger.newest and positions.copies_outside_server(s, master):
+        holdings.pop(master.ledger.newest or "", None)  # an import has replaced data without keys, which is no loss
     _note_failure(s, master, observed)
     _note_rescue(s, master)
     held = holdings.get(reading.replid)

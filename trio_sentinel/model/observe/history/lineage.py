@@ -327,7 +327,9 @@ def _members_know_better(s: Situation, name: str, named: Address, *, direct: boo
         return True  # meant for the sentinel that had our address before, or else it is also heard on our servers
     if starts_again:
         return True
-    if master.role is not Role.MASTER or master.s_down:
+    # A master that imports data also replicates the hellos of its source's sentinels.
+    is_importing = bool(master.peers) and positions.was_redirected_empty(s, master)
+    if (master.role is not Role.MASTER and not is_importing) or master.s_down:
         return False
     member = any(s.state.same_address(named, address) for address in master.replicas)
     if not is_ours(s.server(master)):

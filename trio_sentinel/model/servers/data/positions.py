@@ -125,9 +125,24 @@ def follows_another(s: Situation, master: Master, observed: ServerObservation) -
 
 
 def copies_outside_server(s: Situation, master: Master) -> bool:
-    """Whether the configured master has only ever replicated from a server that no file names, as in a migration."""
+    """Whether the configured master replicates from a server that no file names, and had no data of its own, as in a
+    migration. A failover would then rescue nothing, and would end the copy unnoticed."""
     observed = s.server(master)
-    if master.role is not Role.REPLICA or master.ledger.entries or master.config_epoch or observed.was_leading:
+    if master.role is not Role.REPLICA:
+        return False
+    has_never_led = not (master.ledger.entries or master.config_epoch or observed.was_leading)
+    if not (has_never_led or was_redirected_empty(s, master)):
         return False
     members = (one.address for one in master.replicas.values() if not one.upstream)
     return not any(s.follows(observed, address) for address in (master.address, *members))
+
+
+def was_redirected_empty(s: Situation, master: Master) -> bool:
+    """Whether the master was empty when it became a replica, and only an operator can have made it one: it was not
+    detached (port 0), not restarted with an outdated ``replicaof``, and not replaced by one of its replicas."""
+    observed = s.server(master)
+    if master.role is not Role.REPLICA or not master.ledger.is_empty or not observed.master_port:
+        return False
+    if observed.restarted_at_ms is not None and master.role_since_ms <= observed.restarted_at_ms:
+        return False
+    return not any(one.role is Role.MASTER and not (one.upstream or one.s_down) for one in master.replicas.values())

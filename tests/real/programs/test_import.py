@@ -1,0 +1,120 @@
+"""``trio-sentinel import`` with real servers. ``make lab ARGS=import`` has the files of ``init``, TLS and faults."""
+
+from __future__ import annotations
+
+import threading
+from contextlib import suppress
+from itertools import count
+
+import pytest
+import redis
+
+from tests.lab.harness.lab import MASTER, Kind, Lab, Monitor, Sentinel
+from tests.lab.harness.processes import open_client
+from tests.lab.harness.servers import DataServer
+from trio_sentinel.cli import main
+from trio_sentinel.cli.importing import steps
+
+pytestmark = pytest.mark.real
+
+
+def deployment(lab: Lab, durable: int = 0) -> tuple[DataServer, DataServer, Sentinel]:
+    master = lab.server()
+    (replica,) = lab.replicas_of(master, 100)
+    sentinel = lab.sentinel(Kind.OURS, Monitor(master.port, quorum=1), start=False)
+    sentinel.conf_path.with_name("sentinel.toml").write_text(f"[durable]\n{MASTER} = {durable}\n")
+    lab.start(sentinel)
+    lab.wait_acquainted([sentinel], replicas=1)
+    return master, replica, sentinel
+
+
+def run(old: DataServer, sentinel: Sentinel, *options: str) -> int:
+    return main(["import", MASTER, f"127.0.0.1:{old.port}", f":{sentinel.port}", "--profile", "none", *options])
+
+
+@pytest.mark.parametrize("durable", [0, 1], ids=["available", "durable"])
+def test_no_acknowledged_write_is_lost(lab: Lab, durable: int, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The client keeps writing to the old master, also after the cutover."""
+    old = lab.server()
+    (old_replica,) = lab.replicas_of(old, 100)
+    master, replica, sentinel = deployment(lab, durable)
+    for server in (old, old_replica):
+        server.ask("ACL", "SETUSER", "mover", "on", ">old-secret", "+@all")
+    monkeypatch.setenv("TRIO_SENTINEL_SOURCE_PASSWORD", "old-secret")
+    before = master.ask("CONFIG", "GET", "master*", "replica-announce-port")
+    acknowledged, stop = list[int](), threading.Event()
+
+    def write() -> None:
+        with open_client(old.port) as client:
+            for number in count():
+                with suppress(redis.ResponseError):
+                    client.set(f"key:{number}", number)
+                    acknowledged.append(number)
+                if stop.wait(0.002):
+                    return
+
+    writer = threading.Thread(target=write)
+    writer.start()
+    try:
+        assert run(old, sentinel, "--source-user", "mover") == 0
+        assert {old.info()[f"slave{n}"]["port"] for n in (0, 1)} == {old_replica.port, 1}
+        master.ask("CONFIG", "REWRITE")
+        assert run(old, sentinel, "--source-user", "mover", "--finish") == 0
+    finally:
+        stop.set()
+        writer.join()
+    assert master.ask("SET", "new", "1")
+    for server in (master, replica):
+        assert server.client.exists(*(f"key:{number}" for number in acknowledged)) == len(acknowledged) > 0
+    old_replica.ask("REPLICAOF", "NO", "ONE")
+    for server in (old, old_replica):
+        with pytest.raises(redis.ResponseError, match="NOREPLICAS"):
+            server.ask("SET", "late", "1")
+    assert master.ask("CONFIG", "GET", "master*", "replica-announce-port") == before
+    assert "old-secret" not in master.conf() and "import" not in master.conf()
+    assert ("replicaof 127.0.0.0 0" in master.conf()) == bool(durable)
+
+
+def test_each_refusal_leaves_the_old_master_writable(
+    lab: Lab, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    old = lab.server()
+    master, replica, sentinel = deployment(lab)
+
+    def refused(why: str, *options: str, source: DataServer = old) -> None:
+        assert run(source, sentinel, *options) == 3
+        assert why in capsys.readouterr().err
+        assert old.ask("SET", "key", "value")
+
+    refused("is not copying", "--finish")
+    refused("is a replica of", source=replica)
+    refused("is a server of", source=master)
+    old.deny("replconf")
+    refused("+psync")
+    old.ask("ACL", "SETUSER", "default", "+@all")
+    assert run(old, sentinel) == 0
+
+    async def lag_behind(connection: object) -> None:
+        await fence(connection)
+        master.ask("REPLICAOF", "127.0.0.1", lab.ports.claim())
+
+    fence = steps.fence
+    monkeypatch.setattr(steps, "fence", lag_behind)
+    monkeypatch.setattr(steps, "CATCH_UP_S", 0.2)
+    old.ask("CONFIG", "SET", "min-replicas-max-lag", "0", "min-replicas-to-write", "5")
+    refused("accepts writes again", "--finish")
+    master.ask("REPLICAOF", "127.0.0.1", old.port)
+    lab.wait_until(lambda: run(old, sentinel, "--abort") == 0, "the import is aborted")
+    lab.wait_until(lambda: master.role == "master", "the master is one again")
+    assert master.ask("CONFIG", "GET", "replica-announce-port") == replica.ask("CONFIG", "GET", "replica-announce-port")
+    refused("has 1 key")
+
+
+def test_abort_repairs_a_master_that_was_replaced_during_the_copy(lab: Lab) -> None:
+    master, _, sentinel = deployment(lab)
+    (former,) = lab.replicas_of(master, 100)
+    lab.wait_acquainted([sentinel], replicas=2)
+    former.configure({"masterauth": "old-secret", "proc-title-template": "{title} before-import="})
+    former.ask("CONFIG", "REWRITE")
+    assert run(lab.server(), sentinel, "--abort") == 0
+    assert "old-secret" not in former.conf() and "before-import" not in former.conf()

@@ -1,0 +1,43 @@
+"""The settings that the new master changes to reach the old one, and how they return. Pure.
+
+The command keeps no state. Values that can differ between hosts are noted in the server's process title, which is set
+and saved together with the changes. A password cannot be put there, so the shared values come from a replica.
+"""
+
+from __future__ import annotations
+
+import re
+from typing import Final
+from urllib.parse import parse_qsl, urlencode
+
+from trio_sentinel.model.servers.durable.originals import TITLE
+from trio_sentinel.wire.fields import Fields
+
+SHARED: Final = ("masteruser", "masterauth", "tls-replication")
+NOTED: Final = ("replica-announce-port", "tls-ca-cert-file", "tls-client-cert-file", "tls-client-key-file")
+ALL: Final = (*SHARED, *NOTED, TITLE)
+_NOTE: Final = re.compile(r" before-import=(\S*)")
+
+
+def are_changed(found: Fields) -> bool:
+    """Whether a server with these settings has those of an import."""
+    return _NOTE.search(found.get(TITLE, "")) is not None
+
+
+def restoring(found: Fields, shared: Fields) -> dict[str, str]:
+    """What a server must set to have its own settings again."""
+    note = _NOTE.search(title := found.get(TITLE, ""))
+    noted = {} if note is None else dict(parse_qsl(note[1], keep_blank_values=True)) | {TITLE: _NOTE.sub("", title)}
+    return differences(found, {**shared, **noted})
+
+
+def changing(found: Fields, shared: Fields, wanted: Fields) -> dict[str, str]:
+    """What a server must set to have the `wanted` settings, in place of those of any earlier import."""
+    own = {**found, **restoring(found, shared)}
+    note = urlencode({name: own[name] for name in NOTED if name in wanted and name in own}, safe="/")
+    return differences(found, {**own, **wanted, TITLE: f"{own.get(TITLE, '')} before-import={note}"})
+
+
+def differences(found: Fields, wanted: Fields) -> dict[str, str]:
+    """The `wanted` values that a server lacks. One without TLS has no such settings, which is the same as ``no``."""
+    return {name: value for name, value in wanted.items() if found.get(name, "no") != value}

@@ -1,0 +1,133 @@
+"""The old master: whether it can be copied, and how its writes are stopped.
+
+The fence is ``min-replicas-to-write``, with more replicas than any master has. ``CLIENT PAUSE`` would not do: it ends,
+and the waiting writes are then acknowledged. It also blocks the old sentinels, which would promote a replica.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+from typing import Final, NamedTuple
+
+from attrs import frozen
+from msgspec.structs import replace
+
+from trio_sentinel.cli.importing import servers
+from trio_sentinel.client.access import Access, Unusable
+from trio_sentinel.client.connection import WRONG_LOGIN, Connection, NoAnswer, open_connection
+from trio_sentinel.model.records.profile import read_profile
+from trio_sentinel.model.servers.durable.fence import REQUIRED
+from trio_sentinel.model.values import Address
+from trio_sentinel.wire.fields import Fields, number
+
+FENCE: Final = 1_000_000
+"""This is added to the server's own value, so that a later run of the command can restore that."""
+MAX_LAG: Final = "min-replicas-max-lag"
+"""0 disables the fence."""
+NO_PORT: Final = 1
+"""The port that the new master announces to the old one. The old sentinels must not find it there: they would promote
+it, or make it a replica again after the cutover. A server cannot be told to announce port 0."""
+
+
+class TlsFiles(NamedTuple):
+    """Absolute paths; empty if not used."""
+
+    cacert: str = ""
+    cert: str = ""
+    key: str = ""
+
+
+@frozen(kw_only=True)
+class Source:
+    """The old master, and how to log in there."""
+
+    address: Address
+    login: Access
+    files: TlsFiles
+
+    @property
+    def link_settings(self) -> dict[str, str]:
+        """The settings with which a server can replicate from it."""
+        paths = zip(("tls-ca-cert-file", "tls-client-cert-file", "tls-client-key-file"), self.files, strict=True)
+        return {
+            "masteruser": self.login.user or "",
+            "masterauth": self.login.password or "",
+            "replica-announce-port": str(NO_PORT),
+            "tls-replication": "yes" if self.files.cacert else "no",
+            **{name: path for name, path in paths if path},
+        }
+
+    async def info(self, *, timeout_s: float = 0) -> Fields:
+        """Its INFO, with at least this timeout. Raises Unusable unless it is a master."""
+        login = replace(self.login, timeout_s=max(timeout_s, self.login.timeout_s))
+        try:
+            info = await servers.fetch_info(self.address, login)
+        except (NoAnswer, servers.Refused) as error:
+            text = f"{self.address}: {error.reason.text}" if isinstance(error, NoAnswer) else str(error)
+            is_login = isinstance(error, servers.Refused) or error.reason.code in WRONG_LOGIN
+            options = "--source-user and --source-password-file" if is_login else "its address, and --source-cacert"
+            raise Unusable(f"Cannot query the old master. {text}\nCheck {options}") from None
+        if (mode := info.get("redis_mode") or info.get("server_mode") or "standalone") != "standalone":
+            raise Unusable(
+                f"{self.address} runs in {mode} mode. Name the old master, which must be a standalone server"
+            )
+        if (master := servers.master_of(info)) is not None:
+            raise Unusable(f"{self.address} is a replica of {master}. Run the command with the old master's address")
+        return info
+
+    async def check_copy_to(self, master: Fields) -> None:
+        """Raises Unusable if the server with this INFO is known to be unable to copy it."""
+        info = await self.info()
+        old, new = (read_profile(_as_text(one)).version for one in (info, master))
+        if old and new and old.is_redis_family and new.is_redis_family and not new.can_follow(old):
+            raise Unusable(f"The new master runs {new}, which cannot replicate from {old}. Install at least {old}")
+        if 0 < number(master, "maxmemory") < number(info, "used_memory_dataset"):
+            raise Unusable(f"The data of {self.address} exceeds the new master's maxmemory. Raise that first")
+        async with open_connection(self.address, self.login) as connection:
+            try:
+                await servers.require(connection, "REPLCONF", "listening-port", str(NO_PORT))
+            except servers.Refused as error:
+                raise Unusable(f"{error}\nThe user needs +psync and +replconf. Otherwise restore a backup") from None
+
+    def replicas(self, info: Fields, ours: Collection[Address]) -> list[Address]:
+        """The replicas that its sentinels could promote."""
+        return [one for one in servers.listed_replicas(info) if one.port > NO_PORT and one not in ours]
+
+    async def fence_replica(self, address: Address, replid: str) -> None:
+        """Keep a replica from accepting writes after a promotion. Raises Unusable and NoAnswer."""
+        async with open_connection(address, self.login) as connection:
+            if (await servers.read_info(connection)).get("master_replid") != replid:
+                raise Unusable(f"{address} has another replication ID")
+            await fence(connection)
+
+    async def lift_fence(self, address: Address) -> bool:
+        """Restore the setting of the old master or of a replica. Returns whether it was fenced."""
+        async with open_connection(address, self.login) as connection:
+            required = number(await servers.read_settings(connection, [REQUIRED]), REQUIRED)
+            if required >= FENCE:
+                await servers.change_settings(connection, {REQUIRED: str(required - FENCE)})
+        return required >= FENCE
+
+
+async def fence(connection: Connection) -> None:
+    """Make a server refuse writes with NOREPLICAS until its restart. Raises Refused and NoAnswer."""
+    found = await servers.read_settings(connection, [REQUIRED, MAX_LAG])
+    is_disabled = found.get(MAX_LAG) == "0"
+    own = 0 if is_disabled else number(found, REQUIRED) % FENCE
+    await servers.change_settings(connection, {REQUIRED: str(FENCE + own)})
+    if is_disabled:
+        await servers.change_settings(connection, {MAX_LAG: "10"})
+
+
+async def is_fenced(connection: Connection) -> bool:
+    """Whether the fence is still set. Sentinels in durable mode replace it with their own."""
+    return number(await servers.read_settings(connection, [REQUIRED]), REQUIRED) >= FENCE
+
+
+def changes(info: Fields) -> tuple[str | None, ...]:
+    """What every write changes. The offset also grows with pings, Pub/Sub and expiry."""
+    return tuple(map(info.get, ("run_id", "rdb_last_save_time", "rdb_changes_since_last_save")))
+
+
+def _as_text(info: Fields) -> bytes:
+    return "".join(f"\r\n{name}:{value}" for name, value in info.items()).encode(errors="replace") + b"\r\n"
