@@ -161,15 +161,13 @@ def delete_all_pods(shop: Release) -> None:
 
 
 def enable_aof(shop: Release) -> None:
-    """A single server gets an append-only file, and later goes back to dumps."""
+    """A single server gets an append-only file, and later goes back to dumps, although it stops without saving one."""
     shop.install("replicas=1,setup=available", "configuration=appendonly no")
     _fill(shop)
     with shop.writing():
         shop.change("configuration=appendonly yes")
     with shop.writing("and back"):
-        shop.expect_refusal("configuration=appendonly no", saying="save 3600 1")
-        shop.change("configuration=save 3600 1")
-        shop.change("configuration=save 3600 1\nappendonly no")
+        shop.change("configuration=appendonly no")
     _expect_keys(shop)
 
 

@@ -28,7 +28,6 @@ be able to connect and log in to each other. "helm template" and "helm rollback"
 {{- if and $live.server $live.sentinel $live.files -}}
   {{- include "trio-sentinel.checkImage" $live -}}
   {{- include "trio-sentinel.checkScale" $live -}}
-  {{- include "trio-sentinel.checkDump" $live -}}
   {{- include "trio-sentinel.checkWait" $live -}}
   {{- if $running -}}
     {{- include "trio-sentinel.checkFence" $live -}}
@@ -127,19 +126,6 @@ be able to connect and log in to each other. "helm template" and "helm rollback"
   {{- include "trio-sentinel.refuse" (list .root (printf "With five servers or more, setup=durable needs %d confirmations for a write, so WAIT %d would no longer protect it. Only the first step is required:" $after $before)
     (printf "Repeat this upgrade with durability.confirmations=%d." $before) (printf "Make the clients send WAIT %d." $after)
     (printf "--set durability.confirmations=%d" $after)) -}}
-{{- end -}}
-{{- end -}}
-
-{{/* A server that stops without saving has an old dump. That matters if no running master can replace it. */}}
-{{- define "trio-sentinel.checkDump" -}}
-{{- $values := .root.Values -}}
-{{- $old := get .files "valkey.conf" -}}
-{{- $skipsSave := include "trio-sentinel.directive" (list $old "shutdown-on-sigterm") | contains "nosave" -}}
-{{- $hadFile := include "trio-sentinel.directive" (list $old "appendonly") | eq "yes" -}}
-{{- $isAlone := or (eq (int $values.replicas) 1) $values.stopped (not .isRunning) -}}
-{{- if and $values.persistence.enabled $skipsSave $hadFile $isAlone (not (include "trio-sentinel.appends" .root)) -}}
-  {{- include "trio-sentinel.refuse" (list .root "Without the append-only file, the servers would start from a dump that can be an hour old. Make them save when they stop:"
-    "Add the line \"save 3600 1\" to configuration, and let the servers start with it." "Add \"appendonly no\".") -}}
 {{- end -}}
 {{- end -}}
 
