@@ -39,7 +39,8 @@ class Worker:
         if library == "Celery":
             words = ["celery", "-A", APPLICATION, "worker", "--hostname", name]
         else:
-            words = ["rq.cli", "worker", name, "--url", variables[f"{route.upper()}_URL"]]
+            url = variables["FOLLOW_URL" if route == "follow" else "HAPROXY_RQ_URL"]
+            words = ["rq.cli", "worker", name, "--url", url]
             words += ["--connection-class", "trio_sentinel.follow.pools.Redis"] * (route == "follow")
         self.service = Service(site.outside, name, [sys.executable, "-m", *words])
         sender = Service(site.outside, f"{name}-sender", [sys.executable, "-m", APPLICATION, str(per_second)])

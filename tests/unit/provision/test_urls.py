@@ -31,6 +31,7 @@ def test_the_libraries_find_the_hosts_and_the_credentials_in_the_urls(init, patt
     for name, port in (("HAPROXY_URL", 7379), ("HAPROXY_READ_URL", 8379), ("HAPROXY_BARE_URL", 7379)):
         options = redis.ConnectionPool.from_url(found[name]).connection_kwargs
         assert [options[key] for key in ("host", "port", "username", "password")] == [hosts[0], port, "app", password]
+    assert redis.ConnectionPool.from_url(found["HAPROXY_RQ_URL"]).make_connection().retry.get_retries() == 1
     sentinels = [kombu.Connection(one) for one in kombu.Connection(found["CELERY_SENTINEL_URL"]).alt]
     assert [(one.hostname, one.port, one.password) for one in sentinels] == [(host, 26379, password) for host in hosts]
 
