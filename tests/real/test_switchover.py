@@ -91,7 +91,6 @@ def test_blocked_clients_see_a_closed_connection_and_the_permission_for_that_is_
 ) -> None:
     first = lab.server(flavour)
     second = lab.server(flavour, replica_of=first)
-    second.ask("ACL", "SETUSER", "default", "-client|list")
     (sentinel,) = lab.quorum([Kind.OURS], Monitor(first.port, quorum=1), replicas=1)
     blocking = (("BRPOP", "jobs", 0), ("XREAD", "BLOCK", 0, "STREAMS", "events", "$"))
     with ExitStack() as stack:
@@ -107,4 +106,8 @@ def test_blocked_clients_see_a_closed_connection_and_the_permission_for_that_is_
             with pytest.raises(ConnectionError):
                 conn.read()
     lab.wait_agreement([sentinel], [first, second])
-    assert switchover(sentinel, "--timeout", "30")["result"] == "moved"
+    for server in (first, second):
+        server.ask("ACL", "SETUSER", "default", "-client|list")
+    lab.wait_until(  # it is refused just after another one
+        lambda: switchover(sentinel, "--timeout", "30")["result"] == "moved", "the master has changed again"
+    )
