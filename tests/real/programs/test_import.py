@@ -114,7 +114,7 @@ def test_abort_repairs_a_master_that_was_replaced_during_the_copy(lab: Lab) -> N
     master, _, sentinel = deployment(lab)
     (former,) = lab.replicas_of(master, 100)
     lab.wait_acquainted([sentinel], replicas=2)
-    former.configure({"masterauth": "old-secret", "proc-title-template": "{title} before-import="})
+    former.configure({"masterauth": "old-secret", "proc-title-template": "{listen-addr} before-import="})
     former.ask("CONFIG", "REWRITE")
     assert run(lab.server(), sentinel, "--abort") == 0
     assert "old-secret" not in former.conf() and "before-import" not in former.conf()
