@@ -7,6 +7,7 @@ and saved together with the changes. A password cannot be put there, so the shar
 from __future__ import annotations
 
 import re
+from collections.abc import Sequence
 from typing import Final
 from urllib.parse import parse_qsl, urlencode
 
@@ -14,7 +15,12 @@ from trio_sentinel.model.servers.durable.originals import TITLE
 from trio_sentinel.wire.fields import Fields
 
 SHARED: Final = ("masteruser", "masterauth", "tls-replication")
-NOTED: Final = ("replica-announce-port", "tls-ca-cert-file", "tls-client-cert-file", "tls-client-key-file")
+NOTED: Final[Sequence[str]] = (
+    "replica-announce-port",
+    "tls-ca-cert-file",
+    "tls-client-cert-file",
+    "tls-client-key-file",
+)
 ALL: Final = (*SHARED, *NOTED, TITLE)
 _NOTE: Final = re.compile(r" before-import=(\S*)")
 
