@@ -33,7 +33,7 @@ class Master:
     durable: int
     """How many replicas must confirm a write; 0 in the available set-up."""
     is_setup_chosen: bool = True
-    """False if it is durable only because nobody has chosen."""
+    """False if it is durable only because no set-up was chosen."""
     down_after_ms: int
     server_config: tuple[str, ...]
     users: Mapping[str, str]
