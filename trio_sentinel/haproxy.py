@@ -22,12 +22,26 @@ CHECK_PORT: Final = 8099
 """HAProxy sends its own health checks to this loopback port, and passes them on to a sentinel."""
 NOTICE_S: Final = 0.1
 """For ``[balancers] notice``: a held check is answered immediately, and the next one begins 10 ms after the last."""
+HOLD_S: Final = 30
 PERMISSIONS: Final = "-@all +sentinel|get-master-addr-by-name"
 MAX_CLIENTS: Final = 9500
 """On all ports of one proxy. A server accepts 10,000 by default, and needs some for its replicas and the sentinels."""
 _LIMIT_CLIENTS: Final = """\
     tcp-request connection track-sc2 int(0) table clients
     tcp-request connection reject if { sc2_conn_cur,sub(proc.max_clients) gt 0 }"""
+_WAIT_BRIEFLY: Final = """\
+    # In a switchover no server is up for a moment. A new connection waits for that to pass.
+    tcp-request inspect-delay 250ms
+    tcp-request content accept if { nbsrv gt 0 } || WAIT_END
+    # While the master is dead, a new connection waits up to 5 s for its successor.
+    timeout connect 100ms
+    retries 50"""
+_HOLD: Final = f"""\
+    # A new connection waits up to {HOLD_S} s for a master. HAProxy would close it if no server were up, so it keeps
+    # retrying a port on which nothing listens.
+    server no-master 127.0.0.1:1 backup
+    timeout connect 100ms
+    retries {10 * HOLD_S}"""
 _NAME: Final = re.compile(r"[A-Za-z0-9_][A-Za-z0-9_.-]*")
 
 
@@ -50,6 +64,8 @@ class Service(Struct, frozen=True, kw_only=True):
     """Set it if the HTTP port uses TLS. TLS between clients and servers is passed through, and needs no setting."""
     cert_file: str | None = None
     """A client certificate and its key, in one PEM file."""
+    holds_connections: bool = False
+    """While the proxy knows no master, new connections wait up to `HOLD_S` for one, instead of being closed."""
 
     __repr__ = hiding("password")
 
@@ -226,12 +242,7 @@ frontend {name}.read
 
 # A server's name is its address as the sentinels report it, because the check sends that name.
 backend {name}.master
-    # In a switchover no server is up for a moment. A new connection waits for that to pass.
-    tcp-request inspect-delay 250ms
-    tcp-request content accept if {{ nbsrv gt 0 }} || WAIT_END
-    # While the master is dead, a new connection waits up to 5 s for its successor.
-    timeout connect 100ms
-    retries 50
+{_HOLD if service.holds_connections else _WAIT_BRIEFLY}
     option abortonclose
     # During a switch two servers are up for a moment. The one that was confirmed last is the master.
     use-server %[var(proc.master{number})] if TRUE

@@ -117,6 +117,7 @@ def haproxy_conf(deployment: Deployment, group: Group, host: str, vault: Vault) 
             user=HAPROXY,
             password=vault.secret(group, HAPROXY).current,
             ca_file=f"{ETC}/{CA_FILE}",
+            holds_connections=master.setup == "available",
         )
         for master in group.masters
     ]

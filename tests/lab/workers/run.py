@@ -11,6 +11,7 @@ from __future__ import annotations
 import argparse
 import itertools
 import re
+import signal
 import sys
 import time
 from collections.abc import Callable
@@ -102,6 +103,14 @@ def dead_host(site: Generated, master: Host) -> None:
 
 def no_replicas(site: Generated, master: Host) -> None:
     for host in site.others(master):
+        host.services["server"].end(signal.SIGKILL)
+    time.sleep(NO_REPLICAS_S)
+    for host in site.others(master):
+        host.services["server"].start()
+
+
+def no_other_hosts(site: Generated, master: Host) -> None:
+    for host in site.others(master):
         host.power_off()
     time.sleep(NO_REPLICAS_S)
     for host in site.others(master):
@@ -114,6 +123,7 @@ FAULTS: dict[str, Callable[[Generated, Host], None]] = {
     "partition": partition,
     "dead-host": dead_host,
     "no-replicas": no_replicas,
+    "no-other-hosts": no_other_hosts,
 }
 
 
@@ -154,4 +164,4 @@ def run(options: argparse.Namespace) -> int:
 
 
 def _print_row(title: str, cells: list[str]) -> None:
-    print(f"{title:13}" + "".join(f"{cell:16}" for cell in cells).rstrip(), flush=True)
+    print(f"{title:16}" + "".join(f"{cell:16}" for cell in cells).rstrip(), flush=True)

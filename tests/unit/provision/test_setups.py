@@ -96,3 +96,9 @@ def test_buffers_follow_the_memory_limit(lines, backlog, buffer) -> None:
 def test_dumps_are_left_alone_where_the_user_relies_on_them(line: str) -> None:
     assert set(sizing.WITH_APPEND_ONLY_FILE) <= set(sizing.defaults_for(["appendonly yes"]))
     assert set(sizing.WITH_APPEND_ONLY_FILE).isdisjoint(sizing.defaults_for([line]))
+
+
+@pytest.mark.parametrize("setup", ["available", "durable"])
+def test_only_the_available_setup_makes_connections_wait_for_a_master(init, setup: str) -> None:
+    init("shop", *THREE, "--setup", setup)
+    assert (" backup\n" in Path("shop/hosts/10.0.0.1/haproxy.cfg").read_text()) == (setup == "available")
