@@ -7,6 +7,7 @@ ones are lost, it only begins earlier.
 from __future__ import annotations
 
 import os
+import re
 import zlib
 from collections.abc import Sequence
 from contextlib import suppress
@@ -29,6 +30,7 @@ MAX_FILE_BYTES: Final = 128 * 1024
 PRECISION: Final = 16
 """... until the gap between two is about this fraction of what was written since."""
 CHECKED_BYTES: Final = 64
+_KEYS: Final = re.compile(r"keys=([0-9]{1,19})")
 
 
 class Checkpoint(NamedTuple):
@@ -44,6 +46,13 @@ class Checkpoint(NamedTuple):
     """At most this many bytes after `size` precede `offset` too."""
     is_replicated: bool
     """Whether the server had a working link to its master, or to a replica."""
+    keys: int = 0
+
+
+def keys_in(info: Fields) -> int:
+    """How many keys the server with this INFO has, in all databases."""
+    lines = (str(line) for name, line in info.items() if name.startswith("db") and name[2:].isdecimal())
+    return sum(int(found[1]) for found in map(_KEYS.match, lines) if found)
 
 
 def read_checkpoints(conf: ServerConf) -> list[Checkpoint]:
@@ -112,6 +121,7 @@ def record(conf: ServerConf, end: tuple[Path, int], info: Fields) -> bool:
         offset=number(info, "master_repl_offset"),
         pending=now[1] - size + number(info, "aof_buffer_length"),
         is_replicated=has_replica if info.get("role") == "master" else info.get("master_link_status") == "up",
+        keys=keys_in(info),
     )
     with checkpoints_file(conf).open("ab") as file:
         file.write(_lines([new]))

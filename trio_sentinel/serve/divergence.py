@@ -4,6 +4,7 @@
 |---|---|
 | the master has a checkpoint | the append-only file from there |
 | the fork is before the first checkpoint, as after a rewrite; or the master is empty | all files, or else the tail |
+| nothing, but the master lacks most keys, or a rewrite followed the end of replication | the same, as a precaution |
 | nothing, and the server stopped as a replica that was in sync | nothing |
 | nothing, as after a power failure of all hosts | a short tail, or all files if they are no larger |
 """
@@ -17,7 +18,7 @@ from typing import Final
 
 from attrs import frozen
 
-from trio_sentinel.serve.checkpoints import Checkpoint, places_of, read_checkpoints
+from trio_sentinel.serve.checkpoints import Checkpoint, keys_in, places_of, read_checkpoints
 from trio_sentinel.serve.data_files import data_paths, log_paths, was_stop_in_sync
 from trio_sentinel.serve.rules import history_of, master_has
 from trio_sentinel.serve.saved import Saved
@@ -53,8 +54,8 @@ class Divergence:
 def divergence_of(conf: ServerConf, saved: Saved, master: Fields) -> Divergence | None:
     """`master` is the master's INFO, or empty if that is not known. None: nothing needs to be salvaged."""
     ends = history_of(master)
-    has_keys = any(name.startswith("db") and name[2:].isdecimal() for name in master)
-    is_empty = (master.get("role"), master.get("loading")) == ("master", "0") and not has_keys
+    is_serving = (master.get("role"), master.get("loading")) == ("master", "0")
+    is_empty = is_serving and not keys_in(master)
     if not saved.is_log:
         is_certain = is_empty or saved.history in ends
         return None if master_has(master, saved) else Divergence(is_certain=is_certain, needs_all_files=True)
@@ -64,7 +65,9 @@ def divergence_of(conf: ServerConf, saved: Saved, master: Fields) -> Divergence 
     shared = [one for one in known if one.offset <= ends[one.replid]]
     beyond = known[known.index(shared[-1]) + 1 :] if shared else known
     beyond = [one for one in beyond if one not in shared]
-    if was_stop_in_sync(conf) and not (beyond or (is_empty and not shared)):
+    # A master that has lost its data is empty only until the first write.
+    lacks_most = is_serving and not shared and any(2 * keys_in(master) < one.keys for one in checkpoints[-1:])
+    if was_stop_in_sync(conf) and not (beyond or lacks_most or (is_empty and not shared)):
         return None
     # A file that is measured during a write can end inside a command.
     usable = (one for one in reversed(shared) if one in places and _begins_command(paths, places[one]))
@@ -76,8 +79,10 @@ def divergence_of(conf: ServerConf, saved: Saved, master: Fields) -> Divergence 
         is_certain = end - start > overlap + overlap // 16 + 64
         found = Divergence(is_certain=is_certain, start=start, shared=last, fork_offset=fork, overlap=overlap)
         return found if start < end else None
-    if beyond or is_empty:
-        return Divergence(is_certain=True, needs_all_files=True, start=0)
+    # Then the base file has writes that no other server was seen to receive.
+    was_rewritten_alone = not any(one.is_replicated for one in (*places, *checkpoints[-1:])) and bool(checkpoints)
+    if beyond or is_empty or lacks_most or was_rewritten_alone:
+        return Divergence(is_certain=bool(beyond) or is_empty, needs_all_files=True, start=0)
     replicated = [place for one, place in places.items() if one.is_replicated] or [*places.values()][:1]
     start = max(0, min([end - PRECAUTION_BYTES, *replicated[-PRECAUTION_CHECKPOINTS:]]))
     return Divergence(is_certain=False, needs_all_files=size_of(data_paths(conf)) <= PRECAUTION_BYTES, start=start)

@@ -37,6 +37,7 @@ _ARRAY: Final = re.compile(rb"\*([1-9][0-9]{0,9})\r\n")
 _BULK: Final = re.compile(rb"\$([0-9]{1,12})\r\n")
 _ANNOTATION: Final = re.compile(rb"#[!-~]{1,100}\r\n")
 _BEGINNING: Final = re.compile(rb"(?:#TS:[0-9]{1,19}\r\n)?\*[1-9][0-9]{0,9}\r\n\$[0-9]{1,2}\r\n[A-Za-z_]")
+_MULTI_OR_EXEC: Final = re.compile(rb"\*1\r\n\$(?:5\r\nMULTI|4\r\n(EXEC))\r\n", re.IGNORECASE)
 _SELECT: Final = b"*2\r\n$6\r\nSELECT\r\n"
 _DATABASE: Final = re.compile(rb"\$[1-9]\r\n([0-9]{1,9})\r\n")
 _MAX_HEADER: Final = 16
@@ -163,20 +164,30 @@ def _command_in_log(log: BinaryIO, size: int) -> Words:
 
 def first_command(data: bytes) -> int | None:
     """Where the first command begins in bytes from the middle of a stream. What looks like one inside a value is
-    recognised at the end of that value, if `data` reaches so far."""
+    recognised at the end of that value, and the rest of a transaction is skipped, if `data` reaches so far."""
     at = 0
     while found := _BEGINNING.search(data, at):
         if (damaged_at := _damage(data, found.start())) is None:
-            return found.start()
+            return _outside_transaction(data, found.start())
         at = max(damaged_at, found.end())
     return None
 
 
+def _outside_transaction(data: bytes, at: int) -> int:
+    """`at`, or the end of the transaction that is open there. A replay of its rest would apply half of it."""
+    for found in _MULTI_OR_EXEC.finditer(data, at):
+        if _damage(data, found.start()) is None:
+            return found.end() if found[1] else at
+    return at
+
+
 def last_select(data: bytes) -> int | None:
     """The database of the last SELECT in such bytes."""
-    at = data.rfind(_SELECT)
-    found = None if at < 0 else _DATABASE.match(data, at + len(_SELECT))
-    return None if found is None or _damage(data, at) is not None else int(found[1])
+    at = len(data)
+    while (at := data.rfind(_SELECT, 0, at)) >= 0:
+        if (found := _DATABASE.match(data, at + len(_SELECT))) and _damage(data, at) is None:
+            return int(found[1])
+    return None
 
 
 def _damage(data: bytes, at: int) -> int | None:

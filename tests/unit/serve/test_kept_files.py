@@ -180,3 +180,39 @@ def test_a_server_that_fails_at_every_start_gets_one_salvage(server: Server) -> 
     assert [len(server.start(UNRELATED)) for _ in range(3)] == [1, 1, 1]
     os.utime(data_paths(server.conf)[-1], (0, time.time() + 1))
     assert len(server.start(UNRELATED)) == 2
+
+
+def test_a_tail_does_not_begin_inside_a_transaction() -> None:
+    rest = stream("MULTI,INCR c,INCR d,EXEC")
+    data = stream("MULTI,DECR a") + encoded((b"SET", b"copy", rest)) + stream("INCR b,EXEC") + rest
+    assert first_command(data) == 0
+    assert {first_command(data[at:]) + at for at in range(1, len(data) - len(rest))} == {len(data) - len(rest)}
+
+
+def test_a_select_inside_a_value_does_not_hide_the_real_one(server: Server) -> None:
+    server.write(BULK * 1100 + stream("SELECT 5") + encoded((b"SET", b"copy", stream("SELECT 7"))) + WRITE)
+    paths = log_paths(server.conf)
+    assert divergence.database_at(paths, divergence.size_of(paths)) == 5
+
+
+@pytest.fixture
+def large(server: Server, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Server:
+    """Its files exceed a precaution's tail, and fit into the directory."""
+    monkeypatch.setattr(divergence, "PRECAUTION_BYTES", 10_000)
+    (tmp_path / "a.aof.1.base.rdb").write_bytes(b"REDIS0011" + bytes(100_000))
+    return server
+
+
+def test_without_a_fork_all_files_are_kept_if_they_were_rewritten_since_replication_stopped(large: Server) -> None:
+    large.write(BULK, **REPLICATED)
+    large.write(LOST, role="master")
+    log_paths(large.conf)[-1].write_bytes(stream("SELECT 3"))
+    large.write(WRITE, role="master")
+    assert [one.record.kind for one in large.start(UNRELATED)] == ["files"]
+
+
+def test_all_files_are_kept_if_an_unrelated_master_lacks_most_keys(large: Server) -> None:
+    large.write(BULK, role="slave", master_link_status="up", db0="keys=600,expires=0", db3="keys=400,expires=0")
+    note_stop(large.conf, is_clean=True, is_in_sync=True)
+    assert large.start(large.successor) == large.start(UNRELATED | {"db0": "keys=900,expires=0"}) == []
+    assert [(one.record.kind, one.record.is_precaution) for one in large.start(UNRELATED)] == [("files", True)]
