@@ -9,7 +9,7 @@ from tests.unit.model.given import MASTER, NAME, P1, P2, R1, R2, R3, Given, Serv
 from trio_sentinel.model import effects as fx
 from trio_sentinel.model import events as e
 from trio_sentinel.model import inputs as i
-from trio_sentinel.model.observations import Claim
+from trio_sentinel.model.observations import NEVER_SYNCED_MS, Claim
 from trio_sentinel.model.servers.identity import CLAIM_MS
 from trio_sentinel.model.values import Hello, Proof, RunId, ServerLink
 from trio_sentinel.reports.status import is_importing, status
@@ -283,6 +283,18 @@ def test_an_emptied_master_may_copy_the_same_server_again_and_loses_nothing() ->
 
 def test_an_empty_master_that_restarts_with_an_outdated_replicaof_is_replaced() -> None:
     assert redirect(in_use(0), run_id="b" * 40, master_link_up=False, keys=0)
+
+
+@pytest.mark.parametrize("sentinel_restarts", [False, True])
+def test_a_master_that_never_had_a_link_imports_only_if_it_was_seen_to_lead(sentinel_restarts: bool) -> None:
+    """After a power failure of all hosts, no sentinel has seen the master restart with an outdated ``replicaof``."""
+    kit = in_use(0)
+    unlinked = {"master_link_up": False, "master_link_down_ms": NEVER_SYNCED_MS, "replid": "e" * 40, "keys": 0}
+    if sentinel_restarts:
+        unlinked["run_id"] = "b" * 40
+        kit.servers[MASTER].info = replica_info(OLD_SERVICE, **unlinked)
+        kit.restart()
+    assert redirect(kit, **unlinked) == sentinel_restarts
 
 
 def test_no_empty_replica_takes_over_while_the_master_loads_its_copy() -> None:

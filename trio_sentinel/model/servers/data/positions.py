@@ -145,4 +145,7 @@ def was_redirected_empty(s: Situation, master: Master) -> bool:
         return False
     if observed.restarted_at_ms is not None and master.role_since_ms <= observed.restarted_at_ms:
         return False
+    is_arriving = observed.master_link_up or observed.syncing or observed.loading
+    if not (observed.was_leading or is_arriving or observed.master_link_down_ms != NEVER_SYNCED_MS):
+        return False  # it may have restarted while this sentinel was down
     return not any(one.role is Role.MASTER and not (one.upstream or one.s_down) for one in master.replicas.values())
