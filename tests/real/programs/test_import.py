@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import threading
 from contextlib import suppress
 from itertools import count
@@ -13,6 +14,7 @@ from tests.lab.harness.lab import MASTER, Kind, Lab, Monitor, Sentinel
 from tests.lab.harness.processes import open_client
 from tests.lab.harness.servers import DataServer
 from trio_sentinel.cli import main
+from trio_sentinel.cli.importing import source as old_master
 from trio_sentinel.cli.importing import steps
 
 pytestmark = pytest.mark.real
@@ -93,6 +95,17 @@ def test_each_refusal_leaves_the_old_master_writable(
     refused("+psync")
     old.ask("ACL", "SETUSER", "default", "+@all")
     assert run(old, sentinel) == 0
+
+    def doctor() -> list[tuple[str, bool]]:
+        capsys.readouterr()
+        main(["doctor", "--json", str(sentinel.conf_path)])
+        findings = json.loads(capsys.readouterr().out)["findings"]
+        return [(one["code"], "--finish" in one["hint"]) for one in findings if one["level"] != "ok"]
+
+    lab.wait_until(lambda: doctor() == [("master-is-replica", True)], "doctor names only the import")
+    with monkeypatch.context() as patch:
+        patch.setattr(old_master, "FENCES_SCRIPTS", (99, 0, 0))
+        refused("Lua scripts", "--finish")
 
     async def lag_behind(connection: object) -> None:
         await fence(connection)

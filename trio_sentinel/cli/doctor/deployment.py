@@ -37,6 +37,7 @@ from trio_sentinel.model.reasons.reason import Code, Reason, because
 from trio_sentinel.model.settings import MasterSettings, Zones
 from trio_sentinel.model.snapshot import MasterSnapshot
 from trio_sentinel.model.values import Address, Hello, Role, RunId, canonical_ip
+from trio_sentinel.reports.status import is_importing
 
 MAX_SERVERS: Final = 200
 """Servers of one master."""
@@ -77,6 +78,12 @@ async def _about_master(
     directives = checked.configuration.directives
     master, report = await ask_own(directives, master, peers) if answer is True else (master, None)
     own = () if report is None else report.masters
+    for one in own:
+        if one.empty and is_importing(one) and one.diagnosis is not None:
+            # The checks would log in at the old servers with our passwords, and advise undoing the import's settings.
+            hint = f"The other checks are skipped during an import. {one.next_step}: {one.next_command}"
+            reason = replace(one.diagnosis.cause, hint=hint)
+            return [*own_problems(directives, report), finding("problem", master.name, reason)]
     foreign = foreign_servers(own)
     salvage = checked.extras.salvage is not None
 

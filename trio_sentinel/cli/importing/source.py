@@ -24,6 +24,8 @@ FENCE: Final = 1_000_000
 """This is added to the server's own value, so that a later run of the command can restore that."""
 MAX_LAG: Final = "min-replicas-max-lag"
 """0 disables the fence."""
+FENCES_SCRIPTS: Final = (6, 2, 7)
+"""Before this version of Redis, a Lua script writes in spite of the fence."""
 NO_PORT: Final = 1
 """The port that the new master announces to the old one. The old sentinels must not find it there: they would promote
 it, or make it a replica again after the cutover. A server cannot be told to announce port 0."""
@@ -88,6 +90,15 @@ class Source:
                 await servers.require(connection, "REPLCONF", "listening-port", str(NO_PORT))
             except servers.Refused as error:
                 raise Unusable(f"{error}\nThe user needs +psync and +replconf. Otherwise restore a backup") from None
+
+    def check_fence(self, info: Fields) -> None:
+        """Raises Unusable if a server with this INFO is known to acknowledge writes while it is fenced."""
+        version = read_profile(_as_text(info)).version
+        if version and version.is_redis_family and (*version.release, version.patch) < FENCES_SCRIPTS:
+            raise Unusable(
+                f"{self.address} runs {version}, which cannot be made to refuse the writes of Lua scripts. "
+                "Stop all clients that write, and add --writers-stopped"
+            )
 
     def replicas(self, info: Fields, ours: Collection[Address]) -> list[Address]:
         """The replicas that its sentinels could promote."""

@@ -192,6 +192,8 @@ async def finish(target: Target, source: Source, *, writers_stopped: bool) -> li
         raise Unusable(_interrupted(target))
     _check_data(await _wait_copied(target, source))
     shared, before = await target.shared_settings(), await source.info()
+    if not writers_stopped:
+        source.check_fence(before)
     fenced = [] if writers_stopped else [source.address, *source.replicas(before, (target.master, *target.replicas))]
     async with (
         open_connection(target.master, target.login, endless=True) as master,
