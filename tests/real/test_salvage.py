@@ -179,6 +179,22 @@ def test_past_the_backlog_the_snapshot_is_kept(lab: Lab, flavour: Flavour) -> No
 
 
 @pytest.mark.parametrize("flavour", FLAVOURS)
+def test_of_a_snapshot_above_the_limit_the_end_of_the_backlog_is_kept(lab: Lab, flavour: Flavour) -> None:
+    master, replica = pair(lab, flavour)
+    master.configure({"repl-backlog-size": "16384", "rdbcompression": "no"})
+    (sentinel,) = watched(lab, master, toml="max_mb = 1")
+    fall_behind(replica)
+    write(master, 6000)
+    fail_over(lab, sentinel, replica)
+    path = report(lab, sentinel, master)["salvaged"]
+    with pytest.raises(subprocess.CalledProcessError) as refusal:
+        command("salvage", path, "--pipe")
+    assert b"--db N" in refusal.value.stderr
+    replay(path, replica, "--db", "0")
+    assert (replica.ask("GET", "order5999"), replica.ask("GET", "order0")) == (VALUE, None)
+
+
+@pytest.mark.parametrize("flavour", FLAVOURS)
 def test_a_replica_that_was_ahead_of_the_promoted_one_is_salvaged(lab: Lab, flavour: Flavour) -> None:
     master, behind = pair(lab, flavour)
     ahead = lab.server(flavour, replica_of=master, priority=0)

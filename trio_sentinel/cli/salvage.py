@@ -195,7 +195,8 @@ def _export(one: Salvaged, given: argparse.Namespace) -> None:
     if given.pipe and sys.stdout.isatty():
         raise _Unusable("--pipe writes binary data: redirect it, or use --commands")
     database, databases = given.db, one.record.databases
-    if database is None and (len(databases) == 1 or not (databases or one.record.kind == "tail")):
+    is_placed = len(databases) == 1 if one.record.kind == "tail" else len(databases) <= 1 and not one.record.is_partial
+    if database is None and is_placed:
         database = (*databases, 0)[0]
     unplaced = sum(write.database is None for write in _chosen(one, given))  # and damage
     if given.keys:

@@ -28,7 +28,7 @@ class SalvageRecord(Struct, frozen=True, kw_only=True):
     offset: int | None = None
     """Its own last offset."""
     databases: tuple[int, ...] = ()
-    """Those in which it had keys, other than the position marker."""
+    """Those in which it had keys, other than the position marker. Of a tail: the one in which it begins, if known."""
     removed_keys: int | None = None
     """How many keys and hash fields its process had expired or evicted; None if that is not known."""
     is_precaution: bool = False

@@ -47,6 +47,7 @@ class Checkpoint(NamedTuple):
     is_replicated: bool
     """Whether the server had a working link to its master, or to a replica."""
     keys: int = 0
+    is_master: bool = False
 
 
 def keys_in(info: Fields) -> int:
@@ -122,6 +123,7 @@ def record(conf: ServerConf, end: tuple[Path, int], info: Fields) -> bool:
         pending=now[1] - size + number(info, "aof_buffer_length"),
         is_replicated=has_replica if info.get("role") == "master" else info.get("master_link_status") == "up",
         keys=keys_in(info),
+        is_master=info.get("role") == "master",
     )
     with checkpoints_file(conf).open("ab") as file:
         file.write(_lines([new]))

@@ -19,7 +19,7 @@ from typing import Final
 from attrs import frozen
 
 from trio_sentinel.serve.checkpoints import Checkpoint, keys_in, places_of, read_checkpoints
-from trio_sentinel.serve.data_files import data_paths, log_paths, was_stop_in_sync
+from trio_sentinel.serve.data_files import checkpoints_file, data_paths, log_paths, was_stop_in_sync
 from trio_sentinel.serve.rules import history_of, master_has
 from trio_sentinel.serve.saved import Saved
 from trio_sentinel.serve.server_conf import ServerConf
@@ -74,7 +74,9 @@ def divergence_of(conf: ServerConf, saved: Saved, master: Fields) -> Divergence 
     if (last := next(usable, None)) is not None:
         start, fork = places[last], ends[last.replid]
         bounds = (places[one] + one.pending - start for one in beyond if one in places)
-        overlap = min([fork - last.offset + last.pending, *bounds])
+        # After its last checkpoint, a replica may have followed the new master, whose offsets continue the old ones.
+        reach = fork if beyond or (checkpoints[-1].is_master and not _may_be_demoted(conf)) else max(ends.values())
+        overlap = min([reach - last.offset + last.pending, *bounds])
         # SELECT and timestamps are in the file without being in the stream.
         is_certain = end - start > overlap + overlap // 16 + 64
         found = Divergence(is_certain=is_certain, start=start, shared=last, fork_offset=fork, overlap=overlap)
@@ -124,6 +126,13 @@ def database_at(paths: Sequence[Path], place: int) -> int | None:
         if time.monotonic() > deadline:
             break
     return None
+
+
+def _may_be_demoted(conf: ServerConf) -> bool:
+    """Since the last checkpoint. A sentinel sends CONFIG REWRITE together with REPLICAOF."""
+    if not (conf.has_replicaof and conf.file):
+        return False
+    return Path(conf.file).stat().st_mtime >= checkpoints_file(conf).stat().st_mtime
 
 
 def _begins_command(paths: Sequence[Path], place: int) -> bool:

@@ -98,7 +98,7 @@ class _Copy:
         if found.start is None or (found.needs_all_files and size_of(files) <= room):
             draft = self._keep_all(files)
         else:
-            draft = self._keep_tail(found, room, master)
+            draft = self._keep_tail(found, room)
         self.copied.set()
         return draft.commit(changed_at)
 
@@ -116,7 +116,7 @@ class _Copy:
             draft.add(name_of(self.conf, path), path, is_immutable=is_immutable)
         return draft
 
-    def _keep_tail(self, found: Divergence, room: int, master: Fields) -> Draft:
+    def _keep_tail(self, found: Divergence, room: int) -> Draft:
         assert found.start is not None
         paths, start = log_paths(self.conf), found.start
         end = size_of(paths)
@@ -126,12 +126,11 @@ class _Copy:
             sizes = f"they have {size_of(data_paths(self.conf)):,} bytes, and there is room for {room:,}"
             raise OSError(errno.EFBIG, f"{sizes}. No command since their last rewrite {'fits' if end else 'exists'}")
         database = 0 if start == 0 else database_at(paths, start)
-        used = (int(name[2:]) for name in master if name.startswith("db") and name[2:].isdecimal())
         self.record = replace(
             self.record,
             kind="tail",
             fork_offset=found.fork_offset,
-            databases=tuple(used) if database is None else (database,),
+            databases=() if database is None else (database,),
             overlap_bytes=found.overlap,
             is_partial=found.shared is None or start > found.start,
         )

@@ -216,3 +216,27 @@ def test_all_files_are_kept_if_an_unrelated_master_lacks_most_keys(large: Server
     note_stop(large.conf, is_clean=True, is_in_sync=True)
     assert large.start(large.successor) == large.start(UNRELATED | {"db0": "keys=900,expires=0"}) == []
     assert [(one.record.kind, one.record.is_precaution) for one in large.start(UNRELATED)] == [("files", True)]
+
+
+def test_the_replay_asks_for_a_database_that_was_not_found(server: Server, monkeypatch, capsysbinary) -> None:
+    monkeypatch.setattr(divergence, "SELECT_S", -1)
+    server.write(BULK * 1100, **REPLICATED)
+    master = server.successor
+    server.write(LOST)
+    (one,) = server.start(master)
+    assert salvage([str(one.path), "--pipe"]) == 1 and b"--db N" in capsysbinary.readouterr().err
+
+
+@pytest.mark.parametrize("role", ["slave", "master"])
+def test_what_may_have_come_from_the_new_master_is_not_certainly_lost(
+    server: Server, tmp_path: Path, capsysbinary, role: str
+) -> None:
+    server.write(BULK, role=role, master_link_status="up")
+    master = server.successor
+    if role == "master":
+        (tmp_path / "rewritten.conf").touch()
+        server.conf = evolve(server.conf, file=str(tmp_path / "rewritten.conf"), has_replicaof=True)
+    server.write(stream("INCR both") * 30)
+    (one,) = server.start(master | {"master_repl_offset": str(server.offset)})
+    assert one.record.is_precaution and salvage([str(one.path), "--pipe", "--overlap", "skip"]) == 0
+    assert b"both" not in capsysbinary.readouterr().out

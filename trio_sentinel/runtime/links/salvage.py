@@ -2,9 +2,9 @@
 
 1. The fence is CLIENT PAUSE WRITE with a timeout. No setting changes, so CONFIG REWRITE has nothing to persist, and if
    this sentinel dies or the task is cancelled, the server ends the pause by itself.
-2. PSYNC from the fork returns the lost commands, or a snapshot if the backlog does not reach back that far. Of a large
-   dataset, the last commands are kept instead. A replica without a link refuses PSYNC, so it is made a master while it
-   is paused.
+2. PSYNC from the fork returns the lost commands, or a snapshot if the backlog does not reach back that far. The last
+   commands are kept too if that may be too large. A replica without a link refuses PSYNC, so it is made a master while
+   it is paused.
 3. Sentinels need no lock. A reader appears in INFO as a replica with port 0, and each sentinel waits until there is
    none before it sends REPLICAOF.
 4. Whatever fails, the server is demoted by the deadline, unless the model's decision no longer stands.
@@ -48,7 +48,7 @@ BATCH_BYTES: Final = 1024 * 1024
 SNAPSHOT_BYTES_PER_S: Final = 64 * 1024 * 1024
 """A server saves and sends about this much of its memory in a second ..."""
 MEMORY_PER_SNAPSHOT: Final = 3
-"""... and is assumed to use at most this many times the size of its snapshot."""
+"""... and usually uses at most this many times the size of its snapshot. No snapshot is refused because of these."""
 MAX_LINE: Final = 1024
 UNPAUSE: Final = ("CLIENT", "UNPAUSE")
 OUTDATED: Final = "the master failed or was replaced during the salvage"
@@ -190,29 +190,49 @@ class Salvaging:
                 removed_keys=reading.removed_keys,
                 is_precaution=fork is None,
             )
-            start = await self._start_of(record, fork, reading, text)
-            await self._copy(server, replace(record, is_partial=start != fork), start)
+            await self._copy_most(server, record, fork, reading, text)
             self._report(self._result)  # while we still count as a reader, so that it has not been demoted yet
 
-    async def _start_of(
-        self, record: SalvageRecord, fork: Point | None, reading: InfoReading, info: bytes
-    ) -> Point | None:
-        """Where the copy begins. A snapshot that cannot be completed would cost the server a fork, delay its demotion
-        until the deadline, and save nothing."""
+    async def _copy_most(
+        self, server: Conversation, record: SalvageRecord, fork: Point | None, reading: InfoReading, info: bytes
+    ) -> None:
+        """Copy everything after the fork, or else the end of the backlog. Only the attempt shows whether a snapshot
+        fits, and one that times out leaves no time. So if it is in doubt, the backlog is read while it is saved."""
         room, end = await self._in_thread(self.store.room, record), record.offset or 0
-        oldest = max(reading.backlog_from or 0, end - room)
-        if fork is not None and fork.offset >= oldest:
-            return fork
+        tail = Point(record.replid, max(reading.backlog_from or 0, end - room))
+        if fork is None or reading.backlog_from is None or not fork.offset < tail.offset < end:
+            await server.send(_psync(fork))
+            await self._copy(server, record, fork)
+            return
+        if fork.offset >= reading.backlog_from:  # the server would send a stream that exceeds the room
+            await self._copy_tail(server, record, tail)
+            return
         memory = int(found[1]) if (found := _DATASET.search(info)) else 0
-        fits = memory <= MEMORY_PER_SNAPSHOT * room
-        is_in_backlog = fork is not None and fork.offset >= (reading.backlog_from or 0)
-        if fork is None or reading.backlog_from is None or oldest >= end:
-            if not fits:
-                raise _Refused(f"its dataset of {memory:,} bytes does not fit into the {room:,} that max_mb leaves")
-            return fork
-        if fits and memory <= SNAPSHOT_BYTES_PER_S * self.timeout_s and not is_in_backlog:
-            return fork
-        return Point(record.replid, oldest)
+        is_in_doubt = memory > min(MEMORY_PER_SNAPSHOT * room, SNAPSHOT_BYTES_PER_S * self.timeout_s)
+        await server.send(_psync(fork))
+        if is_in_doubt:
+            await self._try_tail(record, tail)
+        try:
+            await self._copy(server, record, fork)
+        except OSError:
+            if not is_in_doubt:
+                await self._try_tail(record, tail)
+            raise
+
+    async def _try_tail(self, record: SalvageRecord, start: Point) -> None:
+        """A connection can send only one PSYNC, so this opens another."""
+
+        async def attempt() -> None:
+            async with self.connect() as server:
+                await self._info(server)
+                await self._copy_tail(server, record, start)
+
+        with suppress(OSError, ConversationError, _Refused):
+            await _retried(attempt)
+
+    async def _copy_tail(self, server: Conversation, record: SalvageRecord, start: Point) -> None:
+        await server.send(_psync(start))
+        await self._copy(server, replace(record, is_partial=True), start)
 
     async def _fence(self, server: Conversation) -> tuple[InfoReading, bytes]:
         """Pause the server's writes, and disconnect its clients so that they look for the master. Returns its INFO."""
@@ -236,8 +256,8 @@ class Salvaging:
         return reading, text
 
     async def _copy(self, server: Conversation, record: SalvageRecord, fork: Point | None) -> None:
-        await server.send(("PSYNC", "?", "-1") if fork is None else ("PSYNC", fork.replid, str(fork.offset + 1)))
-        unread = bytearray()
+        """Save the answer to `_psync`."""
+        unread, self._is_copied = bytearray(), False
         answer = await _line(server, unread)
         if found := _NEW_REPLID.match(answer):  # a server that creates its backlog changes its ID
             self._replid = found[1].decode()
@@ -268,7 +288,7 @@ class Salvaging:
                 with trio.move_on_after(POLL_S, shield=True):  # the thread goes on; the demotion must not wait for it
                     await self._in_thread(draft.discard)
             raise
-        self._result = replace(self._result, path=path)
+        self._result = replace(self._result, path=path, problem="")
         if record.kind == "stream":
             count = await self._count(path)
             self._result = replace(self._result, path=path if count.writes else "")
@@ -367,6 +387,10 @@ async def _client_databases(server: Conversation, info: bytes) -> tuple[int, ...
         if keys.get(database) == 1 and isinstance(value, bytes) and marker.parse(value) is not None:
             del keys[database]
     return tuple(keys)
+
+
+def _psync(start: Point | None) -> tuple[str, ...]:
+    return ("PSYNC", "?", "-1") if start is None else ("PSYNC", start.replid, str(start.offset + 1))
 
 
 def _has_readers(reading: InfoReading) -> bool:

@@ -273,15 +273,27 @@ async def test_a_complete_copy_outlasts_the_deadline(
     assert "the copy is complete" in server.heard[0].result.problem
 
 
-@pytest.mark.parametrize(("memory", "offset"), [(10**9, FORK + 6), (1000, FORK + 1)])
-async def test_past_the_backlog_a_large_dataset_gets_no_snapshot(
-    server: OldMaster, autojump_clock: MockClock, memory: int, offset: int
+@pytest.mark.parametrize(
+    ("memory", "snapshot", "kind"),
+    [
+        (10**9, b"$5\r\nREDIS", "snapshot"),
+        (10**9, b"$999999999\r\n", "stream"),
+        (10**9, b"", "stream"),
+        (1000, b"$999999999\r\n", "stream"),
+    ],
+    ids=["compressible", "too large", "too slow", "larger than expected"],
+)
+async def test_the_end_of_the_backlog_replaces_only_a_snapshot_that_has_failed(
+    server: OldMaster, autojump_clock: MockClock, memory: int, snapshot: bytes, kind: str
 ) -> None:
     server.keyspace = [f"used_memory_dataset:{memory}", f"repl_backlog_first_byte_offset:{FORK + 6}"]
-    server.psync = [b"+CONTINUE\r\n" + LOST[offset - FORK - 1 :]]
+    server.psync = [b"+FULLRESYNC A 1\r\n" + snapshot, b"+CONTINUE\r\n" + LOST[5:]]
     await server.salvaging.run()
-    assert f"PSYNC A {offset}" in server.commands and server.is_demoted
+    assert {f"PSYNC A {FORK + 1}", f"PSYNC A {FORK + 6}"} <= {*server.commands} and server.is_demoted
     result = server.heard[-1].result
     kept = Salvaged.read(Path(result.path))
-    assert kept is not None and kept.record.is_partial == bool(result.problem) == (result.commands is None)
-    assert kept.count().writes == (1 if memory > 1000 else 2)
+    assert kept is not None and (kept.record.kind, result.commands) == (kind, None)
+    assert (
+        kept.record.is_partial == ("the first 5 bytes" in result.problem) == bool(result.problem) == (kind == "stream")
+    )
+    assert kind == "snapshot" or kept.count().writes == 1
