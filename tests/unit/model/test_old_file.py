@@ -10,6 +10,7 @@ from trio_sentinel.model import effects as fx
 from trio_sentinel.model import events as e
 from trio_sentinel.model import inputs as i
 from trio_sentinel.model.observations import NEVER_SYNCED_MS, Claim
+from trio_sentinel.model.servers.data.positions import FIRST_LINK_MS
 from trio_sentinel.model.servers.identity import CLAIM_MS
 from trio_sentinel.model.values import Hello, Proof, RunId, ServerLink
 from trio_sentinel.reports.status import is_importing, status
@@ -225,9 +226,9 @@ def test_the_server_that_is_only_being_checked_is_never_saved_as_a_replica() -> 
     assert kit.disk.masters[0].replicas == ()
 
 
-def in_use(keys: int) -> Given:
+def in_use(keys: int, peers: int = 2) -> Given:
     """A deployment whose master has written under a replication ID of its own."""
-    kit = given()
+    kit = given(peers=peers)
     have(kit, keys)
     kit.wait(30_000)
     return kit
@@ -301,10 +302,30 @@ def test_no_empty_replica_takes_over_while_the_master_loads_its_copy() -> None:
     assert not redirect(in_use(0), loading=True, master_link_up=False, replid="e" * 40, keys=0)
 
 
-def test_the_replicated_hellos_of_the_old_sentinels_are_ignored() -> None:
+@pytest.mark.parametrize(
+    ("link", "is_replaced"),
+    [({}, True), ({"syncing": True}, False), ({"master_link_down_ms": 1000, "replid": "1" * 40, "keys": 9}, False)],
+    ids=["dead source", "long snapshot", "lost link"],
+)
+def test_an_import_that_never_begins_ends_with_a_failover(link: dict[str, object], is_replaced: bool) -> None:
     kit = in_use(0)
+    unlinked = {"master_link_up": False, "master_link_down_ms": NEVER_SYNCED_MS, "replid": "e" * 40, "keys": 0}
+    assert not redirect(kit, **unlinked | link)
+    assert kit.wait(FIRST_LINK_MS).has(e.WentDown) == is_replaced
+    if link:
+        assert not redirect(kit, **unlinked | link | {"syncing": False}), "a snapshot that fails is tried again"
+
+
+@pytest.mark.parametrize(("peers", "is_down"), [(2, False), (0, False), (2, True)])
+def test_the_replicated_hellos_of_the_old_sentinels_are_ignored(peers: int, is_down: bool) -> None:
+    kit = in_use(0, peers)
     redirect(kit)
-    kit.hello(P1)
+    if is_down:
+        kit.lose(MASTER)
+    kit.wait(60_000)
+    assert kit.master.s_down == is_down
+    if peers:
+        kit.hello(P1)
     hello = Hello(
         host="10.9.9.9",
         port=26379,
@@ -315,8 +336,8 @@ def test_the_replicated_hellos_of_the_old_sentinels_are_ignored() -> None:
         master_port=OLD_SERVICE.port,
         config_epoch=7,
     )
-    kit.hear(i.HelloHeard(hello, Proof.NONE, server=ServerLink(NAME, MASTER)))
-    assert (kit.master.address, kit.master.peers.keys()) == (MASTER, {P1, P2})
+    kit.hear(i.HelloHeard(hello, Proof.NONE, server=ServerLink(NAME, R1 if is_down else MASTER)))
+    assert (kit.master.address, len(kit.master.peers)) == (MASTER, peers)
 
 
 @pytest.mark.parametrize(("linked", "option"), [(True, "--finish"), (False, "--abort")])

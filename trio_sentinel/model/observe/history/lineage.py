@@ -328,6 +328,8 @@ def _members_know_better(s: Situation, name: str, named: Address, *, direct: boo
     if starts_again:
         return True
     # A master that imports data also replicates the hellos of its source's sentinels.
+    if _names_an_outsider_in_import(s, master, named):
+        return True
     is_importing = bool(master.peers) and positions.was_redirected_empty(s, master)
     if (master.role is not Role.MASTER and not is_importing) or master.s_down:
         return False
@@ -340,6 +342,16 @@ def _members_know_better(s: Situation, name: str, named: Address, *, direct: boo
         return True  # a hello alone does not replace a master that works: tools that copy data copy hellos too
     said = [one.known_hello for one in timer.opinions.values() if not followed or s.is_recent(one.hello_at_ms)]
     return any(one is not None and s.state.same_address(one.named, master.address) for one in said)
+
+
+def _names_an_outsider_in_import(s: Situation, master: Master, named: Address) -> bool:
+    """Whether a master without data of its own follows an outside server, and `named` is not one of ours either. A
+    failover of ours would have promoted a known replica. This needs no peers, and holds while the master is down."""
+    observed = s.server(master)
+    if master.role is not Role.REPLICA or not master.ledger.is_empty or not observed.master_port:
+        return False
+    members = (one.address for one in master.replicas.values() if not one.upstream)
+    return not any(s.state.same_address(named, address) or s.follows(observed, address) for address in members)
 
 
 def _is_linked_to(s: Situation, observed: ServerObservation, leader: Address) -> bool:

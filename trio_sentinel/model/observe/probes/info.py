@@ -289,6 +289,8 @@ def _note_replication(s: Situation, observed: ServerObservation, reading: InfoRe
     if reading.role is Role.REPLICA and server is not None and (server[1] or server[0]).role is Role.MASTER:
         observed.conf_changed_at_ms = s.now_ms  # it follows this master only since now, even if it did so before
     observed.master_link_down_ms, observed.syncing = reading.master_link_down_ms, reading.syncing
+    if reading.syncing:
+        observed.syncing_at_ms = s.now_ms
     if reading.master_host is not None and reading.master_host.lower() != (observed.master_host or "").lower():
         observed.master_host = reading.master_host
         observed.conf_changed_at_ms = s.now_ms

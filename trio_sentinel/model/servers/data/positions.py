@@ -16,6 +16,8 @@ ACKNOWLEDGED_MS: Final = 2000
 """A replica acknowledges once a second, and INFO has whole seconds."""
 MAX_LAG_MS: Final = 5000
 """A replica acknowledges once a second. One that the master has not heard for longer than this is out of sync."""
+FIRST_LINK_MS: Final = 300_000
+"""An empty master may wait this long for its first snapshot to begin. The source may have to finish another first."""
 
 
 def timeline_of(s: Situation, master: Master) -> Timeline:
@@ -146,6 +148,9 @@ def was_redirected_empty(s: Situation, master: Master) -> bool:
     if observed.restarted_at_ms is not None and master.role_since_ms <= observed.restarted_at_ms:
         return False
     is_arriving = observed.master_link_up or observed.syncing or observed.loading
-    if not (observed.was_leading or is_arriving or observed.master_link_down_ms != NEVER_SYNCED_MS):
-        return False  # it may have restarted while this sentinel was down
+    if not is_arriving and observed.master_link_down_ms == NEVER_SYNCED_MS:
+        if not observed.was_leading:
+            return False  # it may have restarted while this sentinel was down
+        if s.now_ms - max(observed.conf_changed_at_ms, observed.syncing_at_ms) > FIRST_LINK_MS:
+            return False  # it has copied nothing, so a failover loses nothing
     return not any(one.role is Role.MASTER and not (one.upstream or one.s_down) for one in master.replicas.values())
