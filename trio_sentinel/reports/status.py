@@ -140,8 +140,8 @@ class MasterReport(Struct, frozen=True, kw_only=True):
     """Whether this sentinel reaches a majority of the sentinels. If not, the master may have been replaced."""
     diagnosis: Diagnosis | None = None
     """The one cause and next step, whenever anything is wrong."""
-    empty: bool = False
-    """Whether it has had no keys of its own lately, so that it may import those of another server."""
+    empty: bool | None = None
+    """Whether it has had no keys of its own lately, so that it may import others. None if the sentinel cannot tell."""
 
 
 def is_importing(master: MasterReport) -> bool:

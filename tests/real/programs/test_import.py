@@ -123,6 +123,33 @@ def test_each_refusal_leaves_the_old_master_writable(
     refused("has 1 key")
 
 
+def test_replace_deletes_nothing_if_it_must_refuse(lab: Lab, capsys: pytest.CaptureFixture[str]) -> None:
+    old = lab.server()
+    master, _, sentinel = deployment(lab)
+    master.ask("SET", "kept", "1")
+
+    def refused(why: str) -> None:
+        assert run(old, sentinel, "--replace") == 3
+        assert master.ask("EXISTS", "kept")
+        assert why in capsys.readouterr().err
+
+    old.deny("psync")
+    refused("PSYNC")
+    old.ask("ACL", "SETUSER", "default", "+@all")
+    stock = lab.sentinel(Kind.VALKEY, Monitor(master.port, quorum=1))
+    lab.wait_acquainted([sentinel, stock], replicas=1)
+    refused(f"{stock.port} would end the copy")
+
+
+def test_abort_warns_of_a_fence_that_it_cannot_lift(lab: Lab, capsys: pytest.CaptureFixture[str]) -> None:
+    old = lab.server()
+    _, _, sentinel = deployment(lab)
+    assert run(old, sentinel) == 0
+    old.ask("CONFIG", "SET", "min-replicas-to-write", old_master.FENCE, "requirepass", "changed")
+    assert run(old, sentinel, "--abort") == 1
+    assert "CONFIG SET min-replicas-to-write" in capsys.readouterr().out
+
+
 def test_abort_repairs_a_master_that_was_replaced_during_the_copy(lab: Lab) -> None:
     master, _, sentinel = deployment(lab)
     (former,) = lab.replicas_of(master, 100)

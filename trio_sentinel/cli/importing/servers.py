@@ -26,6 +26,15 @@ async def require(connection: Connection, *words: str) -> Any:
     return reply
 
 
+async def require_permitted(connection: Connection, *words: str) -> None:
+    """Send a command with arguments that make it fail. Raises Refused if it is denied or disabled altogether."""
+    try:
+        await require(connection, *words)
+    except Refused as error:
+        if "NOPERM" in str(error) or "unknown command" in str(error):
+            raise
+
+
 async def read_info(connection: Connection) -> Fields:
     """The fields of INFO."""
     return info_fields(await require(connection, "INFO"))

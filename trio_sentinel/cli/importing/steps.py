@@ -39,6 +39,10 @@ CATCH_UP_S: Final = 10.0
 QUIET_S: Final = 3.0
 """Without a fence, the old master must have no write for this long."""
 UNDO: Final = f"subtract {FENCE} from min-replicas-to-write on the old servers, with CONFIG SET"
+LIFT: Final = (
+    f"On each old server where CONFIG GET min-replicas-to-write shows {FENCE} + N, "
+    "run: CONFIG SET min-replicas-to-write N"
+)
 
 
 def say(text: str) -> None:
@@ -74,19 +78,16 @@ async def start(target: Target, source: Source, *, replaces: bool) -> list[str]:
         warnings = await target.repair(shared)
         wanted = await _link_settings(master, source, shared, was_copying=was_copying)
         if not was_copying and replaces:
+            await _rehearse(master, target, source, wanted)
             say(f"Deleting {counted(await target.count_keys(master), 'key')} of {target.name}")
             await servers.require(master, "FLUSHALL", "ASYNC")
         if not was_copying:
             await _require_empty(master, target, source)
         if slow := await _wait_sentinels(target, lambda one: one.empty or is_importing(one), "see the empty master"):
-            raise Unusable(f"{slow} would end the copy with a failover. Check that they run this version of {NAME}")
+            raise Unusable(_would_fail_over(slow))
         if not was_copying:
             await _require_empty(master, target, source)  # that wait may have been long
-        try:
-            await servers.change_settings(master, wanted)
-        except servers.Refused as error:
-            hint = f"\nThe server must be able to read {listed([*filter(None, source.files)])} on its own host"
-            raise Unusable(f"{error}{hint if source.files.cacert else ''}") from None
+        await _change_link(master, source, wanted)
         if servers.master_of(info) != source.address:
             await servers.require(master, "REPLICAOF", source.address.host, str(source.address.port))
     say(f"{target.name}: {target.master} is copying {source.address}, and accepts no writes")
@@ -117,9 +118,40 @@ async def _link_settings(master: Connection, source: Source, shared: Fields, *, 
     return wanted
 
 
-async def _require_empty(master: Connection, target: Target, source: Source) -> None:
+async def _change_link(master: Connection, source: Source, wanted: Fields) -> None:
+    try:
+        await servers.change_settings(master, wanted)
+    except servers.Refused as error:
+        hint = f"\nThe server must be able to read {listed([*filter(None, source.files)])} on its own host"
+        raise Unusable(f"{error}{hint if source.files.cacert else ''}") from None
+
+
+async def _rehearse(master: Connection, target: Target, source: Source, wanted: Fields) -> None:
+    """Raise what the later steps are known to raise, while the keys still exist."""
+    views = await target.views()
+    unfit = [where for where, report in views.items() if report.empty is None] if views else target.sentinels
+    if unfit:
+        raise Unusable(_would_fail_over(listed([str(where) for where in unfit])))
+    await _require_master(master, target)
+    await servers.require_permitted(master, "REPLICAOF", source.address.host, "no-port")
+    async with open_connection(source.address, source.login) as old:
+        await servers.require_permitted(old, "PSYNC", "?", "-1", "FAILOVER")  # no server has that replication ID
+    found = await servers.read_settings(master, wanted)
+    await _change_link(master, source, wanted)
+    await servers.change_settings(master, found)
+
+
+def _would_fail_over(sentinels: str) -> str:
+    return f"{sentinels} would end the copy with a failover. Check that they run this version of {NAME}"
+
+
+async def _require_master(master: Connection, target: Target) -> None:
     if (await servers.read_info(master)).get("role") != "master":
         raise Unusable(f"{target.master} is not the master now. See: {NAME} status")
+
+
+async def _require_empty(master: Connection, target: Target, source: Source) -> None:
+    await _require_master(master, target)
     if keys := await target.count_keys(master):
         raise Unusable(
             f"{target.name} has {counted(keys, 'key')}, which a copy of {source.address} would erase. "
@@ -206,7 +238,8 @@ async def finish(target: Target, source: Source, *, writers_stopped: bool) -> li
             await _wait_reached(master, last)
             await _check_stopped(old, last, is_fence_set=not writers_stopped)
         except BaseException:
-            await _reopen(source, fenced)
+            for problem in await _reopen(source, fenced):
+                print_error(problem)
             raise
         try:
             warnings += await target.promote(master, shared)
@@ -329,8 +362,12 @@ async def abort(target: Target, source: Source) -> list[str]:
             shown.show(progress(info))
             await trio.sleep(POLL_S)
         if target.is_copying(info):
-            with suppress(Unusable):  # a cutover that was killed has left its fence, but the source may be gone too
-                await _reopen(source, [source.address, *source.replicas(await source.info(), ())])
+            try:  # a cutover that was killed has left its fence
+                warnings += await _reopen(source, [source.address, *source.replicas(await source.info(), ())])
+            except Unusable as error:  # the source may be gone for good, which must not prevent this step
+                warnings.append(
+                    f"{error}\nIf --finish was interrupted, the old servers may still refuse writes. {LIFT}"
+                )
             warnings += await target.promote(master, shared)
             say(f"{target.name} has stopped copying {servers.master_of(info)}. Its keys, if any, are an outdated copy")
         else:
@@ -340,14 +377,15 @@ async def abort(target: Target, source: Source) -> list[str]:
     return warnings
 
 
-async def _reopen(source: Source, addresses: Sequence[Address]) -> None:
-    """Lift the fences, also after Ctrl-C. Each connection has its own deadline."""
+async def _reopen(source: Source, addresses: Sequence[Address]) -> list[str]:
+    """Lift the fences, also after Ctrl-C; returns warnings. Each connection has its own deadline."""
+    warnings = []
     with trio.CancelScope(shield=True):
         for address in addresses:
             try:
                 if await source.lift_fence(address) and address == source.address:
                     print_error(f"{address} accepts writes again")
-            except servers.Refused:
-                pass  # then it has refused the fence too
-            except NoAnswer as error:
-                print_error(f"{address} may still refuse writes: {error.reason.text}. To undo that: {UNDO}")
+            except (NoAnswer, servers.Refused) as error:  # the fence may have been set with another login
+                why = error.reason.text if isinstance(error, NoAnswer) else error
+                warnings.append(f"Cannot check whether {address} still refuses writes: {why}\n{LIFT}")
+    return warnings
