@@ -71,7 +71,7 @@ def status_of_stock(my_id: str, told: Sequence[Told], *, tilt: bool = False) -> 
     report = status(state, observations, NOW_MS)
     # The steps of an outage need our commands.
     masters = (one if not one.reaches_majority else diagnosed(one, None) for one in report.masters)
-    masters = (replace(one, next_step="", next_command="") for one in masters)
+    masters = (replace(one, next_step="", next_command="", empty=None) for one in masters)
     return replace(report, masters=tuple(masters))
 
 

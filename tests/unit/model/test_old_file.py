@@ -336,7 +336,9 @@ def test_the_replicated_hellos_of_the_old_sentinels_are_ignored(peers: int, is_d
         master_port=OLD_SERVICE.port,
         config_epoch=7,
     )
-    kit.hear(i.HelloHeard(hello, Proof.NONE, server=ServerLink(NAME, R1 if is_down else MASTER)))
+    heard_on = R1 if is_down else MASTER
+    kit.info(heard_on, kit.servers[heard_on].info)  # a hello counts only on a server that was identified since
+    kit.hear(i.HelloHeard(hello, Proof.NONE, server=ServerLink(NAME, heard_on)))
     assert (kit.master.address, len(kit.master.peers)) == (MASTER, peers)
 
 
