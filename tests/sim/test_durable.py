@@ -162,7 +162,9 @@ def test_a_partitioned_master_refuses_writes_before_another_is_promoted(down_aft
     assert_recovers(made)
 
 
-def test_a_master_that_refuses_writes_closes_its_dead_links_if_an_election_could_be_missed() -> None:
+def test_a_master_that_refuses_writes_closes_its_dead_links_if_an_election_could_be_missed(monkeypatch) -> None:
+    # A simulated master loses a link as soon as the replica reconnects. A real one does not hear of that here.
+    monkeypatch.setattr("trio_sentinel.model.decide.silent_links.SILENT_MS", 60_000)
     made = deployment(down_after_s=30)
     first, second, third = servers(made)
     with mock.patch.object(FakeServer, "dismiss_replicas", side_effect=first.dismiss_replicas) as dismiss:

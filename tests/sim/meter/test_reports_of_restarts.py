@@ -50,7 +50,7 @@ def test_a_power_failure_of_all_hosts_puts_confirmed_writes_at_risk(
     seed: int, durable: int, with_sentinels: bool
 ) -> None:
     found = reports(after_a_cold_start(seed, power_fails=True, with_sentinels=with_sentinels, durable=durable))
-    assert any(one.summary.startswith("the last second may be missing, including confirmed writes") for one in found)
+    assert any(one.confirmed == "at-risk" and "last second may be missing" in one.summary for one in found)
     assert {(one.verdict, one.bytes) for one in found} == {("unknown", None)}
 
 
