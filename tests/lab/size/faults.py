@@ -40,7 +40,7 @@ class Scene:
 def switchover(scene: Scene) -> None:
     deployment = scene.site.deployment
     if scene.site.setup == STOCK:
-        deployment.ask(scene.master.address, SENTINEL_PORT, "SENTINEL FAILOVER", NAME)
+        scene.site.ask(scene.master, SENTINEL_PORT, "SENTINEL", "FAILOVER", NAME)
     else:
         wait_until(lambda: deployment.operate("switchover", NAME).returncode == 0, "a switchover", pause=1)
     wait_until(lambda: scene.site.info(scene.master)["role"] != "master", "the master has moved", seconds=SETTLE_S)
@@ -64,7 +64,7 @@ def dead_host_during_resync(scene: Scene) -> None:
 
     def is_sending() -> bool:
         info = scene.site.info(scene.master)
-        return info["sync_full"] > syncs and info["rdb_bgsave_in_progress"]
+        return info["sync_full"] != syncs and info["rdb_bgsave_in_progress"] == "1"
 
     wait_until(is_sending, "the replica resynchronises", seconds=SETTLE_S, pause=0.1)
     dead_host(scene)
@@ -99,7 +99,7 @@ FAULTS: dict[Callable[[Scene], None], str] = {
     switchover: "planned switchover",
     crash: "the master crashes, and restarts after 1 s",
     dead_host: "the master's host dies",
-    dead_host_during_resync: "the same, while a replica resynchronises",
+    dead_host_during_resync: "the master's host dies while a replica resynchronises",
     rolling_restart: "the hosts reboot in turn",
     power_failure: f"all hosts lose power for {OFF_S:g} s",
 }

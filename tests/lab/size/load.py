@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import random
-import ssl
 import time
 from collections.abc import Iterator
 from contextlib import closing
@@ -13,8 +12,8 @@ from attrs import define
 
 from tests.lab.harness.connection import Conn
 from tests.lab.harness.generated import NAME
-from tests.lab.harness.processes import Address
 from tests.lab.harness.writer import Client
+from tests.lab.size.site import Site
 
 VALUE_BYTES = 300
 KEYS_PER_MB = 2700
@@ -46,8 +45,7 @@ class Application(Client):
 
     keys: int
     rate: int
-    password: str
-    tls: ssl.SSLContext
+    site: Site
     sizes: dict[int, int]
     """How many commands each pipeline had."""
     _sent_at: float = 0.0
@@ -66,18 +64,11 @@ class Application(Client):
     def _connect(self) -> Conn:
         """It stays with a sentinel until that fails."""
         try:
-            with closing(self._log_in(self.sentinels[0], SENTINEL_TIMEOUT_S)) as sentinel:
+            with closing(self.site.connect(self.sentinels[0], "app", SENTINEL_TIMEOUT_S)) as sentinel:
                 master = sentinel.ask("SENTINEL", "GET-MASTER-ADDR-BY-NAME", NAME)
             if not isinstance(master, list):
                 raise ConnectionError(f"the sentinel names no master: {master}")
         except OSError:
             self.sentinels = [*self.sentinels[1:], self.sentinels[0]]
             raise
-        return self._log_in((master[0], int(master[1])), self.timeout_s)
-
-    def _log_in(self, address: Address, timeout_s: float | None) -> Conn:
-        conn = Conn(address[1], address[0], SENTINEL_TIMEOUT_S)
-        conn.sock.settimeout(timeout_s)
-        conn.sock = self.tls.wrap_socket(conn.sock, server_hostname=address[0])
-        conn.ask("AUTH", "app", self.password)
-        return conn
+        return self.site.connect((master[0], int(master[1])), "app", self.timeout_s)

@@ -9,7 +9,6 @@ from __future__ import annotations
 
 import argparse
 import shutil
-import ssl
 import sys
 import time
 from collections.abc import Callable, Iterator, Sequence
@@ -90,11 +89,10 @@ def _measure(column: Column, dump: Path, options: argparse.Namespace) -> Column:
             retry_s=0.02,
             keys=column.megabytes * load.KEYS_PER_MB,
             rate=options.rate,
-            password=site.deployment.password("app"),
-            tls=ssl.create_default_context(cafile=site.deployment.ca),
+            site=site,
             sizes={},
         )
-        used = site.info(site.wait_settled())["used_memory"]
+        used = int(site.info(site.wait_settled())["used_memory"])
         with Writer(clients=[client]) as writer:
             began = time.monotonic()
             for fault in (one for one in FAULTS if one.__name__ in options.faults):
@@ -119,7 +117,7 @@ def _take(fault: Fault, site: Site, writer: Writer, client: load.Application) ->
     scene.wait_writes()
     writes = writer.writes[first:]
     reads = (word for one in writes for word in ("GET", "u1", one.number))
-    bits = site.deployment.ask(master.address, SERVER_PORT, "BITFIELD_RO", "written", *reads, user="app")
+    bits = site.ask(master, SERVER_PORT, "BITFIELD_RO", "written", *reads, user="app")
     kept_at = [began, *(one.at for one, bit in zip(writes, bits, strict=True) if bit and one.at > began)]
     lost = sum(client.sizes[one.number] for one, bit in zip(writes, bits, strict=True) if not bit)
     return Outcome(downtime_s(kept_at, began), lost, settled_s)

@@ -5,22 +5,27 @@ from __future__ import annotations
 import os
 import re
 import shutil
+import ssl
 import threading
 from collections.abc import Iterator
-from contextlib import contextmanager, suppress
+from contextlib import closing, contextmanager, suppress
 from pathlib import Path
 from typing import Any
 
 from attrs import define
 
+from tests.lab.harness.connection import Conn
 from tests.lab.harness.generated import NAME, Generated, Host, open_generated
 from tests.lab.harness.machines import SENTINEL_PORT, SERVER_PORT
+from tests.lab.harness.processes import Address
 from tests.lab.harness.servers import Flavour
 from tests.lab.harness.waiting import check, wait_until
+from trio_sentinel.wire.fields import fields_of, info_fields
 
 STOCK = "Redis Sentinel"
 SETUPS = (STOCK, "available", "durable")
-SETTLE_S = 600
+SETTLE_S, CONNECT_S = 600, 0.3
+BUSY = ("loading", "aof_rewrite_in_progress", "aof_rewrite_scheduled")
 
 
 @define
@@ -29,6 +34,7 @@ class Site:
 
     deployment: Generated
     setup: str
+    tls: ssl.SSLContext
     memory: int = 0
     disk: int = 0
 
@@ -36,29 +42,44 @@ class Site:
     def hosts(self) -> list[Host]:
         return self.deployment.hosts
 
-    def info(self, host: Host) -> dict[str, Any]:
-        return self.deployment.ask(host.address, SERVER_PORT, "INFO")
+    def connect(self, address: Address, user: str, timeout_s: float | None) -> Conn:
+        """A client library would take CPU time from the servers, for a new TLS context with each connection."""
+        conn = Conn(address[1], address[0], CONNECT_S)
+        conn.sock.settimeout(timeout_s)
+        conn.sock = self.tls.wrap_socket(conn.sock, server_hostname=address[0])
+        conn.ask("AUTH", user, self.deployment.password(user))
+        return conn
+
+    def ask(self, host: Host, port: int, *words: object, user: str = "operator") -> Any:
+        with self.deployment.outside.inside(), closing(self.connect((host.address, port), user, 10)) as conn:
+            reply = conn.ask(*words)
+        check(not isinstance(reply, Exception), f"{host}: {reply}")
+        return reply
+
+    def info(self, host: Host) -> dict[str, str]:
+        return info_fields(self.ask(host, SERVER_PORT, "INFO"))
 
     def wait_settled(self) -> Host:
         """Until the sentinels agree, and both replicas are in sync and have written their files. The master's host."""
 
         def settled() -> Host:
             infos = {host: self.info(host) for host in self.hosts}
-            (master,) = (host for host, info in infos.items() if info["role"] == "master")
+            masters = [host for host, info in infos.items() if info["role"] == "master"]
+            check(len(masters) == 1, f"the masters are {masters}")
+            (master,) = masters
             for host, info in infos.items():
-                check(not info["aof_rewrite_in_progress"] and not info["aof_rewrite_scheduled"], f"{host} rewrites")
+                check({info[name] for name in BUSY} == {"0"}, f"{host} loads or rewrites its file")
                 check(host is master or info["master_link_status"] == "up", f"{host} has no link")
                 check(info["master_replid"] == infos[master]["master_replid"], f"{host} has another master")
-                check(self._view(host) == (master.address, "master", "2", "2"), f"{host}: {self._view(host)}")
+            for host in self.hosts:
+                check((view := self._view(host)) == (master.address, "master", "2", "2"), f"{host}: {view}")
             return master
 
-        errors = (Exception,)  # also those of a server that loads, and of two masters
-        return wait_until(settled, "the deployment has settled", seconds=SETTLE_S, pause=1, errors=errors)
+        return wait_until(settled, "the deployment has settled", seconds=SETTLE_S, pause=1)
 
     def _view(self, host: Host) -> tuple[str, ...]:
-        view = self.deployment.ask(host.address, SENTINEL_PORT, "SENTINEL MASTER", NAME)
-        view = view if isinstance(view, dict) else dict(zip(view[::2], view[1::2], strict=True))
-        return tuple(str(view[name]) for name in ("ip", "flags", "num-slaves", "num-other-sentinels"))
+        view = fields_of(self.ask(host, SENTINEL_PORT, "SENTINEL", "MASTER", NAME))
+        return tuple(view[name] for name in ("ip", "flags", "num-slaves", "num-other-sentinels"))
 
     def sample(self) -> None:
         for host in self.hosts:
@@ -98,7 +119,7 @@ def open_site(directory: Path, flavour: Flavour, setup: str, dump: Path) -> Iter
     """The first host starts as the master, with `dump` as its append-only file. No HAProxy runs."""
     directory.mkdir()
     with open_generated(directory, flavour, f'setup = "{"available" if setup == STOCK else setup}"') as deployment:
-        site, first = Site(deployment, setup), deployment.hosts[0]
+        site, first = Site(deployment, setup, ssl.create_default_context(cafile=deployment.ca)), deployment.hosts[0]
         (files := first.data / "appendonlydir").mkdir()
         shutil.copyfile(dump, files / "appendonly.aof.1.base.rdb")
         (files / "appendonly.aof.manifest").write_text("file appendonly.aof.1.base.rdb seq 1 type b\n")
