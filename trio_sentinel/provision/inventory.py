@@ -105,6 +105,8 @@ def read_inventory(content: bytes, path: str) -> Deployment:
         name = error.key.rpartition(".")[2]
         is_for_servers = name == "server_config" or name not in MasterEntry.__struct_fields__
         hint = f". {SERVER_CONFIG}" if error.key.startswith("masters.") and is_for_servers and not error.hint else ""
+        if error.key in MasterEntry.__struct_fields__:
+            hint = f". Move '{error.key}' into the table [masters.NAME]"
         raise Refused(f"{path}: {error}{hint}") from None
     except Refused as error:
         raise Refused(f"{path}: {error}") from None

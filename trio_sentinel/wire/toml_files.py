@@ -134,6 +134,6 @@ def _explained(error: str, value: Any, kind: Any, key: str) -> Invalid:
         return Invalid(f"'{key}' must be {found[1]}: {value}")
     if found := re.fullmatch(r"Object missing required field `(\w+)`", error):
         return Invalid(f"'{f'{key}.' if key else ''}{found[1]}' is missing")
-    if get_origin(kind) is Literal:
-        return Invalid(f"'{key}' cannot be {value!r}", f"Use one of these values: {', '.join(get_args(kind))}")
+    for choice in (one for one in _choices(kind) if get_origin(one) is Literal):
+        return Invalid(f"'{key}' cannot be {value!r}", f"Use one of these values: {', '.join(get_args(choice))}")
     return Invalid(f"{error} (at '{key}')" if key else error)

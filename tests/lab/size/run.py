@@ -2,7 +2,7 @@
 It prints the time without writes and the lost writes, and then the time, memory and disk that the hosts need.
 
 The run fails if the available set-up is more than 3 s slower than Redis Sentinel, or if a planned operation of either
-set-up loses a write. With the defaults it needs 8 GB of memory, 15 GB of disk in build/size, and about 40 minutes.
+set-up loses a write. With the defaults it needs 8 GB of memory, 15 GB of disk in build/size, and about 50 minutes.
 """
 
 from __future__ import annotations
@@ -100,7 +100,8 @@ def _measure(column: Column, dump: Path, options: argparse.Namespace) -> Column:
                 print(f"  {directory.name}, {fault.__name__}: {outcome!r}", file=sys.stderr, flush=True)
         writing_s = time.monotonic() - began - sum(one.without_writes_s for one in column.outcomes.values())
         column.resources = _resources(column, site, used)
-        column.resources["writes a second"] = f"{sum(map(client.sizes.get, writer.acknowledged)) / writing_s:,.0f}"
+        kept = sum(map(client.sizes.get, writer.acknowledged)) - sum(one.lost for one in column.outcomes.values())
+        print(f"  {directory.name}: {kept / writing_s:,.0f} writes a second", file=sys.stderr, flush=True)
     for host in site.hosts:
         shutil.rmtree(host.data)
     return column

@@ -93,6 +93,8 @@ def test_bad_arguments_write_nothing(init, words: tuple[str, ...], message: str)
         (THREE + "[masters.a]\nservers = ['10.0.0.1', '10.0.0.9']", "10.0.0.9, which is not one of the hosts"),
         (THREE + "[masters.a]\nservers = ['10.0.0.1', '10.0.0.2']", 'set masters.a.setup = "available"'),
         (THREE + "[masters.a]\nsetup = 'available'\ndurable = 1", "contradicts durable = 1"),
+        (THREE + "[masters.a]\nsetup = 'Available'", "Use one of these values: available, durable"),
+        (THREE + "setup = 'available'\n[masters.a]", "Move 'setup' into the table [masters.NAME]"),
         (THREE + "[masters.a]\nsetup = 'durable'\ndurable = 0", "contradicts durable = 0"),
         (THREE + "[masters.a]\nserver_config = ['RequirePass x']", "init manages"),
         (THREE + '[masters.a]\nserver_config = ["save 1 1\\nport 1"]', "must be one line"),
