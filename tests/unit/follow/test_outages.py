@@ -5,7 +5,7 @@ import socket
 import ssl
 import threading
 from collections.abc import Iterator
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack, contextmanager, nullcontext
 from typing import Any
 
 import anyio
@@ -66,13 +66,23 @@ def told(address: tuple[str, int]) -> Told:
 
 
 @contextmanager
-def silent_port(*, accepts: bool) -> Iterator[tuple[str, int]]:
+def silent_port(*, accepts: bool) -> Iterator[socket.socket]:
     """Like a frozen server; or like a dead host, because Linux drops the SYN if the listener's queue is full."""
     with ExitStack() as stack:
         listener = stack.enter_context(socket.create_server(("127.0.0.1", 0), backlog=5 if accepts else 0))
         if not accepts:
             stack.enter_context(socket.create_connection(listener.getsockname()))
-        yield listener.getsockname()
+        yield listener
+
+
+@contextmanager
+def greeted(listener: socket.socket) -> Iterator[None]:
+    """From the first byte of a client. Old versions of anyio leave a socket open if cancelled before that."""
+    listener.settimeout(LIMIT_S)
+    with listener.accept()[0] as connection:
+        connection.settimeout(LIMIT_S)
+        assert connection.recv(1)
+        yield
 
 
 @pytest.mark.parametrize("kind", KINDS)
@@ -100,7 +110,7 @@ def test_the_library_retries_a_write_that_was_refused_for_lack_of_replicas() -> 
 def test_a_connection_attempt_ends_when_the_master_moves(kind: str, step: str) -> None:
     tls = ssl.create_default_context() if step == "TLS" else None
     with silent_port(accepts=step == "TLS") as old, socket.create_server(("127.0.0.1", 0)) as new:
-        target = following(old, tls=tls)
+        target = following(old.getsockname(), tls=tls)
 
         def write() -> None:
             with pytest.raises(BaseException):  # noqa: B017 - the new master only accepts the connection
@@ -108,10 +118,10 @@ def test_a_connection_attempt_ends_when_the_master_moves(kind: str, step: str) -
 
         writer = threading.Thread(target=write, daemon=True)
         writer.start()
-        writer.join(0.2)
-        target.known.tell(told(new.getsockname()))
-        new.settimeout(LIMIT_S)
-        new.accept()[0].close()
-        target.known.close()
+        with greeted(old) if tls else nullcontext():
+            writer.join(0.2)
+            target.known.tell(told(new.getsockname()))
+            with greeted(new):
+                target.known.close()
         writer.join()
     gc.collect()
