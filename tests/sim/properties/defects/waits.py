@@ -36,8 +36,10 @@ def _long_wait_after_each_attempt(patch: Patch) -> None:
 
 
 def _long_wait_after_a_lost_election(patch: Patch) -> None:
-    """Whoever lost an election that another may have won waits for twice `failover-timeout`."""
+    """Whoever lost an election that another may have won waits for twice `failover-timeout`. All candidates start
+    together, because taking turns makes a split vote too rare for a short search."""
     soon = candidacy.after_lost_election_ms
+    patch.setattr(candidacy, "stand_delay_ms", lambda s, master: 0)
 
     def planted(s: Situation, master: Master, running: Any, votes: int, most_votes: int) -> int:
         again_ms = soon(s, master, running, votes, most_votes)
@@ -131,8 +133,8 @@ DEFECTS: dict[str, Defect] = {
     "a long wait after a lost election": Defect(
         _long_wait_after_a_lost_election,
         ("29", "35"),
-        (("kill server", 5), ("crash sentinel", 5)),
-        (*LASTING, ("lasting", 1.0), ("save_ms", (1, 950))),  # saves of unpredictable length split the vote
+        (("kill server", 5), ("crash sentinel", 2)),  # the vote of one dead sentinel stays unknown
+        (*LASTING, ("lasting", 1.0), ("save_ms", (1, 950)), ("replicas", 4), ("pause_ms", 100), ("faults_ms", 350)),
     ),
     "the last replica is refused for ever": Defect(
         _last_replica_is_refused,
