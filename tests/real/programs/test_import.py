@@ -16,6 +16,7 @@ from tests.lab.harness.servers import DataServer
 from trio_sentinel.cli import main
 from trio_sentinel.cli.importing import source as old_master
 from trio_sentinel.cli.importing import steps
+from trio_sentinel.cli.importing.target import Target
 
 pytestmark = pytest.mark.real
 
@@ -121,6 +122,26 @@ def test_each_refusal_leaves_the_old_master_writable(
     lab.wait_until(lambda: master.role == "master", "the master is one again")
     assert master.ask("CONFIG", "GET", "replica-announce-port") == replica.ask("CONFIG", "GET", "replica-announce-port")
     refused("has 1 key")
+
+
+def test_without_a_fence_nothing_is_claimed_of_later_writes(
+    lab: Lab, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    old = lab.server()
+    master, _, sentinel = deployment(lab)
+    old.ask("SET", "early", "1")
+    assert run(old, sentinel) == 0
+
+    async def write_late(target: Target) -> list[str]:
+        old.ask("SET", "late", "1")
+        return await wait_writable(target)
+
+    wait_writable = steps._wait_writable
+    monkeypatch.setattr(steps, "_wait_writable", write_late)
+    assert run(old, sentinel, "--finish", "--writers-stopped") == 1
+    said = capsys.readouterr().out
+    assert "has accepted a write" in said and "every write" not in said
+    assert master.client.keys() == ["early"]
 
 
 def test_replace_deletes_nothing_if_it_must_refuse(lab: Lab, capsys: pytest.CaptureFixture[str]) -> None:

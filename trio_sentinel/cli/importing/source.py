@@ -15,7 +15,7 @@ from msgspec.structs import replace
 from trio_sentinel.cli.importing import servers
 from trio_sentinel.client.access import Access, Unusable
 from trio_sentinel.client.connection import WRONG_LOGIN, Connection, NoAnswer, open_connection
-from trio_sentinel.model.records.profile import read_profile
+from trio_sentinel.model.records.profile import Version, read_profile
 from trio_sentinel.model.servers.durable.fence import REQUIRED
 from trio_sentinel.model.values import Address
 from trio_sentinel.wire.fields import Fields, number
@@ -80,7 +80,7 @@ class Source:
     async def check_copy_to(self, master: Fields) -> None:
         """Raises Unusable if the server with this INFO is known to be unable to copy it."""
         info = await self.info()
-        old, new = (read_profile(_as_text(one)).version for one in (info, master))
+        old, new = _version_of(info), _version_of(master)
         if old and new and old.is_redis_family and new.is_redis_family and not new.can_follow(old):
             raise Unusable(f"The new master runs {new}, which cannot replicate from {old}. Install at least {old}")
         if 0 < number(master, "maxmemory") < number(info, "used_memory_dataset"):
@@ -93,7 +93,7 @@ class Source:
 
     def check_fence(self, info: Fields) -> None:
         """Raises Unusable if a server with this INFO is known to acknowledge writes while it is fenced."""
-        version = read_profile(_as_text(info)).version
+        version = _version_of(info)
         if version and version.is_redis_family and (*version.release, version.patch) < FENCES_SCRIPTS:
             raise Unusable(
                 f"{self.address} runs {version}, which cannot be made to refuse the writes of Lua scripts. "
@@ -140,5 +140,6 @@ def changes(info: Fields) -> tuple[str | None, ...]:
     return tuple(map(info.get, ("run_id", "rdb_last_save_time", "rdb_changes_since_last_save")))
 
 
-def _as_text(info: Fields) -> bytes:
-    return "".join(f"\r\n{name}:{value}" for name, value in info.items()).encode(errors="replace") + b"\r\n"
+def _version_of(info: Fields) -> Version | None:
+    lines = (f"\n{name}:{value}\r" for name, value in info.items() if name.endswith("_version"))
+    return read_profile("".join(lines).encode(errors="replace")).version

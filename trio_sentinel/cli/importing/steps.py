@@ -1,6 +1,7 @@
 """The three steps of an import. Each returns its warnings, and raises Unusable or NoAnswer if it fails.
 
 At no time do both masters accept writes, and the old one is writable again if the cutover fails before the promotion.
+``--timeout`` raises the time limits for the copy and for catching up.
 """
 
 from __future__ import annotations
@@ -36,6 +37,7 @@ MAX_SNAPSHOTS: Final = 3
 SENTINELS_S: Final = 60.0
 """Sentinels need up to 35 s to record that a master has become empty."""
 CATCH_UP_S: Final = 10.0
+"""Writes stay refused for at most this long while the new master catches up."""
 QUIET_S: Final = 3.0
 """Without a fence, the old master must have no write for this long."""
 UNDO: Final = f"subtract {FENCE} from min-replicas-to-write on the old servers, with CONFIG SET"
@@ -175,9 +177,10 @@ async def _wait_sentinels(target: Target, condition: Callable[[MasterReport], bo
 
 async def _wait_copied(target: Target, source: Source) -> Mapping[Address, Fields]:
     """Wait until the master has the source's stream, and its replicas and files have its data. Returns their INFOs."""
-    shown, alive_at, first = _Progress(), trio.current_time(), await source.info(timeout_s=STALLED_S)
+    limit_s = max(STALLED_S, source.login.timeout_s)
+    shown, alive_at, first = _Progress(), trio.current_time(), await source.info(timeout_s=limit_s)
     while True:
-        old, infos = await source.info(timeout_s=STALLED_S), await target.infos()  # a large fork blocks it for seconds
+        old, infos = await source.info(timeout_s=limit_s), await target.infos()  # a large fork blocks it for seconds
         info, text = infos.get(target.master, {}), ""
         if info and not target.is_copying(info):
             raise Unusable(_interrupted(target))
@@ -195,7 +198,7 @@ async def _wait_copied(target: Target, source: Source) -> Mapping[Address, Field
         if text:
             alive_at = trio.current_time()
             shown.show(text)
-        elif trio.current_time() - alive_at > STALLED_S:
+        elif trio.current_time() - alive_at > limit_s:
             raise Unusable(
                 f"{target.master} does not receive the replication stream of {source.address}. Its log has the "
                 "reason. It must reach that address, trust its certificate, and be permitted PSYNC"
@@ -223,7 +226,7 @@ async def finish(target: Target, source: Source, *, writers_stopped: bool) -> li
     if not target.is_copying(await servers.fetch_info(target.master, target.login)):
         raise Unusable(_interrupted(target))
     _check_data(await _wait_copied(target, source))
-    shared, before = await target.shared_settings(), await source.info()
+    shared, before, warnings = await target.shared_settings(), await source.info(), list[str]()
     if not writers_stopped:
         source.check_fence(before)
     fenced = [] if writers_stopped else [source.address, *source.replicas(before, (target.master, *target.replicas))]
@@ -231,11 +234,14 @@ async def finish(target: Target, source: Source, *, writers_stopped: bool) -> li
         open_connection(target.master, target.login, endless=True) as master,
         open_connection(source.address, source.login, endless=True) as old,
     ):
-        await _wait_reached(master, before)  # writes are refused only for as long as the last ones need
+        await _wait_reached(master, source, before)  # writes are refused only for as long as the last ones need
         try:
-            warnings = await (_wait_quiet(old) if writers_stopped else _stop_writes(old, source, fenced[1:], before))
+            if writers_stopped:
+                await _require_quiet(old)
+            else:
+                warnings += await _stop_writes(old, source, fenced[1:], before)
             last = await servers.read_info(old)
-            await _wait_reached(master, last)
+            await _wait_reached(master, source, last)
             await _check_stopped(old, last, is_fence_set=not writers_stopped)
         except BaseException:
             for problem in await _reopen(source, fenced):
@@ -258,10 +264,11 @@ async def finish(target: Target, source: Source, *, writers_stopped: bool) -> li
         with suppress(NoAnswer, servers.Refused):  # the operator may have stopped it by now
             if writers_stopped and changes(await servers.read_info(old)) != changes(last):
                 warnings.append(f"{source.address} has accepted a write or saved since. New writes were not copied")
-    say(f"{target.name} has every write. Move the clients now.")
-    if writers_stopped:
+    if writers_stopped:  # without a fence, nothing is known of the time after the comparison
+        say(f"{target.name} has the writes up to that offset. Move the clients now.")
         say(f"{source.address} still accepts writes, and they are not copied.")
     else:
+        say(f"{target.name} has every write. Move the clients now.")
         say(f"{source.address} refuses writes until it restarts. Shut it down, after its sentinels.")
     return [*warnings, *await target.repair(shared)]
 
@@ -297,17 +304,17 @@ async def _stop_writes(old: Connection, source: Source, replicas: Sequence[Addre
     return [*filter(None, warnings)]
 
 
-async def _wait_quiet(old: Connection) -> list[str]:
+async def _require_quiet(old: Connection) -> None:
     before = changes(await servers.read_info(old))
     await trio.sleep(QUIET_S)
     if None in before or changes(await servers.read_info(old)) != before:
         raise Unusable(f"{old.where} is not known to have had no writes for {QUIET_S:g} s. Stop its clients, and retry")
-    return []
 
 
-async def _wait_reached(master: Connection, old: Fields) -> None:
+async def _wait_reached(master: Connection, source: Source, old: Fields) -> None:
     """Wait until the master has applied everything that the old one had at this INFO."""
-    deadline, offset = trio.current_time() + CATCH_UP_S, number(old, "master_repl_offset")
+    limit_s = max(CATCH_UP_S, source.login.timeout_s)
+    deadline, offset = trio.current_time() + limit_s, number(old, "master_repl_offset")
     while True:
         info = await servers.read_info(master)
         reached = number(info, "slave_repl_offset", -1)
@@ -315,8 +322,9 @@ async def _wait_reached(master: Connection, old: Fields) -> None:
             return
         if trio.current_time() > deadline:
             raise Unusable(
-                f"The new master has not caught up within {CATCH_UP_S:g} s: it is at {info.get('master_replid')} "
-                f"offset {reached}, and the old one at {old.get('master_replid')} offset {offset}"
+                f"The new master has not caught up within {limit_s:g} s: it is at {info.get('master_replid')} "
+                f"offset {reached}, and the old one at {old.get('master_replid')} offset {offset}. "
+                "To wait longer, raise --timeout"
             )
         await trio.sleep(EAGER_S)
 
