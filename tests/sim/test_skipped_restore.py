@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from tests.sim.test_durable import report, servers
+from tests.sim.test_durable import override, report, servers
+from trio_sentinel.model.records.override_kinds import Pause
 from trio_sentinel.model.servers.data.restores import NotRestored
 from trio_sentinel.sim import Deployment
 
@@ -15,6 +16,10 @@ def test_it_is_reported_until_serve_withdraws_its_note() -> None:
     replica.template = f"{{title}} {NotRestored.REPLICA.note}"
     made.advance(25)
     assert [one.code for one in report(made).problems] == ["not-restored"]
+    override(made, Pause(master=made.name))
+    made.advance(1)
+    found = report(made).diagnosis
+    assert (found.cause.code, [one.code for one in found.details]) == ("not-restored", ["paused"])
     replica.template = "{title}"
     made.advance(12)
     assert not report(made).problems

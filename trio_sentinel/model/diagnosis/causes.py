@@ -98,6 +98,9 @@ def first_cause(of_master: Sequence[Reason], replicas: Sequence[Reason], sentine
     that says what to do."""
     replicas = sorted(replicas, key=lambda one: (one.code in ON_PURPOSE, not one.hint))
     sentinels = sorted(sentinels, key=lambda one: not one.hint)
+    if any(one.code == Code.NOT_RESTORED.code for one in of_master):
+        # The step for a pause is to resume, but the restore that it was made for has to be repeated first.
+        of_master = [one for one in of_master if one.code != Code.PAUSED.code]
     roots = (one for wanted in (LIMITS, ROOTS) for one in of_master if one.code in wanted)
     unwanted = (one for one in (*replicas, *sentinels) if one.code not in ON_PURPOSE)
     found = next(iter([*roots, *sorted(of_master, key=lambda one: not one.hint), *unwanted]), None)
