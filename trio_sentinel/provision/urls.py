@@ -43,7 +43,7 @@ FOLLOW_URL='sentinels://{login}@{sentinels}/{master.name}?{follow}'
 # Through HAProxy at {proxy}, for redis-py and what is built on it.
 {warning}HAPROXY_URL='{write}?{verify}'
 HAPROXY_READ_URL='{read}?{verify}'
-# RQ exits if its connection is closed during a job. With this option, redis-py sends the command once more.
+# RQ exits if its connection is closed during a job. With this option, redis-py 6 or later sends the command again.
 HAPROXY_RQ_URL='{write}?{verify}&retry_on_timeout=yes'
 # For libraries that take the CA certificate as an option of their own.
 HAPROXY_BARE_URL='{write}'
