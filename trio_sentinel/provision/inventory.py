@@ -13,7 +13,7 @@ from msgspec import Meta, Struct
 from trio_sentinel.haproxy import CHECK_PORT, HTTP_PORT
 from trio_sentinel.model.reasons.hosts import fault_of
 from trio_sentinel.model.values import Address, canonical_ip, is_loopback
-from trio_sentinel.provision import permissions
+from trio_sentinel.provision import permissions, sizing
 from trio_sentinel.provision.deployment import Deployment, Group, Master, Refused, Setup
 from trio_sentinel.wire.conf.extras import Notify, unusable_urls
 from trio_sentinel.wire.lexer import Unbalanced, split_line
@@ -237,8 +237,7 @@ def _master(name: str, entry: MasterEntry, hosts: Sequence[str]) -> Master:
         raise Refused(f"{key}.servers needs at least two hosts: a master and a replica")
     durable = _confirmations(name, entry, len(servers))
     for line in entry.server_config:
-        if (directive := _first_word(line, f"{key}.server_config")) and MANAGED.fullmatch(directive):
-            raise Refused(f"Remove '{directive}' from {key}.server_config: init manages that setting")
+        _check_setting(line, f"{key}.server_config")
     for user, rules in entry.users.items():
         _check_user(user, rules, f"{key}.users")
     write_port = entry.write_port or entry.port + WRITE_PORT_OFFSET
@@ -273,14 +272,18 @@ def _confirmations(name: str, entry: MasterEntry, servers: int) -> int:
     return durable
 
 
-def _first_word(line: str, key: str) -> str:
+def _check_setting(line: str, key: str) -> None:
     try:
         words = split_line(line.encode()) if line.isprintable() else None
     except Unbalanced:
         words = None
     if words is None:
         raise Refused(f"Each item of {key} must be one line with balanced quotes, unlike {line!r}")
-    return words[0].decode(errors="replace").lower() if words else ""
+    directive, _, value = b" ".join(words).decode(errors="replace").lower().partition(" ")
+    if MANAGED.fullmatch(directive):
+        raise Refused(f"Remove '{directive}' from {key}: init manages that setting")
+    if directive == "maxmemory" and sizing.memory_bytes(value) is None:  # other settings are derived from it
+        raise Refused(f"In {key}, maxmemory needs a whole number and a unit, such as 1536mb or 2gb, unlike {line!r}")
 
 
 def _check_user(user: str, rules: str, key: str) -> None:

@@ -12,8 +12,8 @@ from typing import Final
 from trio_sentinel.wire.lexer import split_line
 
 MB: Final = 2**20
-STEPS: Final = tuple(2**power * MB for power in range(6, 18))
-"""A memory limit is rounded down to one of these, from 64 MB to 128 GB."""
+STEPS: Final = tuple(2**power * MB for power in range(3, 18))
+"""A memory limit is rounded down to one of these, from 8 MB to 128 GB."""
 ASSUMED_LIMIT: Final = 2048 * MB
 """For a server without a memory limit."""
 
@@ -23,12 +23,17 @@ WITH_APPEND_ONLY_FILE: Final = ("save 3600 1", "shutdown-on-sigterm nosave")
 _UNITS: Final = {"": 1, "b": 1, "k": 10**3, "kb": 2**10, "m": 10**6, "mb": 2**20, "g": 10**9, "gb": 2**30}
 
 
+def memory_bytes(text: str) -> int | None:
+    """A size such as ``2gb``; None if a server would reject it."""
+    found = re.fullmatch(r"([0-9]{1,20})([a-z]*)", text.lower())
+    return int(found[1]) * _UNITS[found[2]] if found and found[2] in _UNITS else None
+
+
 def defaults_for(configuration: Iterable[str]) -> list[str]:
     """The lines to put before the user's own `configuration`, for a server that has an append-only file by default."""
     split = (split_line(line.lower().encode()) for line in configuration)
     given = {words[0]: b" ".join(words[1:]).decode(errors="replace") for words in split if words}
-    found = re.fullmatch(r"([0-9]{1,20})([a-z]*)", given.get(b"maxmemory", ""))
-    lines = replication_settings(int(found[1]) * _UNITS.get(found[2], 0) if found else None)
+    lines = replication_settings(memory_bytes(given.get(b"maxmemory", "")))
     # An included file may turn the append-only file off, and then the dump at a stop is all that there is.
     if given.keys().isdisjoint((b"save", b"include")) and given.get(b"appendonly", "yes") == "yes":
         lines += WITH_APPEND_ONLY_FILE

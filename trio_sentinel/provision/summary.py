@@ -12,6 +12,7 @@ from trio_sentinel.model.values import Address
 from trio_sentinel.provision import config_files, manifest, release, urls, vault
 from trio_sentinel.provision.contents import CA_CERTIFICATE, PASSWORDS, host_folder
 from trio_sentinel.provision.deployment import Group, Master, Setup
+from trio_sentinel.provision.inventory import confirmations_for
 from trio_sentinel.provision.permissions import APP
 from trio_sentinel.provision.workspace import VAULT, Plan
 from trio_sentinel.terminal import Screen, counted
@@ -23,8 +24,8 @@ SHORT_NAMES: Final = {
 }
 SETUPS: Final[Mapping[Setup, str]] = {
     "available": (
-        "The master never refuses a write for lack of replicas. The cost: a failover can lose the last writes, and a "
-        "partition those of several seconds."
+        "The master accepts writes without replicas, unless you set min-replicas-to-write. The cost: a failover can "
+        "lose the last writes, and a partition those of several seconds."
     ),
     "durable": (
         "A write that WAIT has confirmed survives a failover; other writes are not protected. The cost: a master "
@@ -123,7 +124,7 @@ def _changes(plan: Plan, changed: Sequence[str]) -> Iterator[tuple[str, str]]:
         yield VAULT, "all secrets and the CA's key: back it up"
         return
     for master in plan.deployment.masters:
-        yield f"set-up of {master.name}", f"durable, with WAIT {master.durable}" if master.durable else master.setup
+        yield f"set-up of {master.name}", _setup(master)
     for name in sorted(plan.before.masters.keys() - plan.vault.masters.keys()):
         yield (
             f"master {name}",
@@ -134,6 +135,15 @@ def _changes(plan: Plan, changed: Sequence[str]) -> Iterator[tuple[str, str]]:
             yield path, "changed" if path in plan.before.files else "new"
     retired = [name for name in plan.before.rotating if name not in plan.vault.rotating]
     yield VAULT, f"retired the old secret of {', '.join(retired)}" if retired else "all other secrets are kept"
+
+
+def _setup(master: Master) -> str:
+    if not master.durable:
+        return master.setup
+    text, usual = f"durable, with WAIT {master.durable}", confirmations_for("durable", len(master.servers))
+    if master.durable < usual:
+        text += f". To survive the loss of {usual} servers, make clients send WAIT {usual}, then set durable = {usual}"
+    return text
 
 
 def _suggest_choice(screen: Screen, plan: Plan) -> None:

@@ -155,7 +155,8 @@ def _deployment(
     if content != simple_inventory(name, known.hosts, stated):  # rewriting it would lose the edits
         if has_hosts and has_setup:
             return known, None
-        edit = f'Write setup = "{setup}" in each table [masters.NAME]' if has_hosts else "Change the hosts there"
+        choose = f'Write setup = "{setup}" in each table [masters.NAME], in place of any line with durable'
+        edit = choose if has_hosts else "Change the hosts there"
         raise Refused(
             f"{inventory} was edited, so init does not rewrite it. {edit}, and run:\ntrio-sentinel init {inventory}"
         )

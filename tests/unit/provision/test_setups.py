@@ -64,6 +64,12 @@ def test_an_inventory_without_a_setup_stays_as_it_is_until_one_is_chosen(init) -
     assert (confirmations(), stated()) == (1, "durable")  # its applications send WAIT 1
 
 
+def test_a_fifth_host_keeps_w_and_says_how_to_raise_it(init) -> None:
+    init("shop", *THREE, "--setup", "durable")
+    assert "then set durable = 2" in init("shop", *FIVE)[1]
+    assert confirmations() == 1
+
+
 def test_the_option_changes_the_setup_unless_the_inventory_was_edited(init) -> None:
     init("shop", *FIVE, "--setup", "available")
     assert "set-up of shop durable, with WAIT 2" in init("shop", "--setup", "durable")[1]
@@ -80,6 +86,7 @@ def test_the_option_changes_the_setup_unless_the_inventory_was_edited(init) -> N
     [
         ([], 64, 1024),
         (["maxmemory 0"], 64, 1024),
+        (["maxmemory 10mb"], 1, 256),
         (["maxmemory 100mb"], 8, 256),
         (["maxmemory 1gb"], 64, 512),
         (["maxmemory 1gb", 'MaxMemory "16GB"'], 512, 8192),
@@ -90,6 +97,13 @@ def test_the_option_changes_the_setup_unless_the_inventory_was_edited(init) -> N
 def test_buffers_follow_the_memory_limit(lines, backlog, buffer) -> None:
     expected = {f"repl-backlog-size {backlog}mb", f"client-output-buffer-limit replica {buffer}mb 0 0"}
     assert expected <= set(sizing.defaults_for(lines))
+
+
+@pytest.mark.parametrize("size", ["2gib", "1.5gb", "2 gb", "-1", ""])
+def test_a_memory_limit_that_the_servers_reject_is_refused(init, size: str) -> None:
+    Path("shop.toml").write_text(f'{OF_0_2_0}server_config = ["MaxMemory {size}"]\n')
+    status, output = init("shop")
+    assert (status, "such as 1536mb" in output, Path("shop").exists()) == (1, True, False)
 
 
 @pytest.mark.parametrize("line", ["save 60 1", 'save ""', "include /etc/more.conf", "appendonly no", "AppendOnly 'No'"])
