@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-import json
+import re
 from pathlib import Path
 
 from tests.lab.harness.servers import Flavour
@@ -11,7 +11,8 @@ from tests.lab.systemd.application import MASTER
 from tests.lab.systemd.containers import Container
 from tests.lab.systemd.guide import blocks
 from tests.lab.systemd.site import SERVER_UNIT, SETTLE_S, Site, expect
-from trio_sentinel.adapters.system import VERSION
+from trio_sentinel.provision.manifest import RELEASES
+from trio_sentinel.provision.units import SENTINEL_UNIT
 
 CONF = f"etc/trio-sentinel/servers/{MASTER}/server.conf"
 MB = 2**20
@@ -211,6 +212,7 @@ def roll_back(site: Site) -> None:
 def _change_version(site: Site, commit: str | None) -> None:
     """As in docs/upgrades.md."""
     before = site.identities(), site.user.read("shop/passwords/shop/app"), site.user.read("shop/ca.crt")
+    earlier = _running_releases(site.hosts[0])
     site.user.check_out(commit)
     site.user.type("pip install ~/trio-sentinel'[init]' && trio-sentinel init shop")
     site.apply()
@@ -219,8 +221,15 @@ def _change_version(site: Site, commit: str | None) -> None:
     site.wait_ok()
     site.wait_setup()
     for host in site.hosts:
-        running = json.loads(host.run("trio-sentinel status --json").stdout)["sentinel"]["version"]
-        expect((running == VERSION) == (commit is None), f"{host.machine} runs {running}")
+        wanted = host.check(f"sed -n 's/^release=//p' /root/{host.address}/install.sh").strip()
+        running = _running_releases(host)
+        expect(running == {wanted} != earlier, f"{host.machine} runs {running} after {earlier}, and not {wanted}")
+
+
+def _running_releases(host: Container) -> set[str]:
+    """The folders from which the sentinel and `serve` have loaded code. Two commits can have the same version."""
+    maps = (f"cat /proc/$(systemctl show --value -p MainPID {unit})/maps" for unit in (SENTINEL_UNIT, SERVER_UNIT))
+    return set(re.findall(f"{RELEASES}/[^/]+", host.check("; ".join(maps))))
 
 
 def uninstall(site: Site) -> None:
