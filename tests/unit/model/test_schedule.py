@@ -111,6 +111,23 @@ def test_young_connection_is_not_closed_although_nothing_is_answered() -> None:
     assert [c for c in kit.wait(1001).all(fx.CloseLink) if c.channel is Channel.COMMAND]
 
 
+def test_young_connection_is_replaced_once_before_the_master_is_marked_as_down() -> None:
+    """After a partition of four seconds, the reply over the old one comes after six."""
+    kit = given(down_after_ms=5000)
+    kit.silence(MASTER)
+    observed = kit.engine.observations.servers[NAME, MASTER]
+    kit.wait(1500)
+    since_ms = observed.ping_since_ms
+    assert not kit.wait_until(since_ms + 4499).has(fx.CloseLink)
+    assert kit.wait(1).has(fx.CloseLink)
+    assert not kit.wait_until(since_ms + 5000).has(e.WentDown)
+    assert kit.wait(1).has(e.WentDown)
+    opened_ms = observed.command.wanted_at_ms
+    commands = [c for c in kit.wait_until(opened_ms + 15_000).all(fx.CloseLink) if c.channel is Channel.COMMAND]
+    assert not commands
+    assert [c for c in kit.wait(1001).all(fx.CloseLink) if c.channel is Channel.COMMAND]
+
+
 def test_connection_that_answers_anything_at_all_is_kept() -> None:
     kit = given(down_after_ms=20_000)
     kit.servers[R1].pong = "NOAUTH Authentication required."

@@ -29,8 +29,12 @@ counts as down without ``down-after-milliseconds``, and a failover confirms the 
 
 
 ANSWER_MS = 500
-"""A process has this long to answer the first PING over a new connection, or a quarter of ``down-after-milliseconds``
-if that is less. Otherwise an instance that could not be retried in time would be marked as down."""
+
+
+def answer_ms(down_after_ms: Millis) -> Millis:
+    """How long a process has to answer the first PING over a new connection. Otherwise an instance that could not be
+    retried in time would be marked as down."""
+    return min(ANSWER_MS, down_after_ms // 4)
 
 
 def silent_due_ms(observed: LinkObservation, down_after_ms: Millis) -> Millis:
@@ -51,7 +55,7 @@ def _had_its_chance_ms(observed: LinkObservation, down_after_ms: Millis) -> Mill
     if not observed.had_turn:
         return NEVER_MS
     tried_at_ms = command.opened_at_ms if command.open else command.wanted_at_ms if command.opening else None
-    return 0 if tried_at_ms is None else tried_at_ms + min(ANSWER_MS, down_after_ms // 4) + 1
+    return 0 if tried_at_ms is None else tried_at_ms + answer_ms(down_after_ms) + 1
 
 
 def _silent(s: Situation, observed: LinkObservation, down_after_ms: Millis, *, was_down: bool) -> bool:

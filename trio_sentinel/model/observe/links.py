@@ -6,6 +6,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from trio_sentinel.model import inputs as i
+from trio_sentinel.model.decide import liveness
 from trio_sentinel.model.effects import (
     CloseLink,
     Effect,
@@ -230,12 +231,30 @@ def close_silent_command(
     if since_ms is None or connection.wanted_at_ms is None or not (connection.open or connection.opening):
         return NEVER_MS
     half_ms, minimum_ms = down_after_ms // 2, s.state.timing.min_link_reconnect_period_ms
-    due_ms = 1 + max(connection.wanted_at_ms + minimum_ms, since_ms + half_ms, observed.last_pong_at_ms + half_ms)
+    old_at_ms = min(connection.wanted_at_ms + minimum_ms, _last_try_ms(s, observed, since_ms, down_after_ms))
+    due_ms = 1 + max(old_at_ms, since_ms + half_ms, observed.last_pong_at_ms + half_ms)
     if s.now_ms < due_ms or s.now_ms < (due_ms := _kept_until_ms(observed, since_ms, down_after_ms)):
         return due_ms
     observed.lose(Channel.COMMAND, s.now_ms)
     effects.append(CloseLink(observed.link, Channel.COMMAND, "no reply to PING"))
     return NEVER_MS
+
+
+def _last_try_ms(
+    s: Situation, observed: ServerObservation | PeerObservation, since_ms: Millis, down_after_ms: Millis
+) -> Millis:
+    """When even a young connection is replaced, in time for one answer before a master is marked as down. After packet
+    loss, TCP's backoff delays the reply for seconds although the network is back.
+
+    Only a master's silence starts a failover. Other connections, and all during a failover, carry votes and changes of
+    role: on slow disks their replies need the minimum age to arrive."""
+    if not isinstance(observed, ServerObservation) or not observed.is_configured_master:
+        return NEVER_MS
+    connection, down_at_ms = observed.command, since_ms + down_after_ms
+    has_worked = connection.open and observed.last_pong_at_ms >= (connection.opened_at_ms or 0)
+    if not has_worked or s.now_ms > down_at_ms or s.state.masters[observed.master].failover is not None:
+        return NEVER_MS
+    return down_at_ms - liveness.answer_ms(down_after_ms) - 1
 
 
 def _kept_until_ms(observed: ServerObservation | PeerObservation, since_ms: Millis, down_after_ms: Millis) -> Millis:
