@@ -402,7 +402,7 @@ def other_values(shop: Release) -> None:
         "persistence.size=9Gi": "--cascade=orphan",
         "persistence.enabled=false": "cannot be changed in place",
         "configuration=dir /elsewhere": "The directive dir",
-        "stopped=true,replicas=2": "newest data",
+        "stopped=true,replicas=2,setup=available": "newest data",
     }.items():
         shop.expect_refusal(values, saying=text)
     shop.upgrade("persistence.size=8192Mi")  # the same size
