@@ -22,6 +22,7 @@ LOOKUP: Final = re.compile(r"lookup \S+ (\S+) \S+ (\([^()]*\)|[^\s)]+)")
 FAKE: Final = '{{ define "fake" }}{{ dig (first .) (last .) dict (b64dec "%s" | fromJson) | toJson }}{{ end }}'
 OLD: Final = "auth.password=old"
 BOTH: Final = f"{OLD},auth.additionalPassword=new"
+FIVE: Final = f"{OLD},replicas=5,setup=durable"
 TLS: Final = "tls.enabled=true,tls.existingSecret=certificates"
 
 
@@ -30,8 +31,8 @@ def documents_of(values: str) -> list[dict[str, Any]]:
     return rendered("--set", values)
 
 
-def cluster(values: str, *, ready: int = 3, updated: int = 3) -> dict[str, Any]:
-    """The objects of a release with three servers, by kind and name."""
+def cluster(values: str, *, ready: int = 3, updated: int = 3, master: int | None = 0) -> dict[str, Any]:
+    """The objects of a release, by kind and name."""
     found: dict[str, Any] = {"StatefulSet": {"": {"items": []}}}
     for one in documents_of(values):
         if one["kind"] == "StatefulSet":
@@ -39,6 +40,8 @@ def cluster(values: str, *, ready: int = 3, updated: int = 3) -> dict[str, Any]:
             found["StatefulSet"][""]["items"].append(one | {"status": status if one["spec"]["replicas"] else {}})
         else:
             found.setdefault(one["kind"], {})[one["metadata"]["name"]] = one
+    if master is not None:
+        found["EndpointSlice"] = {"shop-master": {"endpoints": [{"targetRef": {"name": f"shop-server-{master}"}}]}}
     is_ready = {"metadata": {}, "status": {"conditions": [{"type": "Ready", "status": "True"}]}}
     return found | {"Pod": {f"shop-server-{number}": is_ready for number in range(ready)}}
 
@@ -64,6 +67,13 @@ def upgrade(objects: dict[str, Any], values: str, directory: Path) -> tuple[int,
         (OLD, {"ready": 1}, f"{OLD},replicas=2", "Too few of the servers"),
         (OLD, {}, f"{OLD},replicas=1", "Turn it off first"),
         (OLD, {}, f"{OLD},replicas=2", None),
+        (FIVE, {"master": 4}, f"{FIVE},replicas=3", "switchover mymaster --to shop-server-0.shop-server.default."),
+        (FIVE, {"master": None}, f"{FIVE},replicas=3", "Move the master first"),
+        (FIVE, {"master": 2}, f"{FIVE},replicas=3", None),
+        (FIVE, {"master": 4}, f"{FIVE},replicas=4", None),
+        (FIVE, {"master": 4}, f"{OLD},replicas=3,setup=available", None),
+        (f"{FIVE},replicas=7", {"master": 6}, FIVE, None),
+        (f"{OLD},replicas=5", {"master": 3}, f"{OLD},replicas=3", "Move the master first"),
         (OLD, {"ready": 2}, f"{OLD},replicas=4,durability.confirmations=2", "Add the servers first"),
         (OLD, {}, f"{OLD},replicas=5,setup=durable", "WAIT 1 would no longer protect"),
         (OLD, {}, f"{OLD},replicas=5,setup=durable,durability.confirmations=2", None),
@@ -74,7 +84,7 @@ def upgrade(objects: dict[str, Any], values: str, directory: Path) -> tuple[int,
     ],
 )
 def test_an_upgrade_is_safe_or_refused(
-    before: str, state: dict[str, int], after: str, refusal: str | None, tmp_path: Path
+    before: str, state: dict[str, Any], after: str, refusal: str | None, tmp_path: Path
 ) -> None:
     status, output = upgrade(cluster(before, **state), after, tmp_path)
     assert (status == 0) if refusal is None else (status != 0 and refusal in output), output

@@ -176,6 +176,12 @@ def scale_down(shop: Release) -> None:
     shop.install("replicas=5,sentinel.replicas=5")
     shop.expect_fence(2 if shop.setup == "durable" else 0)
     shop.move_to(4)
+    if shop.setup == "durable":
+        shop.expect_refusal("replicas=3,sentinel.replicas=3", saying="Move the master first")
+        with shop.writing("removing the master"):
+            shop.change("replicas=4,sentinel.replicas=3")
+        shop.expect_fence(1)
+        shop.move_to(3)
     with shop.writing("scaling"):
         shop.change("replicas=3,sentinel.replicas=3")
     shop.expect_healthy()

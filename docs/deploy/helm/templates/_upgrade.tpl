@@ -87,24 +87,38 @@ be able to connect and log in to each other. "helm template" and "helm rollback"
 {{- $root := .root -}}
 {{- $notes := .server.metadata.annotations | default dict -}}
 {{- $after := int $root.Values.replicas -}}
-{{- if lt $after (get $notes "trio-sentinel/replicas" | default .server.spec.replicas | int) -}}
+{{- $before := get $notes "trio-sentinel/replicas" | default .server.spec.replicas | int -}}
+{{- if lt $after $before -}}
   {{- if or $root.Values.stopped (not .isRunning) -}}
     {{- include "trio-sentinel.refuse" (list $root "Servers cannot be removed while the release is stopped, because one of them may have the newest data. Lower replicas while it is running.") -}}
   {{- end -}}
-  {{- $ready := 0 -}}
+  {{- $ready := list -}}
   {{- range until $after -}}
-    {{- $pod := lookup "v1" "Pod" $root.Release.Namespace (printf "%s-%d" $.server.metadata.name .) -}}
+    {{- $name := printf "%s-%d" $.server.metadata.name . -}}
+    {{- $pod := lookup "v1" "Pod" $root.Release.Namespace $name -}}
     {{- range dig "status" "conditions" list $pod -}}
-      {{- if and (eq .type "Ready") (eq .status "True") (not $pod.metadata.deletionTimestamp) }}{{ $ready = add1 $ready }}{{ end -}}
+      {{- if and (eq .type "Ready") (eq .status "True") (not $pod.metadata.deletionTimestamp) }}{{ $ready = append $ready $name }}{{ end -}}
     {{- end -}}
   {{- end -}}
-  {{- if lt (int $ready) (min $after 2 | int) -}}
+  {{- if lt (len $ready) (min $after 2 | int) -}}
     {{- include "trio-sentinel.refuse" (list $root "Too few of the servers that would remain are in sync. Wait until their pods are ready, then repeat this upgrade.") -}}
   {{- end -}}
   {{- $fence := include "trio-sentinel.confirmations" (get .files "sentinel.toml") | int -}}
   {{- if le $after $fence -}}
     {{- include "trio-sentinel.refuse" (list $root (printf "In durable mode the master refuses writes with fewer than %d servers. Turn it off first:" (add1 $fence))
       "--set setup=available" (printf "--set replicas=%d" $after)) -}}
+  {{- end -}}
+  {{- /* The switchover can fail, because scaling restarts the sentinels. The failover after it waits forever if the
+  master and W replicas are gone: they may be the only ones with a confirmed write. */ -}}
+  {{- $w := include "trio-sentinel.sentinel.toml" $root | include "trio-sentinel.confirmations" | int -}}
+  {{- $w = min $w (default $w $fence) -}}
+  {{- $service := print (include "trio-sentinel.name" $root) "-master" -}}
+  {{- $slice := lookup "discovery.k8s.io/v1" "EndpointSlice" $root.Release.Namespace $service -}}
+  {{- $master := $slice.endpoints | default (list dict) | first | dig "targetRef" "name" "" -}}
+  {{- if and $w (gt (sub $before $after) $w) (not (has $master $ready)) -}}
+    {{- include "trio-sentinel.refuse" (list $root (printf "The master may be among the %d servers that would be removed. If its switchover failed, durable mode could not tell whether the others have all confirmed writes, and would refuse to fail over. Move the master first:" (sub $before $after))
+      (printf "kubectl exec %s-0 --namespace %s -- trio-sentinel switchover %s --to %s.%s:6379 %s" .sentinel.metadata.name $root.Release.Namespace $root.Values.sentinel.masterSet (first $ready) (include "trio-sentinel.domain" $root) (include "trio-sentinel.tlsOptions" $root) | trim)
+      "Repeat this upgrade.") -}}
   {{- end -}}
   {{- if and (eq $after 1) (or .isRolling (ne (get $notes "trio-sentinel/pod-checksum") (include "trio-sentinel.serverPod" $root | sha256sum))) -}}
     {{- include "trio-sentinel.refuse" (list $root "The remaining server would restart while the others stop, so it could not take over from the master."
