@@ -5,10 +5,10 @@ They change only at powers of two, so the chart can look them up in a table that
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterable
 from typing import Final
 
+from trio_sentinel.wire.conf.directives import BadValue, read_memory
 from trio_sentinel.wire.lexer import split_line
 
 MB: Final = 2**20
@@ -20,13 +20,14 @@ ASSUMED_LIMIT: Final = 2048 * MB
 WITH_APPEND_ONLY_FILE: Final = ("save 3600 1", "shutdown-on-sigterm nosave")
 """No start reads the dump of such a server, and each dump costs a fork and seconds for every GB. One an hour keeps
 ``dump.rdb`` usable for backups that copy it. Leave both out if the user has `save` rules, because these add up."""
-_UNITS: Final = {"": 1, "b": 1, "k": 10**3, "kb": 2**10, "m": 10**6, "mb": 2**20, "g": 10**9, "gb": 2**30}
 
 
 def memory_bytes(text: str) -> int | None:
     """A size such as ``2gb``; None if a server would reject it."""
-    found = re.fullmatch(r"([0-9]{1,20})([a-z]*)", text.lower())
-    return int(found[1]) * _UNITS[found[2]] if found and found[2] in _UNITS else None
+    try:
+        return read_memory(text) if text[:1].isdigit() else None
+    except BadValue:
+        return None
 
 
 def defaults_for(configuration: Iterable[str]) -> list[str]:
