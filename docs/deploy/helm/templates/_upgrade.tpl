@@ -115,8 +115,8 @@ be able to connect and log in to each other. "helm template" and "helm rollback"
   {{- $service := print (include "trio-sentinel.name" $root) "-master" -}}
   {{- $slice := lookup "discovery.k8s.io/v1" "EndpointSlice" $root.Release.Namespace $service -}}
   {{- $master := $slice.endpoints | default (list dict) | first | dig "targetRef" "name" "" -}}
-  {{- if and $w (gt (sub $before $after) $w) (not (has $master $ready)) -}}
-    {{- include "trio-sentinel.refuse" (list $root (printf "The master may be among the %d servers that would be removed. If its switchover failed, durable mode could not tell whether the others have all confirmed writes, and would refuse to fail over. Move the master first:" (sub $before $after))
+  {{- if and $w (gt (sub $before (len $ready)) $w) (not (has $master $ready)) -}}
+    {{- include "trio-sentinel.refuse" (list $root (printf "The master may be among the servers to remove. If its switchover failed, durable mode would refuse to fail over with only %d of %d servers. Move the master first:" (len $ready) $before)
       (printf "kubectl exec %s-0 --namespace %s -- trio-sentinel switchover %s --to %s.%s:6379 %s" .sentinel.metadata.name $root.Release.Namespace $root.Values.sentinel.masterSet (first $ready) (include "trio-sentinel.domain" $root) (include "trio-sentinel.tlsOptions" $root) | trim)
       "Repeat this upgrade.") -}}
   {{- end -}}
