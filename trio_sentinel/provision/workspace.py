@@ -150,12 +150,13 @@ def _deployment(
     known = read_inventory(content, str(inventory))
     hosts = _with_defaults(name, addresses).hosts if addresses else known.hosts
     masters = known.masters
-    has_hosts, has_setup = set(hosts) == set(known.hosts), all(setup in (None, one.setup) for one in masters)
+    differing = [one.name for one in masters if setup not in (None, one.setup)]  # the others keep their W
+    has_hosts, has_setup = set(hosts) == set(known.hosts), not differing
     stated = masters[0].durable if masters[0].is_setup_chosen else None
     if content != simple_inventory(name, known.hosts, stated):  # rewriting it would lose the edits
         if has_hosts and has_setup:
             return known, None
-        choose = f'Write setup = "{setup}" in each table [masters.NAME], in place of any line with durable'
+        choose = f'Write setup = "{setup}" for {", ".join(differing)}, in place of any line with durable'
         edit = choose if has_hosts else "Change the hosts there"
         raise Refused(
             f"{inventory} was edited, so init does not rewrite it. {edit}, and run:\ntrio-sentinel init {inventory}"

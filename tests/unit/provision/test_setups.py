@@ -79,6 +79,8 @@ def test_the_option_changes_the_setup_unless_the_inventory_was_edited(init) -> N
     assert init("shop", "--setup", "available")[0] == 0
     status, output = init("shop", "--setup", "durable")
     assert (status, 'Write setup = "durable"' in output, Path("shop.toml").read_text()) == (1, True, edited)
+    Path("shop.toml").write_text(edited + "[masters.cart]\nport = 6380\ndurable = 1\n")
+    assert '"durable" for shop, in' in init("shop", "--setup", "durable")[1]
 
 
 @pytest.mark.parametrize(
