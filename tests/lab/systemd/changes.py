@@ -55,6 +55,8 @@ def backup(site: Site) -> None:
     site.ask(master, 6379, "SET", "backup", "of-this-moment")
     login = "--tls --cacert shop/ca.crt --user operator --pass $(cat shop/passwords/main/operator)"
     site.user.type(f"redis-cli -h {master.address} {login} --rdb backup.rdb && grep -q of-this-moment backup.rdb")
+    # The server refuses BGSAVE until it has noticed the end of the fork that sent the snapshot.
+    wait_until(lambda: not site.administer(master, "INFO")["rdb_bgsave_in_progress"], "the fork has ended")
     saved = site.administer(master, "LASTSAVE")
     site.administer(master, "BGSAVE")
     wait_until(lambda: site.administer(master, "LASTSAVE") != saved, "the dump is written")
