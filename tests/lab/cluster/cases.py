@@ -69,8 +69,8 @@ def rotate_password(shop: Release) -> None:
     expect(_is_locked_out(shop.clients.by_service) and _is_locked_out(shop.clients.sentinel), "the old one is refused")
 
 
-def enable_tls(shop: Release) -> None:
-    """TLS is refused as a rolling update, and enabled in steps."""
+def _issue_certificate(shop: Release) -> ssl.SSLContext:
+    """Creates the Secret ``certificate``, and returns a client's context for it."""
     authority, context = trustme.CA(), ssl.create_default_context()
     certificate = authority.issue_cert(f"*.{shop.clients.domain}")
     files = {"ca.crt": authority.cert_pem, "tls.crt": certificate.cert_chain_pems[0]}
@@ -80,6 +80,12 @@ def enable_tls(shop: Release) -> None:
     authority.configure_trust(context)
     certificate.configure_cert(context)
     context.check_hostname = False
+    return context
+
+
+def enable_tls(shop: Release) -> None:
+    """TLS is refused as a rolling update, and enabled in steps."""
+    context = _issue_certificate(shop)
     shop.install()
     with shop.writing("second port"):
         shop.expect_refusal("tls.enabled=true,tls.existingSecret=certificate", saying="tls.extraPort=6380")
@@ -193,6 +199,20 @@ def scale_down(shop: Release) -> None:
     shop.kubectl("delete", "persistentvolumeclaim", f"state-{SENTINELS[1]}", "--wait=false")
     shop.delete(SENTINELS[1])
     shop.settle()
+    shop.expect_healthy()
+
+
+def scale_down_with_tls(shop: Release) -> None:
+    """The master is among two servers that go. Durable mode refuses that, and its advice is run as printed."""
+    shop.clients.tls = _issue_certificate(shop)
+    shop.install("replicas=5,tls.enabled=true,tls.existingSecret=certificate")
+    shop.move_to(4)
+    with shop.writing():
+        if shop.setup == "durable":
+            refusal = shop.expect_refusal("replicas=3", saying="Move the master first")
+            run("sh", "-c", refusal.partition(" 1. ")[2].partition(" 2. ")[0])
+            expect(shop.master() == SERVERS[0], "the printed command has moved the master")
+        shop.change("replicas=3")
     shop.expect_healthy()
 
 
@@ -423,7 +443,7 @@ CASES: dict[str, Callable[[Release], None]] = {
     for case in (
         *(rotate_password, enable_tls, slow_update, slow_update_without_volumes, empty_master_first),
         *(partitioned_master, kill_all, delete_all_pods, enable_aof, scale_down, lose_sentinel_volumes),
-        *(render_twice, scale_to_one, change_setup, starve_sentinels),
+        *(render_twice, scale_down_with_tls, scale_to_one, change_setup, starve_sentinels),
         *(upgrade_from_first_release, upgrade_from_last_release),
         *(enable_authentication, restore_backup, migrate, other_values),
     )

@@ -107,15 +107,15 @@ class Release:
         self.upgrade(*values)
         self.settle()
 
-    def expect_refusal(self, *values: str, saying: str) -> None:
-        """The upgrade must be refused, with this text in its message."""
+    def expect_refusal(self, *values: str, saying: str) -> str:
+        """The upgrade must be refused, with this text in its message. Returns the message as one line."""
         try:
             self.upgrade(*values)
         except Wrong as refusal:
             message = " ".join(str(refusal).partition("Error:")[2].split())
             expect(saying in message, f"the refusal has {saying!r}: {refusal}")
-        else:
-            raise Wrong(f"not refused: {values}")
+            return message
+        raise Wrong(f"not refused: {values}")
 
     def save_logs(self) -> Path:
         """Keep what is needed to understand a failure."""

@@ -27,11 +27,12 @@ be able to connect and log in to each other. "helm template" and "helm rollback"
 {{- with $live.sentinel }}{{ include "trio-sentinel.checkVolume" (list $ . "sentinel.persistence" (merge (dict "enabled" true) $.Values.sentinel.persistence)) }}{{ end -}}
 {{- if and $live.server $live.sentinel $live.files -}}
   {{- include "trio-sentinel.checkImage" $live -}}
+  {{- /* Before checkScale, which prints a command for the running pods from the new values. */ -}}
+  {{- if $running }}{{ include "trio-sentinel.checkConnections" $live }}{{ end -}}
   {{- include "trio-sentinel.checkScale" $live -}}
   {{- include "trio-sentinel.checkWait" $live -}}
   {{- if $running -}}
     {{- include "trio-sentinel.checkFence" $live -}}
-    {{- include "trio-sentinel.checkConnections" $live -}}
     {{- include "trio-sentinel.checkPassword" (list $live "server" "PASSWORD") -}}
     {{- include "trio-sentinel.checkPassword" (list $live "sentinel" "TRIO_SENTINEL_PASSWORD") -}}
   {{- end -}}
