@@ -448,3 +448,5 @@ CASES: dict[str, Callable[[Release], None]] = {
         *(enable_authentication, restore_backup, migrate, other_values),
     )
 }
+LARGE = ("scale-down", "scale-down-with-tls", "migrate")
+"""These request up to twice the CPU of the others."""

@@ -6,13 +6,14 @@ It needs root, micromamba, apt, nft, and cgroups of version 1; README.md has mor
 from __future__ import annotations
 
 import argparse
+import os
 from collections.abc import Iterable
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from statistics import median
 from typing import Any
 
-from tests.lab.cluster.cases import CASES
+from tests.lab.cluster.cases import CASES, LARGE
 from tests.lab.cluster.cluster import Cluster, Unavailable, open_cluster
 from tests.lab.cluster.events import CLUSTER_WIDE, EVENTS
 from tests.lab.cluster.images import make_first_release, make_last_release
@@ -20,6 +21,8 @@ from tests.lab.cluster.images import make_first_release, make_last_release
 SETUPS = ("available", "durable")
 USUAL = ("delete-master", "kill-server")
 COMPARED = ("delete-master", "kill-container", "partition", "update-servers")
+MAX_JOBS = 2 * (os.cpu_count() or 1)
+"""A release requests 0.45 cores. Pods that do not fit on the node stay pending."""
 Result = dict[str, Any]
 
 
@@ -37,7 +40,9 @@ def add_options(parser: argparse.ArgumentParser) -> None:
     )
     parser.add_argument("--times", type=int, default=1, help="how often each of them runs (default: 1)")
     parser.add_argument("--setup", choices=(*SETUPS, "both"), default="durable", help="(default: durable)")
-    parser.add_argument("--jobs", type=int, default=1, help="how many releases run at the same time (default: 1)")
+    parser.add_argument(
+        "--jobs", type=int, default=1, help=f"how many releases run at the same time (default: 1, at most {MAX_JOBS})"
+    )
     parser.add_argument("--dir", default="/tmp/trio-sentinel-cluster", help="where packages and the cluster are kept")
     parser.add_argument("--keep", action="store_true", help="leave the cluster running; node/down.sh ends it")
     parser.add_argument("--nodes", type=int, choices=(1, 2), default=1, help="'drain' needs 2 (default: 1)")
@@ -58,7 +63,7 @@ def run(given: argparse.Namespace) -> int:
                 cluster.load(make_first_release(place))
             if "upgrade-from-last-release" in names:
                 cluster.load(make_last_release(place))
-            results += _play(cluster, names, setups, options, given.jobs)
+            results += _play(cluster, names, setups, options, min(given.jobs, MAX_JOBS))
             if given.times > 1:
                 measured = [one for one in results if one["name"] in EVENTS]
                 _print_medians({f"{setup}, ": [one for one in measured if one["setup"] == setup] for setup in setups})
@@ -78,16 +83,22 @@ def _play(
     def play(words: list[str], setup: str) -> list[Result]:
         return _shown(cluster.play(*words, *options, "--setup", setup), f"{setup}: ")
 
+    def play_together(releases: list[list[str]], count: int) -> list[Result]:
+        with ThreadPoolExecutor(count) as pool:
+            plays = [pool.submit(play, words, setup) for words in releases if words for setup in setups]
+            try:
+                return [found for one in plays for found in one.result()]
+            finally:
+                pool.shutdown(cancel_futures=True)
+
     events = [name for name in names if name in EVENTS]
     alone = [name for name in events if name in CLUSTER_WIDE and jobs > 1]
-    releases = [[name for name in events if name not in alone], *([name] for name in names if name in CASES)]
-    with ThreadPoolExecutor(jobs) as pool:
-        plays = [pool.submit(play, words, setup) for words in releases if words for setup in setups]
-        try:
-            results = [found for one in plays for found in one.result()]
-        finally:
-            pool.shutdown(cancel_futures=True)
-    return results + [found for setup in setups if alone for found in play(alone, setup)]
+    cases = [[name] for name in names if name in CASES and name not in LARGE]
+    return [
+        *play_together([[name for name in events if name not in alone], *cases], jobs),
+        *play_together([[name] for name in names if name in LARGE], min(jobs, MAX_JOBS // 2)),
+        *play_together([alone], 1),
+    ]
 
 
 def _compare(cluster: Cluster, options: tuple[str, ...]) -> list[Result]:
