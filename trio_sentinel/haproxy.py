@@ -66,6 +66,8 @@ class Service(Struct, frozen=True, kw_only=True):
     """A client certificate and its key, in one PEM file."""
     holds_connections: bool = False
     """While the proxy knows no master, new connections wait up to `HOLD_S` for one, instead of being closed."""
+    relay_port: int | None = None
+    """The port of ``serve --relay-port`` on the servers' hosts. The write port then points to the master's relay."""
 
     __repr__ = hiding("password")
 
@@ -215,7 +217,7 @@ def _client_ports(service: Service, number: int, check_port: int) -> str:
     tcp-request content accept if checked || WAIT_END checked
     tcp-request content reject"""
 
-    def servers(query: str) -> str:
+    def servers(query: str, port: int | None = None) -> str:
         return f"""\
     option httpchk
     http-check send meth HEAD uri-lf /masters/{name}/{query}address=%[srv_name] ver HTTP/1.1 hdr Host localhost
@@ -223,7 +225,20 @@ def _client_ports(service: Service, number: int, check_port: int) -> str:
     http-check expect status 200
     timeout check 4s
     default-server check addr 127.0.0.1 port {check_port} inter 10ms fall 1 rise 1 on-marked-down shutdown-sessions
-{_lines(f"server {one.host}:{one.port} {one}" for one in service.servers)}"""
+{_lines(f"server {one.host}:{one.port} {Address(one.host, port or one.port)}" for one in service.servers)}"""
+
+    fallback, direct = "master", ""
+    if service.relay_port is not None:
+        names = [(f"{one.host}:{one.port}", one) for one in service.servers]
+        fallback = "direct"
+        direct = f"""
+# The master without its relay, which answers no reads while it has no replicas.
+backend {name}.direct
+{_WAIT_BRIEFLY}
+    use-server %[var(proc.master{number})] if TRUE
+    default-server on-marked-down shutdown-sessions
+{_lines(f"server {server} {one} track {name}.master/{server}" for server, one in names)}
+"""
 
     return f"""\
 frontend {name}.write
@@ -238,7 +253,7 @@ frontend {name}.read
 {_LIMIT_CLIENTS}
 {gate("replica")}
     use_backend {name}.replicas if {{ nbsrv({name}.replicas) gt 0 }}
-    use_backend {name}.master if {{ str(/masters/{name}/primary),table_http_req_cnt(checked_servers) ge {count} }}
+    use_backend {name}.{fallback} if {{ str(/masters/{name}/primary),table_http_req_cnt(checked_servers) ge {count} }}
 
 # A server's name is its address as the sentinels report it, because the check sends that name.
 backend {name}.master
@@ -246,8 +261,8 @@ backend {name}.master
     option abortonclose
     # During a switch two servers are up for a moment. The one that was confirmed last is the master.
     use-server %[var(proc.master{number})] if TRUE
-{servers("primary?")}
-
+{servers("primary?", service.relay_port)}
+{direct}
 backend {name}.replicas
     balance leastconn
 {servers("replica?lag=10MB&")}
@@ -335,6 +350,8 @@ def _validate(services: Sequence[Service], check_port: int) -> None:
             raise ValueError(f"HAProxy needs an IP address to listen on, not {service.bind!r}")
         if service.cert_file is not None and service.ca_file is None:
             raise ValueError("A client certificate for HAProxy also needs a CA file")
+        if service.relay_port is not None and not 0 < service.relay_port < 65536:
+            raise ValueError(f"{service.relay_port} is not a valid port")
         _refuse_repeats("server", service.servers)
     _refuse_repeats("master", (one.name for one in services))
     ports = [("127.0.0.1", check_port)]

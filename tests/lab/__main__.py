@@ -60,6 +60,8 @@ SCENARIOS = {
     "workers": Scenario(
         "workers.run", "as root: Celery and RQ workers under five faults, with the files of init", one_flavour=False
     ),
+    "relay": Scenario("relay.run", "as root: clients without WAIT behind the relay, in switchovers and on dead hosts"),
+    "relay-speed": Scenario("relay.speed", "as root: throughput, latency and memory of the relay"),
     "cluster": Scenario("cluster.run", "as root: the Helm chart in a real Kubernetes on this machine", False),
     "restarts": Scenario("restarts", "servers under serve are stopped, emptied and restored without data loss", False),
     "confirmed": Scenario("confirmed_writers", "switchovers under nine writers of confirmed_client", False),

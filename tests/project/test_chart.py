@@ -139,8 +139,33 @@ def test_the_values_choose_durable_mode_and_salvage_is_always_on(values: str, co
     assert "appendonly yes" in files["valkey.conf"].splitlines()
 
 
+@pytest.mark.parametrize(
+    ("values", "listens", "is_used"),
+    [
+        ("replicas=3", False, False),
+        ("relay.enabled=true", True, True),
+        ("setup=durable", True, True),
+        ("setup=durable,relay.enabled=false", False, False),
+        ("setup=available", True, False),
+    ],
+)
+def test_only_a_chosen_durable_setup_points_to_the_relay(values: str, listens: bool, is_used: bool) -> None:
+    documents = rendered("--set", f"{values},sentinel.waitForFence=false,sentinel.hostAfterSeconds=0.5")
+    server = pod(documents, "server")["spec"]["containers"][0]
+    assert ("--relay-port=9379" in server["args"], {"name": "relay", "containerPort": 9379} in server["ports"]) == (
+        listens,
+        listens,
+    )
+    notes = named(documents, "Service", "shop-master")["metadata"].get("annotations", {})
+    assert notes.get("trio-sentinel/relay-port") == ("9379" if is_used else None)
+    detect = load_extras(named(documents, "ConfigMap")["data"]["sentinel.toml"].encode(), path="sentinel.toml").detect
+    assert (detect.host_after, detect.wait_for_fence) == (0.5, False)
+
+
 def test_scaling_or_changing_the_setup_restarts_no_server() -> None:
-    assert pod(rendered(*MANIFEST, "--set", "replicas=1,setup=available"), "server") == pod(manifest(), "server")
+    assert pod(rendered(*MANIFEST, "--set", "replicas=1,setup=available"), "server") == pod(
+        rendered(*MANIFEST, "--set", "setup=durable"), "server"
+    )
 
 
 def test_the_chart_has_the_sizes_of_init() -> None:
@@ -204,6 +229,8 @@ def test_readiness_takes_the_place_of_min_ready_seconds_where_kubernetes_ignores
         ("setup=available,replicas=5,durability.confirmations=2", "contradicts durability.confirmations=2"),
         ("setup=durable,sentinel.extras=[durable]", "would override setup"),
         ("setup=durable,replicas=2", "needs three servers"),
+        ("setup=available,relay.enabled=true", "needs durable mode"),
+        ("sentinel.waitForFence=false,sentinel.extras=[detect]", "would override sentinel.hostAfterSeconds"),
         ("stopped=true,persistence.enabled=false", "would delete all data"),
         ("auth.aclUsers.app.permissions=+@read", "has no password"),
     ],

@@ -44,6 +44,8 @@ class Pod(NamedTuple):
     uid: str | None
     node: str | None
     ips: tuple[str, ...]
+    ports: frozenset[int] = frozenset()
+    """Those that its containers declare."""
 
 
 def find_pod(session: Session, name: PodName) -> Pod | None:
@@ -55,7 +57,8 @@ def find_pod(session: Session, name: PodName) -> Pod | None:
     if answer.status != 200 or (spec.get("hostname"), spec.get("subdomain")) != (name.pod, name.service):
         return None
     ips = tuple(one["ip"] for one in status.get("podIPs") or ())
-    return Pod(name.pod, name.namespace, about.get("uid"), spec.get("nodeName"), ips)
+    ports = frozenset(port["containerPort"] for one in spec.get("containers") or () for port in one.get("ports") or ())
+    return Pod(name.pod, name.namespace, about.get("uid"), spec.get("nodeName"), ips, ports)
 
 
 @define(eq=False, repr=False)

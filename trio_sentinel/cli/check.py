@@ -75,9 +75,12 @@ class Checked:
                 yield f"points the Service {service} to {master}"
         if (crash_after := self.extras.detect.crash_after) is not None:
             yield f"a master that refuses connections for {crash_after:g} s is marked as down"
+        if (host_after := self.extras.detect.host_after) is not None:
+            yield f"a master whose host is silent for {host_after:g} s is marked as down"
         for name in (one.name for one in self.configuration.snapshot.masters):
             if replicas := self.extras.confirmations(name):
-                yield f"durable mode for {name}, for writes confirmed by WAIT {replicas}"
+                no_wait = "" if self.extras.detect.wait_for_fence else "; failovers do not wait for the fence"
+                yield f"durable mode for {name}, for writes confirmed by WAIT {replicas}{no_wait}"
         for kind, count in (("sentinels", self.extras.expected.sentinels), ("servers", self.extras.expected.servers)):
             if count is not None:
                 yield f"forgets {kind} that are down while {count} others are up"

@@ -73,7 +73,14 @@ def make_parser() -> access.Parser:
         "--readiness-port",
         metavar="PORT",
         type=_port,
-        help="answer HTTP probes on this port: 200 if the data is loaded and a replica is in sync, otherwise 503",
+        help="answer HTTP probes on this port: 200 if the data is loaded and a replica is in sync, otherwise 503. "
+        "/metrics has the relay's metrics",
+    )
+    parser.add_argument(
+        "--relay-port",
+        metavar="PORT",
+        type=_port,
+        help="accept clients on this port too, and hold each reply until replicas have confirmed it (durable mode)",
     )
     parser.add_argument(
         "--salvage-dir", metavar="DIR", help="save what the master may lack there before the server starts as a replica"
@@ -120,13 +127,25 @@ async def _run(plan: Plan, readiness_port: int | None) -> int:
 
     log = Log(LogOptions(), stdout=2)
     async with trio.open_nursery() as nursery:
+        metrics = None
+        if plan.relay_port is not None:
+            from trio_sentinel.serve.relay.service import Relay
+
+            try:
+                relay = Relay(plan.relay_port, plan.conf, plan.servers, log)
+            except StartupError as error:
+                log(Level.WARNING, f"Cannot listen on --relay-port {plan.relay_port}: {error.lines[0]}")
+                return 1
+            nursery.start_soon(relay.run)
+            metrics = relay.counters.as_text
         if readiness_port is not None:
             try:
                 listeners = await trio.open_tcp_listeners(readiness_port)
             except OSError as error:
                 log(Level.WARNING, f"Cannot listen on --readiness-port {readiness_port}: {error.strerror}")
+                nursery.cancel_scope.cancel()
                 return 1
-            nursery.start_soon(trio.serve_listeners, Readiness(plan.conf.here, plan.servers).answer, listeners)
+            nursery.start_soon(trio.serve_listeners, Readiness(plan.conf.here, plan.servers, metrics).answer, listeners)
         status = await Supervisor(plan, log).run()
         nursery.cancel_scope.cancel()
     return status
@@ -136,6 +155,8 @@ def _plan(given: argparse.Namespace, command: Sequence[str], conf: ServerConf) -
     """Raises Unusable and ValueError."""
     places, sentinels = _sentinels(given)
     servers = _access_to_servers(conf)
+    if given.relay_port is not None and (given.relay_port in conf.ports or not conf.here.port):
+        raise Unusable("--relay-port must differ from the server's port, and the server must listen on TCP")
     settings = settings_of(
         given.name,
         places,
@@ -156,17 +177,22 @@ def _plan(given: argparse.Namespace, command: Sequence[str], conf: ServerConf) -
         failover_timeout_s=given.failover_timeout,
         handover_timeout_s=given.handover_timeout,
         salvage=None if given.salvage_dir is None else _salvage(given),
+        relay_port=given.relay_port,
     )
 
 
 def _sentinels(given: argparse.Namespace) -> tuple[list[str], Access]:
-    """The sentinels that were typed, or those of the master's group in the profile, and the login. Raises Unusable."""
+    """The sentinels that were typed, or those of the master's group in the profile, and the login. That group also
+    has the defaults for the ports in `given`. Raises Unusable."""
     import trio
 
     typed = (given.sentinels or os.environ.get(SENTINELS_VARIABLE) or "").replace(",", " ").split()
     wheres = [parse_where(place) for place in typed]
-    targets = access.targets_of(given, wheres, select(given, wheres, is_service=True))
-    target = trio.run(partial(group_of, given.name, targets, certain=True))
+    selection = select(given, wheres, is_service=True)
+    target = trio.run(partial(group_of, given.name, access.targets_of(given, wheres, selection), certain=True))
+    for group in (one for one in selection.groups if one.name == target.name):
+        given.relay_port = given.relay_port or group.relay_port
+        given.readiness_port = given.readiness_port or group.readiness_port
     return typed or [str(where) for where in target.wheres], target.login()
 
 

@@ -28,6 +28,7 @@ NONE: Final = "none"
 DEFAULT_GROUP: Final = "default"
 
 _LISTS: Final = ("sentinels", "masters")
+_PORTS: Final = ("relay_port", "readiness_port")
 _PATHS: Final = ("password_file", "server_password_file", "cacert", "cert", "key")
 _PASSWORDS: Final = (("password", "password_file"), ("server_password", "server_password_file"))
 _HOST_NAME: Final = re.compile(r"[\w.-]+")
@@ -51,6 +52,9 @@ class Group(Struct, frozen=True, kw_only=True):
     cacert: str | None = None
     cert: str | None = None
     key: str | None = None
+    relay_port: int | None = None
+    readiness_port: int | None = None
+    """These two are the defaults of ``serve`` for its options of the same names."""
 
     __repr__ = hiding("password", "server_password")
 
@@ -160,6 +164,9 @@ def _check_keys(table: Mapping[str, Any], place: str) -> None:
             if not (isinstance(value, list) and all(isinstance(one, str) and one for one in value)):
                 example = '"10.0.0.1:26379", "10.0.0.2:26379"' if key == "sentinels" else '"mymaster"'
                 raise Unusable(f"'{key}'{place} must be a list of strings, like [{example}]")
+        elif key in _PORTS:
+            if type(value) is not int or not 0 < value < 2**16:
+                raise Unusable(f"'{key}'{place} must be a port from 1 to 65535, without quotes")
         elif key == "tls":
             if not isinstance(value, bool):
                 raise Unusable(f"'tls'{place} must be true or false, without quotes")

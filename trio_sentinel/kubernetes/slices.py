@@ -28,6 +28,8 @@ WRITTEN_BY: Final = "trio-sentinel/written-by"
 CHALLENGE: Final = "trio-sentinel/challenge"
 TARGET_PORT: Final = "trio-sentinel/target-port."
 """An annotation of the Service, followed by the name of one of its ports: where that port goes on the master's host."""
+RELAY_PORT: Final = "trio-sentinel/relay-port"
+"""An annotation of the Service: the port of ``serve --relay-port``, which takes the place of the master's."""
 
 Document = Mapping[str, Any]
 
@@ -86,17 +88,20 @@ def slice_of(
         "kind": "EndpointSlice",
         "metadata": metadata,
         "addressType": family_of(location.ip),
-        "ports": _ports(service, location.address.port),
+        "ports": _ports(service, location.address.port, pod),
         "endpoints": [endpoint],
     }
 
 
-def _ports(service: Document, master_port: int) -> list[dict[str, Any]]:
-    """The first port of the Service goes to the master's port. Further ones need an annotation."""
+def _ports(service: Document, master_port: int, pod: Pod | None) -> list[dict[str, Any]]:
+    """The first port of the Service goes to the master's port. Further ones need an annotation. While a relay is being
+    rolled out, a pod that does not declare its port yet still gets its clients directly."""
+    relay_port = int(_notes(service).get(RELAY_PORT, master_port))
+    instead = {master_port: relay_port} if pod is None or relay_port in pod.ports else {}
     first, *others = (one.get("name") for one in service["spec"].get("ports") or [{}])  # a headless one needs none
     targets = {first: master_port, **{name: _notes(service).get(f"{TARGET_PORT}{name}") for name in others}}
     return [
-        {"port": int(port), "protocol": "TCP", **({"name": name} if name else {})}
+        {"port": instead.get(int(port), int(port)), "protocol": "TCP", **({"name": name} if name else {})}
         for name, port in targets.items()
         if port is not None
     ]

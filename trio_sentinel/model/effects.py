@@ -79,6 +79,16 @@ class ReadUsers(Struct, frozen=True):
     link: ServerLink
 
 
+class ProbeHost(Struct, frozen=True):
+    """Check whether the host at the other end of a link acknowledges packets; answered by HostProbed."""
+
+    audible: ClassVar[bool] = False
+    link: LinkId
+    address: Address
+    is_first: bool
+    """Whether earlier probes no longer count."""
+
+
 class CheckPermissions(Struct, frozen=True):
     """Check on a separate connection whether the server would accept a promotion; answered by OrdersTried."""
 
@@ -278,6 +288,8 @@ class PauseWriters(Struct, frozen=True):
     pause_ms: Millis
     everybody: bool = False
     """Pause all clients: a server without FAILOVER knows no other pause."""
+    drains_relay: bool = False
+    """First let the server's relay deliver the replies that it holds."""
 
 
 class HandOver(Struct, frozen=True):
@@ -373,6 +385,7 @@ Effect: TypeAlias = (
     | SendPing
     | PollInfo
     | TryLogin
+    | ProbeHost
     | CheckPermissions
     | ReadUsers
     | ReadSettings

@@ -440,6 +440,8 @@ class WentDown(Struct, frozen=True, kw_only=True):
     """Why a master that responds is marked as down anyway."""
     crashed: bool = False
     """True if crash detection marked the master as down, because it refuses connections."""
+    host_silent: bool = False
+    """True if the master was marked as down because its host acknowledges no packets."""
     failing_ms: Millis | None = None
     """How long the master had gone without a valid reply."""
     never_worked: bool = False

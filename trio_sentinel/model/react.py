@@ -26,7 +26,7 @@ from trio_sentinel.model.effects import (
     SetFence,
     UnpauseWriters,
 )
-from trio_sentinel.model.servers import identity, role_changes
+from trio_sentinel.model.servers import identity, relay_note, role_changes
 from trio_sentinel.model.servers.data import salvage
 from trio_sentinel.model.servers.durable import detach_address, fence, markers
 from trio_sentinel.model.situation import Situation
@@ -68,7 +68,9 @@ def _promotion_sent(s: Situation, event: e.PromotionSent) -> Iterator[Effect]:
 
 
 def _writers_paused(s: Situation, event: e.WritersPaused) -> Iterator[Effect]:
-    yield PauseWriters(_master(s, event).link(), event.pause_ms, everybody=event.everybody)
+    master = _master(s, event)
+    has_relay = relay_note.port_in(s.server(master).durability.settings) is not None and not event.everybody
+    yield PauseWriters(master.link(), event.pause_ms, everybody=event.everybody, drains_relay=has_relay)
 
 
 def _handover_announced(s: Situation, event: e.HandoverAnnounced) -> Iterator[Effect]:

@@ -18,6 +18,8 @@ MOST_CONFIRMATIONS: Final = 16
 LONGEST_NOTICE_S: Final = 0.5
 CRASH_AFTER_S: Final = (0.05, 60)
 """In less time no connection is tried twice. A larger number is probably meant in milliseconds."""
+HOST_AFTER_S: Final = (0.3, 60)
+"""TCP needs 0.2 s to repeat a lost packet."""
 
 
 class MasterSettings(Struct, frozen=True, kw_only=True):
@@ -79,20 +81,31 @@ class GlobalSettings(Struct, frozen=True, kw_only=True):
 
 
 class Detect(Struct, frozen=True, kw_only=True):
-    """The table ``[detect]``: fast detection of a crashed master (docs/failover.md)."""
+    """The table ``[detect]``: fast detection of a crashed master or a dead host (docs/failover.md)."""
 
     crash_after: float | None = None
     """Mark a master as down once it has refused connections for this many seconds (0.05 to 60). Off by default."""
+    host_after: float | None = None
+    """Mark a master as down once its host has acknowledged no packet for this many seconds (0.3 to 60). A network
+    outage of that length then causes a failover. Off by default."""
+    wait_for_fence: bool = True
+    """In durable mode, promote a replica only after the old master has stopped accepting writes. With false, it can
+    accept unconfirmed ones for up to 4 s after the promotion."""
 
     def __post_init__(self) -> None:
-        least_s, most_s = CRASH_AFTER_S
-        if self.crash_after is not None and not least_s <= self.crash_after <= most_s:
-            raise ValueError(f"'crash_after' must be {least_s} to {most_s} seconds, not {self.crash_after:g}")
+        for name, (least_s, most_s) in (("crash_after", CRASH_AFTER_S), ("host_after", HOST_AFTER_S)):
+            if (seconds := getattr(self, name)) is not None and not least_s <= seconds <= most_s:
+                raise ValueError(f"'{name}' must be {least_s} to {most_s} seconds, not {seconds:g}")
 
     @property
     def crash_after_ms(self) -> Millis | None:
         """The same in ms."""
         return None if self.crash_after is None else round(1000 * self.crash_after)
+
+    @property
+    def host_after_ms(self) -> Millis | None:
+        """The same in ms."""
+        return None if self.host_after is None else round(1000 * self.host_after)
 
 
 class Balancers(Struct, frozen=True, kw_only=True):

@@ -130,6 +130,8 @@ class Situation(Struct, eq=False):
         since_ms, down_after_ms = observed.ping_since_ms, observed.down_after_ms
         if observed.refused_since_ms is not None and self.state.extras.detect.crash_after_ms is not None:
             since_ms, down_after_ms = observed.refused_since_ms, self.state.extras.detect.crash_after_ms
+        elif (probes := observed.host_silence) is not None and probes.ping_since_ms == since_ms and probes.misses:
+            down_after_ms = min(down_after_ms, self.state.extras.detect.host_after_ms or down_after_ms)
         return since_ms is not None and down_after_ms // 2 < self.now_ms - since_ms < down_after_ms + RECENT_MS
 
     def server(self, master: Master, address: Address | None = None) -> ServerObservation:

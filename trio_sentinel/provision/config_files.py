@@ -6,8 +6,11 @@ import json
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Final
 
+from msgspec.structs import asdict, replace
+
 from trio_sentinel import haproxy
 from trio_sentinel.client import profile
+from trio_sentinel.model.settings import Detect
 from trio_sentinel.model.values import Address, is_ip
 from trio_sentinel.provision import permissions, sizing
 from trio_sentinel.provision.deployment import Deployment, Group, Master
@@ -17,7 +20,6 @@ from trio_sentinel.provision.vault import Vault
 
 HEADER: Final = "# Written by `trio-sentinel init`. To change it, edit the inventory and run that command again.\n"
 PEER_SECRET, WEBHOOK_SECRET = "peers.secret", "webhook.secret"
-CRASH_AFTER_S: Final = 0.25
 FAILOVER_TIMEOUT_MS: Final = 60_000
 SALVAGE_MB: Final = 1024
 
@@ -58,7 +60,7 @@ def sentinel_toml(deployment: Deployment, group: Group, host: str) -> str:
     tables: dict[str, Mapping[str, object]] = {
         "peers": {"secret_file": PEER_SECRET, "require": True},
         "durable": {master.name: master.durable for master in group.masters},  # 0 removes an earlier fence
-        "detect": {"crash_after": CRASH_AFTER_S},
+        "detect": {key: value for key, value in asdict(deployment.detect).items() if value != getattr(Detect(), key)},
         "balancers": {"notice": haproxy.NOTICE_S},
         "salvage": {"dir": f"{SENTINEL_STATE}/salvage", "max_mb": SALVAGE_MB},
         "http": {"listen": str(Address(host if is_ip(host) else "::", group.http_port)), "tls": True},
@@ -96,7 +98,8 @@ def server_conf(master: Master, host: str, vault: Vault) -> str:
 def server_users(group: Group, master: Master, vault: Vault) -> str:
     """The ACL file of a master's servers. That format has no comments."""
     lines = [permissions.DEFAULT_ON_SERVERS]
-    for user, rules in {**permissions.ON_SERVERS, **master.users}.items():
+    for user, own in {**permissions.ON_SERVERS, **master.users}.items():
+        rules = f"{own} {permissions.WITH_RELAY.get(user, '')}" if master.runs_relay else own
         lines.append(user_line(user, vault.secret(group if user in GROUP_USERS else master, user).accepted, rules))
     return _text(lines)
 
@@ -118,6 +121,7 @@ def haproxy_conf(deployment: Deployment, group: Group, host: str, vault: Vault) 
             password=vault.secret(group, HAPROXY).current,
             ca_file=f"{ETC}/{CA_FILE}",
             holds_connections=master.setup == "available",
+            relay_port=master.relay_port if master.relay == "enabled" else None,
         )
         for master in group.masters
     ]
@@ -132,9 +136,12 @@ def operator_profile(groups: Sequence[Group], vault: Vault, cacert: str) -> str:
 
 
 def serve_profile(group: Group, master: Master, vault: Vault) -> str:
-    """The client profile with which ``serve`` logs in at the sentinels."""
+    """The client profile with which ``serve`` logs in at the sentinels. It has its ports too, because all masters share
+    one unit file."""
     password = vault.secret(master, REPLICATION).current
-    return profile.render_profile([_profile(group, REPLICATION, password, f"{ETC}/{CA_FILE}")])
+    login = _profile(group, REPLICATION, password, f"{ETC}/{CA_FILE}")
+    relay_port = master.relay_port if master.runs_relay else None
+    return profile.render_profile([replace(login, relay_port=relay_port, readiness_port=master.readiness_port)])
 
 
 def _profile(group: Group, user: str, password: str, cacert: str) -> profile.Group:

@@ -123,13 +123,14 @@ def _services(group: Group, host: str, files: Mapping[str, File], release_name: 
     for master in group.masters:
         if master.runs_on(host):
             # `serve` reads its profile once. It can do without a new sentinel, but not with a list of removed ones.
+            ports = (master.port, *filter(None, (master.runs_relay and master.relay_port, master.readiness_port)))
             yield Service(
                 kind="server",
                 unit=units.server_unit(master.name),
-                ports=(master.port,),
+                ports=ports,
                 master=master.name,
                 reads_at_start=digests(f"systemd/{units.SERVER_UNIT}", CA_FILE)
-                | {release_name, *map(str, group.sentinels)},
+                | {release_name, f"ports {ports}", *map(str, group.sentinels)},
                 reloads=digests(CERT_FILE, manifest.server_acl(master.name)),
                 settings=files[manifest.server_conf(master.name)].digest,
             )

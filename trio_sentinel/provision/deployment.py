@@ -3,16 +3,21 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Literal, TypeAlias
+from typing import Final, Literal, TypeAlias
 
 from attrs import frozen
 
 from trio_sentinel.errors import SentinelError
 from trio_sentinel.model.majorities import majority
+from trio_sentinel.model.settings import Detect
 from trio_sentinel.model.values import Address
 from trio_sentinel.wire.conf.extras import Notify
 
 Setup: TypeAlias = Literal["available", "durable"]
+RelayMode: TypeAlias = Literal["enabled", "standby", "disabled"]
+"""On standby the relay listens, but HAProxy does not use it."""
+CRASH_AFTER_S: Final = 0.25
+DETECT: Final = Detect(crash_after=CRASH_AFTER_S)
 
 
 class Refused(SentinelError):
@@ -38,6 +43,15 @@ class Master:
     server_config: tuple[str, ...]
     users: Mapping[str, str]
     """The users for applications, with their ACL rules on the servers."""
+    relay: RelayMode | None = None
+    """None until ``relays.py`` has chosen, if the inventory does not."""
+    relay_port: int = 0
+    readiness_port: int | None = None
+
+    @property
+    def runs_relay(self) -> bool:
+        """Whether ``serve`` listens on `relay_port`."""
+        return self.relay in ("enabled", "standby")
 
     @property
     def setup(self) -> Setup:
@@ -81,6 +95,7 @@ class Deployment:
     certificate_days: int
     certificate_names: tuple[str, ...]
     notify: Notify | None
+    detect: Detect = DETECT
 
     @property
     def hosts(self) -> list[str]:

@@ -9,12 +9,23 @@ from collections.abc import Iterable, Iterator, Sequence
 from typing import Annotated, Final
 
 from msgspec import Meta, Struct
+from msgspec.structs import replace
 
 from trio_sentinel.haproxy import CHECK_PORT, HTTP_PORT
 from trio_sentinel.model.reasons.hosts import fault_of
+from trio_sentinel.model.settings import Detect
 from trio_sentinel.model.values import Address, canonical_ip, is_loopback
 from trio_sentinel.provision import permissions, sizing
-from trio_sentinel.provision.deployment import Deployment, Group, Master, Refused, Setup
+from trio_sentinel.provision.deployment import (
+    CRASH_AFTER_S,
+    DETECT,
+    Deployment,
+    Group,
+    Master,
+    Refused,
+    RelayMode,
+    Setup,
+)
 from trio_sentinel.wire.conf.extras import Notify, unusable_urls
 from trio_sentinel.wire.lexer import Unbalanced, split_line
 from trio_sentinel.wire.toml_files import Invalid, as_struct, parse_toml
@@ -28,7 +39,7 @@ DEFAULT_GROUP: Final = "main"
 MIN_HOSTS: Final = 3
 MAX_HOSTS: Final = 100
 """In one group. The files of each host list all the others."""
-WRITE_PORT_OFFSET, READ_PORT_OFFSET = 1000, 2000
+WRITE_PORT_OFFSET, READ_PORT_OFFSET, RELAY_PORT_OFFSET = 1000, 2000, 3000
 MANAGED: Final = re.compile(
     r"(tls-)?port|tls-(cert-file|key-file|ca-cert-file|replication|auth-clients)|aclfile|user|requirepass|dir|daemonize"
     r"|supervised|(master|primary)(user|auth)|(replica|slave)(of|-announce-ip|-announce-port)"
@@ -56,6 +67,9 @@ class MasterEntry(Struct, kw_only=True):
     write_port: Port | None = None
     read_port: Port | None = None
     setup: Setup | None = None
+    relay: RelayMode | None = None
+    relay_port: Port | None = None
+    readiness_port: Port | None = None
     durable: Annotated[int, Meta(ge=0)] | None = None
     down_after_ms: Annotated[int, Meta(ge=1000, le=3_600_000)] = 5000
     server_config: tuple[str, ...] = ()
@@ -73,6 +87,7 @@ class Inventory(Struct, kw_only=True):
     certificate_days: Annotated[int, Meta(ge=1, le=3650)] = 730
     certificate_names: tuple[str, ...] = ()
     notify: Notify | None = None
+    detect: Detect = DETECT
 
 
 def confirmations_for(setup: Setup | None, servers: int) -> int:
@@ -107,6 +122,8 @@ def read_inventory(content: bytes, path: str) -> Deployment:
         hint = f". {SERVER_CONFIG}" if error.key.startswith("masters.") and is_for_servers and not error.hint else ""
         if error.key in MasterEntry.__struct_fields__:
             hint = f". Move '{error.key}' into the table [masters.NAME]"
+        elif name in Detect.__struct_fields__ and not error.key.startswith("detect."):
+            hint = f". Move '{name}' into a table [detect]"
         raise Refused(f"{path}: {error}{hint}") from None
     except Refused as error:
         raise Refused(f"{path}: {error}") from None
@@ -140,6 +157,7 @@ def deployment_of(inventory: Inventory) -> Deployment:
         certificate_days=inventory.certificate_days,
         certificate_names=tuple(map(checked_host, inventory.certificate_names)),
         notify=inventory.notify,
+        detect=replace(inventory.detect, crash_after=inventory.detect.crash_after or CRASH_AFTER_S),
     )
 
 
@@ -208,12 +226,17 @@ def _group(name: str, inventory: Inventory, hosts: Sequence[HostEntry], owners: 
         zones=zones,
         exclude_zones=tuple(zone for zone in inventory.exclude_zones if zone in zones.values()),
     )
-    for host in addresses:
+    refuse_port_clashes(group)
+    return group
+
+
+def refuse_port_clashes(group: Group) -> None:
+    """Raises Refused if two services of a host would listen on one port."""
+    for host in group.hosts:
         taken: dict[int, str] = {}
         for port, setting in _ports(group, host):
             if taken.setdefault(port, setting) != setting:
                 raise Refused(f"{taken[port]} and {setting} are both {port} on {host}. Change one of them")
-    return group
 
 
 def _ports(group: Group, host: str) -> Iterator[tuple[int, str]]:
@@ -223,6 +246,10 @@ def _ports(group: Group, host: str) -> Iterator[tuple[int, str]]:
     for master in group.masters:
         if master.runs_on(host):
             yield master.port, f"masters.{master.name}.port"
+            if master.runs_relay:
+                yield master.relay_port, f"masters.{master.name}.relay_port"
+            if master.readiness_port is not None:
+                yield master.readiness_port, f"masters.{master.name}.readiness_port"
         yield master.write_port, f"masters.{master.name}.write_port"
         yield master.read_port, f"masters.{master.name}.read_port"
 
@@ -236,6 +263,8 @@ def _master(name: str, entry: MasterEntry, hosts: Sequence[str]) -> Master:
     if len(servers) < 2:
         raise Refused(f"{key}.servers needs at least two hosts: a master and a replica")
     durable = _confirmations(name, entry, len(servers))
+    if entry.relay == "enabled" and not durable:
+        raise Refused(f'{key}.relay is "enabled", which needs setup = "durable". Remove that line')
     for line in entry.server_config:
         _check_setting(line, f"{key}.server_config")
     for user, rules in entry.users.items():
@@ -255,6 +284,9 @@ def _master(name: str, entry: MasterEntry, hosts: Sequence[str]) -> Master:
         down_after_ms=entry.down_after_ms,
         server_config=entry.server_config,
         users={permissions.APP: permissions.APP_ON_SERVERS, **entry.users},
+        relay=entry.relay,
+        relay_port=entry.relay_port or entry.port + RELAY_PORT_OFFSET,
+        readiness_port=entry.readiness_port,
     )
 
 

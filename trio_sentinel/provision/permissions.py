@@ -8,7 +8,7 @@ from collections.abc import Iterable
 from typing import Final
 
 from trio_sentinel import haproxy
-from trio_sentinel.wire import marker
+from trio_sentinel.wire import barrier, marker
 from trio_sentinel.wire.operator.commands import OPERATOR_COMMANDS, WITH_ACTION
 from trio_sentinel.wire.server_commands import HELLO_CHANNEL
 
@@ -42,6 +42,8 @@ ON_SERVERS: Final = {
     OPERATOR: "+@admin +@connection " + _allow("info role dbsize memory|stats memory|doctor flushall"),
     MONITORING: f"{_CONNECT} " + _allow("info role client|list slowlog|len latency|latest latency|histogram"),
 }
+WITH_RELAY: Final = {REPLICATION: barrier.RELAY_NEEDS, SENTINEL: barrier.SENTINEL_NEEDS}
+"""Further rules on servers that have a relay."""
 DEFAULT_ON_SERVERS: Final = "user default off resetpass ~* &* +@all"
 """No client can log in as this user. It keeps its permissions because servers check them when they replay a transaction
 from the append-only file, and skip it otherwise."""

@@ -8,6 +8,7 @@ from datetime import datetime
 from pathlib import Path
 from typing import Final
 
+from trio_sentinel.model.reasons.wording import Caution
 from trio_sentinel.model.values import Address
 from trio_sentinel.provision import config_files, manifest, release, urls, vault
 from trio_sentinel.provision.contents import CA_CERTIFICATE, PASSWORDS, host_folder
@@ -28,8 +29,8 @@ SETUPS: Final[Mapping[Setup, str]] = {
         "lose the last writes, and a partition those of several seconds."
     ),
     "durable": (
-        "A write that WAIT has confirmed survives a failover; other writes are not protected. The cost: a master "
-        "without enough replicas refuses writes, which makes some job workers exit, and recovery can take longer."
+        "A write survives a failover if it was acknowledged through the relay, or confirmed by WAIT. The cost: writes "
+        "stop while the master has too few replicas, and recovery can take longer."
     ),
 }
 SALVAGE: Final = (
@@ -37,8 +38,16 @@ SALVAGE: Final = (
     f"{config_files.SALVAGE_MB // 1024} GB of disk for each sentinel and each server, with user data in it."
 )
 CRASH_DETECTION: Final = (
-    f"A master whose process is gone is replaced after {config_files.CRASH_AFTER_S} s. The cost: every crash causes a "
+    "A master whose process is gone is replaced after {seconds:g} s. The cost: every crash causes a "
     "failover, even if a restart would have been enough."
+)
+RELAY: Final = (
+    "HAProxy's write port holds each reply until replicas have confirmed it. The cost: a round trip to a replica for "
+    "each request, including reads, and about half the throughput."
+)
+HOST_DETECTION: Final = (
+    "A master whose host is silent is replaced after {seconds:g} s. The cost: a network outage of that length causes a "
+    "failover too."
 )
 
 
@@ -125,6 +134,8 @@ def _changes(plan: Plan, changed: Sequence[str]) -> Iterator[tuple[str, str]]:
         return
     for master in plan.deployment.masters:
         yield f"set-up of {master.name}", _setup(master)
+        if master.runs_relay:
+            yield f"relay of {master.name}", f"{master.relay}, on port {master.relay_port}"
     for name in sorted(plan.before.masters.keys() - plan.vault.masters.keys()):
         yield (
             f"master {name}",
@@ -147,11 +158,15 @@ def _setup(master: Master) -> str:
 
 
 def _suggest_choice(screen: Screen, plan: Plan) -> None:
+    detect = plan.deployment.detect
+    if detect.host_after is not None and detect.wait_for_fence and any(one.durable for one in plan.deployment.masters):
+        screen.note(f"\nWarning: {Caution.HOST_AFTER_WITH_WAIT()}.")
     if names := [master.name for master in plan.deployment.masters if not master.is_setup_chosen]:
         _heading(screen, "Choose a set-up")
         screen.note(
-            f"None was chosen for {', '.join(names)}, so it is durable. If your applications do not send WAIT, the "
-            'available one suits them better. Write setup = "available" or "durable" in the master\'s table, or run:'
+            f"None was chosen for {', '.join(names)}, so it is durable. If downtime costs you more than a few lost "
+            'writes, the available one suits you better. Write setup = "available" or "durable" in the master\'s '
+            "table, or run:"
         )
         screen.say(f"  trio-sentinel init {_quoted(plan.inventory)} --setup available")
 
@@ -159,8 +174,12 @@ def _suggest_choice(screen: Screen, plan: Plan) -> None:
 def _costs(plan: Plan) -> Iterator[tuple[str, str]]:
     for setup in sorted({master.setup for master in plan.deployment.masters}):
         yield f"{setup} set-up", SETUPS[setup]
+    if any(master.relay == "enabled" for master in plan.deployment.masters):
+        yield "relay", RELAY
     yield "salvage", SALVAGE
-    yield "crash detection", CRASH_DETECTION
+    yield "crash detection", CRASH_DETECTION.format(seconds=plan.deployment.detect.crash_after or 0)
+    if (host_after := plan.deployment.detect.host_after) is not None:
+        yield "host detection", HOST_DETECTION.format(seconds=host_after)
     expiry = min(record.pair.expires for record in plan.vault.hosts.values())
     yield "TLS", f"On every port. To renew the certificates, run init again before {expiry:%Y-%m-%d}."
 
@@ -180,8 +199,11 @@ def _application(folder: Path, group: Group, master: Master) -> Iterator[tuple[s
     yield "user", f"{APP}, on the servers and on the sentinels{others}"
     yield "password", f"in {folder}/{PASSWORDS}/{master.name}/{APP}"
     yield "TLS", f"required, with the CA certificate {folder}/{CA_CERTIFICATE}"
-    if master.durable:
-        yield "durable writes", f"follow each with WAIT {master.durable} 1000"
+    if master.relay == "enabled":
+        yield "durable writes", f"all on HAProxy's port {master.write_port}; elsewhere, add WAIT {master.durable} 1000"
+        yield "firewall", f"open port {master.relay_port} between the hosts too, for the relay"
+    elif master.durable:
+        yield "durable writes", f"follow each with WAIT {master.durable} 1000, or enable the relay (docs/relay.md)"
     proxy = Address(group.hosts[0], master.write_port)
     yield "without Sentinel", f"HAProxy on any host, such as {proxy}; port {master.read_port} for reads from replicas"
 

@@ -21,7 +21,7 @@ from msgspec import Struct, field
 
 from trio_sentinel.provision import certificates
 from trio_sentinel.provision.certificates import KeyPair
-from trio_sentinel.provision.deployment import Deployment, Group, Master, Refused
+from trio_sentinel.provision.deployment import Deployment, Group, Master, Refused, RelayMode
 from trio_sentinel.provision.permissions import AUTHORITY, GROUP_USERS, PEERS, REPLICATION
 
 FORMAT: Final = 1
@@ -80,6 +80,8 @@ class MasterRecord(Struct, kw_only=True):
     group: str
     port: int
     hosts: list[str]
+    relay: RelayMode = "disabled"
+    relay_port: int = 0
 
 
 class Vault(Struct, kw_only=True):
@@ -136,7 +138,13 @@ def update(
             vault.hosts[host] = record
         for master in group.masters:
             hosts = [server.host for server in master.servers]
-            vault.masters[master.name] = MasterRecord(group=group.name, port=master.port, hosts=hosts)
+            vault.masters[master.name] = MasterRecord(
+                group=group.name,
+                port=master.port,
+                hosts=hosts,
+                relay=master.relay or "disabled",
+                relay_port=master.relay_port,
+            )
 
 
 def authority_expires_first(vault: Vault, deployment: Deployment, now: datetime) -> bool:

@@ -18,7 +18,9 @@ ANSWERS: Final = codes(
     Code.MASTER_IS_REPLICA, Code.MASTER_LOST_DATA, Code.FOREIGN_MASTER, Code.MAXCLIENTS, Code.UNSETTLED
 )
 """Why a master counts as down although it is reached."""
-OF_REACH: Final = frozenset({Code.MASTER_SILENT.value, Code.MASTER_GONE.value, Code.NO_SPARE_SENTINEL.value})
+OF_REACH: Final = frozenset(
+    one.value for one in (Code.MASTER_SILENT, Code.MASTER_GONE, Code.HOST_SILENT, Code.NO_SPARE_SENTINEL)
+)
 """Problems of a master that a sentinel also reports when only its own connections have failed."""
 Identity: TypeAlias = tuple[str, str, frozenset[str]]
 

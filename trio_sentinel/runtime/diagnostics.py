@@ -72,7 +72,7 @@ class Diagnostics:
         """Log when a failover must wait although the master is down, and when a master is down although it was not
         silent for long."""
         for event in events:
-            if isinstance(event, WentDown) and event.crashed:
+            if isinstance(event, WentDown) and (event.crashed or event.host_silent):
                 self._log(Level.WARNING, f"{event.subject} is down: {event.why}")
             elif isinstance(event, AgreedDown | VoteCast | FailoverAborted):
                 self._delay(event.subject.master)

@@ -6,6 +6,7 @@ rolling update that trusts it stops the next server too early.
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from contextlib import suppress
 from typing import Final
 
@@ -34,9 +35,10 @@ def why_not_ready(info: Fields) -> str:
 
 
 class Readiness:
-    """Answers every HTTP request with 200 or 503, and the reason."""
+    """Answers every HTTP request with 200 or 503, and the reason. With `metrics`, ``GET /metrics`` returns those."""
 
-    def __init__(self, server: Address, access: Access) -> None:
+    def __init__(self, server: Address, access: Access, metrics: Callable[[], str] | None = None) -> None:
+        self._metrics = metrics
         self._server = server
         self._access = access
         self._asking = trio.Lock()
@@ -52,8 +54,11 @@ class Readiness:
                 request += received
                 if not received or len(request) > MAX_REQUEST:
                     return
-            problem = await self._check()
-            status, body = "503 Service Unavailable" if problem else "200 OK", f"{problem or 'Ready'}\n"
+            if self._metrics is not None and request.startswith((b"GET /metrics ", b"GET /metrics?")):
+                status, body = "200 OK", self._metrics()
+            else:
+                problem = await self._check()
+                status, body = "503 Service Unavailable" if problem else "200 OK", f"{problem or 'Ready'}\n"
             head = f"HTTP/1.1 {status}\r\nContent-Type: text/plain\r\nContent-Length: {len(body)}\r\nConnection: close"
             await stream.send_all(f"{head}\r\n\r\n{'' if request.startswith(b'HEAD ') else body}".encode())
 

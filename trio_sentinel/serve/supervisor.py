@@ -18,6 +18,7 @@ from trio_sentinel.client.connection import NoAnswer
 from trio_sentinel.errors import StartupError
 from trio_sentinel.follow.settings import Settings
 from trio_sentinel.interfaces import Log
+from trio_sentinel.model.servers import relay_note
 from trio_sentinel.model.servers.data.restores import NotRestored
 from trio_sentinel.model.servers.durable import detach_address
 from trio_sentinel.model.settings import Salvage
@@ -85,6 +86,7 @@ class Plan:
     failover_timeout_s: float
     handover_timeout_s: float
     salvage: Salvage | None = None
+    relay_port: int | None = None
 
 
 class Supervisor:
@@ -130,6 +132,7 @@ class Supervisor:
                     note = "" if master is None else await position_note(plan.conf, saw_exit=saw_exit)
                     note = start_note(note, was_clean=was_clean, now_s=int(time.time()))
                     note = f"{note} {self._not_restored.note}".strip() if self._not_restored else note
+                    note = f"{note} {relay_note.note(plan.relay_port)}".strip() if plan.relay_port else note
             except StartupError as error:
                 self._log(Level.WARNING, str(error))
                 return REFUSED

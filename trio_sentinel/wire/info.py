@@ -103,6 +103,8 @@ def sentinel_lines(
     ]
     if (crash_after_ms := state.extras.detect.crash_after_ms) is not None:
         lines.append(f"sentinel_crash_after_milliseconds:{crash_after_ms}")
+    if (host_after_ms := state.extras.detect.host_after_ms) is not None:
+        lines.append(f"sentinel_host_after_milliseconds:{host_after_ms}")
     for index, master in enumerate(state.masters.values()):
         current = master.current_address
         address = f"{state.announced_host(current.host)}:{current.port}"

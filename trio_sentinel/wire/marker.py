@@ -11,6 +11,7 @@ from __future__ import annotations
 import re
 from typing import Final
 
+from trio_sentinel.model.servers import relay_note
 from trio_sentinel.model.servers.data import restores
 from trio_sentinel.model.servers.data.file_starts import CLEAN_NOTE
 from trio_sentinel.model.servers.durable import originals
@@ -52,7 +53,7 @@ _N: Final = "([0-9]{1,19})"
 _AT_START: Final = re.compile(rf"position=(?:{_N}:{_N}|base)\+{_N}(,whole)?(?: since={_N},noted={_N})?")
 _APPLIED: Final = re.compile(rf" applied=([0-9a-f]{{1,40}})/{_N}/{_N}:{_N}:{_N}\+{_N}")
 _ANY_NOTE: Final = re.compile(
-    f" ?(?:{_AT_START.pattern}|{CLEAN_NOTE}[0-9]+)|{_APPLIED.pattern}|{restores.NOTE.pattern}"
+    f" ?(?:{_AT_START.pattern}|{CLEAN_NOTE}[0-9]+)|{_APPLIED.pattern}|{restores.NOTE.pattern}|{relay_note.NOTE.pattern}"
 )
 _PROCESS_CHARS: Final = 8
 

@@ -14,7 +14,7 @@ serverCommand: []
 imagePullSecrets: []
 
 # available: the master never refuses a write, and a failover can lose the latest ones.
-# durable: the master refuses writes rather than lose one that WAIT has confirmed. It needs three servers.
+# durable: the master refuses writes rather than lose one that it has confirmed. It needs three servers.
 # If this is empty, three servers or more run in durable mode, unless durability.enabled is false.
 setup: ""
 
@@ -33,6 +33,11 @@ durability:
   # W, the number of replicas that must confirm a write in durable mode. Clients send WAIT with this number.
   # By default it is 2 with "setup: durable" and five servers or more, and otherwise 1.
   confirmations: null
+
+relay:
+  # The master's Service holds each reply until W replicas have confirmed it, so clients need no WAIT (docs/relay.md).
+  # By default it is enabled with "setup: durable". It needs durable mode, and Redis 7 or Valkey.
+  enabled: null
 
 persistence:
   # A volume for each server, with "appendonly yes".
@@ -126,6 +131,11 @@ sentinel:
   downAfterMilliseconds: 5000
   # A master whose process has died is replaced after this time.
   crashAfterSeconds: 0.25
+  # A master whose node or pod network is silent is replaced after this time, such as 0.5. So is one behind a network
+  # outage of that length. A service mesh's sidecar hides the silence. 0 turns it off.
+  hostAfterSeconds: 0
+  # false promotes a replica without waiting 4 s for the old master to refuse writes. Confirmed writes stay safe.
+  waitForFence: true
   failoverTimeout: 60000
   parallelSyncs: 1
   # A separate password for the sentinels, inline or from a Secret. By default they use that of the servers.

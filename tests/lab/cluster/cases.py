@@ -149,6 +149,24 @@ def partitioned_master(shop: Release) -> None:
     expect(shop.master() != SERVERS[0], "the master was replaced")
 
 
+def silent_master(shop: Release) -> None:
+    """The relay and host detection are enabled in a rolling update. Then the master is partitioned, three times. It is
+    replaced while it still accepts writes, and yet no client of the Service loses one."""
+    shop.install("setup=durable", "relay.enabled=false")
+    with shop.writing("enable the relay"):
+        shop.change("relay.enabled=true", "sentinel.waitForFence=false", "sentinel.hostAfterSeconds=0.5")
+    for _ in range(3):
+        shop.expect_healthy()
+        expect(shop.get("endpointslices", "shop-master")["ports"][0]["port"] == 9379, "the Service points to the relay")
+        with shop.writing("partition", may_lose=True, may_split=True):
+            with shop.partitioned(shop.master()):
+                time.sleep(6)
+            shop.settle()
+        found = shop.results[-1]
+        expect(len(set(found["masters"])) == 2, "the master was replaced")
+        expect(not found["clients"]["service"]["lost"], "no write through the Service is lost")
+
+
 def kill_all(shop: Release) -> None:
     """All containers die at once."""
     shop.install()
@@ -442,7 +460,7 @@ CASES: dict[str, Callable[[Release], None]] = {
     case.__name__.replace("_", "-"): case
     for case in (
         *(rotate_password, enable_tls, slow_update, slow_update_without_volumes, empty_master_first),
-        *(partitioned_master, kill_all, delete_all_pods, enable_aof, scale_down, lose_sentinel_volumes),
+        *(partitioned_master, silent_master, kill_all, delete_all_pods, enable_aof, scale_down, lose_sentinel_volumes),
         *(render_twice, scale_down_with_tls, scale_to_one, change_setup, starve_sentinels),
         *(upgrade_from_first_release, upgrade_from_last_release),
         *(enable_authentication, restore_backup, migrate, other_values),

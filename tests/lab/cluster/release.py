@@ -233,10 +233,17 @@ class Release:
 
     @contextmanager
     def writing(
-        self, name: str = "", *, may_lose: bool = False, isolates: bool = False, after_s: float = 2.0
+        self,
+        name: str = "",
+        *,
+        may_lose: bool = False,
+        isolates: bool = False,
+        may_split: bool = False,
+        after_s: float = 2.0,
     ) -> Iterator[None]:
         """Clients write while the block runs. `may_lose`: a failure is not announced, so writes that no replica has
-        confirmed may be lost. `isolates`: the master outlives its replacement, and only durable mode fences it."""
+        confirmed may be lost. `isolates`: the master outlives its replacement, and only durable mode fences it.
+        `may_split`: it does not wait for that."""
         over = threading.Event()
         with ThreadPoolExecutor() as pool:
             writers = {way: pool.submit(write, getattr(self.clients, f"by_{way}"), over) for way in self.ways}
@@ -250,7 +257,7 @@ class Release:
                 over.set()
         found = {way: writer.result() for way, writer in writers.items()}
         counted = "confirmed_lost" if may_lose else "lost"
-        is_split = two_masters.result() and not (isolates and self.setup == "available")
+        is_split = two_masters.result() and not (may_split or (isolates and self.setup == "available"))
         is_wrong = is_split or any(one[counted] or not one["acknowledged"] for one in found.values())
         self.results.append(
             {

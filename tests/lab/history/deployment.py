@@ -16,6 +16,7 @@ from tests.lab.harness.machines import SENTINEL_PORT, SERVER_PORT, Machine
 from tests.lab.harness.writer import Client, LocalClient, Write, Writer
 from tests.lab.history import faults, setups
 from tests.lab.history.outcome import Outcome, Round, judge_reports, judge_rounds
+from tests.lab.history.relayed import Ledger, LocalReader, LocalRelayedClient, RelayedClient
 from tests.lab.history.reports import loss_reports, salvaged
 from tests.lab.history.setups import SETUPS, Setup, Side
 from tests.lab.hosts import claims
@@ -70,6 +71,7 @@ def check(task: Task) -> Outcome:
             outcome = judge_rounds(run.rounds, records, run.followers)
             if task.side is not Side.STOCK:
                 judge_reports(run.rounds, records, loss_reports(lab.machines[0]), salvaged(lab.machines))
+            outcome.reads, outcome.stale_reads = run.ledger.reads, run.ledger.stale
             outcome.claims = [*claims.findings(records)]
             outcome.tracebacks = [one.name for one in lab.machines if _has_traceback(one)]
             (directory / "rounds.txt").write_text("".join(f"{one.summary}\n" for one in run.rounds))
@@ -93,12 +95,17 @@ class _Run:
     rounds: list[Round] = field(factory=list)
     followers: list[Write] = field(factory=list)
     """The writes of the clients that ask a sentinel."""
+    ledger: Ledger = field(factory=Ledger)
 
     async def run(self) -> None:
         async with trio.open_nursery() as watching:
             watching.start_soon(watch, self.site, self.records, LOOK_S)
             await self._until_ready()
-            with self._writer(Client, 1500) as following, self._writer(LocalClient, 100) as local:
+            if self.task.side.is_relayed:
+                following, local = self._relayed(RelayedClient), self._relayed(LocalRelayedClient, LocalReader)
+            else:
+                following, local = self._writer(Client, 1500), self._writer(LocalClient, 100)
+            with following, local:
                 await self._rounds(following)
             await trio.sleep(2 * LOOK_S)  # until the last look has the last write
             watching.cancel_scope.cancel()
@@ -114,16 +121,23 @@ class _Run:
         clients = [kind([(one.address, SENTINEL_PORT)], PERIOD_S, machine=one, **how) for one in self.site.voters]
         return Writer(clients=clients, clock=time.time)
 
+    def _relayed(self, *kinds: type[RelayedClient]) -> Writer:
+        """The same behind the relays. They wait for longer than a barrier may take."""
+        how = {"timeout_s": 3.0, "bitmap": True, "asks_replid": True, "ledger": self.ledger}
+        places = [(kind, one) for kind in kinds for one in self.site.voters]
+        clients = [kind([(one.address, SENTINEL_PORT)], PERIOD_S, machine=one, **how) for kind, one in places]
+        return Writer(clients=clients, clock=time.time)
+
     def _named(self, writes: list[Write]) -> list[Write]:
         """With hosts for addresses, and with 0 for too few confirmations."""
         names = {f"{one.address}:{SERVER_PORT}": one.name for one in self.site.voters}
         return [
-            evolve(one, server=names[one.server], replicas=one.replicas if self._is_confirmed(one) else 0)
+            evolve(one, server=names[one.server], replicas=(one.replicas or 1) if self._is_confirmed(one) else 0)
             for one in sorted(writes, key=lambda one: one.at)
         ]
 
     def _is_confirmed(self, write: Write) -> bool:
-        return (write.replicas or 0) >= self.setup.confirmations
+        return self.task.side.is_relayed or (write.replicas or 0) >= self.setup.confirmations
 
     async def _until_ready(self) -> None:
         with trio.fail_after(self.task.recovery_s):
@@ -137,11 +151,13 @@ class _Run:
             known = _fields(await ask(machine.sentinel, "SENTINEL", "MASTER", MASTER))
             _, fence = await ask(machine.server, "CONFIG", "GET", "min-replicas-to-write")
             acquainted = int(known[b"num-slaves"]) == int(known[b"num-other-sentinels"]) == self.setup.hosts - 1
-            return acquainted and int(fence) == (self.setup.confirmations if self.task.side is Side.DURABLE else 0)
+            return acquainted and int(fence) == (self.setup.confirmations if self.task.side.is_durable else 0)
         return False
 
     async def _rounds(self, writer: Writer) -> None:
-        plan = faults.rounds(f"{self.task.seed} {self.task.setup}", self.setup, self.task.kinds)
+        plan = faults.rounds(
+            f"{self.task.seed} {self.task.setup}", self.setup, self.task.kinds, relayed=self.task.side.is_relayed
+        )
         assert await self._recovered(writer), "the deployment does not start"
         for number in range(self.task.rounds):
             if number % BACKUP_EVERY == 0:

@@ -7,6 +7,7 @@ servers lose data in one round, and the oracle needs no exemption.
 from __future__ import annotations
 
 import itertools
+import os
 import random
 import re
 import shutil
@@ -125,6 +126,20 @@ async def restarted(job: Job, data: str) -> None:
     job.restart(machine)
 
 
+async def serve_killed(job: Job) -> None:
+    """Only ``serve`` dies, with the replies that its relay holds. The server follows soon, as under systemd."""
+    server = job.machine.server
+    job.tell(f"serve {job.machine.name} is killed")
+    if isinstance(server, ServedServer) and (pid := server.server_pid) is not None:
+        server.send_signal(signal.SIGKILL)
+        await trio.sleep(job.rng.uniform(0.1, 2.0))
+        with suppress(ProcessLookupError):
+            os.kill(pid, signal.SIGKILL)
+    job.site.kill(server)
+    await trio.sleep(0.05)
+    job.restart(job.machine)
+
+
 async def stopped(job: Job) -> None:
     """As in a rolling update."""
     job.tell(f"server {job.machine.name} gets SIGTERM")
@@ -198,7 +213,7 @@ async def leader_fails(job: Job, cause: Callable[[Job], Awaitable[None]]) -> Non
 
     async def listen(machine: Machine) -> None:
         with suppress(*LOST), await Connection.over_unix(machine.sentinel.socket_path) as connection:
-            await connection.ask(("SUBSCRIBE", events[0] if job.side is Side.DURABLE else events[-1]))
+            await connection.ask(("SUBSCRIBE", events[0] if job.side.is_durable else events[-1]))
             _, event, _ = await connection.read()
             if not listening.cancel_scope.cancel_called:
                 listening.cancel_scope.cancel()
@@ -267,16 +282,18 @@ KINDS = {
     "switchover": Kind(failover_requested),
     "forced-failover": Kind(partial(failover_requested, coordinated=False)),
     "power-failure": Kind(power_failure),
+    "serve-killed": Kind(serve_killed, kills=True),
 }
 SECOND = ("partition", "one-way", "server-killed", "server-frozen", "restart", "restart-empty", "switchover")
 """These may also happen during another fault."""
 
 
-def rounds(seed: str, setup: Setup, kinds: tuple[str, ...] = ()) -> Iterator[list[Planned]]:
+def rounds(seed: str, setup: Setup, kinds: tuple[str, ...] = (), *, relayed: bool = False) -> Iterator[list[Planned]]:
     """Endless rounds, with each kind once before any is repeated. A third have a second fault, unless `kinds` are
     named. Times count from the start of the round."""
     rng = random.Random(seed)
-    names = kinds or [name for name in KINDS if name != "power-failure" or setup.append_only]
+    applies = {"power-failure": setup.append_only, "serve-killed": relayed}
+    names = kinds or [name for name in KINDS if applies.get(name, True)]
     for name in itertools.chain.from_iterable(rng.sample(names, len(names)) for _ in itertools.count()):
         long = bool(kinds) or rng.random() < 0.75
         for_s = rng.uniform(FENCE_S + 1, FENCE_S + 3) if long else rng.uniform(1.0, FENCE_S)

@@ -80,6 +80,9 @@ class Outcome:
     """The hosts on which a process of ours wrote one."""
     claims: list[tuple[bool, str]] = field(factory=list)
     """The findings about what switchovers have claimed."""
+    reads: int = 0
+    stale_reads: list[str] = field(factory=list)
+    """Only clients behind the relay read."""
 
 
 def judge_rounds(rounds: list[Round], records: Records, followers: Sequence[Write]) -> Outcome:
@@ -135,7 +138,9 @@ def _woke_up_partitioned(split: SplitBrain, changes: Sequence[Change]) -> float 
 
 def findings(outcome: Outcome, side: Side, *, timed: bool) -> Iterator[tuple[bool, str]]:
     """What happened that is of interest, and whether it is wrong on this side."""
-    durable = side is Side.DURABLE
+    durable = side.is_durable
+    if outcome.stale_reads:
+        yield True, f"{len(outcome.stale_reads)} stale reads; the first: {outcome.stale_reads[0]}"
     yield from outcome.claims
     for host in outcome.tracebacks:
         yield True, f"a traceback on host {host}"
@@ -151,6 +156,7 @@ def findings(outcome: Outcome, side: Side, *, timed: bool) -> Iterator[tuple[boo
             yield False, f"{where}: {this.not_salvaged} of {len(this.held)} writes that a survivor had are not salvaged"
         for split in (*this.split, *this.split_after_freeze):
             excused = split in this.split_after_freeze and not (timed and this.woken_s > FROZEN_BOUND_S)
+            excused = excused and not side.is_relayed
             text = f"{' and '.join(split.servers)} were both writable for {split.seconds:.2f} s"
             yield durable and not excused, f"{where}: {text}, from {split.at - outcome.begun_at:.2f} s"
 
@@ -180,6 +186,11 @@ def _column(side: Side, outcomes: Sequence[Outcome]) -> Iterator[tuple[str, str]
     yield "acknowledged writes lost", total(lambda one: len(one.lost))
     yield "confirmed writes", f"{sum(one.confirmed for one in outcomes):,}"
     yield "confirmed writes lost", total(lambda one: one.lost_confirmed)
+    if side.is_relayed:
+        yield (
+            "reads; stale ones",
+            f"{sum(one.reads for one in outcomes):,}; {sum(len(one.stale_reads) for one in outcomes)}",
+        )
     yield "rounds that lost confirmed writes", total(lambda one: one.lost_confirmed > 0)
     yield "rounds with two writable masters", splits(lambda one: one.split)
     yield "the same after a master woke up partitioned", splits(lambda one: one.split_after_freeze)

@@ -2,8 +2,9 @@
 masters were writable, on each side: durable mode, the default mode, and stock sentinels.
 
 Bad in durable mode: a confirmed write is lost, or two masters are writable. A master that wakes up partitioned may be
-writable for four seconds. Bad in both modes: the deployment does not recover after a round, or a switchover
-wrongly says that no acknowledged write was lost.
+writable for four seconds. Behind the relay, clients send no WAIT: every acknowledged write counts as confirmed, and a
+stale read is bad too. Bad in both modes: the deployment does not recover after a round, or a switchover wrongly
+says that no acknowledged write was lost.
 """
 
 from __future__ import annotations
@@ -26,7 +27,7 @@ def add_options(parser: argparse.ArgumentParser) -> None:
     sides = [side.value for side in Side]
     parser.add_argument("--seed", type=int, help="of the faults (default: any)")
     parser.add_argument("--rounds", type=int, default=20, help="in each deployment (default %(default)s)")
-    parser.add_argument("--sides", nargs="+", choices=sides, default=sides, help="(default: all)")
+    parser.add_argument("--sides", nargs="+", choices=sides, default=sides[:3], help="(default: the first three)")
     parser.add_argument("--setups", nargs="+", choices=SETUPS, metavar="NAME", help=f"of {', '.join(SETUPS)}")
     parser.add_argument("--faults", nargs="+", choices=KINDS, metavar="NAME", default=[], help=f"of {', '.join(KINDS)}")
     parser.add_argument("--jobs", type=int, default=4, help="deployments at a time (default %(default)s)")

@@ -11,6 +11,7 @@ from attrs import frozen
 from tests.lab.harness.lab import MASTER, Flavour, Kind, Lab
 from tests.lab.harness.machines import SERVER_PORT, Machine
 from tests.lab.harness.served import ServedServer
+from tests.lab.history.relayed import RELAY_PORT
 from tests.lab.hosts.site import Site
 
 DOWN_AFTER_MS = 1000
@@ -25,6 +26,18 @@ class Side(enum.Enum):
     DURABLE = "durable"
     DEFAULT = "default"
     STOCK = "stock"
+    RELAY = "relay"
+    """Durable mode, with clients behind the relay."""
+    RELAY_NO_WAIT = "relay-no-wait"
+    """The same with ``host_after``, and without the wait for the fence."""
+
+    @property
+    def is_relayed(self) -> bool:
+        return self in (Side.RELAY, Side.RELAY_NO_WAIT)
+
+    @property
+    def is_durable(self) -> bool:
+        return self is Side.DURABLE or self.is_relayed
 
 
 @frozen
@@ -63,7 +76,7 @@ def start(lab: Lab, setup: Setup, side: Side) -> Site:
     site = Site({machine.name: machine for machine in machines})
     for machine in machines:
         _add_sentinel(machine, machines[0], setup, side)
-        _add_server(machine, machines, setup, served=setup.served and side is not Side.STOCK)
+        _add_server(machine, machines, setup, side)
     for child in (*(one.server for one in machines), *(one.sentinel for one in machines)):
         site.start(child)
     return site
@@ -78,12 +91,14 @@ def _add_sentinel(machine: Machine, master: Machine, setup: Setup, side: Side) -
         f"sentinel failover-timeout {MASTER} {FAILOVER_TIMEOUT_MS}",
     )
     extras = f'[salvage]\ndir = "{SALVAGE}"\n'
-    if side is Side.DURABLE:
+    if side.is_durable:
         extras += f"[durable]\n{MASTER} = {setup.confirmations}\n"
+    if side is Side.RELAY_NO_WAIT:
+        extras += "[detect]\nhost_after = 0.5\nwait_for_fence = false\n"
     (machine.directory / "sentinel.toml").write_text(extras)
 
 
-def _add_server(machine: Machine, machines: list[Machine], setup: Setup, *, served: bool) -> None:
+def _add_server(machine: Machine, machines: list[Machine], setup: Setup, side: Side) -> None:
     lines = ["appendonly yes", "appendfsync always", 'save ""'] if setup.append_only else ["save 10 1"]
     lines.append(f"repl-diskless-sync-delay {setup.sync_delay_s}")
     if machine.name == setup.preferred:
@@ -91,9 +106,10 @@ def _add_server(machine: Machine, machines: list[Machine], setup: Setup, *, serv
 
     def serve(conf: Path) -> list[str]:
         options = ["--sentinels", ",".join(one.address for one in machines), "--salvage-dir", SALVAGE]
+        options += ["--relay-port", str(RELAY_PORT)] * side.is_relayed
         return [sys.executable, "-m", "trio_sentinel", "serve", MASTER, *options, "--", *setup.flavour.command(conf)]
 
-    if served:
+    if side.is_relayed or (setup.served and side is not Side.STOCK):
         machine.add_server(setup.flavour, *lines, command=serve, kind=ServedServer)
     else:
         follow = [] if machine is machines[0] else [f"replicaof {machines[0].address} {SERVER_PORT}"]

@@ -2,8 +2,8 @@
 ``init``. The workers and their HAProxy run on a fourth host, and connect with the URLs that ``init`` wrote.
 
 Prints each worker's longest time without a finished job, its exits (X) and its accepted jobs that never ran (L). Fails
-if a worker does not recover, or exits in the available set-up. In the durable one, a worker may exit while the master
-refuses writes, but not in a switchover. It takes about five minutes.
+if a worker does not recover, or exits in the available set-up. In the durable one, a worker that uses `follow` may exit
+while the master refuses writes; one behind HAProxy and the relay may not. It takes about five minutes.
 """
 
 from __future__ import annotations
@@ -155,8 +155,9 @@ def run(options: argparse.Namespace) -> int:
             master = site.wait_healthy()
             time.sleep(AFTERMATH_S)
             _print_row(fault, [worker.outcome(began_s, exits[worker]) for worker in workers])
-            if options.setup == "available" or fault == "switchover":
-                failures += [f"{one.name} ({fault})" for one in workers if len(one.service.exits) > exits[one]]
+            may_exit = options.setup == "durable" and fault != "switchover"
+            judged = [one for one in workers if not (may_exit and one.name.endswith("follow"))]
+            failures += [f"{one.name} ({fault})" for one in judged if len(one.service.exits) > exits[one]]
     if failures:
         raise Wrong(f"workers have exited: {', '.join(failures)}")
     print("verdict: good")

@@ -11,6 +11,7 @@ from attrs import evolve
 
 from trio_sentinel.model.servers.durable import detach_address
 from trio_sentinel.provision import config_files
+from trio_sentinel.provision.deployment import CRASH_AFTER_S
 from trio_sentinel.provision.inventory import read_inventory, simple_inventory
 from trio_sentinel.provision.vault import Vault
 from trio_sentinel.serve.rules import AwaitMajority
@@ -51,7 +52,7 @@ def test_the_settings_are_those_that_init_writes() -> None:
         master.down_after_ms,
         config_files.FAILOVER_TIMEOUT_MS,
     )
-    assert OPTIONS.crash_after_ms == 1000 * config_files.CRASH_AFTER_S
+    assert OPTIONS.crash_after_ms == 1000 * CRASH_AFTER_S
     server = dict(re.findall(r"(?m)^([a-z-]+) (.*)$", config_files.server_conf(master, "10.0.0.1", Mock(Vault))))
     assert (server["appendonly"], OPTIONS.persistence) == ("yes", ("aof",))
     assert (server.get("appendfsync", "everysec"), OPTIONS.dump_ms) == ("everysec", 1000)

@@ -31,7 +31,8 @@ from tests.lab.harness.writer import Client, Write, Writer
 from tests.lab.hosts.site import Site
 from tests.tools.bench.failovers import acquainted
 from tests.tools.bench.harness import MASTER, Conn, compile_all, sandbox, wait_for
-from trio_sentinel.provision.config_files import CRASH_AFTER_S, FAILOVER_TIMEOUT_MS
+from trio_sentinel.provision.config_files import FAILOVER_TIMEOUT_MS
+from trio_sentinel.provision.deployment import CRASH_AFTER_S
 from trio_sentinel.provision.sizing import defaults_for
 
 FLAVOUR: Final = Flavour.VALKEY9

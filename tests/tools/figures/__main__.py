@@ -30,6 +30,8 @@ def sections(seed: int) -> dict[str, Callable[[], str]]:
         "on-call": partial(programs.on_call, seed),
         "paired-days": partial(programs.paired_days, seed),
         "durable-days": partial(programs.durable_days, seed),
+        "relay": programs.relay,
+        "relay-speed": programs.relay_speed,
         "load-balancers": programs.load_balancers,
         "kubernetes": programs.kubernetes,
         "clients": benchmarks.python_clients,

@@ -160,6 +160,16 @@ def size() -> str:
     return "\n".join(_table_in(_output("tests.lab size")))
 
 
+def relay() -> str:
+    """Clients without WAIT, with both settings of ``[detect]``."""
+    return "\n".join(_table_in(_output("tests.lab relay")))
+
+
+def relay_speed() -> str:
+    """Next to a direct connection and HAProxy."""
+    return "\n".join(_table_in(_output("tests.lab relay-speed")))
+
+
 def load_balancers() -> str:
     """Through HAProxy."""
     return "\n".join(_table_in(_output("tests.lab haproxy --rounds 10")))

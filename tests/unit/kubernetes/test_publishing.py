@@ -16,9 +16,11 @@ from msgspec.structs import replace
 
 from tests.unit.kubernetes.mock_api import MockApi, mock_api
 from trio_sentinel.adapters.kubernetes_api import ApiError
+from trio_sentinel.adapters.pods import Pod
 from trio_sentinel.kubernetes import publishing
 from trio_sentinel.kubernetes.publishing import lead_clients
 from trio_sentinel.kubernetes.requests import CLOSED, Outvoted, challenge, publish, withdraw
+from trio_sentinel.kubernetes.slices import slice_of
 from trio_sentinel.model.diagnosis.location import Location, Outage
 from trio_sentinel.model.observe.support import Support
 from trio_sentinel.model.values import Address, HostProblemKind
@@ -67,6 +69,14 @@ def test_an_annotation_sends_a_further_port_to_another_port_of_the_master(api: M
     lead(api, FIRST)
     found = api.objects["endpointslices", SERVICE]["ports"]
     assert [(one["name"], one["port"]) for one in found] == [("redis", 6379), ("tls", 6380)]
+
+
+@pytest.mark.parametrize(("declared", "port"), [({6379, 9379}, 9379), ({6379}, 6379), (None, 9379)])
+def test_the_relay_is_bypassed_only_for_a_pod_that_is_known_to_lack_it(declared: set[int] | None, port: int) -> None:
+    about = {"name": SERVICE, "uid": "1", "annotations": {"trio-sentinel/relay-port": "9379"}}
+    pod = declared and Pod("redis-0", "shop", "2", "node", (FIRST.ip,), frozenset(declared))
+    found = slice_of({"metadata": about, "spec": {}}, SERVICE, FIRST, pod=pod, by="me", known=None)
+    assert [one["port"] for one in found["ports"]] == [port]
 
 
 def test_a_lower_epoch_never_replaces_a_higher_one(api: MockApi) -> None:

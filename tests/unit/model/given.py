@@ -81,6 +81,8 @@ class Server:
     reachable: bool = True
     refuses: bool = True
     """Whether its machine refuses connections where it is not reachable."""
+    acknowledges: bool = True
+    """Whether its host answers probes."""
     pong: str | None = "PONG"
     info: InfoReading | None = None
     text: bytes = b""
@@ -103,6 +105,7 @@ class PeerScript:
 
     reachable: bool = True
     refuses: bool = True
+    acknowledges: bool = True
     pong: str | None = "PONG"
     says: tuple[bool, RunId | None, Epoch] | None = (False, None, 0)
     votes: bool = False
@@ -464,6 +467,8 @@ class Given:
                     proven = isinstance(partner, PeerScript) and partner.proves
                     return [i.LinkOpened(link, channel, HERE.host, proven)]
                 return [i.LinkLost(link, channel, "refused", refused=partner.refuses)]
+            case fx.ProbeHost(link):
+                return [i.HostProbed(link, is_miss=not self._partner(link).acknowledges)]
             case fx.SendPing(link):
                 pong = self._partner(link).pong
                 return [] if pong is None else [i.PingAnswered(link, pong)]

@@ -397,6 +397,14 @@ def the_process_of_the_master_has_ended() -> Given:
     return kit
 
 
+@situation(Code.HOST_SILENT, "master: The master's host has acknowledged no packet for 600 ms. It is marked as down")
+def the_host_of_the_master_is_dead() -> Given:
+    kit = given(extras=ExtraSettings(detect=Detect(host_after=0.5)))
+    kit.servers[MASTER].acknowledges = False
+    kit.wait_until(kit.silence(MASTER) + 600)
+    return kit
+
+
 @pytest.mark.parametrize("error", ["ERR max number of clients reached", "DENIED Valkey is running in protected mode"])
 def test_a_server_that_turns_us_away_is_quoted_until_nobody_is_there(error: str) -> None:
     """It says so to each new connection, and closes it."""

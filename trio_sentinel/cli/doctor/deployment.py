@@ -16,6 +16,7 @@ from trio_sentinel.cli.check import Checked
 from trio_sentinel.cli.client.cluster import MAX_ASKED
 from trio_sentinel.cli.doctor.files import about_files
 from trio_sentinel.cli.doctor.inventory import about_inventory
+from trio_sentinel.cli.doctor.relays import about_relays
 from trio_sentinel.cli.doctor.sentinels import (
     SILENT,
     about_itself,
@@ -129,6 +130,7 @@ async def _about_master(
     found += await about_files(master.name, known, durable=durable > 0)
     found += await about_inventory(Path(checked.path).parent, master.name, known, login)
     found += preflight.about_durable_mode(master, known, durable) if durable else ()
+    found += await about_relays(master.name, known, checked.extras.detect, login) if durable else ()
     found += preflight.about_ids(master, snapshot.my_id, hellos, running=bool(answer))  # also if it does not let us in
     others = _peers(master, snapshot.my_id, hellos)
     hangs = isinstance(answer, Reason) and answer.code == SILENT  # then it is unreachable for all

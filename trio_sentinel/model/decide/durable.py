@@ -5,7 +5,7 @@ The leader replaces the usual choice of a replica by these steps:
 1. Detach every server that answers, the master included.
 2. Ask the voters again. If a newer leader has been elected, this one may have read outdated positions, and stops.
 3. Choose a server that has every confirmed write. If it has to copy some first, the next election continues.
-4. Wait until the old master must be refusing writes, and promote.
+4. Wait until the old master must be refusing writes, unless ``wait_for_fence`` is off, and promote.
 5. Attach the detached servers, so that the new master accepts writes when clients get its address.
 """
 

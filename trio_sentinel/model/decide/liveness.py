@@ -9,7 +9,7 @@ from msgspec.structs import replace
 from trio_sentinel.model.events import CameBack, Event, WentDown
 from trio_sentinel.model.observations import NEVER_MS, LinkObservation, ServerObservation, is_login_error
 from trio_sentinel.model.reasons.reason import Code, because, length
-from trio_sentinel.model.servers import crash
+from trio_sentinel.model.servers import crash, host_silence
 from trio_sentinel.model.servers.data import positions, restarts
 from trio_sentinel.model.servers.durable import unsettled
 from trio_sentinel.model.situation import Situation
@@ -77,6 +77,9 @@ def down_causes(s: Situation, master: Master) -> Iterator[tuple[Code, Millis, Mi
         yield Code.MASTER_SILENT, since_ms, master.settings.down_after_ms
     if s.state.extras.detect.crash_after_ms is not None and (gone_ms := crash.gone_since_ms(s, master)) is not None:
         yield Code.MASTER_GONE, gone_ms, s.state.extras.detect.crash_after_ms
+    if (pinged_ms := observed.ping_since_ms) is not None and host_silence.is_silent(s, observed):
+        if not master.s_down or s.now_ms - pinged_ms <= master.settings.down_after_ms:  # then the host may be back
+            yield Code.HOST_SILENT, pinged_ms, s.state.extras.detect.host_after_ms or 0
     unknown = observed.command.open and not observed.identified  # the right server may be there again
     if observed.foreign_reason and (master.s_down or not unknown):
         yield Code.FOREIGN_MASTER, observed.foreign_since_ms, master.settings.down_after_ms
@@ -128,6 +131,8 @@ def _why_down(s: Situation, master: Master, found: dict[Code, Millis]) -> str:
     """Empty if it does not answer at all. `found`: when each doubt began that has outlasted its limit."""
     if (gone_ms := found.get(Code.MASTER_GONE)) is not None:  # whatever it said before
         return f"its process is gone: connections have been refused for {length(s.now_ms - gone_ms)}"
+    if (silent_ms := found.get(Code.HOST_SILENT)) is not None:
+        return f"its host is silent: no packet has been acknowledged for {length(s.now_ms - silent_ms)}"
     login_errors = [error for error in s.server(master).denied if is_login_error(error)]
     if login_errors:
         return f"it rejects this sentinel's credentials: {login_errors[0]}"
@@ -159,7 +164,8 @@ def check(s: Situation, master: Master) -> Iterator[Event]:
             }
             why, crashed = _why_down(s, master, found), Code.MASTER_GONE in found
             event = replace(event, why=why, crashed=crashed, hint=hint, failing_ms=failing_ms(s, master))
-            event = replace(event, never_worked=s.server(master).wrote_at_ms is None)
+            never_worked = s.server(master).wrote_at_ms is None
+            event = replace(event, never_worked=never_worked, host_silent=Code.HOST_SILENT in found)
         yield event
     for replica in master.replicas.values():
         observed = s.server(master, replica.address)

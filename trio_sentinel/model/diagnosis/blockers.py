@@ -74,8 +74,8 @@ def _no_good_replica(s: Situation, master: Master, ranking: Ranking) -> Reason:
 def _too_early(s: Situation, master: Master, *, may_begin: bool) -> Iterator[Reason]:
     """Those of `agreement.blockers` that would last until this master was marked as down if it died now. Whose turn it
     is does not matter while no sentinel can start."""
-    down_after_ms = master.settings.down_after_ms
-    down_after_ms = min(down_after_ms, s.state.extras.detect.crash_after_ms or down_after_ms)
+    detect = s.state.extras.detect
+    down_after_ms = min(filter(None, (master.settings.down_after_ms, detect.crash_after_ms, detect.host_after_ms)))
     begins_ms = s.now_ms if master.s_down else s.now_ms + down_after_ms
     for code, until_ms in election.blockers(s, master):
         if code in (Code.DISK, Code.MISSING_REPLICA) or until_ms <= begins_ms:  # these two are reported above

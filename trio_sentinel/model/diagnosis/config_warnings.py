@@ -46,6 +46,9 @@ def about_durable_mode(snapshot: Snapshot, extras: ExtraSettings) -> Iterator[st
         if 0 < known <= needed:
             caution = Caution.DURABLE_NO_SPARE if known == needed else Caution.DURABLE_TOO_FEW
             yield caution(master=master.name, needed=needed, known=known)
+    if extras.detect.host_after is not None and extras.detect.wait_for_fence:
+        if any(extras.confirmations(master.name) for master in snapshot.masters):
+            yield Caution.HOST_AFTER_WITH_WAIT()
 
 
 def _quorum(master: MasterSnapshot) -> Iterator[str]:

@@ -31,7 +31,7 @@ from trio_sentinel.model.state import (
 from trio_sentinel.model.values import Address, Millis, Role, is_loopback
 from trio_sentinel.model.views import QuorumView
 
-_FOLLOWS_FROM = {Code.MASTER_SILENT: Code.MASTER_GONE, Code.MASTER_IS_REPLICA: Code.UNSETTLED}
+_FOLLOWS_FROM = {Code.MASTER_SILENT: {Code.MASTER_GONE, Code.HOST_SILENT}, Code.MASTER_IS_REPLICA: {Code.UNSETTLED}}
 
 
 def problems(s: Situation, master: Master, found: QuorumView) -> Iterator[Reason]:
@@ -59,7 +59,7 @@ def _of_master(s: Situation, master: Master) -> Iterator[Reason]:
     doubts = [*liveness.down_causes(s, master)]
     codes = {code for code, _, _ in doubts}
     for code, since_ms, limit_ms in doubts:
-        if _FOLLOWS_FROM.get(code) in codes or code is Code.LOADING:
+        if codes.intersection(_FOLLOWS_FROM.get(code, ())) or code is Code.LOADING:
             continue  # loading is reported below
         quiet_ms = (2 if observed.command.open else 1) * s.state.timing.ping_period_ms
         if code in (Code.MASTER_GONE, Code.MASTER_LOST_DATA) or s.now_ms - since_ms > min(quiet_ms, limit_ms):

@@ -37,6 +37,7 @@ CONNECTING_MS: Final = 5000
 WHY_DOWN: Final = codes(
     Code.MAXCLIENTS,
     Code.MASTER_GONE,
+    Code.HOST_SILENT,
     Code.MASTER_SILENT,
     Code.FOREIGN_MASTER,
     Code.MASTER_IS_REPLICA,

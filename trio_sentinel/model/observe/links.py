@@ -29,7 +29,7 @@ from trio_sentinel.model.observations import (
     is_turned_away,
 )
 from trio_sentinel.model.observe import names, pace, refused_connections
-from trio_sentinel.model.servers import crash
+from trio_sentinel.model.servers import crash, host_silence
 from trio_sentinel.model.servers.comparison.replicas import profile_of
 from trio_sentinel.model.situation import NO_MASTERS, Situation
 from trio_sentinel.model.state import (
@@ -131,6 +131,8 @@ def opened(s: Situation, heard: i.LinkOpened) -> tuple[str, ...] | None:
     else:
         connection = observed.command
         observed.end_conversation()
+        if not host_silence.is_silent(s, observed):  # that verdict stands until a PONG
+            observed.host_silence = None
         if isinstance(observed, ServerObservation):
             observed.denied = tuple([error for error in observed.denied if is_login_error(error)])
             observed.writers_paused = observed.paused_at_offset = None

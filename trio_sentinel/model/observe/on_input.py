@@ -23,7 +23,18 @@ from trio_sentinel.model.observations import (
 )
 from trio_sentinel.model.observe import links, names
 from trio_sentinel.model.observe.history import holdings, lineage
-from trio_sentinel.model.observe.probes import fence, hellos, info, markers, members, overrides, ping, questions, users
+from trio_sentinel.model.observe.probes import (
+    fence,
+    hellos,
+    hosts,
+    info,
+    markers,
+    members,
+    overrides,
+    ping,
+    questions,
+    users,
+)
 from trio_sentinel.model.peers import trust
 from trio_sentinel.model.records.override_kinds import What
 from trio_sentinel.model.servers.overrides import forgets_sentinel
@@ -206,6 +217,7 @@ def _of_asked(s: Situation, heard: Any) -> tuple[str, ...]:
 PERCEIVE: dict[type[i.Input], Callable[[Situation, Any], tuple[str, ...] | None]] = {
     i.LinkOpened: links.opened,
     i.LinkLost: links.lost,
+    i.HostProbed: hosts.answered,
     i.AccessDenied: links.access_denied,
     i.LoginTried: links.login_tried,
     i.OrdersTried: links.orders_tried,

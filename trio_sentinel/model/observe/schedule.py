@@ -31,7 +31,7 @@ from trio_sentinel.model.observations import (
     Timer,
 )
 from trio_sentinel.model.observe import links, pace
-from trio_sentinel.model.observe.probes import fence, hellos, info, markers, members, overrides, ping, questions
+from trio_sentinel.model.observe.probes import fence, hellos, hosts, info, markers, members, overrides, ping, questions
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import (
     Master,
@@ -53,12 +53,12 @@ def do_what_is_due(s: Situation, timer: Timer, effects: list[Effect]) -> Millis:
     """Do everything that is due at `timer` now; returns when to look again if nothing is heard or decided before."""
     if isinstance(timer, _LINKS):
         if timer.ping_only_until_ms > s.now_ms and timer.ping_since_ms is None:
-            return _only_ping(s, timer, effects)
-        return (
-            _run_server_timer(s, timer, effects)
-            if isinstance(timer, ServerObservation)
-            else _run_peer_timer(s, timer, effects)
-        )
+            look_ms = _only_ping(s, timer, effects)
+        elif isinstance(timer, ServerObservation):
+            look_ms = _run_server_timer(s, timer, effects)
+        else:
+            look_ms = _run_peer_timer(s, timer, effects)
+        return look_ms if s.state.extras.detect.host_after is None else min(look_ms, hosts.probe(s, timer, effects))
     if isinstance(timer, Opinion):
         return _run_opinion_timer(s, timer, effects)
     assert isinstance(timer, MasterObservation)

@@ -14,6 +14,7 @@ from trio_sentinel.model.decide import conflicts
 from trio_sentinel.model.majorities import is_majority
 from trio_sentinel.model.observations import PeerObservation
 from trio_sentinel.model.peers import trust
+from trio_sentinel.model.servers import host_silence
 from trio_sentinel.model.situation import MANY_MASTERS, Situation
 from trio_sentinel.model.state import Master
 from trio_sentinel.model.values import Epoch, Millis, RunId
@@ -80,7 +81,7 @@ def _supports(s: Situation, master: Master, run_id: RunId) -> bool:
 
 def note_pong(s: Situation, peer: PeerObservation) -> None:
     """A peer answers PING. After a long silence, what it said before no longer counts."""
-    if _silent_ms(s, peer) > _patience_ms(peer.down_after_ms):
+    if _silent_ms(s, peer) > _patience_ms(peer.down_after_ms) or host_silence.is_silent(s, peer):
         for name in peer.known_to:
             if _is_silent(s, s.state.masters[name], peer):
                 s.observations.opinions[name, peer.run_id].outdated_until_ms = s.now_ms + SETTLE_MS
@@ -90,6 +91,8 @@ def _is_silent(s: Situation, master: Master, peer: PeerObservation) -> bool:
     """With many masters, replies can lie unread for seconds when several fail over concurrently. So the failure
     detector decides then, which reads them first. Only in TILT does the time count, because this process was frozen."""
     down_after_ms = master.settings.down_after_ms
+    if host_silence.is_silent(s, peer):
+        return True  # the other side of a partition needs no longer either
     if len(s.state.masters) >= MANY_MASTERS:
         was_frozen = s.state.tilt_since_ms is not None and _silent_ms(s, peer) > down_after_ms
         return master.peers[peer.run_id].s_down or was_frozen

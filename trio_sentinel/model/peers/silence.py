@@ -10,6 +10,7 @@ from typing import Final
 
 from trio_sentinel.model.observations import NEVER_MS
 from trio_sentinel.model.peers import trust
+from trio_sentinel.model.servers import host_silence
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master, Peer
 from trio_sentinel.model.values import Millis, RunId
@@ -22,7 +23,8 @@ UNREACHABLE_MS: Final = 3000
 
 def answers(s: Situation, run_id: RunId) -> bool:
     """Whether a peer answers at this moment. For the order of candidates."""
-    return run_id in s.observations.peers and _silent_ms(s, run_id) <= _skipped_ms(s)
+    peer = s.observations.peers.get(run_id)
+    return peer is not None and _silent_ms(s, run_id) <= _skipped_ms(s) and not host_silence.is_silent(s, peer)
 
 
 def _skipped_ms(s: Situation) -> Millis:

@@ -174,6 +174,9 @@ class Code(enum.Enum):
     MASTER_GONE = ("master-gone",
         "The master's process is gone: connections have been refused for {since}",
         "Restart it. If a replica has been promoted, the old master rejoins as a replica")
+    HOST_SILENT = ("host-silent",
+        "The master's host has acknowledged no packet for {since}",
+        "Check whether the host is up. If the network was only interrupted, raise host_after")
     MASTER_IS_REPLICA = ("master-is-replica", "The master has reported the replica role for {since}", "")
     MIGRATING = ("master-is-replica/migration",
         "The master replicates from {leader}, which is not monitored. It accepts no writes", "")
@@ -682,6 +685,22 @@ class Code(enum.Enum):
     INVENTORY_UNREADABLE = ("not-as-inventory/unreadable",
         "The servers were not compared with the inventory, whose settings cannot be read: {error}",
         "Run doctor as root. If the file is damaged, install.sh writes it again")
+    RELAY_READY = ("relay", "The relay confirms replies", "")
+    NO_RELAY = ("no-relay",
+        "It has no relay, unlike other servers. If it is promoted, clients of the relay have no master",
+        "Start it with serve --relay-port")
+    RELAY_UNREACHABLE = ("no-relay/unreachable",
+        "The relay's port cannot be reached from this host",
+        "Check that serve is running there, and open the port in the firewall")
+    RELAY_REFUSES = ("no-relay/refuses",
+        "The master's relay answers no requests",
+        "The log of serve for {server} has the cause. It needs Redis 7 or Valkey, and its masteruser needs: {rules}")
+    RELAY_NOT_DRAINED = ("no-relay/switchover",
+        "The sentinels may not announce a switchover to the relay, so it would drop the last replies",
+        "Grant the user {user}: {rules}")
+    NO_FENCE_WAIT = ("no-fence-wait",
+        "Failovers do not wait for the fence, and there is no relay: only writes confirmed by WAIT are safe from a "
+        "split brain", "")
     OLD_PROGRAM = ("old-program",
         "It still runs the program that {program} was before an upgrade",
         "Restart it, after a switchover if it is the master. On a host from init, run install.sh again")
@@ -1009,6 +1028,9 @@ class Caution(_Words):
         "add replicas, or lower the number")
     DURABLE_NO_SPARE = (
         "{master}: durable mode requires all {known} known replicas, so losing any server stops writes; add a replica")
+    HOST_AFTER_WITH_WAIT = (
+        "with host_after, a short network outage causes a failover, which then waits 4 s for the fence; set "
+        "wait_for_fence = false in [detect], or remove host_after")
     SECONDS_MEANT = "{master}: {setting} is {ms} milliseconds; {meant} was probably meant"
     PORT_ZERO = "{master}: the sentinel cannot connect to port 0"
     NAME_UNRESOLVED = "{master}: DNS lookup failed for {host}; the sentinel will retry"

@@ -9,6 +9,7 @@ from __future__ import annotations
 from typing import Final
 
 from trio_sentinel.model.observations import ServerObservation
+from trio_sentinel.model.servers import host_silence
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master, Replica
 from trio_sentinel.model.values import Millis, Role
@@ -33,8 +34,10 @@ def longest_ms(s: Situation, master: Master) -> Millis:
 
 
 def busy_until_ms(s: Situation, master: Master, observed: ServerObservation) -> Millis:
-    """Until when this sentinel's last change of role explains the silence of a server; 0 if its process is gone."""
-    if observed.role_change_at_ms is None or observed.durability.refuses_connections:
+    """Until when this sentinel's last change of role explains the silence of a server; 0 if its process or its host is
+    gone."""
+    is_gone = observed.durability.refuses_connections or host_silence.is_silent(s, observed)
+    if observed.role_change_at_ms is None or is_gone:
         return 0
     return observed.role_change_at_ms + longest_ms(s, master)
 

@@ -3,7 +3,7 @@ child scope:
 
     probing     the links to the master and its replicas; permission checks; user lists; salvages
     gossip      the links to the other sentinels, shared between masters; introductions
-    failover    one per attempt, cancelled when the attempt ends: the legacy handover; logging of slow phases
+    failover    one per attempt, cancelled when the attempt ends: handovers, draining a relay, and logging
 
 Links need no tasks, because the link reactor serves them. A short conversation (`conversation.py`) is a task in one of
 these scopes. The model starts it, and receives its result as an input.
@@ -27,6 +27,7 @@ from trio_sentinel.runtime.links.legacy_handover import LegacyHandover
 from trio_sentinel.runtime.links.manager import LinkManager
 from trio_sentinel.runtime.links.peers import Prover, introduce
 from trio_sentinel.runtime.links.permission_check import check_permissions
+from trio_sentinel.runtime.links.relay_drain import drain_relay
 from trio_sentinel.runtime.links.salvage import SalvageStore, Salvaging
 from trio_sentinel.runtime.links.scope import Scope
 from trio_sentinel.runtime.links.user_list import list_users
@@ -129,6 +130,9 @@ class Supervisors:
                     supervisor.probing.start(task, list_users, self._model, link, self._links.connect(link))
             case Introduce():
                 supervisor.gossip.start(f"introduction to {effect.address}", self._introduce, effect)
+            case PauseWriters(link, drains_relay=True):
+                if (attempt := self._current_attempt(name)) is not None:
+                    attempt.scope.start(f"relay drain of {link.address}", self._drain_and_pause, effect)
             case PauseWriters(link, pause_ms):
                 task = f"legacy handover of {link.address}"
                 if (attempt := self._current_attempt(name)) is not None and not attempt.scope.is_running(task):
@@ -139,6 +143,17 @@ class Supervisors:
             case Repoint(_, host, port):
                 if (attempt := self._current_attempt(name)) is not None and attempt.handover is not None:
                     attempt.handover.demote(host, port)
+
+    async def _drain_and_pause(self, effect: PauseWriters) -> None:
+        """An attempt that has ended must not pause the master. The model expects an INFO in any case."""
+        command: PauseWriters | PollInfo = PollInfo(effect.link)
+        try:
+            await drain_relay(self._links.connect(effect.link))
+            await trio.lowlevel.checkpoint_if_cancelled()
+            command = effect
+        finally:
+            self._links.execute(command)
+            self._links.flush()
 
     def _salvage(self, supervisor: Supervisor, effect: Repoint) -> None:
         """It runs in `probing`, because it outlasts the failover, and sentinels that did not lead it demote too."""

@@ -103,7 +103,7 @@ def _parsed(argv: Sequence[str]) -> argparse.Namespace:
     for option in ("full", "coverage", "profile", "against_stock", "no_shrink"):
         if {"paired_days", option} <= given:
             parser.error(f"argument --paired-days: not allowed with {_option(option)}")
-    for option, profiles in (("full", ("serve", "init")), ("against_stock", ("init",))):
+    for option, profiles in (("full", ("serve", "init", "relay")), ("against_stock", ("init", "relay"))):
         if args.profile in profiles and option in given:
             parser.error(f"argument {_option(option)}: not allowed with --profile {args.profile}")
     if {"runs", "seeds"} <= given:
@@ -171,8 +171,9 @@ def _add_search(group: argparse._ArgumentGroup) -> None:
     add(
         "--profile",
         choices=PROFILES,
-        help="faults of all kinds, server faults in quick succession, the same under serve, either in durable mode, or "
-        "host faults in the deployment that init sets up (default: each seed picks mixed, servers or init); also with "
+        help="faults of all kinds, server faults in quick succession, the same under serve, either in durable mode, "
+        "host faults in the deployment that init sets up, or those behind the relay with host_after and without the "
+        "wait for the fence (default: each seed picks mixed, servers or init); also with "
         "--seed",
     )
     add(

@@ -49,7 +49,7 @@ def show_losses(by_profile: Mapping[str, LossTotals], screen: Screen, whose: str
         length_ms, seed = totals.longest_split_brain
         if length_ms:
             _line(screen, f"longest split brain that clients could reach: {length_ms / 1000:.1f} s (seed {seed})")
-        if profile == "init":
+        if profile in ("init", "relay"):
             _show_durability(totals, screen)
 
 

@@ -218,11 +218,13 @@ def _chosen(masters: tuple[MasterSnapshot, ...], args: argparse.Namespace) -> Ma
 
 
 def _show_plan(plan: Plan, screen: Screen) -> None:
-    settings, crash_after = plan.settings, plan.extras.detect.crash_after
+    settings, detect = plan.settings, plan.extras.detect
     rows = [
         ("quorum", f"{settings.quorum}; a leader needs {plan.votes_needed} of {counted(len(plan.sentinels), 'vote')}"),
         ("down-after-milliseconds", f"{settings.down_after_ms}"),
-        *(() if crash_after is None else [("crash_after", f"{crash_after:g} s")]),
+        *(() if detect.crash_after is None else [("crash_after", f"{detect.crash_after:g} s")]),
+        *(() if detect.host_after is None else [("host_after", f"{detect.host_after:g} s")]),
+        *([] if detect.wait_for_fence else [("wait_for_fence", "false")]),
         *([("durable", f"{counted(plan.durable, 'replica')} must confirm a write")] if plan.durable else ()),
         ("failover-timeout", f"{settings.failover_timeout_ms}"),
         ("parallel-syncs", f"{settings.parallel_syncs}"),

@@ -87,11 +87,11 @@ class Writer:
         if write is None:
             self.refused += 1
         else:
-            self.cluster.world.after(network.delay_ms(there, self.host), self._acknowledged, write, server.address)
+            self.cluster.world.after(network.delay_ms(there, self.host), self._acknowledged, write, server)
 
-    def _acknowledged(self, write: Write, server: Address) -> None:
+    def _acknowledged(self, write: Write, server: FakeServer) -> None:
         """The answer arrives, unless the network was cut in the meantime."""
-        if not self.cluster.network.reaches(server.host, self.host):
+        if not self.cluster.network.reaches(server.address.host, self.host):
             self.refused += 1
             return
         self._note(write)

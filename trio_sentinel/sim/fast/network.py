@@ -18,6 +18,7 @@ from typing import Any, Protocol
 from attrs import Factory, define, field
 
 from trio_sentinel.model.inputs import AccessDenied
+from trio_sentinel.model.servers.host_silence import PROBE_MS
 from trio_sentinel.model.values import Address, Channel, LinkId
 from trio_sentinel.sim.fast.name_service import Names
 from trio_sentinel.sim.fast.world import World
@@ -235,6 +236,16 @@ class Network:
         else:
             self.world.after(0, self.reset, connection)  # a name without an address
         return connection
+
+    def is_host_silent(self, connection: Connection) -> bool:
+        """Whether neither data over this connection nor a new one would be acknowledged within a probe's time. A full
+        listen queue and a firewall that has forgotten the connection each give only one of the two signs."""
+        here, there = connection.here, connection.there
+        if not (connection.far.host_up and self.connects(here, there)):
+            return True
+        is_late = self.delay_ms(here, there) + self.delay_ms(there, here) > PROBE_MS
+        drops_new = there in self.full or (here, there) in self.hanging
+        return is_late or (drops_new and self._is_silent(connection))
 
     def _syn(self, connection: Connection, tries: int) -> None:
         if self._is_over(connection):

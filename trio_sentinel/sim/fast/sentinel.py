@@ -37,7 +37,7 @@ if TYPE_CHECKING:
 FIRST_NAMES_MS = 2000
 """How long a start waits for names."""
 PROVEN = PeerRules(proves=True, required=True)
-NOTED = frozenset({i.PingAnswered, i.OpinionHeard, i.InfoHeard})
+NOTED = frozenset({i.PingAnswered, i.OpinionHeard, i.InfoHeard, i.HostProbed})
 """Inputs that the checkers need."""
 
 
@@ -91,6 +91,7 @@ class SimSentinel:
         self.effect_handlers = EFFECT_HANDLERS
         self.checker: Checker = cluster.checker
         self.timer_at_ms = 0
+        self.host_misses: dict[LinkId, int] = {}
         self.pongs: dict[LinkId, int] = {}
         """For the checkers: when the last valid reply to a PING arrived over each link, on the clock of this
         process."""
@@ -332,7 +333,10 @@ class SimSentinel:
         if type(heard) is i.PingAnswered:
             if heard.text.startswith(("PONG", "LOADING", "MASTERDOWN")):
                 self.pongs[heard.link] = now_ms
+                self.host_misses.pop(heard.link, None)
             (self.loading.add if heard.text.startswith("LOADING") else self.loading.discard)(heard.link)
+        elif type(heard) is i.HostProbed:
+            self.host_misses[heard.link] = self.host_misses.get(heard.link, 0) + 1 if heard.is_miss else 0
         elif type(heard) is i.OpinionHeard and heard.down is not None:
             down_reports = self.down_reports.setdefault((heard.master, heard.address), {})
             if heard.down:
@@ -574,6 +578,13 @@ class SimSentinel:
     def _send(self, effect: Any) -> None:
         self._send_item(effect.link, effect)
 
+    def _probe_host(self, effect: fx.ProbeHost) -> None:
+        connection = self.commands.get(effect.link)
+        if connection is not None and connection.open:
+            self.world.after(
+                0, self.hear, connection, i.HostProbed(effect.link, self.network.is_host_silent(connection))
+            )
+
     def _try_orders(self, effect: fx.CheckPermissions) -> None:
         """Most servers refuse nothing, so that nothing is learnt."""
         server, observed = self.network.processes.get(effect.link.address), self.engine.observations.of(effect.link)
@@ -727,6 +738,7 @@ EFFECT_HANDLERS: dict[type[fx.Effect], Callable[[SimSentinel, Any], None]] = {  
     fx.PollInfo: SimSentinel._send,
     fx.TryLogin: SimSentinel._ignore,
     fx.ReadUsers: SimSentinel._ignore,
+    fx.ProbeHost: SimSentinel._probe_host,
     fx.CheckPermissions: SimSentinel._try_orders,
     fx.ReadSettings: SimSentinel._send,
     fx.SetFence: SimSentinel._send,

@@ -1,4 +1,4 @@
-"""Subjectively and objectively down, and nothing of it in TILT: properties 12, 25, 26 and 43."""
+"""Subjectively and objectively down, and nothing of it in TILT: properties 12, 25, 26, 43 and 49."""
 
 from __future__ import annotations
 
@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from trio_sentinel.model import events as e
 from trio_sentinel.model.servers.data.ranking import WAIT_MS
+from trio_sentinel.model.servers.host_silence import PROBE_MS
 from trio_sentinel.model.state import Master, SentinelState
 from trio_sentinel.model.values import Address, PeerLink, Role, is_ip
 from trio_sentinel.sim.properties.broken import abstain, require
@@ -25,6 +26,11 @@ def _went_down(history: History, sentinel: SimSentinel, replayed: ReplayedSentin
     if event.run_id is None and instance is master:
         if event.crashed:
             _is_gone(history, sentinel, master)
+            return
+        if event.host_silent:
+            silent_ms = PROBE_MS * sentinel.host_misses.get(master.link(), 0)
+            is_enough = silent_ms >= (history.cluster.extras.detect.host_after_ms or 0) > 0
+            require(is_enough, 49, f"{sentinel.name} marks {master.name} as down after {silent_ms} ms of missed probes")
             return
         if _is_misdirected(sentinel, master.address) or _is_elsewhere(sentinel, master):
             abstain(26, "the name of the master has resolved to another server")

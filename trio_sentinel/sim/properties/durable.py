@@ -18,8 +18,9 @@ MARKER_MS: Final = 2000
 
 
 def begin(cluster: Cluster) -> None:
-    """Look for a split brain from now on."""
-    if cluster.extras.durable:
+    """Look for a split brain from now on. Without the wait for the fence there may be one, but only one side of it can
+    confirm writes (46) or answer reads through a relay (48)."""
+    if cluster.extras.durable and cluster.extras.detect.wait_for_fence:
         cluster.world.every(LOOK_EVERY_MS, lambda: one_writable_master(cluster))
 
 

@@ -16,7 +16,7 @@ from trio_sentinel.model.observe.pace import PINGS_A_SECOND
 from trio_sentinel.model.situation import MANY_MASTERS
 from trio_sentinel.sim.search.faults.injector import FAULT_ACTIONS
 
-Profile: TypeAlias = Literal["mixed", "servers", "serve", "durable", "init"]
+Profile: TypeAlias = Literal["mixed", "servers", "serve", "durable", "init", "relay"]
 PROFILES: tuple[Profile, ...] = get_args(Profile)
 SERVERS_SHARE = 1 / 3
 """How many of the runs have the profile "servers"."""
@@ -90,6 +90,7 @@ LATER_FAULTS = {
     "long load": 0.04,
     "confirming replica away": 0.0,
     "master hidden from sentinels": 0.0,
+    "brief partition": 0.0,
     "process crash": 0.0,
     "reboot": 0.0,
     "power failure": 0.0,
@@ -156,6 +157,12 @@ HOST_FAULTS = ("process crash", "reboot", "power failure")
 """Every run of the profile "init" has at least one of these ..."""
 INIT_FAULTS = {**dict.fromkeys(HOST_FAULTS, 0.6), "isolate host": 0.2, "partition": 0.2, "freeze server": 0.15}
 """... and this is how many of its runs have each fault."""
+RELAY_FAULTS = {
+    **dict.fromkeys(("isolate host", "partition", "brief partition", "power off server"), 0.6),
+    **dict.fromkeys(("lossy link", "full listen queue", "operator switchover", "operator failover"), 0.2),
+    **dict.fromkeys(("master hidden from sentinels", "confirming replica away"), 0.1),
+}
+"""How many runs of the profile "relay" have these faults, in addition to those of "init"."""
 
 
 @frozen(kw_only=True)
@@ -213,6 +220,11 @@ class Options:
     """With this many masters our sentinels save probes. 1: they always do."""
     crash_after_ms: int = 0
     """For how long a master must refuse connections to be down for our sentinels. 0: only its silence counts."""
+    host_after_ms: int = 0
+    """For how long a master's host must be silent to be down for our sentinels. 0: it is not probed."""
+    waits_for_fence: bool = True
+    relayed: bool = False
+    """Whether clients go through the relay of ``serve``."""
     durable: int = 0
     """How many replicas must confirm a write in durable mode. 0: it is off."""
     serve: bool = False
@@ -273,6 +285,8 @@ def draw(seed: int, profile: Profile | None = None) -> Options:
     """The options for a seed. `profile` overrides the seed's own choice."""
     if profile == "init" or (profile is None and random.Random(f"profile init {seed}").random() < INIT_SHARE):
         return _as_init_sets_up(seed)
+    if profile == "relay":
+        return _with_relay(_as_init_sets_up(seed))
     if profile == "serve":
         return evolve(draw_without_serve(seed, "servers"), profile=profile, serve=True, members=(), cutover_ms=0)
     return draw_without_serve(seed, profile)
@@ -377,6 +391,21 @@ def _as_init_sets_up(seed: int) -> Options:
         quiet_ms=rng.choice((0, 0, 30_000)),
         stable_ms=5000,
         write_ms=100,
+    )
+
+
+def _with_relay(options: Options) -> Options:
+    """The same with the relay, host detection and no wait for the fence, and with more faults of the network."""
+    rng = random.Random(f"relay {options.seed}")
+    more = {name: rng.choice((1, 2, 5)) for name, share in RELAY_FAULTS.items() if rng.random() < share}
+    return evolve(
+        options,
+        profile="relay",
+        relayed=True,
+        host_after_ms=500,
+        waits_for_fence=False,
+        pings_a_second=PINGS_A_SECOND,
+        weights=tuple((dict(options.weights) | more).items()),
     )
 
 

@@ -12,6 +12,7 @@ from trio_sentinel.model.settings import Detect, ExtraSettings, MasterSettings, 
 from trio_sentinel.model.values import Address
 from trio_sentinel.sim.fast.cluster import Cluster
 from trio_sentinel.sim.fast.following_client import add_following_client
+from trio_sentinel.sim.fast.relay import RelayedWriter
 from trio_sentinel.sim.fast.serve import ServedServer
 from trio_sentinel.sim.fast.world import World
 from trio_sentinel.sim.properties import durable, loss_reports
@@ -58,8 +59,12 @@ def populate(cluster: Cluster, options: Options) -> None:
 def add_servers(cluster: Cluster, options: Options) -> dict[str, Address]:
     """Configure the cluster, and start its servers. Returns the masters by name."""
     cluster.pings_a_second, cluster.many_masters = options.pings_a_second, options.many_masters
-    if options.crash_after_ms:
-        cluster.extras = ExtraSettings(detect=Detect(crash_after=options.crash_after_ms / 1000))
+    crash_after, host_after = options.crash_after_ms / 1000 or None, options.host_after_ms / 1000 or None
+    detect = Detect(crash_after=crash_after, host_after=host_after, wait_for_fence=options.waits_for_fence)
+    if detect != Detect():
+        cluster.extras = ExtraSettings(detect=detect)
+    if options.relayed:
+        cluster.writer_class = RelayedWriter
     if options.durable:
         cluster.extras = replace(cluster.extras, durable={"*": options.durable})
     cluster.network.proven = options.proven

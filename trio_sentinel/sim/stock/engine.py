@@ -387,6 +387,7 @@ HANDLERS: Final[dict[type[i.Input], Callable[[StockEngine, Any], None]]] = {
     i.NameResolved: StockEngine._unheard,
     i.LinkOpened: links.opened,
     i.LinkLost: links.lost,
+    i.HostProbed: StockEngine._unheard,
     i.AccessDenied: StockEngine._unheard,
     i.SettingHeard: StockEngine._unheard,
     i.MarkerHeard: StockEngine._unheard,

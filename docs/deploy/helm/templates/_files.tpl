@@ -58,8 +58,11 @@ tls-auth-clients {{ ternary "yes" "no" .authClients }}
 {{- $extras := .Values.sentinel.extras -}}
 {{- $topLevel := `(?m)^\s*log_format\s*=.*$` -}}
 {{- $master := quote .Values.sentinel.masterSet -}}
+{{- $detect := printf "crash_after = %v" .Values.sentinel.crashAfterSeconds -}}
+{{- with float64 .Values.sentinel.hostAfterSeconds }}{{ $detect = printf "%s\nhost_after = %v" $detect . }}{{ end -}}
+{{- if not .Values.sentinel.waitForFence }}{{ $detect = print $detect "\nwait_for_fence = false" }}{{ end -}}
 {{- $tables := dict
-  "detect" (printf "crash_after = %v" .Values.sentinel.crashAfterSeconds)
+  "detect" $detect
   "durable" (printf "%s = %s" $master (include "trio-sentinel.w" .))
   "expected" (printf "sentinels = %d\nservers = %d" (int .Values.sentinel.replicas) (int .Values.replicas))
   "http" (printf "listen = \"[::]:%d\"" (int .Values.metrics.port))

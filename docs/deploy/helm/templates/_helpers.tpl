@@ -36,6 +36,22 @@ installed one, so values that were added since then are taken from defaults.json
 {{- end -}}
 {{- end -}}
 
+{{/*
+The relay's port; empty without a relay. It listens in both set-ups, so changing between them restarts no server.
+Releases that have chosen no set-up keep their direct connections.
+*/}}
+{{- define "trio-sentinel.relayPort" -}}
+{{- $enabled := toString .Values.relay.enabled -}}
+{{- if or (eq $enabled "true") (and (ne $enabled "false") .Values.setup) }}9379{{ end -}}
+{{- end -}}
+
+{{/* The same, but empty unless the master's Service points to the relay. */}}
+{{- define "trio-sentinel.usedRelayPort" -}}
+{{- if include "trio-sentinel.sentinel.toml" . | include "trio-sentinel.confirmations" | int -}}
+{{- include "trio-sentinel.relayPort" . -}}
+{{- end -}}
+{{- end -}}
+
 {{/* The bytes of a Kubernetes quantity, such as 1.5Gi, 500M or 2e9. */}}
 {{- define "trio-sentinel.bytes" -}}
 {{- $units := dict "" 1 "m" 1e-3 "k" 1e3 "M" 1e6 "G" 1e9 "T" 1e12 "P" 1e15 "E" 1e18 "Ki" 0x1p10 "Mi" 0x1p20 "Gi" 0x1p30 "Ti" 0x1p40 "Pi" 0x1p50 "Ei" 0x1p60 -}}

@@ -56,6 +56,9 @@ spec:
         - {{ quote .Values.sentinel.masterSet }}
         - --sentinels={{ $name }}-sentinel:26379
         - --readiness-port=8379
+        {{- with include "trio-sentinel.relayPort" . }}
+        - --relay-port={{ . }}
+        {{- end }}
         {{- if .Values.persistence.enabled }}
         - --salvage-dir=/data/salvage
         - --salvage-max-mb={{ include "trio-sentinel.salvageMb" .Values.persistence.size }}
@@ -86,6 +89,9 @@ spec:
       ports:
         - {name: redis, containerPort: 6379}
         - {name: readiness, containerPort: 8379}
+        {{- with include "trio-sentinel.relayPort" . }}
+        - {name: relay, containerPort: {{ . }}}
+        {{- end }}
       {{- $probes := pick .Values "startupProbe" "livenessProbe" "readinessProbe" | deepCopy }}
       {{- if semverCompare "<1.34.0-0" .Capabilities.KubeVersion.Version }}
         {{- /* These versions ignore minReadySeconds when they update a parallel StatefulSet. */}}

@@ -26,13 +26,24 @@
 {{- if and $w (gt (add $w 2) (int $values.replicas)) }}
   {{- fail (printf "\n\nWith durability.confirmations=%d, writes would stop whenever a server restarts.\nLower it, or set replicas to %d or more." $w (add $w 2)) }}
 {{- end }}
+{{- $relayPort := include "trio-sentinel.relayPort" . | int }}
+{{- if and (eq (toString $values.relay.enabled) "true") (not (include "trio-sentinel.usedRelayPort" .)) }}
+  {{- fail "\n\nrelay.enabled=true needs durable mode.\nSet setup=durable, or remove that value." }}
+{{- end }}
+{{- $hostAfter := float64 $values.sentinel.hostAfterSeconds }}
+{{- if and $hostAfter (or (lt $hostAfter 0.3) (gt $hostAfter 60.0)) }}
+  {{- fail "\n\nsentinel.hostAfterSeconds must be 0.3 to 60, or 0 to turn it off." }}
+{{- end }}
+{{- if and (or $hostAfter (not $values.sentinel.waitForFence)) (regexMatch `(?m)^\s*\[detect\]` $values.sentinel.extras) }}
+  {{- fail "\n\nThe table [detect] in sentinel.extras would override sentinel.hostAfterSeconds\nand sentinel.waitForFence. Remove the table." }}
+{{- end }}
 {{- if and $values.metrics.enabled (not $passwords.sentinel.required) }}
   {{- fail "\n\nmetrics.enabled needs auth.enabled, or a sentinel.password that is required.\nWithout a password, the sentinels serve metrics only inside their own pod." }}
 {{- end }}
 {{- if and $values.metrics.prometheusRule.enabled (not $values.metrics.enabled) }}
   {{- fail "\n\nThe alerts of metrics.prometheusRule use the sentinels' metrics.\nSet metrics.enabled=true." }}
 {{- end }}
-{{- if has (int $values.tls.extraPort) (list 6379 8379 (int $values.service.port)) }}
+{{- if has (int $values.tls.extraPort) (list 6379 8379 ($relayPort | default 6379) (int $values.service.port)) }}
   {{- fail (printf "\n\ntls.extraPort cannot be %v, which is in use. Try 6380." $values.tls.extraPort) }}
 {{- end }}
 {{- if hasKey $values.auth.aclUsers "default" }}

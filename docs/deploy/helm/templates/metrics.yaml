@@ -18,7 +18,8 @@ spec:
       authorization:
         credentials: {name: {{ quote $password.secret }}, key: {{ quote $password.key }}}
 {{- end }}
-{{- if and $metrics.serviceMonitor.enabled $metrics.exporter.enabled }}
+{{- $hasRelayMetrics := and $metrics.enabled (include "trio-sentinel.relayPort" .) }}
+{{- if and $metrics.serviceMonitor.enabled (or $metrics.exporter.enabled $hasRelayMetrics) }}
 ---
 apiVersion: monitoring.coreos.com/v1
 kind: ServiceMonitor
@@ -29,8 +30,14 @@ spec:
   selector:
     matchLabels: {{- include "trio-sentinel.selector" (list . "server") | nindent 6 }}
   endpoints:
+    {{- if $metrics.exporter.enabled }}
     - port: metrics
       interval: {{ $metrics.serviceMonitor.interval }}
+    {{- end }}
+    {{- if $hasRelayMetrics }}
+    - port: relay-metrics
+      interval: {{ $metrics.serviceMonitor.interval }}
+    {{- end }}
 {{- end }}
 {{- if $metrics.prometheusRule.enabled }}
 {{- $of := printf `{namespace="%s", service="%s-sentinel"}` .Release.Namespace $name }}

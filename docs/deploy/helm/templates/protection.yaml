@@ -31,6 +31,9 @@ spec:
     - ports:
         - {port: 6379}
         - {port: 26379}
+        {{- with include "trio-sentinel.relayPort" . }}
+        - {port: {{ . }}}
+        {{- end }}
         {{- with .Values.tls.extraPort }}
         - {port: {{ . }}}
         {{- end }}
@@ -46,6 +49,9 @@ spec:
     {{- if .Values.metrics.enabled }}
     - ports:
         - {port: {{ .Values.metrics.port }}}
+        {{- if include "trio-sentinel.relayPort" . }}
+        - {port: 8379}
+        {{- end }}
     {{- end }}
     {{- if .Values.metrics.exporter.enabled }}
     - ports:

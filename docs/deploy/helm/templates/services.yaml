@@ -5,6 +5,10 @@
 {{- $annotations := deepCopy $service.annotations }}
 {{- if $tlsPort }}
   {{- $_ := set $annotations "trio-sentinel/target-port.tls" (ternary 6379 $tlsPort .Values.tls.enabled | toString) }}
+{{- end }}
+{{- $relayPort := include "trio-sentinel.relayPort" . }}
+{{- with include "trio-sentinel.usedRelayPort" . }}
+  {{- $_ := set $annotations "trio-sentinel/relay-port" . }}
 {{- end -}}
 # Points to the master. It has no selector, because the sentinels write its EndpointSlice.
 apiVersion: v1
@@ -71,6 +75,9 @@ spec:
   selector: {{- include "trio-sentinel.selector" (list . "server") | nindent 4 }}
   ports:
     - {name: redis, port: 6379, targetPort: redis}
+    {{- if and $relayPort .Values.metrics.enabled }}
+    - {name: relay-metrics, port: 8379, targetPort: readiness}
+    {{- end }}
     {{- if .Values.metrics.exporter.enabled }}
     - {name: metrics, port: {{ .Values.metrics.exporter.port }}, targetPort: metrics}
     {{- end }}

@@ -6,13 +6,16 @@ from tests.sim.properties.defects.planting import Defect, Patch
 from trio_sentinel.model.decide import admin_commands, durable, member_expiry
 from trio_sentinel.model.events import PositionsFrozen
 from trio_sentinel.model.observe.history import durability
+from trio_sentinel.model.servers import host_silence
 from trio_sentinel.model.servers.durable import choice, fence, membership
+from trio_sentinel.wire import barrier
 
 DURABLE = (("durable", 1), ("stable_ms", 2000), ("faults_ms", 15_000))
 LAGS = (("preferred replica lags", 4), ("kill server", 3), ("cut", 4), ("freeze server", 2))
 PARTITIONS = (("isolate host", 4), ("partition", 4), ("cut", 4))
 HIDDEN = (("master hidden from sentinels", 1),)
 RACES = (*DURABLE, ("write_ms", 20), ("latency_ms", (0, 120)), ("pause_ms", 4000))
+RELAYED = (*DURABLE, ("relayed", True), ("host_after_ms", 500), ("waits_for_fence", False))
 AWAY = (("confirming replica away", 1),)
 RESTARTS = (("master restarts with older data", 4), ("older file", 3), ("preferred replica lags", 4))
 
@@ -89,12 +92,24 @@ def _forgotten_at_once(patch: Patch) -> None:
         patch.setattr(module, "may_leave", lambda s, master, address: True)
 
 
+def _no_barrier(patch: Patch) -> None:
+    """The relay needs no replica."""
+    patch.setattr(barrier, "confirmations", lambda settings: 0)
+
+
+def _one_miss(patch: Patch) -> None:
+    """The first missed probe marks a master as down."""
+    patch.setattr(host_silence, "PROBE_MS", 1000)
+
+
 DEFECTS: dict[str, Defect] = {
     "durable: servers are not detached": Defect(_no_detaching, ("46", "47"), HIDDEN, RACES),
     "durable: too few servers are read": Defect(_no_overlap, ("46", "47"), AWAY, DURABLE),
     "durable: priority comes first": Defect(_priority_first, ("46",), LAGS, DURABLE),
     "durable: a restarted server counts": Defect(_restarts_count, ("46",), (*LAGS, *RESTARTS), DURABLE),
     "durable: no wait for the fence": Defect(_no_wait, ("47",), PARTITIONS, DURABLE),
+    "relay: no barrier": Defect(_no_barrier, ("46", "48"), PARTITIONS, RELAYED),
+    "relay: one miss is enough": Defect(_one_miss, ("49",), PARTITIONS, RELAYED),
     "durable: no fence": Defect(_no_fence, ("47",), PARTITIONS, DURABLE),
     "durable: the master restarts as one": Defect(_restarts_as_master, ("46", "47"), RESTARTS, DURABLE),
     "durable: a replica is forgotten too soon": Defect(

@@ -8,7 +8,7 @@ from trio_sentinel.model.observations import NEVER_SYNCED_MS, Contact, ServerObs
 from trio_sentinel.model.records.ledger import MAX_ENTRIES, NO_END, NOTHING
 from trio_sentinel.model.servers.data.positions import is_in_backlog
 from trio_sentinel.model.servers.durable import detach_address, membership
-from trio_sentinel.model.servers.durable.fence import MAX_LAG_S, OVERDUE_MS, ROUNDING_MS, SILENCE_MS
+from trio_sentinel.model.servers.durable.fence import FENCE_MS, MAX_LAG_S, OVERDUE_MS, ROUNDING_MS, SILENCE_MS
 from trio_sentinel.model.servers.durable.membership import ANNOUNCED_MS, has_reached, is_blank
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master
@@ -85,6 +85,9 @@ def note_fence(s: Situation, master: Master, observed: ServerObservation, readin
     heard_ago = reading.heard_ago_ms or (0,) * len(reading.replicas)
     counted = sum(ago_ms <= 1000 * MAX_LAG_S for ago_ms in heard_ago)
     known.good_replicas = counted if reading.good_replicas is None else reading.good_replicas
+    lags_ms = sorted(ms for one, ms in zip(reading.replicas, heard_ago, strict=True) if one not in reading.unsynced)
+    lag_ms = min([*lags_ms[max(0, s.confirmations(master) - 1) :], FENCE_MS - ROUNDING_MS])
+    known.replicas_heard_at_ms = observed.info_asked_at_ms - lag_ms - ROUNDING_MS
     synchronising = counted > known.good_replicas  # they are listed without a lag, and do not count
     is_counted = reading.good_replicas is not None and not synchronising
     known.stall = _stall(reading, s.confirmations(master)) if is_counted else None

@@ -75,6 +75,8 @@ def _usual_peer_ms(s: Situation, observed: PeerObservation, period_ms: Millis, d
     """The time between two PINGs to another sentinel that answers."""
     hello_ms = s.state.timing.publish_period_ms
     usual_ms, urgent_ms = hello_ms if down_after_ms >= 2 * hello_ms else period_ms, min(period_ms, s.pace.ping_ms)
+    if s.state.extras.detect.host_after is not None:
+        return urgent_ms  # a partitioned sentinel must notice that as soon as the others replace its master
     if usual_ms > urgent_ms and any(
         name in observed.known_to and pace.is_urgent(s.state.masters[name]) for name in s.urgent
     ):

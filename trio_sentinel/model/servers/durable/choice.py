@@ -16,7 +16,7 @@ from typing import Final
 from msgspec import Struct
 
 from trio_sentinel.model.reasons.reason import Code, Reason, because, length, listed
-from trio_sentinel.model.servers import identity, zones
+from trio_sentinel.model.servers import host_silence, identity, zones
 from trio_sentinel.model.servers.data import positions, restarts
 from trio_sentinel.model.servers.data.ranking import Ranking, rank
 from trio_sentinel.model.servers.durable import completeness, fence, holders, markers, membership, rule
@@ -49,6 +49,7 @@ def reachable(s: Situation, master: Master) -> list[Address]:
     for address in membership.members(master):
         observed = s.server(master, address)
         answers = observed.silent_since_ms is None or s.now_ms - observed.silent_since_ms <= silent_ms
+        answers = answers and not host_silence.is_silent(s, observed)
         obeys = not (observed.loading or observed.denied_commands or observed.ping_error)
         if answers and obeys and identity.is_ours(observed) and observed.data is not None:
             found.append(address)

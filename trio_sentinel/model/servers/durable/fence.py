@@ -64,7 +64,10 @@ def is_writable(s: Situation, master: Master, observed: ServerObservation) -> bo
 
 
 def closed_at_ms(s: Situation, master: Master, detached: Collection[Address]) -> Millis:
-    """From when on no server outside `detached` can accept writes. They are too few to be a master and W replicas."""
+    """From when on no server outside `detached` can accept writes. They are too few to be a master and W replicas.
+    0 without ``wait_for_fence``: the detach alone keeps them from confirming a write."""
+    if not s.state.extras.detect.wait_for_fence:
+        return 0
     contacts = (s.server(master, address).durability.contact for address in detached)
     open_ones = (one for one in contacts if one is not None and not _has_stopped(s, master, one, detached))
     return max((one.until_ms + FENCE_MS for one in open_ones), default=0)

@@ -151,7 +151,13 @@ def may_attach(s: Situation, master: Master, server: Address, to: Address) -> bo
     elif leads and _has_handed_over(s, master, to) and s.follows(observed, master.address):
         return not observed.durability.as_master
     # A master that has W replicas has not been replaced: its successor's leader would have detached some of them.
-    return fence.is_writable(s, master, target) and target.info_asked_at_ms >= stray_since_ms(master, observed)
+    # It counts them for seconds after that, though, and a leader need not have waited for the fence. So if the server
+    # may belong to a successor, the replicas must have been heard since it was seen elsewhere.
+    is_untouched = detached_in is not None or (
+        observed.durability.as_master and observed.replid in master.ledger.replids
+    )
+    known_at_ms = target.info_asked_at_ms if is_untouched else target.durability.replicas_heard_at_ms
+    return fence.is_writable(s, master, target) and known_at_ms >= stray_since_ms(master, observed)
 
 
 def is_attached(s: Situation, master: Master, server: Address) -> bool:

@@ -10,6 +10,7 @@ from trio_sentinel.sim.search.faults.network import cut_pairs
 from trio_sentinel.sim.search.faults.orders import FORGOTTEN_MS, order
 
 LAG_MS, AWAY_MS = 1000, 3000
+BRIEF_MS = (500, 2500)
 
 
 def lose_confirming_replica(faults: Faults) -> str:
@@ -44,6 +45,17 @@ def _forget(faults: Faults, server: FakeServer, how: str | None) -> None:
         elif how == "forget":
             order(sentinel, Forget(master=name, replica=server.address), FORGOTTEN_MS)
             return
+
+
+def isolate_master_briefly(faults: Faults) -> str:
+    """The partition heals about when the master is replaced: its fence is still open, and its own sentinel has not
+    heard of the election."""
+    host, length_ms = faults.master().address.host, faults.rng.randint(*BRIEF_MS)
+    pairs = {pair for one in faults.hosts() if one != host for pair in ((one, host), (host, one))} - faults.cluster.cut
+    faults.master().touched_at_ms = faults.world.now_ms
+    faults.cluster.cut.update(pairs)
+    faults.world.after(length_ms, faults.cluster.cut.difference_update, pairs)
+    return f"{host} from all other hosts for {length_ms} ms"
 
 
 def hide_master(faults: Faults) -> str:

@@ -135,6 +135,7 @@ FAULT_ACTIONS: dict[str, Callable[[Faults], str]] = {
     "long load": restarts.load_for_long,
     "confirming replica away": confirmations.lose_confirming_replica,
     "master hidden from sentinels": confirmations.hide_master,
+    "brief partition": confirmations.isolate_master_briefly,
     "process crash": hosts.crash_processes,
     "reboot": hosts.reboot,
     "power failure": hosts.cut_power,

@@ -1,0 +1,1 @@
+"""The relay of ``serve``: its speed, and its clients under faults."""

@@ -1,0 +1,164 @@
+"""Clients without WAIT write through HAProxy and the relay, on three hosts with the files of ``init``: TLS, the durable
+set-up, ``host_after = 0.5`` and ``wait_for_fence = false``. They and their HAProxy run on a fourth host.
+
+Prints for each fault the time without writes, and what became of the requests that got no reply. Bad: an acknowledged
+write is lost, a client gets an error reply, a switchover applies a write without replying, or a busy master is
+replaced.
+"""
+
+from __future__ import annotations
+
+import argparse
+import itertools
+import os
+import signal
+import ssl
+import statistics
+import threading
+import time
+from collections.abc import Callable
+from contextlib import closing
+
+from tests.lab.harness.connection import Conn
+from tests.lab.harness.generated import WRITE_PORT, Generated, Host, Service, open_generated
+from tests.lab.harness.machines import SERVER_PORT
+from tests.lab.harness.servers import Flavour
+from tests.lab.harness.waiting import wait_until
+from tests.lab.workers.run import crash, switchover
+from tests.tools.figures.pages import table
+
+SETTINGS = 'setup = "durable"\n[detect]\nhost_after = 0.5\nwait_for_fence = false'
+CLIENTS, FAULT_S, STALL_S = 8, 5, 3
+FILL = "for i = 1, 50 do redis.call('SETRANGE', 'large:' .. ARGV[1] .. ':' .. i, 2^20 - 1, 'x') end"
+HEAD = ("fault", "times", "seconds without writes: median, worst", "failovers", "acknowledged", "of those, lost")
+HEAD += ("no reply", "of those, applied")
+
+
+class Writers:
+    """Each adds numbers to one set, as fast as it gets replies, and reconnects when its connection is closed."""
+
+    def __init__(self, site: Generated, key: str) -> None:
+        self.acknowledged: dict[int, float] = {}
+        self.unanswered: set[int] = set()
+        self.errors: list[str] = []
+        self._site, self._key, self._numbers, self._over = site, key, itertools.count(), threading.Event()
+        self._tls = ssl.create_default_context(cafile=site.ca)
+        self._threads = [threading.Thread(target=self._run, daemon=True) for _ in range(CLIENTS)]
+        for thread in self._threads:
+            thread.start()
+
+    def _run(self) -> None:
+        with self._site.outside.inside():
+            while not self._over.is_set():
+                try:
+                    with closing(Conn(WRITE_PORT, timeout_s=20)) as conn:
+                        conn.sock = self._tls.wrap_socket(conn.sock, server_hostname="127.0.0.1")
+                        conn.ask("AUTH", "app", self._site.password("app"))
+                        self._write(conn)
+                except OSError:
+                    time.sleep(0.02)
+
+    def _write(self, conn: Conn) -> None:
+        while not self._over.wait(0.002):
+            self.unanswered.add(number := next(self._numbers))
+            reply = conn.ask("SADD", self._key, number)
+            self.unanswered.remove(number)
+            if reply == 1:
+                self.acknowledged[number] = time.monotonic()
+            else:
+                self.errors.append(str(reply))
+
+    def wait_writing(self) -> None:
+        count = len(self.acknowledged)
+        wait_until(lambda: len(self.acknowledged) > count + 100, "the clients write", seconds=60)
+
+    def longest_gap_s(self, since_s: float) -> float:
+        times = sorted([since_s, *(at for at in self.acknowledged.copy().values() if at > since_s)])
+        return max(later - earlier for earlier, later in itertools.pairwise(times))
+
+    def stop(self) -> None:
+        self._over.set()
+        for thread in self._threads:
+            thread.join()
+
+
+def dead_host(site: Generated, master: Host) -> None:
+    master.power_off()
+    time.sleep(FAULT_S)
+    master.boot()
+
+
+def partition(site: Generated, master: Host) -> None:
+    site.partition(master)
+    time.sleep(FAULT_S)
+    site.heal(master)
+
+
+def stall(site: Generated, master: Host) -> None:
+    (pid,) = master.services["server"].child_pids()
+    os.kill(pid, signal.SIGSTOP)
+    time.sleep(STALL_S)
+    os.kill(pid, signal.SIGCONT)
+
+
+def fork(site: Generated, master: Host) -> None:
+    """With 1 GB of data, which stays: so this fault comes last."""
+    for part in range(20) if site.ask(master.address, SERVER_PORT, "INFO", "memory")["used_memory"] < 2**30 else ():
+        site.ask(master.address, SERVER_PORT, "EVAL", FILL, 0, part, user="app")
+    forks = site.ask(master.address, SERVER_PORT, "INFO")["total_forks"]
+    site.ask(master.address, SERVER_PORT, "BGSAVE SCHEDULE")
+
+    def has_saved() -> bool:
+        info = site.ask(master.address, SERVER_PORT, "INFO")
+        return info["total_forks"] > forks and not info["rdb_bgsave_in_progress"]
+
+    wait_until(has_saved, "the dump is saved", seconds=120, pause=0.5)
+
+
+FAULTS: dict[str, tuple[Callable[[Generated, Host], None], int]] = {
+    "switchover": (switchover, 20),
+    "crash": (crash, 3),
+    "dead-host": (dead_host, 5),
+    "partition": (partition, 5),
+    "stall": (stall, 3),
+    "fork": (fork, 3),
+}
+HARMLESS = ("stall", "fork")
+
+
+def add_options(parser: argparse.ArgumentParser) -> None:
+    parser.add_argument("--faults", nargs="+", choices=FAULTS, default=list(FAULTS), help="in this order; default: all")
+    parser.add_argument("--times", type=int, help="of each fault (default: 20 switchovers, and 3 to 5 of the others)")
+    parser.set_defaults(servers=Flavour.REDIS70)
+
+
+def run(options: argparse.Namespace) -> int:
+    rows, wrong = [], []
+    with open_generated(options.directory, options.servers, SETTINGS) as site:
+        for host in site.hosts:
+            del host.services["haproxy"]  # the clients have their own
+            host.boot()
+        Service(site.outside, "haproxy", ["haproxy", "-db", "-f", str(site.hosts[0].etc / "haproxy.cfg")]).start()
+        master = site.wait_healthy()
+        for name in options.faults:
+            (happen, times), writers, gaps_s, failovers = FAULTS[name], Writers(site, name), [], 0
+            for _ in range(options.times or times):
+                writers.wait_writing()
+                began_s, before = time.monotonic(), master
+                happen(site, master)
+                master = site.wait_healthy()
+                writers.wait_writing()
+                gaps_s.append(writers.longest_gap_s(began_s))
+                failovers += master is not before
+            writers.stop()
+            present = set(map(int, site.ask(master.address, SERVER_PORT, "SMEMBERS", name, user="app")))
+            lost, applied = writers.acknowledged.keys() - present, writers.unanswered & present
+            counts = (failovers, len(writers.acknowledged), len(lost), len(writers.unanswered), len(applied))
+            seconds = f"{statistics.median(gaps_s):.1f}, {max(gaps_s):.1f}"
+            rows.append((name, str(len(gaps_s)), seconds, *(f"{count:,}" for count in counts)))
+            print(name, *(f"{gap_s:.2f}" for gap_s in gaps_s), flush=True)
+            wrong += [f"{name}: {error}" for error in set(writers.errors)]
+            if lost or (applied and name == "switchover") or (failovers and name in HARMLESS):
+                wrong.append(name)
+    print(table(HEAD, rows), *(f"WRONG: {one}" for one in wrong), f"verdict: {'bad' if wrong else 'good'}", sep="\n")
+    return int(bool(wrong))

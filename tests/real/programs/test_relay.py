@@ -1,0 +1,197 @@
+"""``serve --relay-port`` with real servers. A frozen replica stands for one that confirms nothing."""
+
+from __future__ import annotations
+
+import re
+import socket
+import urllib.request
+from collections.abc import Iterator
+from contextlib import closing, contextmanager
+
+import pytest
+from attrs import frozen
+
+from tests.lab.harness.connection import Conn, packed
+from tests.lab.harness.lab import Kind, Lab, Monitor
+from tests.lab.harness.machines import SERVER_PORT, hosts_missing
+from tests.lab.harness.processes import ANSWER_SECONDS, LOOPBACK
+from tests.lab.harness.served import ServedServer, served_servers
+from tests.lab.harness.servers import DEFAULT, DataServer
+from trio_sentinel.serve.relay.tunnels import TUNNEL_BYTES
+from trio_sentinel.wire.barrier import DRAIN_CHANNEL
+
+pytestmark = [pytest.mark.real, pytest.mark.any_server]
+
+FENCE = {"min-replicas-max-lag": "2", "repl-ping-replica-period": "1"}
+
+
+@frozen
+class Relayed:
+    lab: Lab
+    master: ServedServer
+    replica: DataServer
+    port: int
+    metrics_port: int
+
+    def connect(self) -> closing[Conn]:
+        return closing(Conn(self.port, timeout_s=ANSWER_SECONDS))
+
+    def metric(self, name: str) -> float:
+        opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+        with opener.open(f"http://{LOOPBACK}:{self.metrics_port}/metrics") as response:
+            return float(re.findall(rf"(?m)^trio_sentinel_relay_{name} (\S+)$", response.read().decode())[0])
+
+    def answers(self) -> bool:
+        with self.connect() as conn:
+            return conn.ask("PING") == "PONG"
+
+    @contextmanager
+    def unconfirmed(self) -> Iterator[None]:
+        self.replica.stop()
+        try:
+            yield
+        finally:
+            self.replica.cont()
+
+
+@pytest.fixture
+def relayed(lab: Lab) -> Relayed:
+    DEFAULT.needs_redis_7("the barrier uses SPUBLISH")
+    (master,) = served_servers(lab, count=1)
+    port, metrics_port = lab.ports.claim(), lab.ports.claim()
+    sentinel = lab.sentinel(Kind.VALKEY, Monitor(master.port, down_after_ms=3_600_000))
+    master.follow([sentinel.port], f"--relay-port={port}", f"--readiness-port={metrics_port}")
+    lab.start(master)
+    it = Relayed(lab, master, lab.replicas_of(master, 100)[0], port, metrics_port)
+    sentinel.kill()  # it would move the offset, and undo changes of role
+    lab.wait_until(it.answers, "the relay answers")
+    return it
+
+
+def expect_closed(conn: Conn) -> None:
+    with pytest.raises(ConnectionResetError):
+        conn.read()
+
+
+@pytest.mark.parametrize("command", [("SET", "key", "new"), ("GET", "key")], ids=["write", "read"])
+def test_no_reply_is_delivered_unless_a_replica_confirms_it(relayed: Relayed, command: tuple[str, ...]) -> None:
+    with relayed.connect() as conn, relayed.connect() as idle:
+        assert (conn.ask("SET", "key", "old"), idle.ask("PING")) == ("OK", "PONG")
+        assert relayed.replica.ask("GET", "key") == "old"
+        with relayed.unconfirmed():
+            conn.send(*command)
+            expect_closed(conn)
+            expect_closed(idle)
+    assert (relayed.metric("unconfirmed_total"), relayed.metric("interruptions_total")) == (1, 1)
+    assert "too few replicas confirm writes" in relayed.master.output()
+    relayed.lab.wait_until(relayed.answers, "it serves again")
+
+
+def test_a_barrier_releases_only_the_replies_that_came_before_it(relayed: Relayed) -> None:
+    """The first barrier is in flight when the second reply arrives. The pause then holds back the second barrier."""
+    with relayed.connect() as first, relayed.connect() as second:
+        assert first.ask("PING") == second.ask("PING") == "PONG"
+        with relayed.unconfirmed():
+            first.send("SET", "first", 1)
+            relayed.lab.wait_until(lambda: relayed.master.info("clients")["blocked_clients"], "WAIT blocks", pause=0)
+            second.send("SET", "second", 1)
+            relayed.lab.wait_until(lambda: relayed.metric("buffered_bytes") == 10, "both replies are held", pause=0)
+            relayed.master.ask("CLIENT", "PAUSE", 600_000, "WRITE")
+        assert first.read() == "OK"
+        assert relayed.metric("buffered_bytes") == 5
+        relayed.master.ask("CLIENT", "UNPAUSE")
+        assert second.read() == "OK"
+
+
+def test_clients_see_a_closed_connection_instead_of_an_error(relayed: Relayed) -> None:
+    """Without a replica the master refuses writes; an operator can lift the fence; a replica serves no client."""
+    relayed.master.configure({"min-replicas-to-write": "1", **FENCE})
+    with relayed.connect() as conn:
+        assert conn.ask("PING") == "PONG"
+        relayed.replica.kill()
+        relayed.lab.wait_until(lambda: not relayed.master.info()["connected_slaves"], "the replica is gone")
+        conn.send("SET", "key", 1)
+        expect_closed(conn)
+    relayed.master.configure({"min-replicas-to-write": "0"})
+    relayed.lab.wait_until(relayed.answers, "the fence is lifted")
+    with relayed.connect() as conn:
+        assert conn.ask("SET", "key", 1) == "OK"
+        relayed.master.ask("REPLICAOF", LOOPBACK, relayed.replica.port)
+        relayed.master.ask("REPLICAOF", "NO", "ONE")
+        conn.send("GET", "key")  # it might have copied other data meanwhile
+        expect_closed(conn)
+
+
+def test_a_denied_barrier_confirms_nothing(relayed: Relayed) -> None:
+    with relayed.connect() as conn:
+        assert conn.ask("PING") == "PONG"
+        relayed.master.deny("spublish")
+        conn.send("SET", "key", 1)
+        expect_closed(conn)
+    relayed.lab.wait_until(lambda: "refuses the barrier: NOPERM" in relayed.master.output(), "the cause is logged")
+
+
+def test_a_slow_reader_gets_everything_from_a_small_buffer_and_idle_clients_cause_no_barrier(relayed: Relayed) -> None:
+    """The client sends its whole pipeline before it reads, as redis-py does."""
+    value, count = "x" * 100_000, 300
+    with relayed.connect() as conn, relayed.connect() as subscriber:
+        assert subscriber.ask("PSUBSCRIBE", "*") == ["psubscribe", "*", 1]
+        conn.sock.sendall(packed("ECHO", value) * count)
+        relayed.lab.wait_until(lambda: relayed.metric("buffered_bytes"), "replies are backed up")
+        assert relayed.metric("buffered_bytes") <= TUNNEL_BYTES + 16 * 1024
+        assert all(conn.read() == value for _ in range(count))
+        barriers, reads = relayed.metric("barrier_seconds_count"), calls(relayed, "config|get")
+        relayed.lab.wait_until(lambda: calls(relayed, "config|get") > reads + 1, "a second has passed")
+        assert (relayed.metric("barrier_seconds_count"), relayed.metric("buffered_bytes")) == (barriers, 0)
+    with relayed.connect() as conn:  # as with `nc`
+        conn.sock.sendall(b"INCR n\r\nECHO last\r\n")
+        conn.sock.shutdown(socket.SHUT_WR)
+        assert (conn.read(), conn.read()) == (1, "last")
+        expect_closed(conn)
+    with relayed.connect() as conn:
+        assert conn.ask("QUIT") == "OK"
+        expect_closed(conn)
+    relayed.lab.wait_until(lambda: relayed.metric("clients") == 0, "all tunnels are closed")
+
+
+def calls(relayed: Relayed, command: str) -> int:
+    return relayed.master.info("commandstats")[f"cmdstat_{command}"]["calls"]
+
+
+def test_a_drain_ends_only_when_the_held_replies_are_delivered(relayed: Relayed) -> None:
+    def announce() -> int:
+        return relayed.master.ask("SPUBLISH", DRAIN_CHANNEL, "")
+
+    with relayed.connect() as conn:
+        assert conn.ask("SET", "key", 0) == "OK"
+        conn.send("INCR", "key")
+        relayed.lab.wait_until(announce, "the relay has subscribed")
+        relayed.lab.wait_until(lambda: not announce(), "it has drained", pause=0)
+        relayed.master.ask("CLIENT", "PAUSE", 600_000, "WRITE")
+        if relayed.master.ask("GET", "key") == "1":
+            assert conn.read() == 1, "an applied write is answered although the master is paused"
+        relayed.master.ask("CLIENT", "UNPAUSE")
+        conn.send("ECHO", "resumed")
+        assert conn.read() in ("resumed", 1)
+
+
+def test_protected_mode_and_bind_hold_for_clients_of_the_relay(lab: Lab) -> None:
+    DEFAULT.needs_redis_7("the barrier uses SPUBLISH")
+    if missing := hosts_missing():
+        pytest.skip(missing)
+    host, other = lab.add_machines("ab")
+    lifted = ["min-replicas-to-write 0", *(f"{name} {value}" for name, value in FENCE.items())]
+    sentinel = host.add_sentinel(Kind.VALKEY, f"sentinel monitor mymaster {host.address} {SERVER_PORT} 1")
+
+    def serve(conf):
+        options = ["--sentinels", host.address, "--relay-port", "9379"]
+        return [*Kind.OURS.command(conf)[:-1], "serve", "mymaster", *options, "--", *DEFAULT.command(conf)]
+
+    server = host.add_server(DEFAULT, *lifted, command=serve, kind=ServedServer)
+    server.conf_path.write_text(f"{server.conf_path.read_text()}bind {host.address} {LOOPBACK}\nprotected-mode yes\n")
+    sentinel.spawn()
+    server.spawn()
+    lab.wait_until(lambda: host.ask(LOOPBACK, 9379, "PING") == "PONG", "a local client is served")
+    assert str(other.ask(host.address, 9379, "PING")).startswith("DENIED")
+    with pytest.raises(ConnectionRefusedError):
+        host.ask("127.0.0.2", 9379, "PING")

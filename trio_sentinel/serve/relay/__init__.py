@@ -1,0 +1,1 @@
+"""``serve --relay-port``: a port on which every reply is confirmed by W replicas (docs/relay.md)."""

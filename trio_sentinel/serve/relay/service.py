@@ -1,0 +1,74 @@
+"""Listens for the relay's clients, and runs one term after the other while there are any."""
+
+from __future__ import annotations
+
+from typing import Final
+
+import trio
+
+from trio_sentinel.adapters.network import open_listeners
+from trio_sentinel.adapters.system import fit_descriptors
+from trio_sentinel.client.access import Access
+from trio_sentinel.interfaces import Log
+from trio_sentinel.model.values import Level
+from trio_sentinel.runtime.sockets.poller import EagerPoller
+from trio_sentinel.runtime.sockets.reactor import Reactor
+from trio_sentinel.serve.relay.barriers import TOO_FEW
+from trio_sentinel.serve.relay.metrics import Counters
+from trio_sentinel.serve.relay.term import Term
+from trio_sentinel.serve.relay.tunnels import Tunnels
+from trio_sentinel.serve.server_conf import ServerConf
+from trio_sentinel.wire.conf.directives import DEFAULT_BIND, Directives
+
+MAX_CLIENTS: Final = 10_000
+"""The default of a server. Each needs two file descriptors."""
+PATIENCE_S: Final = 2.0
+"""How long a new client waits for a master that has too few replicas, as just after a promotion."""
+AGAIN_S: Final = 0.05
+
+
+class Relay:
+    """The relay of the server with this configuration. Raises StartupError if it cannot listen."""
+
+    def __init__(self, port: int, conf: ServerConf, access: Access, log: Log) -> None:
+        # Only on the server's own addresses: on any other, a tunnel could lead to another server than the barriers do.
+        listeners = open_listeners(Directives(port=port, bind=conf.bind or DEFAULT_BIND))
+        fit_descriptors(2 * MAX_CLIENTS)
+        self.counters: Final = Counters()
+        self._server, self._access, self._log = conf.here, access, log
+        self._reactor = Reactor(poller=EagerPoller())
+        self._tunnels = Tunnels(self._reactor, conf.here.port, self.counters)
+        self._logged = ""
+        for sock in listeners.plain:
+            self._reactor.listen(sock, self._tunnels.accept, on_trouble=self._cannot_accept)
+
+    async def run(self) -> None:
+        """Serve until cancelled."""
+        async with trio.open_nursery() as nursery:
+            await nursery.start(self._reactor.run)
+            while True:
+                while not self._tunnels.waiting:
+                    await self._tunnels.arrived.park()
+                began_s, term = trio.current_time(), Term(self._reactor, self._tunnels, self._server, self._access)
+                await term.run()
+                if term.has_served:
+                    self._logged = ""
+                if term.disconnected:
+                    self.counters.interruptions += 1
+                    self._warn(f"The relay has disconnected its clients ({term.disconnected}): {term.why}")
+                # A client that came during the attempt may know of a promotion, so it gets another one.
+                self._refuse(trio.current_time() - PATIENCE_S if term.why == TOO_FEW else began_s, term.why)
+                await trio.sleep(AGAIN_S)
+
+    def _refuse(self, accepted_before_s: float, why: str) -> None:
+        for tunnel in [one for one in self._tunnels.waiting if one.accepted_at_s <= accepted_before_s]:
+            self._warn(f"The relay refuses clients: {why}")
+            tunnel.close()
+
+    def _cannot_accept(self, reason: str) -> None:
+        self._warn(f"The relay cannot accept clients: {reason}. Raise 'ulimit -n' to twice the number of clients")
+
+    def _warn(self, text: str) -> None:
+        if text != self._logged:
+            self._logged = text
+            self._log(Level.WARNING, text)

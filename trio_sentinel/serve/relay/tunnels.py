@@ -1,0 +1,277 @@
+"""The relay's data path: each client has a tunnel to the server, which holds replies until a barrier is confirmed.
+
+1. Bytes are never parsed, so TLS, scripts, transactions and blocking commands pass through.
+2. A reply is released only by a barrier that was sent after it arrived. All tunnels share one barrier at a time.
+3. Requests are read even while replies are backed up, because a client may send a whole pipeline before it reads. The
+   replies then wait in the server, under its own output buffer limits.
+4. A tunnel connects to the address that its client connected to. So the server sees a loopback connection only for a
+   local client, and enforces ``protected-mode`` itself.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Final, NamedTuple
+
+import trio
+from attrs import Factory, define
+
+from trio_sentinel.interfaces import Handler, Transport
+from trio_sentinel.model.values import is_loopback
+from trio_sentinel.runtime.sockets.dialing import Dialing
+from trio_sentinel.runtime.sockets.reactor import Reactor
+from trio_sentinel.runtime.sockets.transport import CHUNK, HIGH_WATER, SocketTransport
+from trio_sentinel.serve.relay.metrics import Counters
+
+TUNNEL_BYTES: Final = HIGH_WATER - CHUNK
+"""A tunnel stops reading replies at this size. With more, its client's transport would stop reading requests."""
+TOTAL_BYTES: Final = 64 * 1024 * 1024
+"""Above this many in all tunnels, each reads only one chunk at a time."""
+
+
+class _Callbacks(NamedTuple):
+    """A `Handler`."""
+
+    received: Callable[[bytes], None]
+    ended: Callable[[], None]
+    drained: Callable[[], None]
+    lost: Callable[[str], None]
+
+
+@define(eq=False)
+class Tunnel:
+    """One client, and its connection to the server."""
+
+    _all: Tunnels
+    _client: SocketTransport
+    accepted_at_s: float = Factory(trio.current_time)
+    _server: SocketTransport | None = None
+    _dialing: Dialing | None = None
+    _request: bytes = b""
+    """Read, but not forwarded yet: there is no connection to the server, or the relay is draining."""
+    _size: int = 0
+    """Bytes of replies that the client's kernel has not taken yet ..."""
+    _held: int = 0
+    """... and how many of them await a barrier."""
+    _is_server_gone: bool = False
+
+    def start(self) -> Handler:
+        """The handler of the client's connection."""
+        return _Callbacks(self._forward, self._client_ended, self._flow, self.close)
+
+    def connect(self, reactor: Reactor, port: int) -> None:
+        """Open the connection to the server."""
+        self._dialing = reactor.dial((self._client.local_host, port), self._connected, on_failed=self.close)
+
+    def _connected(self, server: Transport) -> Handler:
+        assert isinstance(server, SocketTransport)
+        self._server, self._dialing = server, None
+        self.resume()
+        return _Callbacks(self._hold, self._server_ended, self.resume, self._server_ended)
+
+    # ------------------------------------------------------------ requests
+
+    def _forward(self, data: bytes) -> None:
+        if self._server is None or self._all.is_draining:
+            self._request += data
+            self._client.pause()
+            return
+        self._server.send(data)
+        if self._server.unsent:
+            self._client.pause()
+
+    def resume(self) -> None:
+        """Forward requests again, if that is possible."""
+        if self._server is not None and not (self._all.is_draining or self._server.unsent):
+            request, self._request = self._request, b""
+            self._client.resume()
+            self._forward(request)
+
+    def _client_ended(self) -> None:
+        """It may still read. The server answers all that it has got before it answers the next barrier."""
+        if self._server is None:
+            self.close()
+        else:
+            self._all.hold(self, b"")
+
+    # ------------------------------------------------------------ replies
+
+    def _hold(self, data: bytes) -> None:
+        self._held += len(data)
+        self._all.hold(self, data)
+        self._flow()
+
+    def release(self, replies: bytes) -> None:
+        """Send replies that a barrier has confirmed."""
+        self._held -= len(replies)
+        self._client.send(replies)
+        self._flow()
+        is_answered = self._client.ended and not (replies or self._size)
+        if is_answered and self._server is not None:
+            self._server.read_now()  # a reply may have come in the same round as the confirmation
+        if not self._held and (self._is_server_gone or is_answered):
+            self.close()
+
+    def _flow(self) -> None:
+        """Read replies only while there is room for them."""
+        if self._server is None:
+            return
+        counters, size = self._all.counters, self._held + self._client.unsent
+        counters.buffered_bytes += size - self._size
+        self._size = size
+        is_full = size >= TUNNEL_BYTES or (size > 0 and counters.buffered_bytes > TOTAL_BYTES)
+        if is_full:
+            self._server.pause()
+        elif self._server.paused:
+            self._server.resume()
+        if self._client.ended and not size:
+            self._client_ended()  # it is closed after a barrier without replies
+
+    def _server_ended(self, reason: str = "") -> None:
+        """Its last replies are still delivered, as after QUIT."""
+        self._is_server_gone = True
+        assert self._server is not None
+        self._server.close(flush=False)
+        if not self._held:
+            self.close()
+
+    def close(self, reason: str = "") -> None:
+        """Close both connections. Released replies are still sent, and held ones are dropped."""
+        self._all.forget(self)
+        self._all.counters.buffered_bytes -= self._size
+        self._client.close()
+        if self._dialing is not None:
+            self._dialing.close()
+        if self._server is not None:
+            self._server.reset()
+        self._server, self._size = None, 0
+
+
+@define(eq=False)
+class Tunnels:
+    """All clients of one relay."""
+
+    _reactor: Reactor
+    _server_port: int
+    counters: Counters
+    is_draining: bool = False
+    """Whether requests are held back."""
+    waiting: dict[Tunnel, None] = Factory(dict)
+    """Clients that are not connected to the server yet, the oldest first."""
+    arrived: trio.lowlevel.ParkingLot = Factory(trio.lowlevel.ParkingLot)
+    """Woken when a client has to wait."""
+    _open: dict[Tunnel, None] = Factory(dict)
+    _send_barrier: Callable[[], None] | None = None
+    _is_admitting: bool = False
+    _held: dict[Tunnel, list[bytes]] = Factory(dict)
+    """Replies for the next barrier."""
+    _covered: dict[Tunnel, list[bytes]] | None = None
+    """Replies for the barrier in flight; None if there is none."""
+    _sent_at_s: float = 0.0
+    _is_planned: bool = False
+    _idle: trio.lowlevel.ParkingLot = Factory(trio.lowlevel.ParkingLot)
+
+    def accept(self, client: Transport) -> Handler:
+        """The handler of a new client."""
+        assert isinstance(client, SocketTransport)
+        tunnel = Tunnel(self, client)
+        self.counters.connections += 1
+        self.counters.clients += 1
+        self.waiting[tunnel] = None
+        if is_loopback(client.local_host) and not is_loopback(client.remote_host):
+            tunnel.close()  # forwarded by NAT. The server would take it for a local client
+        elif self._is_admitting:
+            self._admit(tunnel)
+        else:
+            self.arrived.unpark_all()
+        return tunnel.start()
+
+    def _admit(self, tunnel: Tunnel) -> None:
+        del self.waiting[tunnel]
+        self._open[tunnel] = None
+        tunnel.connect(self._reactor, self._server_port)
+
+    def forget(self, tunnel: Tunnel) -> None:
+        """It is closed."""
+        self.counters.clients -= tunnel in self.waiting or tunnel in self._open
+        for tunnels in (self.waiting, self._open, self._held):
+            tunnels.pop(tunnel, None)
+
+    # ------------------------------------------------------------ barriers
+
+    @property
+    def is_admitting(self) -> bool:
+        """Whether a barrier has been confirmed since `open`."""
+        return self._is_admitting
+
+    def open(self, send_barrier: Callable[[], None]) -> None:
+        """Use a new barrier connection. Clients are connected once its first barrier is confirmed, so an isolated
+        master gets no further requests."""
+        assert not self._open, "a barrier covers only connections that were opened after its own"
+        self._send_barrier = send_barrier
+        self._begin_barrier()
+
+    def hold(self, tunnel: Tunnel, data: bytes) -> None:
+        """Keep a reply for the next barrier, which is sent at the end of this turn at the earliest."""
+        self._held.setdefault(tunnel, []).append(data)
+        if self._covered is None:
+            self._plan_barrier()
+
+    def _plan_barrier(self) -> None:
+        if not self._is_planned:
+            self._is_planned = True
+            self._reactor.defer(self._begin_planned)
+
+    def _begin_planned(self) -> None:
+        self._is_planned = False
+        if self._held and self._covered is None:
+            self._begin_barrier()
+
+    def _begin_barrier(self) -> None:
+        assert self._send_barrier is not None
+        self._covered, self._held, self._sent_at_s = self._held, {}, self._reactor.stopwatch_s()
+        self._send_barrier()
+
+    def confirmed(self) -> None:
+        """The barrier in flight is confirmed. The next one leaves first, so that it travels while replies are sent."""
+        assert self._covered is not None
+        covered, self._covered = self._covered, None
+        self.counters.note_barrier(self._reactor.stopwatch_s() - self._sent_at_s)
+        if self._held:
+            self._begin_barrier()
+        for tunnel, replies in covered.items():
+            if tunnel in self._open:
+                tunnel.release(b"".join(replies))
+        if not self._is_admitting:
+            self._is_admitting = True
+            for tunnel in tuple(self.waiting):
+                self._admit(tunnel)
+        if self._idle and self._covered is None:
+            self._idle.unpark_all()
+
+    def disconnect(self) -> int:
+        """The barrier connection has ended. Close all that depend on it, and return how many."""
+        tunnels, covered = tuple(self._open), self._covered or {}
+        self.counters.dropped += sum(any((*covered.get(one, ()), *self._held.get(one, ()))) for one in tunnels)
+        for tunnel in tunnels:
+            tunnel.close()
+        self._send_barrier = self._covered = None
+        self._is_admitting = self.is_draining = False
+        return len(tunnels)
+
+    # ------------------------------------------------------------ switchovers
+
+    async def drain(self) -> None:
+        """Hold back requests until `resume`, and return once those that were forwarded have been answered. The server
+        answers them before it answers a later barrier, unless they block."""
+        self.is_draining = True
+        for _ in range(2):  # the first barrier may have been sent before the last request
+            if self._covered is None and self._send_barrier is not None:
+                self._begin_barrier()
+            await self._idle.park()
+
+    def resume(self) -> None:
+        """Forward requests again."""
+        self.is_draining = False
+        for tunnel in tuple(self._open):
+            tunnel.resume()

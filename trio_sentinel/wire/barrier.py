@@ -1,0 +1,64 @@
+"""The relay's barrier: its commands, and what their replies prove (docs/decisions/0024-relay.md).
+
+The replication stream is ordered. So once W replicas have acknowledged a message that was published after a reply
+arrived, they have every write that this reply can depend on. They also still followed this master after it had replied,
+so no other master had been promoted.
+
+The channels are shard channels, because pattern subscriptions do not match those. Otherwise each barrier would cause a
+reply to ``PSUBSCRIBE *``, and that reply another barrier.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping
+from typing import Final
+
+from trio_sentinel.model.servers.durable import fence
+from trio_sentinel.wire import resp
+
+CHANNEL: Final = "__trio_sentinel__:barrier"
+DRAIN_CHANNEL: Final = "__trio_sentinel__:drain"
+"""Before a switchover, the leader publishes here until the relay has delivered its replies and unsubscribed."""
+RELAY_NEEDS: Final = f"+wait +spublish +ssubscribe &{CHANNEL} &{DRAIN_CHANNEL}"
+SENTINEL_NEEDS: Final = f"+spublish &{DRAIN_CHANNEL}"
+DRAIN_S: Final = 0.5
+"""How long the leader waits for that."""
+WAIT_MS: Final = 1000
+WAITS: Final = fence.MAX_LAG_S
+"""A barrier fails after this many timeouts. One is not enough: a slow command may have used it up."""
+SETTINGS: Final = tuple(fence.settings(0))
+
+_BEGIN: Final = resp.bulks(("INFO", "replication")) + resp.bulks(("SPUBLISH", CHANNEL, ""))
+_REPLID: Final = re.compile(rb"\nmaster_replid:([0-9a-f]{40})")
+_GOOD_REPLICAS: Final = re.compile(rb"\nmin_slaves_good_slaves:([0-9]{1,9})")
+
+
+def confirmations(settings: Mapping[str, str]) -> int:
+    """W, from a server's `SETTINGS`. It is 0 only if an operator has lifted the fence: a server that has none yet still
+    needs one replica."""
+    required = int(settings.get(fence.REQUIRED, "0"))
+    return required if fence.TIMING.items() <= settings.items() else max(1, required)
+
+
+def wait(replicas: int) -> bytes:
+    """The last command of a barrier. Alone, it would return immediately on a connection that has published nothing."""
+    return resp.bulks(("WAIT", str(replicas), str(WAIT_MS)))
+
+
+def commands(replicas: int) -> bytes:
+    """A whole barrier. It has three replies."""
+    return _BEGIN + wait(replicas)
+
+
+def replid_as_master(info: bytes) -> bytes | None:
+    """The replication ID in ``INFO replication``; None for a replica. It changes with every restart and promotion."""
+    found = _REPLID.search(info)
+    return found[1] if found is not None and b"\nrole:master" in info else None
+
+
+def is_fence_closed(info: bytes, replicas: int) -> bool:
+    """Whether the master refuses writes. It can do so for a second after the replicas are back, and clients must not
+    see that: most libraries retry a closed connection, but not ``NOREPLICAS``."""
+    found = _GOOD_REPLICAS.search(info)
+    return found is not None and int(found[1]) < replicas
