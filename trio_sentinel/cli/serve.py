@@ -132,7 +132,7 @@ async def _run(plan: Plan, readiness_port: int | None) -> int:
             from trio_sentinel.serve.relay.service import Relay
 
             try:
-                relay = Relay(plan.relay_port, plan.conf, plan.servers, log)
+                relay = Relay(plan.relay_port, plan.conf, plan.servers, partial(_reread_access, plan.words), log)
             except StartupError as error:
                 log(Level.WARNING, f"Cannot listen on --relay-port {plan.relay_port}: {error.lines[0]}")
                 return 1
@@ -201,6 +201,11 @@ def _salvage(given: argparse.Namespace) -> Salvage:
         return Salvage(**{name: getattr(given, f"salvage_{name}") for name in Salvage.__struct_fields__})
     except ValueError as error:
         raise ValueError(f"salvage: {error}") from None
+
+
+def _reread_access(command: Sequence[str]) -> Access:
+    """Raises Unusable."""
+    return _access_to_servers(server_conf.read(command, read_files))
 
 
 def _access_to_servers(conf: ServerConf) -> Access:

@@ -27,7 +27,7 @@ def _mode(master: Master, was: MasterRecord | None) -> RelayMode:
     mode, key = master.relay or _default(master, was), f"masters.{master.name}"
     if mode != "disabled" and master.relay_port > 65535:
         raise Refused(f"Set {key}.relay_port: its default would be above 65535")
-    if was is None:
+    if was is None or was.port != master.port:  # the vault refuses that, with better advice
         return mode
     if {was.relay, mode} == {"enabled", "disabled"}:
         raise Refused(

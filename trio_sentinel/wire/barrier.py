@@ -29,7 +29,9 @@ WAITS: Final = fence.MAX_LAG_S
 """A barrier fails after this many timeouts. One is not enough: a slow command may have used it up."""
 SETTINGS: Final = tuple(fence.settings(0))
 
-_BEGIN: Final = resp.bulks(("INFO", "replication")) + resp.bulks(("SPUBLISH", CHANNEL, ""))
+_BEGIN: Final = b"".join(
+    map(resp.bulks, [("CONFIG", "GET", fence.REQUIRED), ("INFO", "replication"), ("SPUBLISH", CHANNEL, "")])
+)
 _REPLID: Final = re.compile(rb"\nmaster_replid:([0-9a-f]{40})")
 _GOOD_REPLICAS: Final = re.compile(rb"\nmin_slaves_good_slaves:([0-9]{1,9})")
 
@@ -47,7 +49,7 @@ def wait(replicas: int) -> bytes:
 
 
 def commands(replicas: int) -> bytes:
-    """A whole barrier. It has three replies."""
+    """A whole barrier. It has four replies. It reads W, which may have been raised a moment ago."""
     return _BEGIN + wait(replicas)
 
 

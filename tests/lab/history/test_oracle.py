@@ -102,8 +102,8 @@ def test_only_durable_mode_must_keep_writes_and_only_confirmed_ones() -> None:
     assert not wrong([write(1, 1.0, replicas=1)], side=Side.DEFAULT)
 
 
-def test_both_modes_must_recover() -> None:
-    assert [bool(wrong([], side=side, recovered=False)) for side in Side] == [True, True, False]
+def test_all_our_modes_must_recover() -> None:
+    assert [side for side in Side if not wrong([], side=side, recovered=False)] == [Side.STOCK]
 
 
 def test_only_a_master_that_wakes_up_partitioned_is_excused_and_only_for_four_seconds() -> None:

@@ -52,7 +52,8 @@ def test_the_page_names_what_the_programs_know(
 ) -> None:
     ours = known(rivals[Kind.OURS])
     alone = ours - known(rivals[Kind.VALKEY]) - {"redis_mode"}  # the page tells of this one in words
-    assert alone == named(row, ALONE) - {"problem0", "sentinel_crash_after_milliseconds"}  # not always there
+    optional = {"problem0", "sentinel_crash_after_milliseconds", "sentinel_host_after_milliseconds"}
+    assert alone == named(row, ALONE) - optional
     if Kind.REDIS7 in rivals:
         assert ours - alone - known(rivals[Kind.REDIS7]) == named(row, WITH_VALKEY)
 

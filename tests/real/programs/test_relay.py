@@ -7,8 +7,10 @@ import socket
 import urllib.request
 from collections.abc import Iterator
 from contextlib import closing, contextmanager
+from types import SimpleNamespace
 
 import pytest
+import trio
 from attrs import frozen
 
 from tests.lab.harness.connection import Conn, packed
@@ -17,6 +19,10 @@ from tests.lab.harness.machines import SERVER_PORT, hosts_missing
 from tests.lab.harness.processes import ANSWER_SECONDS, LOOPBACK
 from tests.lab.harness.served import ServedServer, served_servers
 from tests.lab.harness.servers import DEFAULT, DataServer
+from trio_sentinel.cli.doctor.relays import about_relays
+from trio_sentinel.client.access import Access
+from trio_sentinel.model.settings import Detect
+from trio_sentinel.model.values import Address
 from trio_sentinel.serve.relay.tunnels import TUNNEL_BYTES
 from trio_sentinel.wire.barrier import DRAIN_CHANNEL
 
@@ -152,6 +158,60 @@ def test_a_slow_reader_gets_everything_from_a_small_buffer_and_idle_clients_caus
         assert conn.ask("QUIT") == "OK"
         expect_closed(conn)
     relayed.lab.wait_until(lambda: relayed.metric("clients") == 0, "all tunnels are closed")
+
+
+def test_the_server_sees_the_end_of_a_connection_after_its_last_request(relayed: Relayed) -> None:
+    with relayed.connect() as conn:
+        conn.sock.sendall(packed("CLIENT", "REPLY", "OFF") + packed("INCR", "n") * 200_000)
+    relayed.lab.wait_until(lambda: relayed.master.ask("GET", "n") == "200000", "all requests are applied")
+    with relayed.connect() as worker:
+        worker.send("BLPOP", "jobs", 0)
+        relayed.lab.wait_until(lambda: "cmd=blpop" in relayed.master.ask("CLIENT", "LIST"), "the worker waits")
+        relayed.master.ask("CLIENT", "PAUSE", 600_000, "WRITE")  # no barrier is confirmed
+    relayed.lab.wait_until(lambda: "cmd=blpop" not in relayed.master.ask("CLIENT", "LIST"), "it can take no job")
+    relayed.master.ask("CLIENT", "UNPAUSE")
+
+
+def test_a_fence_that_returns_applies_to_the_next_reply(relayed: Relayed) -> None:
+    relayed.master.configure({"min-replicas-to-write": "0", **FENCE})
+    with relayed.connect() as conn:
+        relayed.lab.wait_until(lambda: relayed.metric("required_replicas") == 0, "the fence is lifted")
+        assert conn.ask("PING") == "PONG"
+        with relayed.unconfirmed():
+            relayed.master.configure({"min-replicas-to-write": "1"})
+            conn.send("SET", "key", 1)
+            expect_closed(conn)
+
+
+def test_it_serves_again_after_the_password_was_rotated(relayed: Relayed) -> None:
+    def answers() -> bool:
+        with relayed.connect() as conn:
+            return conn.ask("AUTH", "new") == "OK"
+
+    relayed.replica.ask("CONFIG", "SET", "masterauth", "new")
+    with closing(Conn(relayed.master.port, timeout_s=ANSWER_SECONDS)) as admin:
+        assert admin.ask("CONFIG", "SET", "requirepass", "new") == admin.ask("CONFIG", "REWRITE") == "OK"
+        admin.ask("CLIENT", "KILL", "TYPE", "normal")
+        relayed.lab.wait_until(answers, "the relay has the new password")
+        admin.ask("CONFIG", "SET", "requirepass", "")
+
+
+def test_doctor_tries_the_relay_and_names_what_is_missing(relayed: Relayed) -> None:
+    def found(*servers: DataServer) -> list[tuple[str, str]]:
+        known = [
+            SimpleNamespace(
+                address=Address(LOOPBACK, one.port),
+                config=dict([one.ask("CONFIG", "GET", "proc-title-template")]),
+                is_master=one is relayed.master,
+            )
+            for one in servers
+        ]
+        findings = trio.run(about_relays, "mymaster", known, Detect(), Access())
+        return [(one.level, one.code) for one in findings]
+
+    assert found(relayed.master, relayed.replica) == [("ok", "relay"), ("warning", "no-relay")]
+    relayed.master.deny("spublish")
+    assert found(relayed.master) == [("problem", "no-relay")]
 
 
 def calls(relayed: Relayed, command: str) -> int:

@@ -32,6 +32,8 @@ class Barriers:
     _reader: ReplyReader = Factory(ReplyReader)
     _awaited: list[Callable[[Reply], None]] = Factory(list)
     """What handles each outstanding reply."""
+    _needed: int = 0
+    """W for the barrier in flight."""
     _timeouts: int = 0
     _has_failed: bool = False
 
@@ -41,8 +43,8 @@ class Barriers:
 
     def begin(self) -> None:
         """Send a barrier."""
-        self._timeouts = 0
-        self._send(barrier.commands(self.replicas), self._check_master, self._ignore, self._count)
+        self._needed, self._timeouts = self.replicas, 0
+        self._send(barrier.commands(self.replicas), self._read_w, self._check_master, self._ignore, self._count)
 
     def keep_alive(self) -> None:
         """Keep the server's ``timeout`` from closing the connection. PING adds nothing to the replication stream."""
@@ -56,18 +58,25 @@ class Barriers:
     def _ignore(self, reply: Reply) -> None:
         """Any reply but an error will do."""
 
+    def _read_w(self, setting: Reply) -> None:
+        match setting:
+            case [_, bytes(value)] if value.isdigit():
+                self.replicas = self._needed = max(self._needed, int(value))
+            case _:
+                self.lost("the server does not tell how many replicas must confirm a write")
+
     def _check_master(self, info: Reply) -> None:
         if not isinstance(info, bytes) or barrier.replid_as_master(info) != self._replid:
             self.lost(NOT_MASTER)
-        elif barrier.is_fence_closed(info, self.replicas):
+        elif barrier.is_fence_closed(info, self._needed):
             self.lost(TOO_FEW)
 
     def _count(self, acknowledged: Reply) -> None:
-        if isinstance(acknowledged, int) and acknowledged >= self.replicas:
+        if isinstance(acknowledged, int) and acknowledged >= self._needed:
             self._on_confirmed()
         elif self._timeouts + 1 < barrier.WAITS:
             self._timeouts += 1
-            self._send(barrier.wait(self.replicas), self._count)
+            self._send(barrier.wait(self._needed), self._count)
         else:
             self.lost(TOO_FEW)
 

@@ -2,18 +2,20 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
+from contextlib import suppress
 from typing import Final
 
 import trio
 
 from trio_sentinel.adapters.network import open_listeners
 from trio_sentinel.adapters.system import fit_descriptors
-from trio_sentinel.client.access import Access
+from trio_sentinel.client.access import Access, Unusable
 from trio_sentinel.interfaces import Log
 from trio_sentinel.model.values import Level
 from trio_sentinel.runtime.sockets.poller import EagerPoller
 from trio_sentinel.runtime.sockets.reactor import Reactor
-from trio_sentinel.serve.relay.barriers import TOO_FEW
+from trio_sentinel.serve.relay.barriers import NOT_MASTER, TOO_FEW
 from trio_sentinel.serve.relay.metrics import Counters
 from trio_sentinel.serve.relay.term import Term
 from trio_sentinel.serve.relay.tunnels import Tunnels
@@ -25,12 +27,14 @@ MAX_CLIENTS: Final = 10_000
 PATIENCE_S: Final = 2.0
 """How long a new client waits for a master that has too few replicas, as just after a promotion."""
 AGAIN_S: Final = 0.05
+REREAD_S: Final = 1.0
 
 
 class Relay:
-    """The relay of the server with this configuration. Raises StartupError if it cannot listen."""
+    """The relay of the server with this configuration. `reread` returns `access` as the server's files now have it.
+    Raises StartupError if it cannot listen."""
 
-    def __init__(self, port: int, conf: ServerConf, access: Access, log: Log) -> None:
+    def __init__(self, port: int, conf: ServerConf, access: Access, reread: Callable[[], Access], log: Log) -> None:
         # Only on the server's own addresses: on any other, a tunnel could lead to another server than the barriers do.
         listeners = open_listeners(Directives(port=port, bind=conf.bind or DEFAULT_BIND))
         fit_descriptors(2 * MAX_CLIENTS)
@@ -38,6 +42,7 @@ class Relay:
         self._server, self._access, self._log = conf.here, access, log
         self._reactor = Reactor(poller=EagerPoller())
         self._tunnels = Tunnels(self._reactor, conf.here.port, self.counters)
+        self._reread, self._is_rereading = reread, False
         self._logged = ""
         for sock in listeners.plain:
             self._reactor.listen(sock, self._tunnels.accept, on_trouble=self._cannot_accept)
@@ -53,12 +58,22 @@ class Relay:
                 await term.run()
                 if term.has_served:
                     self._logged = ""
+                if term.why not in (NOT_MASTER, TOO_FEW) and not self._is_rereading:
+                    self._is_rereading = True
+                    nursery.start_soon(self._renew_access)
                 if term.disconnected:
                     self.counters.interruptions += 1
                     self._warn(f"The relay has disconnected its clients ({term.disconnected}): {term.why}")
                 # A client that came during the attempt may know of a promotion, so it gets another one.
                 self._refuse(trio.current_time() - PATIENCE_S if term.why == TOO_FEW else began_s, term.why)
                 await trio.sleep(AGAIN_S)
+
+    async def _renew_access(self) -> None:
+        """A password or a certificate may have been rotated. The next term does not wait for the disk."""
+        with suppress(Unusable):
+            self._access = await trio.to_thread.run_sync(self._reread, abandon_on_cancel=True)
+        await trio.sleep(REREAD_S)
+        self._is_rereading = False
 
     def _refuse(self, accepted_before_s: float, why: str) -> None:
         for tunnel in [one for one in self._tunnels.waiting if one.accepted_at_s <= accepted_before_s]:

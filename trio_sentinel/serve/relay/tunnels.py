@@ -88,11 +88,12 @@ class Tunnel:
             self._forward(request)
 
     def _client_ended(self) -> None:
-        """It may still read. The server answers all that it has got before it answers the next barrier."""
+        """The server must learn it now, or an abandoned BLPOP would take a job. The client may still read, so the
+        tunnel stays open until the server closes it. No request is pending: reading pauses while one is."""
         if self._server is None:
             self.close()
         else:
-            self._all.hold(self, b"")
+            self._server.send_eof()
 
     # ------------------------------------------------------------ replies
 
@@ -106,10 +107,7 @@ class Tunnel:
         self._held -= len(replies)
         self._client.send(replies)
         self._flow()
-        is_answered = self._client.ended and not (replies or self._size)
-        if is_answered and self._server is not None:
-            self._server.read_now()  # a reply may have come in the same round as the confirmation
-        if not self._held and (self._is_server_gone or is_answered):
+        if self._is_server_gone and not self._held:
             self.close()
 
     def _flow(self) -> None:
@@ -124,8 +122,6 @@ class Tunnel:
             self._server.pause()
         elif self._server.paused:
             self._server.resume()
-        if self._client.ended and not size:
-            self._client_ended()  # it is closed after a barrier without replies
 
     def _server_ended(self, reason: str = "") -> None:
         """Its last replies are still delivered, as after QUIT."""
@@ -143,7 +139,7 @@ class Tunnel:
         if self._dialing is not None:
             self._dialing.close()
         if self._server is not None:
-            self._server.reset()
+            self._server.close(flush=False)
         self._server, self._size = None, 0
 
 
@@ -252,7 +248,7 @@ class Tunnels:
     def disconnect(self) -> int:
         """The barrier connection has ended. Close all that depend on it, and return how many."""
         tunnels, covered = tuple(self._open), self._covered or {}
-        self.counters.dropped += sum(any((*covered.get(one, ()), *self._held.get(one, ()))) for one in tunnels)
+        self.counters.dropped += sum(one in covered or one in self._held for one in tunnels)
         for tunnel in tunnels:
             tunnel.close()
         self._send_barrier = self._covered = None

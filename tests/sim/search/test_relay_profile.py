@@ -1,0 +1,28 @@
+"""Runs with a relay, and without the wait for the fence."""
+
+from __future__ import annotations
+
+import pytest
+from attrs import evolve
+
+from trio_sentinel.model.observe.history import durability
+from trio_sentinel.sim.search.options import draw
+from trio_sentinel.sim.search.runs import run_options
+
+pytestmark = pytest.mark.slow
+
+
+def broken_by_brief_partitions(seed: int) -> str | None:
+    times = {"pause_ms": 6000, "faults_ms": 30_000, "quiet_ms": 0, "stable_ms": 2000}
+    return run_options(evolve(draw(seed, "relay"), weights=(("brief partition", 1),), **times)).broken
+
+
+@pytest.mark.parametrize(("seed", "found"), [(7, "property 48"), (8, "property 46")])
+def test_replicas_do_not_return_to_a_replaced_master_that_still_lists_them(
+    seed: int, found: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """The second run shows that the seed still reaches the race: there, a listed replica counts as just heard."""
+    assert broken_by_brief_partitions(seed) is None
+    monkeypatch.setattr(durability, "FENCE_MS", 0)
+    monkeypatch.setattr(durability, "ROUNDING_MS", 0)
+    assert (broken_by_brief_partitions(seed) or "").startswith(found)
