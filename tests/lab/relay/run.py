@@ -26,6 +26,7 @@ from tests.lab.harness.servers import Flavour
 from tests.lab.harness.waiting import wait_until
 from tests.lab.workers.run import crash, switchover
 from tests.tools.figures.pages import table
+from trio_sentinel.model.decide.switchover import TWICE_MS
 
 SETTINGS = 'setup = "durable"\n[detect]\nhost_after = 0.5\nwait_for_fence = false'
 CLIENTS, FAULT_S, STALL_S = 8, 5, 3
@@ -143,6 +144,7 @@ def run(options: argparse.Namespace) -> int:
         for name in options.faults:
             (happen, times), writers, gaps_s, failovers = FAULTS[name], Writers(site, name), [], 0
             for _ in range(options.times or times):
+                time.sleep(TWICE_MS / 1000)  # or a switchover is refused as a repetition
                 writers.wait_writing()
                 began_s, before = time.monotonic(), master
                 happen(site, master)
