@@ -142,6 +142,8 @@ class MasterReport(Struct, frozen=True, kw_only=True):
     """The one cause and next step, whenever anything is wrong."""
     empty: bool | None = None
     """Whether it has had no keys of its own lately, so that it may import others. None if the sentinel cannot tell."""
+    leader_epoch: int = 0
+    """The last epoch in which this sentinel has voted for a leader of its failover."""
 
 
 def is_importing(master: MasterReport) -> bool:
@@ -292,6 +294,7 @@ def report_of_master(
         state=views.status_of(master) if master.failover is None else "failover",
         quorum=master.settings.quorum,
         config_epoch=master.config_epoch,
+        leader_epoch=master.leader_epoch,
         durable=state.extras.confirmations(master.name),
         failover=FailoverReport(
             possible=not outlook.reasons,

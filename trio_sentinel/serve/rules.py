@@ -1,7 +1,8 @@
 """Which role a server starts in, and which replica could replace it. Pure: no I/O, and times are arguments.
 
 1. The sentinels decide which server is the master. Every other one starts as its replica, whatever its files say.
-   In durable mode that takes a majority of them, because one alone may have missed a failover.
+   In durable mode that takes a majority of them, because one alone may have missed a failover, and no
+   election since.
 2. The master may have less data on its disk than a replica has, and would overwrite that replica. So it compares
    positions as the sentinels do (``model/records/ledger.py``), and waits until a better replica has taken over. In
    durable mode it starts detached instead, and an election compares it with the others.
@@ -253,6 +254,8 @@ class Vote:
     sentinels: int = 1
     """How many sentinels it knows, including itself."""
     durable: bool = False
+    leader_epoch: int = 0
+    """The last epoch in which it has voted for a leader."""
 
 
 @frozen(kw_only=True)
@@ -301,6 +304,13 @@ def missing_majority(master: Address, votes: Sequence[Vote]) -> AwaitMajority | 
     return None if agreeing >= needed else AwaitMajority(agreeing=agreeing, needed=needed)
 
 
+def may_be_replaced(votes: Sequence[Vote]) -> bool:
+    """Whether an election is newer than the advertised master. Its leader may have promoted another server without
+    having announced it. Every majority has one of that leader's voters."""
+    config_epoch = max((one.config_epoch for one in votes), default=0)
+    return any(one.durable and one.leader_epoch > config_epoch for one in votes)
+
+
 def next_step(
     standing: Standing | Address,
     saved: Saved,
@@ -334,7 +344,8 @@ def next_step(
             else evolve(missing, since_s=since_s)
         )
     if not isinstance(standing, Standing):
-        return Start(master=named)
+        # The leader may have detached this server. Attached again, it would let the replaced master confirm writes.
+        return Start(master=detach_address.UNASSIGNED if saved.any and may_be_replaced(votes or ()) else named)
     if votes is not None and standing.durable and standing.replicas:
         return Start(master=detach_address.mark(standing.config_epoch), blocked_by_pause=standing.paused)
     leads = {one: lead for one in standing.replicas if (lead := lead_of(standing, one, saved))}

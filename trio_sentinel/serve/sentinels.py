@@ -149,6 +149,7 @@ class Sentinels:
                 config_epoch=number(fields, "config-epoch"),
                 sentinels=1 + number(fields, "num-other-sentinels"),
                 durable=_confirmations(answers[4]) > 0,
+                leader_epoch=max((one.leader_epoch for one in _explained_masters(answers[4])), default=0),
             )
             # A sentinel that has lost its state knows no peers, and must not cut the others short.
             is_informed = vote.sentinels > 1 or not vote.durable

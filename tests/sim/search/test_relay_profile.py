@@ -6,6 +6,7 @@ import pytest
 from attrs import evolve
 
 from trio_sentinel.model.observe.history import durability
+from trio_sentinel.serve import rules
 from trio_sentinel.sim.search.options import draw
 from trio_sentinel.sim.search.runs import run_options
 
@@ -26,3 +27,17 @@ def test_replicas_do_not_return_to_a_replaced_master_that_still_lists_them(
     monkeypatch.setattr(durability, "FENCE_MS", 0)
     monkeypatch.setattr(durability, "ROUNDING_MS", 0)
     assert (broken_by_brief_partitions(seed) or "").startswith(found)
+
+
+def test_a_replica_that_restarts_during_a_failover_does_not_return_to_the_old_master(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    options = draw(7101082, "relay")
+    assert run_options(options).broken is None
+    monkeypatch.setattr(rules, "may_be_replaced", lambda votes: False)
+    assert (run_options(options).broken or "").startswith("property 46")
+
+
+def test_a_replaced_master_gets_no_marker_of_the_new_epoch() -> None:
+    """In this run it still accepts writes after the promotion, and a power failure leaves only files to compare."""
+    assert run_options(draw(7101693, "relay")).broken is None

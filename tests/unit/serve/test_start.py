@@ -139,6 +139,14 @@ def test_but_not_a_replica_that_they_may_never_have_seen(has_data: bool, kind: t
     assert isinstance(step, kind)
 
 
+@pytest.mark.parametrize(
+    ("leader_epoch", "has_data", "master"), [(1, True, OTHER), (2, True, detach_address.UNASSIGNED), (2, False, OTHER)]
+)
+def test_a_replica_starts_detached_after_a_newer_election(leader_epoch: int, has_data: bool, master: Address) -> None:
+    votes = [vote(OTHER, 1), evolve(vote(OTHER, 1), leader_epoch=leader_epoch)]
+    assert next_step(OTHER, Saved(any=has_data), votes=votes, now_s=0, since_s=None, timeout_s=60).master == master
+
+
 @pytest.mark.parametrize("stale", [ME, THIRD])
 async def test_in_durable_mode_a_stale_sentinel_assigns_no_role(autojump_clock: MockClock, stale: Address) -> None:
     sentinels = FakeSentinels(now=Standing(address=ME, durable=True, replicas=(FOLLOWER,)), polled=[vote(stale)])

@@ -240,6 +240,7 @@ class ServedServer(FakeServer):
             config_epoch=master.config_epoch,
             sentinels=1 + len(master.peers),
             durable=bool(self._cluster.extras.confirmations(master.name)),
+            leader_epoch=master.leader_epoch,
         )
 
     def _standing(self, sentinel: SimSentinel, master: Master) -> Standing:

@@ -33,9 +33,13 @@ LEAST_ELECTION_MS: Final = 5000
 
 
 def _is_silent(sentinel: SimSentinel, run_id: RunId | None) -> bool:
-    """Whether another sentinel is no longer known, or owes a reply for more than a second."""
+    """Whether another sentinel is no longer known, or owes a reply for more than a second, or for ``host_after``."""
     peer = None if run_id is None else sentinel.engine.observations.peers.get(run_id)
-    return peer is None or (peer.silent_since_ms is not None and sentinel.clock_ms() - peer.silent_since_ms > 1000)
+    if peer is None or peer.silent_since_ms is None:
+        return peer is None
+    silent_ms = sentinel.clock_ms() - peer.silent_since_ms
+    host_after_ms = sentinel.engine.state.extras.detect.host_after_ms
+    return silent_ms > 1000 or (host_after_ms is not None and silent_ms >= host_after_ms)
 
 
 def _failover_started(

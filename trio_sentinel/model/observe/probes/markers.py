@@ -24,6 +24,8 @@ def write(s: Situation, master: Master, observed: ServerObservation, effects: li
     serves = observed.is_configured_master and identity.is_ours(observed) and fence.is_writable(s, master, observed)
     if not serves or observed.replid != master.ledger.newest or not markers.are_needed(s, master):
         return
+    if master.failover is not None and master.failover.epoch <= master.config_epoch:
+        return  # that epoch is the promoted server's. With it, the old master's file would outrank the new one's
     if not known.marker_error or s.now_ms - known.marker_written_at_ms >= REFUSED_MS:
         known.marker_written_at_ms = s.now_ms
         effects.append(WriteMarker(observed.link, master.config_epoch))

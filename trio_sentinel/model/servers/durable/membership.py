@@ -153,9 +153,8 @@ def may_attach(s: Situation, master: Master, server: Address, to: Address) -> bo
     # A master that has W replicas has not been replaced: its successor's leader would have detached some of them.
     # It counts them for seconds after that, though, and a leader need not have waited for the fence. So if the server
     # may belong to a successor, the replicas must have been heard since it was seen elsewhere.
-    is_untouched = detached_in is not None or (
-        observed.durability.as_master and observed.replid in master.ledger.replids
-    )
+    has_older_mark = detached_in is not None and observed.replicates_from != detach_address.UNASSIGNED
+    is_untouched = has_older_mark or (observed.durability.as_master and observed.replid in master.ledger.replids)
     known_at_ms = target.info_asked_at_ms if is_untouched else target.durability.replicas_heard_at_ms
     return fence.is_writable(s, master, target) and known_at_ms >= stray_since_ms(master, observed)
 
