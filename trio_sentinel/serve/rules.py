@@ -1,8 +1,8 @@
 """Which role a server starts in, and which replica could replace it. Pure: no I/O, and times are arguments.
 
 1. The sentinels decide which server is the master. Every other one starts as its replica, whatever its files say.
-   In durable mode that takes a majority of them, because one alone may have missed a failover, and no
-   election since.
+   In durable mode that takes a majority of them, because one alone may have missed a failover. If one of them has
+   voted in a newer election, the server starts detached.
 2. The master may have less data on its disk than a replica has, and would overwrite that replica. So it compares
    positions as the sentinels do (``model/records/ledger.py``), and waits until a better replica has taken over. In
    durable mode it starts detached instead, and an election compares it with the others.
