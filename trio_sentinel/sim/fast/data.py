@@ -74,6 +74,11 @@ class Dataset(NamedTuple):
         known = self.offset if write.branch == self.branch else self.lineage.get(write.branch, -1)
         return known >= write.offset
 
+    def contains(self, other: Dataset) -> bool:
+        """Whether it has the last write of `other`. A higher number is not enough: it may be of another branch."""
+        ends = {**other.lineage, other.branch: other.offset}
+        return any(self.has(Write(0, branch, end)) for branch, end in ends.items() if end == other.offset)
+
     def forked(self, branch: int) -> Dataset:
         """The same data, as the beginning of a new branch."""
         return self._replace(branch=branch, lineage={**self.lineage, self.branch: self.offset})

@@ -78,7 +78,7 @@ class Orders:
         others = (cluster.servers.get(one) for one in state.masters[name].replicas)
         return not any(
             one is not None
-            and (one.runs and one.obeys and one.priority != 0 and one.data.offset >= chosen.data.offset)
+            and (one.runs and one.obeys and one.priority != 0 and one.data.contains(chosen.data))
             and (one.replid != chosen.replid or one.stream.offset >= chosen.stream.offset)
             and cluster.network.is_clear(leader.address.host, one.address.host)
             and not is_drained(state, one.address, leader.clock_ms())
