@@ -12,6 +12,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping
+from functools import cache
 from typing import Final
 
 from trio_sentinel.model.servers.durable import fence
@@ -48,6 +49,7 @@ def wait(replicas: int) -> bytes:
     return resp.bulks(("WAIT", str(replicas), str(WAIT_MS)))
 
 
+@cache
 def commands(replicas: int) -> bytes:
     """A whole barrier. It has four replies. It reads W, which may have been raised a moment ago."""
     return _BEGIN + wait(replicas)

@@ -1,7 +1,8 @@
 """The relay next to a direct connection and HAProxy, with redis-benchmark and three servers on this machine.
 
-Prints the medians of alternating runs. Bad: less than 40 % of the direct throughput with 50 clients, or more than
-0.3 ms of added latency for one. Run it on idle cores.
+Prints the medians of alternating runs. Each ratio compares neighbouring runs, because the machine's speed drifts.
+Bad: less than 40 % of the direct throughput with 50 clients, or more than 0.3 ms of added latency for one. Run it on
+idle cores.
 """
 
 from __future__ import annotations
@@ -26,6 +27,8 @@ from tests.tools.figures.pages import rounded, table
 
 ROUTES = ("direct", "HAProxy", "relay", "HAProxy and relay")
 LEAST_SHARE, MOST_ADDED_MS = 0.4, 0.3
+VERDICT_RUNS = 9
+"""Of the two loads that have a limit."""
 
 
 class Load(NamedTuple):
@@ -56,6 +59,17 @@ LOADS = (
 )
 
 
+class Measured(NamedTuple):
+    runs: list[dict[str, float]]
+    peak_mb: float
+
+    def median(self, route: str) -> float:
+        return statistics.median(one[route] for one in self.runs)
+
+    def ratio(self, route: str) -> float:
+        return statistics.median(one[route] / one["direct"] for one in self.runs)
+
+
 class Site(NamedTuple):
     ports: dict[str, int]
     serve_pid: int
@@ -70,30 +84,28 @@ def add_options(parser: argparse.ArgumentParser) -> None:
 def run(options: argparse.Namespace) -> int:
     subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
     resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
-    found: dict[Load, tuple[dict[str, float], float]] = {}
+    found: dict[Load, Measured] = {}
     for tls in (True, False):
         (directory := options.directory / f"tls-{tls}").mkdir()
         with open_lab(directory) as lab:
             site = _start(lab, options.servers, tls=tls)
             for load in (one for one in LOADS if one.tls is tls):
-                runs = [{route: _measure(site, route, load) for route in ROUTES} for _ in range(options.runs)]
-                medians = {route: statistics.median(one[route] for one in runs) for route in ROUTES}
-                found[load] = medians, _peak_mb(site.serve_pid)
+                count = max(options.runs, VERDICT_RUNS if load in (ONE, FIFTY) else 0)
+                runs = [{route: _measure(site, route, load) for route in ROUTES} for _ in range(count)]
+                found[load] = Measured(runs, _peak_mb(site.serve_pid))
     print(table(("", *ROUTES, "peak memory of `serve`, MB"), _rows(found)))
-    share, added_ms = (
-        found[FIFTY][0]["relay"] / found[FIFTY][0]["direct"],
-        found[ONE][0]["relay"] - found[ONE][0]["direct"],
-    )
+    share = found[FIFTY].ratio("relay")
+    added_ms = statistics.median(one["relay"] - one["direct"] for one in found[ONE].runs)
     is_good = share >= LEAST_SHARE and added_ms <= MOST_ADDED_MS
     print(f"verdict: {'good' if is_good else 'bad'}; {share:.0%} of the direct throughput, {added_ms:.2f} ms more")
     return int(not is_good)
 
 
-def _rows(found: dict[Load, tuple[dict[str, float], float]]) -> Iterator[tuple[str, ...]]:
+def _rows(found: dict[Load, Measured]) -> Iterator[tuple[str, ...]]:
     for load in LOADS:
-        medians, peak_mb = found[load]
-        ratios = (f"{rounded(medians[route])} ({medians[route] / medians['direct']:.2f}x)" for route in ROUTES[1:])
-        yield load.title, rounded(medians["direct"]), *ratios, f"{peak_mb:.0f}"
+        its = found[load]
+        ratios = (f"{rounded(its.median(route))} ({its.ratio(route):.2f}x)" for route in ROUTES[1:])
+        yield load.title, rounded(its.median("direct")), *ratios, f"{its.peak_mb:.0f}"
 
 
 def _start(lab: Lab, flavour: Flavour, *, tls: bool) -> Site:
