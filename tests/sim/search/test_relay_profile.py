@@ -41,3 +41,20 @@ def test_a_replica_that_restarts_during_a_failover_does_not_return_to_the_old_ma
 def test_a_replaced_master_gets_no_marker_of_the_new_epoch() -> None:
     """In this run it still accepts writes after the promotion, and a power failure leaves only files to compare."""
     assert run_options(draw(7101693, "relay")).broken is None
+
+
+@pytest.mark.parametrize("seed", [7201171, 7201887])
+def test_a_replica_that_has_just_resynchronised_outranks_the_masters_cut_file(
+    seed: int, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """The master loses power just after its stream has entered the ledger."""
+    options = draw(seed, "relay")
+    assert run_options(options).broken is None
+    note = durability._note_catch_up_points
+
+    def only_of_the_ledger(s, master, source, point):
+        if point.replid == master.ledger.newest:
+            note(s, master, source, point)
+
+    monkeypatch.setattr(durability, "_note_catch_up_points", only_of_the_ledger)
+    assert (run_options(options).broken or "").startswith("property 46")

@@ -18,12 +18,14 @@ from tests.unit.model.durable_worlds import (
     World,
     address,
     before_the_fault,
+    facts,
     healthy_day,
     offset,
     outcome,
+    restarted_info,
     running_info,
 )
-from tests.unit.model.given import MASTER
+from tests.unit.model.given import MASTER, NAME
 from trio_sentinel.model.diagnosis.explain import situation_at
 from trio_sentinel.model.servers.data import positions
 from trio_sentinel.model.servers.durable import completeness, fence, holders, markers, membership, rule
@@ -200,3 +202,14 @@ def test_a_replica_that_disconnects_while_it_awaits_its_snapshot_must_be_passed_
     kit.info(survivor, running_info(2, 9))
     kit.wait(2000)
     assert (kit.master.ledger.superseded, kit.master.ledger.returning) == ((returning,), ())
+
+
+def test_a_replica_that_joins_an_older_snapshot_is_not_intact_until_it_has_caught_up() -> None:
+    """With ``repl-diskless-sync no``, it shares a snapshot that was begun before the writes that it had confirmed."""
+    kit, replica = healthy_day(1, ((0, False, False), (0, False, False))), address(1)
+    known = kit.engine.observations.servers[NAME, replica].durability
+    kit.info(replica, restarted_info(1, 6, MASTER))
+    kit.wait(1500)
+    for writes, is_intact in ((2, False), (6, True)):
+        kit.info(replica, replace(running_info(1, writes), **facts(1, writes, life=1)))
+        assert known.intact is is_intact
