@@ -415,6 +415,20 @@ def test_a_restarted_replica_does_not_count_until_the_master_is_back() -> None:
     assert master(made) is first
 
 
+def test_a_replica_that_only_an_election_can_attach_is_not_awaited_during_a_pause() -> None:
+    made = deployment(replicas=1)
+    override(made, Pause(master=made.name))
+    made.advance(1)
+    replica = servers(made)[1]
+    made.kill(replica.address)
+    replica.configured_master = detach_address.UNASSIGNED
+    made.advance(5)
+    made.restart(replica.address)
+    made.advance(15)
+    assert not master(made).accepts_writes
+    assert report(made).next_step == "End the pause"
+
+
 def test_a_replica_counts_again_when_it_has_caught_up() -> None:
     made = deployment()
     first, second, _ = servers(made)

@@ -21,7 +21,7 @@ from tests.lab.harness.served import ServedServer, served_servers
 from tests.lab.harness.servers import DEFAULT, DataServer
 from trio_sentinel.cli.doctor.relays import about_relays
 from trio_sentinel.client.access import Access
-from trio_sentinel.model.settings import Detect
+from trio_sentinel.model.settings import ExtraSettings
 from trio_sentinel.model.values import Address
 from trio_sentinel.serve.relay.tunnels import TUNNEL_BYTES
 from trio_sentinel.wire.barrier import DRAIN_CHANNEL
@@ -197,7 +197,7 @@ def test_it_serves_again_after_the_password_was_rotated(relayed: Relayed) -> Non
 
 
 def test_doctor_tries_the_relay_and_names_what_is_missing(relayed: Relayed) -> None:
-    def found(*servers: DataServer) -> list[tuple[str, str]]:
+    def found(*servers: DataServer, w: int = 1) -> list[tuple[str, str]]:
         known = [
             SimpleNamespace(
                 address=Address(LOOPBACK, one.port),
@@ -206,10 +206,11 @@ def test_doctor_tries_the_relay_and_names_what_is_missing(relayed: Relayed) -> N
             )
             for one in servers
         ]
-        findings = trio.run(about_relays, "mymaster", known, Detect(), Access())
+        findings = trio.run(about_relays, "mymaster", known, ExtraSettings(durable={"mymaster": w}), Access())
         return [(one.level, one.code) for one in findings]
 
     assert found(relayed.master, relayed.replica) == [("ok", "relay"), ("warning", "no-relay")]
+    assert found(relayed.master, w=0) == [("problem", "no-relay")]
     relayed.master.deny("spublish")
     assert found(relayed.master) == [("problem", "no-relay")]
 

@@ -130,7 +130,7 @@ async def _about_master(
     found += await about_files(master.name, known, durable=durable > 0)
     found += await about_inventory(Path(checked.path).parent, master.name, known, login)
     found += preflight.about_durable_mode(master, known, durable) if durable else ()
-    found += await about_relays(master.name, known, checked.extras.detect, login) if durable else ()
+    found += await about_relays(master.name, known, checked.extras, login)
     found += preflight.about_ids(master, snapshot.my_id, hellos, running=bool(answer))  # also if it does not let us in
     others = _peers(master, snapshot.my_id, hellos)
     hangs = isinstance(answer, Reason) and answer.code == SILENT  # then it is unreachable for all

@@ -9,18 +9,21 @@ from trio_sentinel.client.connection import FOUND_SERVER, NoAnswer, at_once, ope
 from trio_sentinel.model.diagnosis.preflight import Finding, Server, finding
 from trio_sentinel.model.reasons.reason import Code, because
 from trio_sentinel.model.servers import relay_note
-from trio_sentinel.model.settings import Detect
+from trio_sentinel.model.settings import ExtraSettings
 from trio_sentinel.model.values import Address
 from trio_sentinel.serve.machine import is_taken
 from trio_sentinel.wire import barrier
 from trio_sentinel.wire.replies import ErrorText
 
 
-async def about_relays(master: str, servers: Sequence[Server], detect: Detect, access: Access) -> list[Finding]:
-    """In durable mode: whether clients of the relay could use each server as their master."""
+async def about_relays(master: str, servers: Sequence[Server], extras: ExtraSettings, access: Access) -> list[Finding]:
+    """Whether clients of the relay could use each server as their master, and would keep their writes."""
     ports = {one.address: relay_note.port_in(one.config) for one in servers if one.config is not None}
+    if not extras.confirmations(master):
+        return [finding("problem", master, because(Code.RELAY_NOT_DURABLE))] if any(ports.values()) else []
     if not any(ports.values()):
-        return [] if detect.wait_for_fence or not ports else [finding("ok", master, because(Code.NO_FENCE_WAIT))]
+        is_exposed = bool(ports) and not extras.detect.wait_for_fence
+        return [finding("ok", master, because(Code.NO_FENCE_WAIT))] if is_exposed else []
 
     async def check(server: Server) -> Finding | None:
         if (port := ports[server.address]) is None:

@@ -694,7 +694,11 @@ class Code(enum.Enum):
         "Check that serve is running there, and open the port in the firewall")
     RELAY_REFUSES = ("no-relay/refuses",
         "The master's relay answers no requests",
-        "The log of serve for {server} has the cause. It needs Redis 7 or Valkey, and its masteruser needs: {rules}")
+        "The log of serve for {server} has the cause. It needs W replicas, and Redis 7 or Valkey. Its masteruser "
+        "needs: {rules}")
+    RELAY_NOT_DURABLE = ("no-relay/not-durable",
+        "The servers have a relay, but durable mode is off, so a failover can lose the writes that it has confirmed",
+        "Add the master to [durable] in sentinel.toml on every sentinel")
     RELAY_NOT_DRAINED = ("no-relay/switchover",
         "The sentinels may not announce a switchover to the relay, so it would drop the last replies",
         "Grant the user {user}: {rules}")
