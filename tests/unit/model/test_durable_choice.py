@@ -12,6 +12,7 @@ from msgspec.structs import replace
 
 from tests.unit.model.durable_worlds import (
     LAST_SECOND,
+    REPLID,
     WRITES,
     Fate,
     One,
@@ -25,7 +26,7 @@ from tests.unit.model.durable_worlds import (
     restarted_info,
     running_info,
 )
-from tests.unit.model.given import MASTER, NAME
+from tests.unit.model.given import MASTER, NAME, master_info
 from trio_sentinel.model.diagnosis.explain import situation_at
 from trio_sentinel.model.servers.data import positions
 from trio_sentinel.model.servers.durable import completeness, fence, holders, markers, membership, rule
@@ -212,4 +213,20 @@ def test_a_replica_that_joins_an_older_snapshot_is_not_intact_until_it_has_caugh
     kit.wait(1500)
     for writes, is_intact in ((2, False), (6, True)):
         kit.info(replica, replace(running_info(1, writes), **facts(1, writes, life=1)))
+        assert known.intact is is_intact
+
+
+def test_a_replica_that_has_only_the_new_masters_id_is_not_intact_until_it_has_reached_the_fork() -> None:
+    kit, restarted, promoted = healthy_day(1, ((0, False, False), (0, False, False))), address(1), address(2)
+    known = kit.engine.observations.servers[NAME, restarted].durability
+    kit.info(restarted, restarted_info(1, 2, MASTER))
+    kit.wait(1500)
+    kit.kill_master()
+    fork = {"replid": "c" * 40, "replid2": REPLID, "replid2_until": offset(6) + 1}
+    kit.info(promoted, master_info(written_offset=offset(6), replicas=(restarted,), **fork, **facts(2, 6)))
+    kit.hello(epoch=1, config_epoch=1, master=promoted)
+    kit.wait(1500)
+    for writes, is_intact in ((4, False), (6, True)):
+        linked = replace(running_info(1, writes), master_host=promoted.host, **fork, **facts(1, writes, life=1))
+        kit.info(restarted, linked)
         assert known.intact is is_intact

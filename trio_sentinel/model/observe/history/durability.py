@@ -54,13 +54,13 @@ def note_intact(s: Situation, master: Master, observed: ServerObservation) -> No
         known.intact = known.intact or data.point.replid == master.ledger.newest
         _note_catch_up_points(s, master, observed, data.point)
     elif not (known.intact or observed.master_link_down_ms == NEVER_SYNCED_MS):
-        if known.early_point is not None and known.early_point.replid == master.ledger.newest:
-            known.catch_up_point = known.catch_up_point or known.early_point
-        known.intact = not known.has_restarted or has_reached(s, master, observed, known.catch_up_point)
+        early = known.early_point
+        points = known.catch_up_point, early if early and early.replid == master.ledger.newest else None
+        known.intact = not known.has_restarted or any(has_reached(s, master, observed, one) for one in points)
 
 
 def _note_catch_up_points(s: Situation, master: Master, source: ServerObservation, point: Point) -> None:
-    """What a replica's earlier process has confirmed is before any point that the master reports later. A full
+    """What the master has kept of a replica's earlier confirmations is before any point that it reports later. A full
     resynchronisation alone proves nothing: the replica may have joined a snapshot that was begun earlier."""
     for address in master.replicas:
         replica = s.server(master, address).durability
@@ -72,7 +72,7 @@ def _note_catch_up_points(s: Situation, master: Master, source: ServerObservatio
                 replica.catch_up_point = point._replace(offset=0)
             replica.catch_up_point = replica.catch_up_point or point
         elif source.is_configured_master and not (early and early.replid == point.replid):
-            replica.early_point = point
+            replica.early_point = point  # a stray master would displace the one stream that may enter the ledger
 
 
 def _is_new(s: Situation, master: Master, observed: ServerObservation) -> bool:

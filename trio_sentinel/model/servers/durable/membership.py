@@ -127,8 +127,12 @@ def has_reached(s: Situation, master: Master, observed: ServerObservation, point
     """Whether a server has the master's data up to `point`, or all of it that a later failover has kept."""
     if point is None or observed.point is None:
         return False
-    has = ancestry(s.lineage(master).forks, observed.point)
-    return has.get(point.replid, -1) >= point.offset or master.ledger.newest in has.keys() - {point.replid}
+    forks, newest = s.lineage(master).forks, master.ledger.newest
+    has = ancestry(forks, observed.point)
+    if has.get(point.replid, -1) >= point.offset:
+        return True
+    # A replica takes the new ID before it has reached the fork.
+    return newest in has and newest != point.replid and (newest not in forks or has[newest] >= forks[newest].base)
 
 
 # ---------------------------------------------------------------- attaching
