@@ -429,6 +429,22 @@ def test_a_replica_that_only_an_election_can_attach_is_not_awaited_during_a_paus
     assert report(made).next_step == "End the pause"
 
 
+def test_a_pause_need_not_end_for_a_detached_replica_while_another_is_synchronising() -> None:
+    made = deployment()
+    override(made, Pause(master=made.name))
+    made.advance(1)
+    _, detached, syncing = servers(made)
+    made.kill(detached.address)
+    made.kill(syncing.address)
+    detached.configured_master, syncing.resync_ms = detach_address.UNASSIGNED, (30_000, 30_000)
+    made.advance(5)
+    made.restart(detached.address)
+    made.restart(syncing.address, empty=True)
+    made.advance(15)
+    assert report(made).next_step == f"Wait for {syncing.address} to synchronise with the master"
+    assert_recovers(made)
+
+
 def test_a_replica_counts_again_when_it_has_caught_up() -> None:
     made = deployment()
     first, second, _ = servers(made)

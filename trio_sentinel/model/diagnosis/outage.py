@@ -144,11 +144,13 @@ def _get_replicas(s: Situation, master: Master) -> NextStep:
     lacking = [one for one in answering if one not in unheard]
     if not s.confirmations(master):  # only the master knows how many it requires
         lacking = [one for one in lacking if not replication.replicates(s, master, master.replicas[one])]
-    if any(detach_address.is_detached(s.server(master, one)) for one in lacking) and (resume := _resume(s, master)):
-        return joined(resume)  # only an election attaches a replica to a master that has too few
-    coming = [one for one in lacking if _is_connecting(s, master, one)]
+    resume = _resume(s, master)  # only an election attaches a detached replica to a master that has too few
+    paused = [one for one in lacking if resume and detach_address.is_detached(s.server(master, one))]
+    coming = [one for one in lacking if one not in paused and _is_connecting(s, master, one)]
     if len(coming) >= max(1, s.confirmations(master)):
         return step(Step.WAIT_FOR_REPLICA, servers=_listed(s, coming))
+    if paused:
+        return joined(resume)
     unlinked = [one for one in lacking if one not in coming]
     work = [
         step(row, servers=_listed(s, servers), master=shown(s.state, master.address))
