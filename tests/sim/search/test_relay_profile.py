@@ -7,6 +7,7 @@ from attrs import evolve
 
 from trio_sentinel.model.observe.history import durability
 from trio_sentinel.serve import rules
+from trio_sentinel.sim.fast.data import Dataset
 from trio_sentinel.sim.search.options import draw
 from trio_sentinel.sim.search.runs import run_options
 
@@ -58,3 +59,12 @@ def test_a_replica_that_has_just_resynchronised_outranks_the_masters_cut_file(
 
     monkeypatch.setattr(durability, "_note_catch_up_points", only_of_the_ledger)
     assert (run_options(options).broken or "").startswith("property 46")
+
+
+def test_a_drained_replica_may_be_promoted_if_the_only_other_one_is_of_an_older_branch() -> None:
+    """The old master has the higher write number here, which the check of property 41 must not count."""
+    assert run_options(draw(7101997, "relay")).broken is None
+    older = Dataset.empty(1)._replace(offset=5)
+    newer = older.forked(2)
+    assert older.contains(newer)
+    assert not older._replace(offset=9).contains(newer._replace(offset=6))
