@@ -143,7 +143,7 @@ class MasterReport(Struct, frozen=True, kw_only=True):
     empty: bool | None = None
     """Whether it has had no keys of its own lately, so that it may import others. None if the sentinel cannot tell."""
     leader_epoch: int = 0
-    """The last epoch in which this sentinel has voted for a leader of its failover."""
+    """The epoch of this sentinel's last vote for it, or the one in which it began to monitor it."""
 
 
 def is_importing(master: MasterReport) -> bool:
