@@ -12,21 +12,26 @@ def _cell(text: str, row: str, column: str) -> str:
 
 
 def _headline(found: dict[str, str]) -> str:
-    def size(row: str, setup: str) -> tuple[str, str]:
-        stock, ours = (_cell(found["size"], row, one) for one in ("Redis Sentinel", setup))
+    def size(row: str, setup: str) -> tuple[str, str, str]:
+        stock, drop_in, ours = (_cell(found["size"], row, one) for one in ("Redis Sentinel", "drop-in", setup))
         ours += ", none lost" * ("lost" in stock and "lost" not in ours)
-        return stock, f"**{ours}** ({setup})"
+        return stock, drop_in, f"{setup}: **{ours}**"
 
+    *others, durable = size("host dies", "durable")
     detected_s = _cell(found["relay"], "dead-host", "seconds without writes: median, worst").partition(",")[0]
+    detected = f"**{detected_s} s** with [host detection](docs/failover.md#replacing-a-dead-host-in-a-second)"
     faults = _cell(found["history"], "rounds; faults", "durable mode").partition("; ")[2]
-    stock, ours = (_cell(found["history"], "confirmed writes lost", one) for one in ("Redis Sentinel", "durable mode"))
+    stock, drop_in, ours = (
+        f"{_cell(found['history'], 'confirmed writes lost', one)} lost"
+        for one in ("Redis Sentinel", "default mode", "durable mode")
+    )
     rows = (
         ("The master crashes, with 1 GB of data", *size("crashes", "available")),
         ("The master is partitioned for 15 s", *size("partitioned", "durable")),
-        ("The master's host dies", size("host dies", "durable")[0], f"**{detected_s} s** (durable, host detection)"),
-        (f"Writes confirmed by `WAIT`, in {faults} random faults", f"{stock} lost", f"**{ours} lost** (durable)"),
+        ("The master's host dies", *others, f"{durable.replace('*', '')}, or {detected}"),
+        (f"Writes confirmed by `WAIT`, in {faults} random faults", stock, drop_in, f"durable: **{ours}**"),
     )
-    return table(("time without writes, and writes lost", "Redis Sentinel", "trio-sentinel"), rows)
+    return table(("time without writes, and writes lost", "Redis Sentinel", "drop-in", "with a set-up"), rows)
 
 
 def with_figures(readme: str, performance: str) -> str:
