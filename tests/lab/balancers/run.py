@@ -11,7 +11,6 @@ import argparse
 import os
 import shutil
 import statistics
-import sys
 import time
 from collections import defaultdict
 from collections.abc import Callable, Mapping
@@ -44,10 +43,17 @@ def add_options(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--no-stock", action="store_true", help="leave out Valkey Sentinel")
 
 
-def run(options: argparse.Namespace) -> int:
+def missing() -> str | None:
     if HAPROXY is None or shutil.which("redis-cli") is None or find_spec("glide") is None:
-        print("This needs: apt-get install haproxy redis-tools; pip install valkey-glide", file=sys.stderr)
-        return 2
+        return "This needs: apt-get install haproxy redis-tools; pip install valkey-glide"
+    return None
+
+
+def prepare(_: argparse.Namespace) -> str | None:
+    return missing()
+
+
+def run(options: argparse.Namespace) -> int:
     events = {"switchover": options.rounds, "crash": options.rounds, "partition": options.partitions}
     plans = [(True, events)]
     for event, count in {} if options.no_stock else events.items():

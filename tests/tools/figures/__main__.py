@@ -1,6 +1,7 @@
 """``make figures``: measure everything in docs/performance.md, and write its tables and those in the README.
 
-Run it as root on idle cores. It needs the same programs as the labs ``haproxy`` and ``cluster``.
+Run it as root on idle cores, which takes about three hours on two. It needs the same programs as the labs ``haproxy``
+and ``cluster``.
 """
 
 from __future__ import annotations
@@ -13,6 +14,7 @@ import traceback
 from collections.abc import Callable
 from functools import partial
 
+from tests.lab.balancers import run as balancers
 from tests.lab.harness.machines import hosts_missing
 from tests.tools.bench.harness import compile_all
 from tests.tools.figures import benchmarks, pages, programs, readme
@@ -51,9 +53,12 @@ def main() -> int:
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))  # leaves the blocks, which end all processes
     if (missing := hosts_missing()) is not None:
         sys.exit(f"several hosts are needed, but {missing}")
+    names = given.only or sections(given.seed)
+    if "load-balancers" in names and (missing := balancers.missing()) is not None:  # now, and not after two hours
+        sys.exit(missing)
     compile_all()
     failed = []
-    for name in given.only or sections(given.seed):
+    for name in names:
         began_s = time.monotonic()
         try:
             text = sections(given.seed)[name]()
