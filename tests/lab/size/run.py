@@ -2,7 +2,7 @@
 time without writes and the lost writes, and then the time, memory and disk that the hosts need.
 
 The run fails if the available set-up is more than 3 s slower than Redis Sentinel, or if a planned operation of either
-set-up loses a write. With the defaults it needs 8 GB of memory, 15 GB of disk in build/size, and about an hour.
+set-up loses a write. With the defaults it needs 8 GB of memory, 15 GB of disk in build/size, and about 40 minutes.
 """
 
 from __future__ import annotations
