@@ -19,7 +19,7 @@ def _headline(found: dict[str, str]) -> str:
 
     *others, durable = size("host dies", "durable")
     detected_s = _cell(found["relay"], "dead-host", "seconds without writes: median, worst").partition(",")[0]
-    detected = f"**{detected_s} s** with [host detection](docs/failover.md#replacing-a-dead-host-in-a-second)"
+    detected = f"**{detected_s} s** with [host detection](docs/failover.md#replacing-a-dead-host-in-a-second)¹"
     faults = _cell(found["history"], "rounds; faults", "durable mode").partition("; ")[2]
     stock, drop_in, ours = (
         f"{_cell(found['history'], 'confirmed writes lost', one)} lost"
