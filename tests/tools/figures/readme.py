@@ -1,4 +1,8 @@
-"""The figures of the README. All are copied from the tables of docs/performance.md, so that they cannot differ."""
+"""The two tables of the README, copied from those of docs/performance.md so that they cannot differ.
+
+``make figures ARGS='--only size history relay'`` measures what they show, and any run rewrites them (``--only work`` is
+the shortest). Cells are found by the labels of their rows and columns. Figures in the README's sentences are typed.
+"""
 
 from __future__ import annotations
 
@@ -27,11 +31,12 @@ def _headline(found: dict[str, str]) -> str:
     )
     rows = (
         ("The master crashes, with 1 GB of data", *size("crashes", "available")),
-        ("The master is partitioned for 15 s", *size("partitioned", "durable")),
+        ("The master and a client are partitioned from the rest for 15 s", *size("partitioned", "durable")),
         ("The master's host dies", *others, f"{durable.replace('*', '')}, or {detected}"),
-        (f"Writes confirmed by `WAIT`, in {faults} random faults", stock, drop_in, f"durable: **{ours}**"),
+        (f"Writes confirmed by `WAIT`, in {faults} random faults", stock, drop_in, f"durable mode: **{ours}**"),
     )
-    return table(("time without writes, and writes lost", "Redis Sentinel", "drop-in", "with a set-up"), rows)
+    head = ("time without writes that survive, and writes lost", "Redis Sentinel", "drop-in", "with a set-up")
+    return table(head, rows)
 
 
 def with_figures(readme: str, performance: str) -> str:
