@@ -179,6 +179,7 @@ metrics:
   serviceMonitor: {enabled: false, interval: 30s, labels: {}}
   prometheusRule: {enabled: false, labels: {}, rules: []}
 
+# At most one server and one sentinel are evicted at a time.
 podDisruptionBudget: {enabled: true}
 
 networkPolicy:
