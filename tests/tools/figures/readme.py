@@ -12,7 +12,10 @@ from tests.tools.figures.pages import blocks, table, with_block
 def _cell(text: str, row: str, column: str) -> str:
     """In the first row that contains `row`, under the heading `column`."""
     head, _, *rows = ([cell.strip() for cell in line.split("|")[1:-1]] for line in text.splitlines() if line)
-    return next(cells for cells in rows if row in cells[0])[head.index(column)]
+    cells = next((cells for cells in rows if row in cells[0]), None)
+    if cells is None or column not in head:
+        raise LookupError(f"the README needs the row {row!r} and the column {column!r} of this table:\n{text}")
+    return cells[head.index(column)]
 
 
 def _headline(found: dict[str, str]) -> str:

@@ -45,7 +45,7 @@ class One(NamedTuple):
     fate: Fate
     had: int = WRITES
     is_superseded: bool = False
-    """It stopped long ago. If it is back, it waits for its snapshot."""
+    """It stopped long ago. If it is back, it was waiting for its snapshot when the master was last heard."""
     is_rewritten: bool = False
     """After its last marker and one more write."""
     is_evicted: bool = False
@@ -162,7 +162,7 @@ def before_the_fault(w: int, replicas: tuple[tuple[int, bool, bool], ...], is_ma
 def outcome(world: World) -> Outcome:
     """Every server that answers is detached, and reports its INFO and its marker."""
     replicas = tuple(
-        (one.had * one.is_superseded, one.is_superseded, one.is_superseded and one.answers) for one in world.servers[1:]
+        (int(one.is_superseded), one.is_superseded, one.is_superseded and one.answers) for one in world.servers[1:]
     )
     saved, now_ms = before_the_fault(world.w, replicas, world.servers[0].fate is Fate.GONE)
     engine, source = pickle.loads(saved), detach_address.mark(1)

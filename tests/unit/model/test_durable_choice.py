@@ -36,11 +36,15 @@ SILENT, GONE, POWER, DELAYED, CRASH, RUNS = Fate
 SUPERSEDED = (One(SILENT, 1, is_superseded=True), One(CRASH, 1, is_superseded=True))
 LAGS = (WRITES, WRITES - 2, 15)
 """None; within the last marker, which a power failure then cuts off; and by a whole marker."""
+RESYNCHRONISED = tuple(
+    One(RUNS, had, is_superseded, is_rewritten=True, has_resynchronised=True)
+    for had, is_superseded in product(LAGS, (False, True))
+)
 
 
-def worlds(w, masters, fates, lags, count, *, is_served=True, flaws=()):
-    """With each flaw, on one server at a time."""
-    replicas = [*(One(fate, had) for fate, had in product(fates, lags)), *SUPERSEDED]
+def worlds(w, masters, fates, lags, count, *, is_served=True, flaws=(), more=()):
+    """With each flaw, on one server at a time. `more`: further kinds of replicas."""
+    replicas = [*(One(fate, had) for fate, had in product(fates, lags)), *SUPERSEDED, *more]
     for master, others in product(masters, combinations_with_replacement(sorted(replicas), count)):
         world = World(w, is_served, (One(master), *others))
         if sum(not one.is_superseded for one in others) >= w:
@@ -58,6 +62,7 @@ def changed(world, at, **fields):
 THREE = (1, tuple(Fate), (SILENT, POWER, CRASH, RUNS), LAGS, 2)
 SETS = {
     "three": lambda: worlds(*THREE, flaws=("is_rewritten", "is_evicted")),
+    "three after a resynchronisation": lambda: worlds(*THREE, more=RESYNCHRONISED),
     "three without serve": lambda: worlds(
         1, (SILENT, POWER, CRASH, RUNS), (SILENT, POWER, RUNS), LAGS, 2, is_served=False, flaws=("is_evicted",)
     ),
@@ -89,9 +94,10 @@ def unsafe(world, found):
 
 def is_refusal_needed(world):
     """Whether more than W of the missing servers can have confirmed a write, or still can. A file without any marker
-    may be an old copy, so it is no better."""
+    may be an old copy, so it is no better. Nor is a holder that may have joined an old snapshot."""
     unmarked = [one for one in world.servers if one.is_evicted and one.fate is not RUNS and not world.is_served]
-    missing = [one for one in world.servers if not one.answers] + unmarked
+    replaced = [one for one in world.servers if one.has_resynchronised and not one.is_superseded]
+    missing = [one for one in world.servers if not one.answers] + unmarked + replaced
     return len(missing) > world.w and (world.servers[0].fate is SILENT or not has_witness(world))
 
 
@@ -156,6 +162,10 @@ MISTAKES = {
         (markers, "has_replicated", lambda _: False),
         (POWER, (One(CRASH, 15), One(RUNS, is_rewritten=True, has_resynchronised=True))),
     ),
+    "a superseded replica has old data even after its snapshot": (
+        (membership, "may_have_followed", lambda _, master, one: one not in master.ledger.superseded),
+        (POWER, (One(POWER), One(RUNS, is_superseded=True, is_rewritten=True, has_resynchronised=True))),
+    ),
     "running servers are not counted": ((markers, "_applied", lambda *_: None), (DELAYED, (One(CRASH, 15), One(RUNS)))),
     "only the key is read": (
         (markers, "marker_of", _only_the_key),
@@ -196,16 +206,21 @@ def test_an_injected_bug_is_found(name: str, monkeypatch: pytest.MonkeyPatch) ->
         pytest.param(One(CRASH), WRITES - 2, True, id="a whole file"),
     ],
 )
-def test_a_replica_that_has_joined_an_older_snapshot_does_not_outrank_the_masters_file(master, had, is_served) -> None:
-    replica = One(RUNS, had, is_rewritten=True, has_resynchronised=True)
+@pytest.mark.parametrize("is_superseded", [False, True])
+def test_a_replica_that_has_joined_an_older_snapshot_does_not_outrank_the_masters_file(
+    master, had, is_served, is_superseded
+) -> None:
+    replica = One(RUNS, had, is_superseded, is_rewritten=True, has_resynchronised=True)
     assert outcome(World(1, is_served, (master, One(CRASH, 15), replica))).chosen is master
 
 
 def test_a_superseded_replica_has_not_kept_up() -> None:
-    kit = healthy_day(1, ((1, True, True), (0, False, False)))
+    kit = healthy_day(1, ((1, True, False), (0, False, False)))
     replica = kit.engine.observations.servers[NAME, address(1)]
-    replica.durability.intact = True
-    assert not completeness._has_kept_up(kit.master, replica, {})
+    assert replica.durability.intact
+    assert markers.has_replicated(replica)
+    s = situation_at(kit.engine.state, kit.engine.observations, kit.now_ms)
+    assert not completeness._has_kept_up(s, kit.master, replica, {})
 
 
 def test_a_restarted_sentinel_still_knows_that_a_replica_may_have_caught_up_unseen() -> None:

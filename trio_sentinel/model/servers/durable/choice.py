@@ -103,9 +103,7 @@ def _unfenced(s: Situation, master: Master, away: list[Address]) -> Choice:
     refusal = because(
         Code.UNFENCED_REPLICA, servers=_listed([one for one in away if one != master.address]), master=master.name
     )
-    retired = tuple(
-        one for one in away if one in master.ledger.superseded and one not in membership.returning(s, master)
-    )
+    retired = tuple(one for one in away if not membership.may_have_followed(s, master, one))
     return Choice(None, refusal, forgettable=retired if len(away) - len(retired) <= s.confirmations(master) else ())
 
 

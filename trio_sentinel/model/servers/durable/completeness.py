@@ -108,13 +108,17 @@ def _is_intact_holder(master: Master, observed: ServerObservation) -> bool:
     return observed.durability.intact and observed.address not in master.ledger.superseded
 
 
-def _has_kept_up(master: Master, observed: ServerObservation, contenders: Mapping[ServerObservation, Range]) -> bool:
-    """Whether a holder was following the master at the end. One that has restarted may have joined a snapshot of any
-    age, and the master may have died before it was seen to catch up. Its marker alone does not show that it has: none
-    is written while no sentinel runs. But if every file is counted, a contender has at least as many bytes of the
-    stream after that marker as any file has of writes."""
+def _has_kept_up(
+    s: Situation, master: Master, observed: ServerObservation, contenders: Mapping[ServerObservation, Range]
+) -> bool:
+    """Whether a replica was following the master at the end. One that has restarted or is returning may have joined a
+    snapshot of any age, and the master may have died before it was seen to catch up. Its marker alone does not show
+    that it has: none is written while no sentinel runs. But if every file is counted, a contender has at least as many
+    bytes of the stream after that marker as any file has of writes."""
     is_close = markers.has_replicated(observed) and all(its.is_bounded for its in contenders.values())
-    return (observed.durability.intact or is_close) and observed.address not in master.ledger.superseded
+    return _is_intact_holder(master, observed) or (
+        is_close and membership.may_have_followed(s, master, observed.address)
+    )
 
 
 def _likelihood(
@@ -131,7 +135,7 @@ def _likelihood(
     return (
         has_witness and _is_intact_holder(master, observed),  # nothing
         is_masters_file and marker is not None and marker.is_whole,  # only what a slow fsync has delayed
-        _has_kept_up(master, observed, contenders),  # its replication lag
+        _has_kept_up(s, master, observed, contenders),  # its lag, or the rest of its range
         is_masters_file and not markers.is_current(s, master, observed),  # the other files may be of any age
         contenders[observed].low,
         is_master,

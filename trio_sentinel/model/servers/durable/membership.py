@@ -56,6 +56,12 @@ def returning(s: Situation, master: Master) -> list[Address]:
     return _among(s, master.replicas, told) if told else []
 
 
+def may_have_followed(s: Situation, master: Master, address: Address) -> bool:
+    """Whether a replica can have had the master's last writes. Being superseded says only that its old data is behind:
+    a snapshot may have replaced that since the master's last INFO."""
+    return address not in master.ledger.superseded or address in returning(s, master)
+
+
 def weight(address: Address, replicas: int) -> int:
     """How many confirmations can come from one address. All tools on a host have port 0, so they may be W."""
     return 1 if address.port else replicas
@@ -223,6 +229,6 @@ def may_leave(s: Situation, master: Master, address: Address) -> bool:
     """Whether a replica may be forgotten."""
     if not s.confirmations(master) or master.replicas[address].upstream:
         return True
-    if address in master.ledger.superseded and address not in returning(s, master):
+    if not may_have_followed(s, master, address):
         return True
     return s.is_healthy(master) and is_passed(s, master, s.server(master, address).disconnect_point)
