@@ -15,6 +15,8 @@ from trio_sentinel.model.records.loss import FileStart, Loss
 from trio_sentinel.model.servers.data import file_starts
 from trio_sentinel.model.servers.durable import confirmers
 from trio_sentinel.model.values import Address
+from trio_sentinel.sim.days.day import draw_day
+from trio_sentinel.sim.days.side import Side
 from trio_sentinel.sim.fast.cluster import Cluster
 from trio_sentinel.sim.properties import loss_reports
 from trio_sentinel.sim.properties.broken import Broken
@@ -74,6 +76,13 @@ def test_a_master_that_comes_late_from_a_clean_stop_shows_that_nothing_was_lost(
     master.restart(cluster.new_id())
     cluster.world.run_for(30_000)
     assert reports(cluster)[-1].verdict == "none"
+
+
+def test_a_replica_that_is_promoted_and_detached_again_has_not_written_its_file() -> None:
+    """On this day, it is stopped cleanly without the master's last writes, and is elected twice."""
+    report = Side(draw_day(1798713116), "durable").play(lambda _: False).report
+    assert report.lost > 0
+    assert report.broken is None
 
 
 @pytest.mark.parametrize("durable", [1, 0])

@@ -91,6 +91,8 @@ class FileStart(Struct, eq=False, kw_only=True):
     seen_at_ms: Millis
     started_at_s: int | None = None
     """By the server's own clock."""
+    replid: str | None = None
+    """Its replication ID when it was first seen. A promotion changes that."""
     entry: Entry
     writer: Address
     """The ledger's newest entry then, and the master."""

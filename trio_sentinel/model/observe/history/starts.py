@@ -29,7 +29,9 @@ def note_file_start(s: Situation, master: Master, observed: ServerObservation, r
         start = observed.file_start = _begin(s, master, observed, reading, start)
     if start is not None and not data.as_master:
         start.has_only_file &= not (reading.master_link_up or reading.replid in master.ledger.replids)
-        start.writer = master.address if start.has_only_file and not master.failover else start.writer
+        # A master that this sentinel learns of late has written the file, unless it was promoted only after its start.
+        if start.has_only_file and reading.replid == start.replid and not master.failover:
+            start.writer = master.address
 
 
 def _begin(
@@ -55,6 +57,7 @@ def _begin(
     return FileStart(
         seen_at_ms=s.now_ms,
         started_at_s=None if clock is None else int(clock[1]) - (reading.uptime_ms or 0) // 1000,
+        replid=reading.replid,
         entry=entry,
         writer=master.address,
         has_only_file=has_only_file,
