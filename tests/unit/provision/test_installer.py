@@ -127,6 +127,12 @@ def test_an_older_or_foreign_folder_is_refused(init) -> None:
         refuse_mismatch(read_folder(Path("other/hosts/10.0.0.1")), installed(old))
 
 
+def test_a_folder_for_another_address_is_refused_with_both_addresses(init) -> None:
+    init("shop", *HOSTS)
+    with pytest.raises(Refused, match=r"installed as 10\.0\.0\.1, and this folder is for 10\.0\.0\.2"):
+        refuse_mismatch(read_folder(FOLDER.with_name("10.0.0.2")), installed(read_folder(FOLDER)))
+
+
 def test_an_edited_or_incomplete_folder_is_refused(init) -> None:
     init("shop", *HOSTS)
     (FOLDER / "haproxy.cfg").write_text("")

@@ -183,8 +183,13 @@ def refuse_mismatch(plan: Manifest, record: Installed | None) -> None:
     """Raises Refused if the folder would cut this host off from the others."""
     if record is None:
         return
-    if (record.deployment, record.host) != (plan.deployment, plan.host):
+    if record.deployment != plan.deployment:
         raise Refused(OTHER_SECRETS)
+    if record.host != plan.host:
+        raise Refused(
+            f"This host was installed as {record.host}, and this folder is for {plan.host}. Nothing was changed. "
+            'To change the address of a host, see "Remove a host" in docs/getting-started.md'
+        )
     if record.serial > plan.serial:
         raise Refused("This folder is older than the one that is installed. Copy the current one, or add --force")
 
