@@ -78,9 +78,15 @@ def test_a_master_that_comes_late_from_a_clean_stop_shows_that_nothing_was_lost(
     assert reports(cluster)[-1].verdict == "none"
 
 
-def test_a_replica_that_is_promoted_and_detached_again_has_not_written_its_file() -> None:
+@pytest.mark.parametrize("sentinel_restarts", [False, True])
+def test_a_replica_that_is_promoted_and_detached_again_has_not_written_its_file(sentinel_restarts: bool) -> None:
     """On this day, it is stopped cleanly without the master's last writes, and is elected twice."""
-    report = Side(draw_day(1798713116), "durable").play(lambda _: False).report
+    side = Side(draw_day(1798713116), "durable")
+    if sentinel_restarts:  # it first sees that server as a master
+        world, sentinels = side.cluster.world, side.cluster.sentinels
+        world.after(1_093_000 - world.now_ms, lambda: next(iter(sentinels.values())).crash())
+        world.after(1_093_100 - world.now_ms, lambda: next(iter(sentinels.values())).start())
+    report = side.play(lambda _: False).report
     assert report.lost > 0
     assert report.broken is None
 

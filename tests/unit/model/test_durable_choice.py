@@ -94,10 +94,11 @@ def unsafe(world, found):
 
 def is_refusal_needed(world):
     """Whether more than W of the missing servers can have confirmed a write, or still can. A file without any marker
-    may be an old copy, so it is no better. Nor is a holder that may have joined an old snapshot."""
+    may be an old copy, so it is no better. Nor is a holder that may have joined an old snapshot, unless all answer."""
     unmarked = [one for one in world.servers if one.is_evicted and one.fate is not RUNS and not world.is_served]
     replaced = [one for one in world.servers if one.has_resynchronised and not one.is_superseded]
-    missing = [one for one in world.servers if not one.answers] + unmarked + replaced
+    away = [one for one in world.servers if not one.answers]
+    missing = away + unmarked + (replaced if away else [])
     return len(missing) > world.w and (world.servers[0].fate is SILENT or not has_witness(world))
 
 

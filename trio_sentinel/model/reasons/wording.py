@@ -344,7 +344,7 @@ class Code(enum.Enum):
         "It is not known to be in sync, and the master is alive: it only rejects this sentinel's connections ({error})",
         "Check the master's log, certificates and maxclients")
     LINK_DOWN = ("link-down", "It has had no link to the master for {since}", _REPLICA_LOG)
-    NEVER_LINKED = ("link-down/never", "It has had no link to the master since it started")
+    NEVER_LINKED = ("link-down/never", "It has had no link to the master since it started or became a replica")
     SYNCING = ("link-down/syncing",
         "It is copying the master's data (full resynchronisation)", "Wait until the copy is complete")
     LINK_SILENT = ("link-silent",

@@ -92,7 +92,7 @@ class FileStart(Struct, eq=False, kw_only=True):
     started_at_s: int | None = None
     """By the server's own clock."""
     replid: str | None = None
-    """Its replication ID when it was first seen. A promotion changes that."""
+    """Its replication ID if it was first seen as a replica. A promotion changes that ID."""
     entry: Entry
     writer: Address
     """The ledger's newest entry then, and the master."""

@@ -188,7 +188,7 @@ def refuse_mismatch(plan: Manifest, record: Installed | None) -> None:
     if record.host != plan.host:
         raise Refused(
             f"This host was installed as {record.host}, and this folder is for {plan.host}. Nothing was changed. "
-            'To change the address of a host, see "Remove a host" in docs/getting-started.md'
+            "If its address has changed, remove it, uninstall it, and add it as a new host (docs/getting-started.md)"
         )
     if record.serial > plan.serial:
         raise Refused("This folder is older than the one that is installed. Copy the current one, or add --force")

@@ -29,9 +29,14 @@ def note_file_start(s: Situation, master: Master, observed: ServerObservation, r
         start = observed.file_start = _begin(s, master, observed, reading, start)
     if start is not None and not data.as_master:
         start.has_only_file &= not (reading.master_link_up or reading.replid in master.ledger.replids)
-        # A master that this sentinel learns of late has written the file, unless it was promoted only after its start.
-        if start.has_only_file and reading.replid == start.replid and not master.failover:
-            start.writer = master.address
+        if start.has_only_file and not (master.failover or _may_be_promoted_file(s.server(master))):
+            start.writer = master.address  # this sentinel may learn late who the master was
+
+
+def _may_be_promoted_file(observed: ServerObservation) -> bool:
+    """Whether the master may have got its role only after its start from a file. Another has then written the files."""
+    start = observed.file_start
+    return start is not None and start.has_only_file and observed.replid != start.replid
 
 
 def _begin(
@@ -57,7 +62,7 @@ def _begin(
     return FileStart(
         seen_at_ms=s.now_ms,
         started_at_s=None if clock is None else int(clock[1]) - (reading.uptime_ms or 0) // 1000,
-        replid=reading.replid,
+        replid=None if data.as_master else reading.replid,
         entry=entry,
         writer=master.address,
         has_only_file=has_only_file,

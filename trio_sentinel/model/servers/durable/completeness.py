@@ -135,7 +135,7 @@ def _likelihood(
     return (
         has_witness and _is_intact_holder(master, observed),  # nothing
         is_masters_file and marker is not None and marker.is_whole,  # only what a slow fsync has delayed
-        _has_kept_up(s, master, observed, contenders),  # its lag, or the rest of its range
+        _has_kept_up(s, master, observed, contenders),  # its replication lag, which is longer after a snapshot
         is_masters_file and not markers.is_current(s, master, observed),  # the other files may be of any age
         contenders[observed].low,
         is_master,
