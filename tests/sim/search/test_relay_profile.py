@@ -52,7 +52,7 @@ def test_a_replica_that_has_just_resynchronised_outranks_the_masters_cut_file(
     """The master loses power just after, or just before, its stream has entered the ledger."""
     options = draw(seed, "relay")
     assert run_options(options).broken is None
-    monkeypatch.setattr(completeness, "_has_kept_up", lambda master, observed, _: observed.durability.intact)
+    monkeypatch.setattr(completeness, "_has_kept_up", lambda s, master, observed, _: observed.durability.intact)
     assert (run_options(options).broken or "").startswith("property 46")
 
 
