@@ -25,7 +25,7 @@ INIT: Final = {
     "runs that lost confirmed writes which only dead or unreachable servers had": f"servers had{_RUNS_THAT}",
     "runs that needed an operator although all servers were back": f"all servers are back{_RUNS_THAT}",
     "lost writes, including unconfirmed ones": r"all lost writes: ([\d,]+ of [\d,]+)",
-    "lost writes that a resynchronisation overwrote": r"resync overwrote: (.*)",
+    "lost writes that a resynchronisation overwrote": r"resync overwrote: (.* not salvaged)",
     "time without writes per run, also while hosts are down": r"time without writes: ([\d.]+ s)",
 }
 ON_CALL: Final = {
