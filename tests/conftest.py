@@ -5,7 +5,6 @@ from __future__ import annotations
 import gc
 import os
 import signal
-import time
 
 import hypothesis
 import pytest
@@ -35,12 +34,6 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
         return 2 if item.get_closest_marker("slow") is None else 1
 
     items.sort(key=place)
-
-
-def pytest_runtest_setup() -> None:
-    """CI has a time limit. On a slow machine, it leaves out the last long tests instead of failing, and says so."""
-    if time.time() > float(os.environ.get("TESTS_UNTIL", "inf")):
-        pytest.skip("left out: the time of this run is used up")
 
 
 def pytest_collection_finish() -> None:
