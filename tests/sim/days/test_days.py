@@ -14,6 +14,7 @@ from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master
 from trio_sentinel.sim.cli.command import main
 from trio_sentinel.sim.cli.seeds import FOUND
+from trio_sentinel.sim.days.common import day_of
 from trio_sentinel.sim.days.day import Fault, Kind, Role, draw_day
 from trio_sentinel.sim.days.faults import ACTIONS
 from trio_sentinel.sim.days.side import Side
@@ -132,7 +133,7 @@ def test_a_verdict_does_not_depend_on_the_other_set_ups() -> None:
 
 
 def test_every_kind_of_fault_is_drawn_and_has_an_action() -> None:
-    assert {fault.kind for seed in range(200) for fault in draw_day(seed).faults} == set(Kind) == set(ACTIONS)
+    assert {fault.kind for seed in range(200) for fault in day_of(seed, "default").faults} == set(Kind) == set(ACTIONS)
 
 
 @pytest.mark.long
@@ -162,7 +163,7 @@ def test_a_search_names_the_day_of_an_injected_bug_and_that_day_shows_both_sides
 ) -> None:
     delay_elections(monkeypatch, 10**9)
     for module in ("days.verdict", "cli.days"):
-        monkeypatch.setattr(f"trio_sentinel.sim.{module}.draw_day", lambda _: a_day(DEATH))
+        monkeypatch.setattr(f"trio_sentinel.sim.{module}.day_of", lambda *_: a_day(DEATH))
     assert main(["--paired-days", "default", "--seeds", "1", "--jobs", "1"]) == FOUND
     assert "host death (the master): seed 1" in capsys.readouterr().out
     assert main(["--paired-days", "default", "--seed", "1"]) == FOUND

@@ -103,7 +103,8 @@ def _parsed(argv: Sequence[str]) -> argparse.Namespace:
     for option in ("full", "coverage", "profile", "against_stock", "no_shrink"):
         if {"paired_days", option} <= given:
             parser.error(f"argument --paired-days: not allowed with {_option(option)}")
-    for option, profiles in (("full", ("serve", "init", "relay")), ("against_stock", ("init", "relay"))):
+    of_init = ("init", "relay", "available")
+    for option, profiles in (("full", ("serve", *of_init)), ("against_stock", of_init)):
         if args.profile in profiles and option in given:
             parser.error(f"argument {_option(option)}: not allowed with --profile {args.profile}")
     if {"runs", "seeds"} <= given:
@@ -172,9 +173,8 @@ def _add_search(group: argparse._ArgumentGroup) -> None:
         "--profile",
         choices=PROFILES,
         help="faults of all kinds, server faults in quick succession, the same under serve, either in durable mode, "
-        "host faults in the deployment that init sets up, or those behind the relay with host_after and without the "
-        "wait for the fence (default: each seed picks mixed, servers or init); also with "
-        "--seed",
+        "host faults in the durable set-up, those behind the relay with host_after and without the wait for the fence, "
+        "or host faults in the available set-up (default: each seed picks mixed, servers or init); also with --seed",
     )
     add(
         "--against-stock",
@@ -187,7 +187,8 @@ def _add_search(group: argparse._ArgumentGroup) -> None:
         choices=SET_UPS,
         metavar="SETUP",
         help="run days with slow disks, full servers and hosts that stay dead, with Redis Sentinel and with "
-        "trio-sentinel, and compare the time without writes; SETUP is default, serve or durable; also with --seed",
+        "trio-sentinel, and compare downtime and data loss; SETUP is default, serve, available or durable; "
+        "also with --seed",
     )
     add("--no-shrink", action="store_true", help="do not shrink a failing run to a shorter one")
     add(

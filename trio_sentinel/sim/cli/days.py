@@ -13,9 +13,22 @@ from trio_sentinel.sim.cli.arguments import INTERRUPTED
 from trio_sentinel.sim.cli.screen import Screen
 from trio_sentinel.sim.cli.seeds import FOUND, chosen_seeds, time_limit_s
 from trio_sentinel.sim.cli.timelines import timeline
-from trio_sentinel.sim.days.day import Day, SetUp, draw_day
+from trio_sentinel.sim.days.common import day_of
+from trio_sentinel.sim.days.day import Day, SetUp
 from trio_sentinel.sim.days.side import Outcome
-from trio_sentinel.sim.days.verdict import MARGIN_MS, Protection, Verdict, judge, judge_seed, play_ours, play_stock
+from trio_sentinel.sim.days.verdict import (
+    LOSS_MS,
+    MARGIN_MS,
+    VARIANTS,
+    Harm,
+    Protection,
+    Verdict,
+    judge,
+    judge_day,
+    judge_seed,
+    play_ours,
+    play_stock,
+)
 from trio_sentinel.sim.search.pool import in_parallel
 from trio_sentinel.terminal import counted
 
@@ -25,13 +38,15 @@ MARGIN: Final = f"more than {MARGIN_MS // 1000} s"
 
 
 def _has_failed(verdict: Verdict) -> bool:
-    return verdict.is_finding or verdict.broken is not None
+    return verdict.is_finding or Harm.LOSS in verdict.repeated or verdict.broken is not None
 
 
 def _text(verdict: Verdict) -> str:
     if verdict.is_finding:
         also = "" if verdict.broken is None else f"; {verdict.broken}"
         return f"only Redis Sentinel is writable again after {verdict.faults}: {verdict.cause}{also}"
+    if Harm.LOSS in verdict.repeated and verdict.broken is None:
+        return f"only Redis Sentinel keeps the writes of {_seconds(verdict.lost_ms)}"
     return verdict.broken or "no finding"
 
 
@@ -42,7 +57,7 @@ def show_day(args: argparse.Namespace, screen: Screen) -> int:
     """Show both sides of one day in each set-up. Returns the exit status."""
     status = 0
     for set_up in dict.fromkeys(args.paired_days):
-        day = draw_day(args.seed).under(set_up)
+        day = day_of(args.seed, set_up)
         stock = play_stock(day, set_up)
         ours = play_ours(day, set_up, stock)
         screen.title(f"Day {args.seed}")
@@ -53,8 +68,11 @@ def show_day(args: argparse.Namespace, screen: Screen) -> int:
                 screen.say(line, marks={r"\*\*\* .*": "yellow"})
             screen.note(f"No writes: {_outages(outcome)}")
         verdict = judge(set_up, ours, stock)
+        if verdict.harms:
+            verdict = judge_day(day, set_up)
         screen.title("Result")
         facts = [("without writes", f"{_seconds(verdict.ours_ms)}; with Redis Sentinel {_seconds(verdict.stock_ms)}")]
+        facts.append(("lost writes", f"{len(ours.gone_at_ms):,}; with Redis Sentinel {len(stock.gone_at_ms):,}"))
         screen.facts(facts + ([("slower because", _class(verdict))] if verdict.is_slower else []))
         screen.verdict(not _has_failed(verdict), f"day {args.seed}: {_text(verdict)}")
         status = FOUND if _has_failed(verdict) else status
@@ -73,6 +91,10 @@ def _facts(day: Day) -> Iterable[tuple[str, str]]:
         yield "replica output buffer", f"{day.output_buffer_writes} writes"
     if day.expiring_keys:
         yield "expiring keys", str(day.expiring_keys)
+    if not day.has_volumes:
+        yield "files", "lost at each restart"
+    if day.follows_only_events:
+        yield "client", "follows only +switch-master"
     for fault in day.faults:
         yield "fault", f"after {_seconds(fault.after_ms)}: {fault.text}"
 
@@ -116,6 +138,9 @@ def search_days(args: argparse.Namespace, screen: Screen) -> int:
     for set_up, its in verdicts.items():
         screen.title(f"Set-up {set_up}")
         screen.facts(list(_totals(its)))
+        screen.say("")
+        screen.note(f"Days that are worse with each of {VARIANTS} sets of random numbers:")
+        screen.facts(list(_harms(its)))
         _show_classes("Findings", [one for one in its if one.is_finding], screen)
         _show_classes("Other slower days", [one for one in its if one.is_slower and not one.is_finding], screen)
     screen.say("")
@@ -125,10 +150,18 @@ def search_days(args: argparse.Namespace, screen: Screen) -> int:
     return status or (FOUND if failed else 0)
 
 
-def _totals(verdicts: Sequence[Verdict]) -> Iterable[tuple[str, str]]:
-    def share(days: int) -> str:
-        return f"{days:,} ({100 * days / len(verdicts):.1f} %)"
+def _share(verdicts: Sequence[Verdict], days: int) -> str:
+    return f"{days:,} ({100 * days / len(verdicts):.1f} %)"
 
+
+def _harms(verdicts: Sequence[Verdict]) -> Iterable[tuple[str, str]]:
+    for harm in Harm:
+        seeds = [str(one.seed) for one in verdicts if harm in one.repeated]
+        yield harm.value, _share(verdicts, len(seeds)) + (f", such as {seeds[0]}" if seeds else "")
+
+
+def _totals(verdicts: Sequence[Verdict]) -> Iterable[tuple[str, str]]:
+    share = partial(_share, verdicts)
     judged = [one for one in verdicts if one.is_stock_writable]
     slower = [one for one in verdicts if one.is_slower]
     both = [one for one in judged if one.is_writable and max(one.ours_ms, one.stock_ms)]
@@ -144,6 +177,8 @@ def _totals(verdicts: Sequence[Verdict]) -> Iterable[tuple[str, str]]:
         yield f"of those, protecting {protection.value}", share(sum(one.protection is protection for one in slower))
     yield "of those, protecting nothing", share(sum(one.protection is None for one in slower))
     yield f"{MARGIN} faster", share(sum(one.is_faster for one in verdicts))
+    yield f"saved over {LOSS_MS // 1000} s of writes", share(sum(one.saved_ms > LOSS_MS for one in verdicts))
+    yield f"lost over {LOSS_MS // 1000} s of writes", share(sum(one.lost_ms > LOSS_MS for one in verdicts))
     if both:
         ours_ms, stock_ms = median(one.ours_ms for one in both), median(one.stock_ms for one in both)
         yield "median outage if both recover", f"{_seconds(ours_ms)}; Redis Sentinel {_seconds(stock_ms)}"

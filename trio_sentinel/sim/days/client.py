@@ -6,7 +6,7 @@ a sentinel publishes ``+switch-master``. Other errors leave the connection open.
 
 from __future__ import annotations
 
-from typing import Any, Final
+from typing import Any, ClassVar, Final
 
 from attrs import Factory, define, frozen
 
@@ -23,6 +23,8 @@ ADDRESS: Final = Address(f"{CLIENTS}.1", 0)
 WRITE_MS, RETRY_MS = 500, 250
 """The pause after a write, and after a failure."""
 TIMEOUT_MS: Final = 3000
+EVENT_MS: Final = 20
+"""How long a pool needs to act on an event."""
 
 
 @frozen
@@ -37,6 +39,8 @@ class Acknowledged:
 @define(eq=False)
 class Client:
     """Writes for the whole day. The network calls `opened`, `lost` and `hear`, as it does for a sentinel."""
+
+    closes_on_readonly: ClassVar[bool] = True
 
     cluster: Cluster
     writes: list[Acknowledged] = Factory(list)
@@ -78,12 +82,16 @@ class Client:
             self._send(self._connection)
 
     def _connect(self) -> None:
+        if (address := self._find_master()) is not None:
+            self._asked_at_ms = self.cluster.world.now_ms
+            self._connection = self.cluster.network.dial(self, ServerLink(NAME, address), Channel.COMMAND, address)
+
+    def _find_master(self) -> Address | None:
         for sentinel in (self._preferred, *self.cluster.sentinels.values()):
             if sentinel is not None and sentinel.runs and (master := sentinel.master(NAME)) is not None:
-                self._preferred, self._asked_at_ms = sentinel, self.cluster.world.now_ms
-                address = master.current_address
-                self._connection = self.cluster.network.dial(self, ServerLink(NAME, address), Channel.COMMAND, address)
-                return
+                self._preferred = sentinel
+                return master.current_address
+        return None
 
     def _send(self, connection: Connection) -> None:
         """A fake server has no command for a write. A PING takes its place on the connection."""
@@ -116,5 +124,33 @@ class Client:
         self._asked_at_ms = None
         if self.write(connection.far):
             self._next_ms = self.cluster.world.now_ms + WRITE_MS - RETRY_MS
-        elif connection.far.master is not None:
+        elif connection.far.master is not None and self.closes_on_readonly:
             self._close()
+
+
+@define(eq=False)
+class PooledClient(Client):
+    """A busy connection of a pool such as ``JedisSentinelPool``. It asks for the master once, and then follows only
+    ``+switch-master``. It replaces its connection only when that breaks, and does so immediately."""
+
+    closes_on_readonly: ClassVar[bool] = False
+
+    _master: Address | None = None
+    _is_connected: bool = False
+
+    def _find_master(self) -> Address | None:
+        self._master, self._is_connected = self._master or super()._find_master(), False
+        return self._master
+
+    def _hear_event(self, sentinel: SimSentinel, event: Event) -> None:
+        if type(event) is MasterSwitched:
+            self.cluster.world.after(EVENT_MS, setattr, self, "_master", event.new)
+
+    def lost(self, connection: Connection, reason: str) -> None:
+        super().lost(connection, reason)
+        if self._connection is None and self._is_connected:
+            self._connect()
+
+    def hear(self, connection: Connection, item: Any) -> None:
+        self._is_connected = type(item) is PingAnswered and item.text == "PONG"
+        super().hear(connection, item)

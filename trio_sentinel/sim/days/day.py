@@ -11,10 +11,10 @@ from typing import Final, Literal, TypeAlias, get_args
 from attrs import evolve, frozen
 
 from trio_sentinel.sim.fast.hardware import Hardware
-from trio_sentinel.sim.search.options import Options
+from trio_sentinel.sim.search.options import Options, draw
 
-SetUp: TypeAlias = Literal["default", "serve", "durable"]
-"""The default mode, the same with the servers under ``serve``, or what ``init`` sets up."""
+SetUp: TypeAlias = Literal["default", "serve", "available", "durable"]
+"""The default mode, the same with the servers under ``serve``, or one of the two set-ups of ``init``."""
 SET_UPS: Final[tuple[SetUp, ...]] = get_args(SetUp)
 
 
@@ -41,6 +41,9 @@ class Kind(enum.Enum):
     MAXMEMORY = "maxmemory"
     FIREWALL = "forgetful firewall"
     NO_CONNECTIONS = "no new connections"
+    STOP = "stopped server"
+    BROKEN_LINK = "broken replication"
+    FAILOVER = "manual failover"
 
 
 @frozen(kw_only=True)
@@ -54,7 +57,7 @@ class Fault:
     length_ms: int | None = None
     """None: it is never repaired."""
     stays_off: Role | None = None
-    """Of a power failure: the host that does not boot again."""
+    """Of a power failure or a stop: the host or server that does not return."""
     with_sentinel: bool = False
     """Of a crash or a stall: whether it hits the host's sentinel too."""
     is_silent: bool = False
@@ -93,21 +96,41 @@ class Day:
     """See `Limits`."""
     expiring_keys: int = 0
     """How many keys expire during the day, one after the other."""
+    has_volumes: bool = True
+    """Otherwise a server starts without any file, not even that of its last full resynchronisation."""
+    follows_only_events: bool = False
+    """Whether the application is a `PooledClient`."""
+    variant: int = 0
+    """Each variant has other random numbers for the network, the sentinels and the run IDs."""
 
     def under(self, set_up: SetUp) -> Day:
         """With the servers' settings of a set-up. Those of ``init`` apply to both sides."""
-        if set_up != "durable":
+        if set_up not in ("available", "durable"):
             return self
-        return evolve(self, options=evolve(self.options, persistence=("aof",), dump_ms=1000, sync_delay_ms=1000))
+        init = draw(self.options.seed, "init")
+        options = evolve(
+            self.options, persistence=init.persistence, dump_ms=init.dump_ms, sync_delay_ms=init.sync_delay_ms
+        )
+        if set_up == "available":
+            options = evolve(options, failover_timeout_ms=init.failover_timeout_ms)
+        return evolve(self, options=options, has_volumes=True)
 
     def options_of(self, set_up: SetUp | None) -> Options:
         """The deployment of one side. None is stock."""
         options = self.options
         if set_up is None:
             return evolve(options, members=("valkey 9" if options.valkey else "redis 7",) * options.sentinels)
-        if set_up == "durable":
-            return evolve(options, profile="init", serve=True, durable=1, crash_after_ms=250)
+        if set_up in ("available", "durable"):
+            init = draw(options.seed, "init" if set_up == "durable" else "available")
+            return evolve(
+                options, profile=init.profile, serve=True, durable=init.durable, crash_after_ms=init.crash_after_ms
+            )
         return evolve(options, serve=set_up == "serve")
+
+    @property
+    def random_seed(self) -> int:
+        """For everything that is left to chance."""
+        return self.options.seed + (self.variant << 64)
 
     @property
     def fsync_ms(self) -> int:
@@ -185,14 +208,14 @@ def draw_day(seed: int) -> Day:
         valkey=rng.random() < 0.5,
     )
     hardware = Hardware(
-        data_bytes=_between(rng, DATA_BYTES),
-        disk_bytes_per_s=_between(rng, DISK_BYTES_PER_S),
-        fsync_ms=_between(rng, FSYNC_MS),
+        data_bytes=between(rng, DATA_BYTES),
+        disk_bytes_per_s=between(rng, DISK_BYTES_PER_S),
+        fsync_ms=between(rng, FSYNC_MS),
     )
     more = rng.choice((0, 0, 1, 1, 2))
     faults = [_fault(rng, rng.randint(1, 3000), LATENT if more and rng.random() < LATENT_SHARE else TARGETS)]
     for _ in range(more):
-        after_ms = 0 if rng.random() < TOGETHER_SHARE else _between(rng, PAUSE_MS)
+        after_ms = 0 if rng.random() < TOGETHER_SHARE else between(rng, PAUSE_MS)
         faults.append(_fault(rng, after_ms, TARGETS))
     return Day(
         options=options,
@@ -212,14 +235,15 @@ def _fault(rng: random.Random, after_ms: int, kinds: Iterable[Kind]) -> Fault:
         kind=kind,
         role=role,
         after_ms=after_ms,
-        length_ms=_between(rng, LENGTH_MS[kind]) if ends else None,
+        length_ms=between(rng, LENGTH_MS[kind]) if ends else None,
         stays_off=rng.choice((None, Role.MASTER, Role.REPLICA)) if is_blackout else None,
         with_sentinel=kind in (Kind.CRASH, Kind.STALL) and rng.random() < 0.3,
         is_silent=kind is Kind.NO_CONNECTIONS and rng.random() < 0.5,
-        fsync_ms=_between(rng, SLOW_FSYNC_MS) if kind is Kind.SLOW_DISK else 0,
+        fsync_ms=between(rng, SLOW_FSYNC_MS) if kind is Kind.SLOW_DISK else 0,
         replica=rng.randrange(12),
     )
 
 
-def _between(rng: random.Random, ends: tuple[float, float]) -> int:
+def between(rng: random.Random, ends: tuple[float, float]) -> int:
+    """A log-uniform number."""
     return round(math.exp(rng.uniform(*map(math.log, ends))))

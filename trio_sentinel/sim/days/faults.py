@@ -13,6 +13,7 @@ from typing import Final
 
 from attrs import evolve
 
+from trio_sentinel.model.inputs import FailoverAsked
 from trio_sentinel.sim.days.client import NAME
 from trio_sentinel.sim.days.day import Day, Fault, Kind, Role
 from trio_sentinel.sim.fast.cluster import Cluster, FakeServer, GroundTruth, SimSentinel
@@ -20,6 +21,7 @@ from trio_sentinel.sim.fast.hardware import INSTANT, Hardware
 from trio_sentinel.sim.fast.serve import ServedServer
 from trio_sentinel.sim.meter.truth import is_reachable
 from trio_sentinel.sim.search.faults.hosts import POWER_FAILURE
+from trio_sentinel.sim.search.faults.orders import OPERATOR
 
 VACANCY_MS: Final = 500
 """How often a fault that waits looks for a master."""
@@ -45,7 +47,7 @@ class Schedule:
         self.changed_at_ms = self.world.now_ms
         """The time of the last fault or repair that has happened or is planned."""
         self.stopping: dict[FakeServer, Fault] = {}
-        """The reboots that wait for a switchover, or for the server's last save."""
+        """The reboots and stops that wait for a switchover, or for the server's last save."""
         self._off: Counter[FakeServer] = Counter()
         """How many faults keep each host off."""
         self._cuts: Counter[tuple[str, str]] = Counter()
@@ -84,6 +86,8 @@ class Schedule:
             self.cluster.note(f"{fault.text}: {', '.join(one.address.host for one in servers) or 'no such host'}")
             for server in servers:
                 ACTIONS[fault.kind](self, server, evolve(fault, length_ms=None) if server in staying_off else fault)
+            if fault.role is Role.ALL and fault.kind in (Kind.REBOOT, Kind.POWER_FAILURE):
+                self._restart_lone_sentinels(fault)
         if self.to_come:
             self._later(self.to_come[0].after_ms, self._hit)
 
@@ -100,14 +104,14 @@ class Schedule:
 
     def _dice(self, server: FakeServer) -> random.Random:
         """The same on both sides. Run IDs decide between equal replicas."""
-        return random.Random(f"{self.day.options.seed} {server.address} {server.life}")
+        return random.Random(f"{self.day.random_seed} {server.address} {server.life}")
 
     def _links(self, server: FakeServer) -> Iterator[tuple[str, str]]:
         """From and to the other hosts."""
-        for other in self.cluster.servers.values():
-            if other is not server:
-                yield server.address.host, other.address.host
-                yield other.address.host, server.address.host
+        for host in self.cluster.sentinels:
+            if host != server.address.host:
+                yield server.address.host, host
+                yield host, server.address.host
 
     # ------------------------------------------------------------ processes and hosts
 
@@ -126,9 +130,21 @@ class Schedule:
         self._sentinel(server).start()
         if not server.up:
             self.cluster.note(f"{server.address.host} starts")
-            server.restart(f"{self._dice(server).getrandbits(160):040x}")
+            server.restart(f"{self._dice(server).getrandbits(160):040x}", empty=not self.day.has_volumes)
 
-    def _reboot(self, server: FakeServer, fault: Fault) -> None:
+    def _restart_lone_sentinels(self, fault: Fault) -> None:
+        """Those on hosts without a server."""
+        taken = {address.host for address in self.cluster.servers}
+        for sentinel in (one for host, one in self.cluster.sentinels.items() if host not in taken):
+            if fault.kind is Kind.REBOOT:
+                sentinel.shut_down()
+            else:
+                sentinel.crash(with_host=True)
+            sentinel.host_up = False
+            if fault.length_ms is not None:
+                self._later(fault.length_ms, sentinel.start)
+
+    def _shut_down(self, server: FakeServer, fault: Fault) -> None:
         def shut_down() -> None:
             server.shut_down(lambda: self._finish_stop(server))
 
@@ -144,8 +160,9 @@ class Schedule:
         """The server has exited, or another fault has ended it meanwhile."""
         if (fault := self.stopping.pop(server, None)) is not None:
             self.cluster.note(f"{server.address.host} has shut down")
-            self._sentinel(server).shut_down()
-            server.host_up = self._sentinel(server).host_up = False
+            if fault.kind is Kind.REBOOT:
+                self._sentinel(server).shut_down()
+                server.host_up = self._sentinel(server).host_up = False
             self._plan_boot(server, fault)
 
     def _cut_power(self, server: FakeServer, fault: Fault) -> None:
@@ -178,6 +195,10 @@ class Schedule:
             self._later(fault.length_ms, thaw, server.life)
         if fault.with_sentinel:
             self._sentinel(server).freeze(fault.length_ms)
+
+    def _request_failover(self, server: FakeServer, fault: Fault) -> None:
+        for sentinel in self.cluster.each_up()[-1:]:
+            sentinel.ask(lambda request: FailoverAsked(request, NAME, False, OPERATOR))
 
     # ------------------------------------------------------------ disks and limits
 
@@ -214,6 +235,10 @@ class Schedule:
         if fault.length_ms is not None:
             self._later(fault.length_ms, change, -1)
 
+    def _break_link(self, server: FakeServer, fault: Fault) -> None:
+        server.has_wrong_password = True
+        server.lose_link()
+
     def _forget_connections(self, server: FakeServer, fault: Fault) -> None:
         self.cluster.network.forget_connections(server.address.host)
 
@@ -226,7 +251,10 @@ class Schedule:
 
 ACTIONS: Final[dict[Kind, Callable[[Schedule, FakeServer, Fault], None]]] = {
     Kind.CRASH: Schedule._crash,
-    Kind.REBOOT: Schedule._reboot,
+    Kind.REBOOT: Schedule._shut_down,
+    Kind.STOP: Schedule._shut_down,
+    Kind.BROKEN_LINK: Schedule._break_link,
+    Kind.FAILOVER: Schedule._request_failover,
     Kind.DEATH: Schedule._cut_power,
     Kind.POWER_FAILURE: Schedule._cut_power,
     Kind.PARTITION: Schedule._partition,

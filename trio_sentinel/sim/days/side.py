@@ -11,8 +11,8 @@ from attrs import frozen
 
 from trio_sentinel.model.diagnosis.explain import outlook
 from trio_sentinel.model.engine import Engine
-from trio_sentinel.model.events import Event, MasterSwitched
-from trio_sentinel.sim.days.client import NAME, WRITE_MS, Acknowledged, Client
+from trio_sentinel.model.events import Abort, Event, FailoverAborted, MasterSwitched, PromotionSent
+from trio_sentinel.sim.days.client import NAME, WRITE_MS, Acknowledged, Client, PooledClient
 from trio_sentinel.sim.days.day import Day, SetUp
 from trio_sentinel.sim.days.faults import Schedule, named_master
 from trio_sentinel.sim.fast.cluster import Cluster, FakeServer, GroundTruth, SimSentinel, Write
@@ -72,6 +72,12 @@ class Outcome:
     """How many replicas acknowledge the master's writes at the end."""
     lost_at_ms: tuple[int, ...]
     """The times of the writes that the named master lacks."""
+    gone_at_ms: tuple[int, ...]
+    """The same if there is a master, and otherwise those that the best server or file lacks."""
+    abandoned_at_ms: tuple[int, ...]
+    """Those of them whose master was replaced while its process was dead."""
+    has_refused_replicas: bool
+    """Whether a leader has found no replica to promote."""
     kept_at_ms: tuple[int, ...]
     """The times of the writes that the master has, or, if there is none, the best server or file."""
     awaits_confirmed: bool
@@ -96,12 +102,15 @@ class Side:
 
     def __init__(self, day: Day, set_up: SetUp | None) -> None:
         self.day, self.set_up, self.options = day, set_up, day.options_of(set_up)
-        self.world = World(self.options.seed)
+        self.world = World(day.random_seed)
         self.cluster = Cluster(self.world, self.options.latency_ms)
-        self.client, self.schedule = Client(self.cluster), Schedule(self.cluster, day)
+        self.client = (PooledClient if day.follows_only_events else Client)(self.cluster)
+        self.schedule = Schedule(self.cluster, day)
         self._began_ms = self._busy_at_ms = self.world.now_ms
         self._replaced_at_ms: dict[tuple[FakeServer, int], int] = {}
         """When the sentinels last replaced each process while it lived."""
+        self._replaced_dead: set[tuple[FakeServer, int]] = set()
+        self._has_refused_replicas = False
         self._unnamed: set[Write] = set()
         """The writes to a server that the newest configuration did not name."""
         self._waits: list[Wait] = []
@@ -163,6 +172,10 @@ class Side:
     def _hear(self, sentinel: SimSentinel, event: Event) -> None:
         if type(event) is MasterSwitched and (old := self.cluster.servers[event.old]).up:
             self._replaced_at_ms[old, old.life] = self.world.now_ms
+        elif type(event) is PromotionSent and not (old := named_master(self.cluster)).up:
+            self._replaced_dead.add((old, old.life))
+        elif type(event) is FailoverAborted and event.reason is Abort.NO_GOOD_REPLICA:
+            self._has_refused_replicas = True
 
     def _check_end(self) -> None:
         if self.set_up is not None:
@@ -252,7 +265,8 @@ class Side:
         served = [one for one in writes if one.at_ms > self._began_ms]
         confirmed = [one for one in served if one in self.client.confirmed or one is served[-1]]  # too new to tell
         holders = [master] if self.is_writable else servers
-        kept = max(([one.at_ms for one in writes if _holds(server, one)] for server in holders), key=len)
+        best = max(holders, key=lambda server: sum(_holds(server, one) for one in writes))
+        gone = [one for one in self.client.writes if not _holds(best, one.write)]
         return Outcome(
             report=report,
             ended_at_ms=self.world.now_ms,
@@ -262,7 +276,10 @@ class Side:
             confirmed_at_ms=(self._began_ms, *(one.at_ms for one in confirmed)),
             replicas=self.replicas,
             lost_at_ms=tuple(one.write.at_ms for one in self.client.writes if not master.has(one.write)),
-            kept_at_ms=tuple(kept),
+            gone_at_ms=tuple(one.write.at_ms for one in gone),
+            abandoned_at_ms=tuple(one.write.at_ms for one in gone if (one.server, one.life) in self._replaced_dead),
+            has_refused_replicas=self._has_refused_replicas,
+            kept_at_ms=tuple(one.at_ms for one in writes if _holds(best, one)),
             awaits_confirmed=self._awaits_confirmed(),
             waits=tuple(self._waits),
         )

@@ -5,17 +5,24 @@ from __future__ import annotations
 import enum
 from collections import Counter
 from collections.abc import Sequence
+from itertools import pairwise
 from typing import Final
 
-from attrs import frozen
+from attrs import evolve, frozen
 
-from trio_sentinel.sim.days.day import Day, SetUp, draw_day
+from trio_sentinel.sim.days.client import WRITE_MS
+from trio_sentinel.sim.days.common import day_of
+from trio_sentinel.sim.days.day import Day, SetUp
 from trio_sentinel.sim.days.side import MORNING_WRITE_MS, SHARED_CAUSES, STEP_MS, Outcome, Side, Wait
 from trio_sentinel.sim.search.report import past_findings
 from trio_sentinel.sim.search.soaks import without_collector
 
 MARGIN_MS: Final = 3000
 """Smaller differences in the time without writes are noise."""
+LOSS_MS: Final = 5000
+"""A day is worse if our side loses the writes of more than this time, and stock keeps them."""
+VARIANTS: Final = 3
+"""A worse day counts if it is worse with this many sets of random numbers. Stock differs from itself too."""
 FAR_OLDER_MS: Final = 10_000
 """A dataset that lacks the writes of this long is stale. A power failure loses those of about a second."""
 REPLACED_MS: Final = 30_000
@@ -28,6 +35,15 @@ class Protection(enum.Enum):
     DATASET = "a dataset"
     CONFIRMED = "a confirmed write"
     FENCE = "the fence"
+
+
+class Harm(enum.Enum):
+    """How a day can be worse than with stock."""
+
+    NO_MASTER = "no master, and nothing protected"
+    LOSS = "lost writes that Redis Sentinel keeps"
+    EARLY_LOSS = "the same, by replacing a dead master sooner"
+    DELAY = "slower without saving a write"
 
 
 @frozen(kw_only=True)
@@ -48,6 +64,26 @@ class Verdict:
     """What had hit last, and what our sentinels waited for, during most of the time by which they were slower."""
     broken: str | None
     """A safety property that our side broke, or an error on either side."""
+    lost_ms: int = 0
+    """The time whose writes only our side has lost ..."""
+    lost_early_ms: int = 0
+    """... and the part of it that a dead master had, which returned before stock would have replaced it."""
+    saved_ms: int = 0
+    """The time whose writes only stock has lost."""
+    repeated: frozenset[Harm] = frozenset()
+    """The `harms` that all variants of the day have."""
+
+    @property
+    def harms(self) -> frozenset[Harm]:
+        """Each way in which this day is worse than with stock."""
+        is_loss = self.lost_ms - self.lost_early_ms > LOSS_MS
+        found = {
+            Harm.NO_MASTER: self.is_finding,
+            Harm.LOSS: is_loss,
+            Harm.EARLY_LOSS: self.lost_ms > LOSS_MS and not is_loss,
+            Harm.DELAY: self.is_slower and not self.saved_ms and self.protection is None,
+        }
+        return frozenset(harm for harm, holds in found.items() if holds)
 
     @property
     def is_finding(self) -> bool:
@@ -64,15 +100,26 @@ class Verdict:
 
 
 def judge_seed(set_ups: Sequence[SetUp], seed: int) -> list[Verdict]:
-    """The verdict for each set-up. Those with the same day share its stock side."""
-    drawn, stock, verdicts = draw_day(seed), dict[tuple[Day, bool], Outcome](), []
+    """The verdict for each set-up."""
     with without_collector():
-        for set_up in set_ups:
-            day = drawn.under(set_up)
-            if (key := (day, set_up == "durable")) not in stock:
-                stock[key] = play_stock(day, set_up)
-            verdicts.append(judge(set_up, play_ours(day, set_up, stock[key]), stock[key]))
-    return verdicts
+        return [judge_day(day_of(seed, set_up), set_up) for set_up in set_ups]
+
+
+def judge_day(day: Day, set_up: SetUp) -> Verdict:
+    """Play a day, and repeat it with other random numbers for as long as it is worse than with stock."""
+
+    def play(variant: int) -> Verdict:
+        varied = evolve(day, variant=variant)
+        stock = play_stock(varied, set_up)
+        return judge(set_up, play_ours(varied, set_up, stock), stock)
+
+    verdict = play(0)
+    harms, broken = verdict.harms, verdict.broken
+    for variant in range(1, VARIANTS):
+        if harms:
+            again = play(variant)
+            harms, broken = harms & again.harms, broken or (again.broken and f"in variant {variant}: {again.broken}")
+    return evolve(verdict, repeated=harms, broken=broken)
 
 
 def play_stock(day: Day, set_up: SetUp) -> Outcome:
@@ -111,7 +158,25 @@ def judge(set_up: SetUp, ours: Outcome, stock: Outcome) -> Verdict:
         faults=faults,
         cause=cause,
         broken=ours.report.broken or (stock.report.broken and f"with Redis Sentinel: {stock.report.broken}"),
+        lost_ms=lost_more_ms(ours, stock),
+        lost_early_ms=0 if stock.has_refused_replicas else _saved_ms(stock.kept_at_ms, ours.abandoned_at_ms),
+        saved_ms=lost_more_ms(stock, ours),
     )
+
+
+def lost_more_ms(side: Outcome, other: Outcome) -> int:
+    """The time whose writes only `side` has lost. A fault can hit the two at different times, so only its net loss
+    counts. A single write may have been in flight by chance."""
+    if len(side.gone_at_ms) <= len(other.gone_at_ms) + 1:
+        return 0
+    net_ms = _writing_ms(side.gone_at_ms) - _writing_ms(other.gone_at_ms)
+    return max(0, min(net_ms, _saved_ms(other.kept_at_ms, side.gone_at_ms)))
+
+
+def _writing_ms(times_ms: Sequence[int]) -> int:
+    """How long the client needed for these writes."""
+    gaps = (later - earlier for earlier, later in pairwise((0, *times_ms)))
+    return sum(gap if gap <= MORNING_WRITE_MS else WRITE_MS for gap in gaps)
 
 
 def _length_ms(outages: Sequence[tuple[int, int]]) -> int:

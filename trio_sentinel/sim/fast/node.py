@@ -108,6 +108,8 @@ class Node:
     link_up: bool = True
     never_linked: bool = True
     """Whether the link was never up since the start. INFO shows -1 seconds then."""
+    has_wrong_password: bool = False
+    """Whether its ``masterauth`` keeps it from replicating."""
     feed: Feed | None = None
     """The connection to its master. The link is up when the answer to PSYNC has arrived."""
     feeds: dict[Address, Feed] = Factory(dict)
@@ -439,7 +441,7 @@ class Node:
                 return
         if master is None or master is self or not self._reaches_master() or master.loading or self.loading:
             return  # the cron tries again
-        if not master.accepts_from(self.address.host):
+        if not master.accepts_from(self.address.host) or self.has_wrong_password:
             return
         if master.master is not None and not master.link_up:
             return  # -NOMASTERLINK

@@ -16,7 +16,7 @@ from trio_sentinel.model.observe.pace import PINGS_A_SECOND
 from trio_sentinel.model.situation import MANY_MASTERS
 from trio_sentinel.sim.search.faults.injector import FAULT_ACTIONS
 
-Profile: TypeAlias = Literal["mixed", "servers", "serve", "durable", "init", "relay"]
+Profile: TypeAlias = Literal["mixed", "servers", "serve", "durable", "init", "relay", "available"]
 PROFILES: tuple[Profile, ...] = get_args(Profile)
 SERVERS_SHARE = 1 / 3
 """How many of the runs have the profile "servers"."""
@@ -249,8 +249,8 @@ class Options:
 
     @property
     def is_recommended(self) -> bool:
-        """Whether it is the deployment of ``init``, in which each sentinel shares a host with a server."""
-        return self.serve and bool(self.durable)
+        """Whether it is a deployment of ``init``, in which each sentinel shares a host with a server."""
+        return self.serve and (bool(self.durable) or self.profile == "available")
 
     @property
     def proven(self) -> bool:
@@ -287,6 +287,8 @@ def draw(seed: int, profile: Profile | None = None) -> Options:
         return _as_init_sets_up(seed)
     if profile == "relay":
         return _with_relay(_as_init_sets_up(seed))
+    if profile == "available":
+        return evolve(_as_init_sets_up(seed), profile=profile, durable=0)
     if profile == "serve":
         return evolve(draw_without_serve(seed, "servers"), profile=profile, serve=True, members=(), cutover_ms=0)
     return draw_without_serve(seed, profile)
