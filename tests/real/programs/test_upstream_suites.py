@@ -2,11 +2,13 @@
 
     UPSTREAM_CHECKOUTS=/path/to/redis:/path/to/valkey make test ARGS='-k upstream'
 
-A suite takes some minutes, and ports from 20000 and 30000 on. It runs on a copy, so the checkout stays as it is.
+Each unit runs alone on new servers, because the keys that an earlier unit leaves behind can hide a fault. They take
+ports from 20000 and 30000 on, so they run one at a time. They run on a copy, so the checkout stays as it is.
 """
 
 from __future__ import annotations
 
+import fcntl
 import os
 import re
 import shutil
@@ -22,7 +24,8 @@ from tests.lab.harness.servers import redis7_binary, redis7_missing, valkey_bina
 
 VARIABLE = "UPSTREAM_CHECKOUTS"
 CHECKOUTS = [Path(path) for path in os.environ.get(VARIABLE, "").split(os.pathsep) if path]
-LIMIT_S = 1500
+UNITS = [unit for checkout in CHECKOUTS for unit in sorted(checkout.glob("tests/sentinel/tests/*.tcl"))]
+LIMIT_S = 600
 
 KNOWN = {
     "Sentinel commands sanity check": "Redis 7.0 counts 72 commands; there are more here, those of newer versions",
@@ -31,6 +34,7 @@ KNOWN = {
 
 _FAILED = re.compile(r"^[\d:]+> (.*?): \S*FAILED", re.MULTILINE)
 _PASSED = re.compile(r"^[\d:]+> .*: \S*OK", re.MULTILINE)
+_TEST = re.compile(r"^test ", re.MULTILINE)
 
 pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.timeout(LIMIT_S + 60)]
 
@@ -50,15 +54,20 @@ def _prepare(checkout: Path, place: Path) -> None:
 
 
 @pytest.mark.skipif(not CHECKOUTS, reason=f"left out: the suites of Redis and Valkey, because {VARIABLE} names none")
-@pytest.mark.parametrize("checkout", CHECKOUTS, ids=lambda path: path.name)
-def test_the_upstream_suite_passes(checkout: Path, tmp_path: Path) -> None:
+@pytest.mark.parametrize("unit", UNITS, ids=[f"{unit.parents[3].name}-{unit.stem}" for unit in UNITS])
+def test_a_unit_of_the_upstream_suite_passes_alone(unit: Path, tmp_path: Path) -> None:
     place = tmp_path / "suite"
     place.mkdir()
-    _prepare(checkout, place)
-    command = ["./runtest-sentinel"]
-    ended = subprocess.run(command, cwd=place, capture_output=True, text=True, timeout=LIMIT_S, check=False)
+    _prepare(unit.parents[3], place)
+    command = ["./runtest-sentinel", "--single", unit.stem]
+    with open(__file__) as ports:
+        fcntl.flock(ports, fcntl.LOCK_EX)
+        ended = subprocess.run(command, cwd=place, capture_output=True, text=True, timeout=LIMIT_S, check=False)
     output = ended.stdout + ended.stderr
     unexpected = [name for name in _FAILED.findall(output) if name not in KNOWN]
     assert not unexpected, output[-20_000:]
-    assert len(_PASSED.findall(output)) > 50, output[-20_000:]
+    assert f"Testing unit: {unit.name}" in output, output[-20_000:]
+    assert len(_PASSED.findall(output)) >= len(_TEST.findall(unit.read_text())) - len(_FAILED.findall(output)), output[
+        -20_000:
+    ]
     assert ended.returncode == 0 or _FAILED.search(output), output[-20_000:]
