@@ -91,7 +91,8 @@ async def test_commands_use_what_the_host_offers(mock_clock: MockClock) -> None:
     async with parts.service.run(parts.start):
         transport = RecordingTransport()
         client = Client(transport, admit(parts.context, transport))
-        assert "used_cpu_sys:1.500000\r\n" in client.read("INFO", "cpu")
+        other = RecordingTransport()  # on a busy machine, INFO uses up a client's time slice
+        assert "used_cpu_sys:1.500000\r\n" in Client(other, admit(parts.context, other)).read("INFO", "cpu")
         assert client.read("ACL", "GENPASS", "8") == "07"
         client.do("SENTINEL", "SET", "m", "notification-script", "/other")
         await wait_all_tasks_blocked()  # the reply comes after a save
