@@ -274,20 +274,19 @@ def without_power(durable: int, mode: Persistence, stop: str = "power failure", 
         (Persistence.AOF, "servers only", False),
         (Persistence.AOF, "replicas first", True),
         (Persistence.AOF, "shutdown", True),
-        (Persistence.RDB, "power failure", True),
+        (Persistence.RDB, "power failure", False),
+        (Persistence.RDB, "shutdown", True),
     ],
 )
-def test_a_dead_master_is_waited_for_only_if_it_can_have_more_than_the_last_second(
+def test_a_dead_master_is_waited_for_only_if_it_may_have_outlived_its_replicas(
     mode: Persistence, stop: str, waits: bool
 ) -> None:
     took_s = until_writable(without_power(0, mode, stop), 60)
     assert took_s > 20 if waits else took_s < DOWN_AFTER_S + 2
 
 
-def test_the_wait_for_a_master_without_a_file_ends_after_a_power_failure() -> None:
+def test_a_master_without_a_file_is_not_waited_for_after_a_power_failure() -> None:
     made = without_power(0, Persistence.NONE)
-    made.advance(20)
-    assert report(made, "s2").diagnosis.cause.code == "awaits-data"
     assert until_writable(made, 60) < DOWN_AFTER_S + 1
 
 
@@ -357,8 +356,6 @@ def test_a_wait_for_a_loading_server_has_its_estimate() -> None:
     made = without_power(1, Persistence.AOF)
     servers(made)[0].restart(made.cluster.new_id(), loading_ms=60_000)
     made.advance(DOWN_AFTER_S + 10)
-    observed = made._sentinel("s2").engine.observations.servers[made.name, made.servers[0]]
-    observed.info_text, observed.info_at_ms = b"\r\nloading_eta_seconds:45\r\n", made._sentinel("s2").clock_ms()
     found = report(made, "s2")
-    assert found.diagnosis.step.endswith("(loading needs about 45 s more)")
+    assert found.diagnosis.step.endswith("(loading needs about 44 s more)")
     assert "rescue" not in repr(found)

@@ -103,6 +103,8 @@ class ReadSettings(Struct, frozen=True):
     audible: ClassVar[bool] = False
     link: ServerLink
     names: tuple[str, ...]
+    with_title: bool = True
+    """False leaves out the first two."""
 
 
 class SetFence(Struct, frozen=True):
@@ -139,7 +141,7 @@ class DropMasterLink(Struct, frozen=True):
 
 
 class DropClients(Struct, frozen=True):
-    """Durable mode: CLIENT KILL TYPE normal, to a fenced master whose address is withheld, or that is full."""
+    """CLIENT KILL TYPE normal, to a replaced or fenced master whose clients must connect again."""
 
     audible: ClassVar[bool] = False
     link: ServerLink

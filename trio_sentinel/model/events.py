@@ -297,12 +297,13 @@ class HistoryFound(Struct, frozen=True, kw_only=True):
 
 
 class InSyncChanged(Struct, frozen=True, kw_only=True):
-    """The set of out-of-sync replicas changed. ``head`` is the master's offset."""
+    """The set of out-of-sync replicas changed, or how much they have missed. ``head`` is the master's offset."""
 
     durable: ClassVar[bool] = False
     subject: Subject
     out_of_sync: tuple[tuple[Address, Point | None], ...]
     head: int
+    missed: tuple[tuple[Address, Millis], ...] = ()
 
 
 class HoldersChanged(Struct, frozen=True, kw_only=True):
@@ -316,7 +317,7 @@ class HoldersChanged(Struct, frozen=True, kw_only=True):
 
 
 class ProcessesChanged(Struct, frozen=True, kw_only=True):
-    """Durable mode: a server has restarted, or has caught up."""
+    """The master is another process; in durable mode, any server has restarted or caught up."""
 
     durable: ClassVar[bool] = False
     subject: Subject

@@ -253,7 +253,9 @@ def _history_found(state: SentinelState, event: e.HistoryFound) -> None:
 def _in_sync_changed(state: SentinelState, event: e.InSyncChanged) -> None:
     master = _master(state, event)
     superseded = tuple([address for address, _ in event.out_of_sync if address in master.ledger.superseded])
-    master.ledger = replace(master.ledger, out_of_sync=event.out_of_sync, head=event.head, superseded=superseded)
+    master.ledger = replace(
+        master.ledger, out_of_sync=event.out_of_sync, head=event.head, superseded=superseded, missed=event.missed
+    )
 
 
 def _holders_changed(state: SentinelState, event: e.HoldersChanged) -> None:

@@ -296,6 +296,10 @@ class MarkerReading(NamedTuple):
     applied: Applied | None = None
 
 
+SAVE_RULES, LINK_STATE = "save", "link state"
+"""Names for `ReadSettings`. The second is no setting, but the state of a replica's link in the reply to ROLE."""
+
+
 class RefusalCounts(NamedTuple):
     """How often a server has refused a client, by the limit that it had reached."""
 
@@ -381,3 +385,5 @@ class InfoReading(Struct, frozen=True, kw_only=True):
     """The length of its append-only file after the last rewrite (`aof_base_size`)."""
     refusal_counts: RefusalCounts | None = None
     """Of a master. Servers before Redis 6.2 count only connections."""
+    loading_left_ms: Millis | None = None
+    """While it loads its data: `loading_eta_seconds`."""

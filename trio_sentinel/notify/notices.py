@@ -112,7 +112,9 @@ class Notices:
         if not loss.pending:
             self._demoted.discard(key)
             self._unknown_loss.discard(key)
-        says_nothing = loss.verdict == "unknown" and loss.confirmed != "at-risk"
+        says_nothing = (loss.verdict == "unknown" and loss.confirmed != "at-risk") or (
+            loss.verdict != "none" and not loss.suspected
+        )
         if not loss.salvaged and (says_nothing or (loss.verdict == "none" and not awaited)):
             return False
         report = self.look(loss.master)

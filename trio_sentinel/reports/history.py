@@ -127,6 +127,8 @@ class DataLoss(Struct, frozen=True, kw_only=True):
     """The writes were accepted between `since` and `until`; None if unknown."""
     pending: bool = False
     """The server is down. Another report replaces this one if it is resynchronised."""
+    suspected: bool = True
+    """False if there is no sign of a loss, as after a clean reboot. ``status`` leaves those out."""
     salvaged: str | None = None
     """Where the writes were saved."""
     salvaged_by: str | None = None

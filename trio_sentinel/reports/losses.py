@@ -42,6 +42,7 @@ def loss_in(entry: JournalEntry) -> DataLoss | None:
         since=moment("since_ms_ago"),
         until=moment("until_ms_ago"),
         pending=fields["pending"],
+        suspected=fields.get("suspected", True),
         salvaged=fields.get("salvaged"),
         not_salvaged=fields.get("not_salvaged"),
         where=fields.get("where"),
@@ -61,11 +62,16 @@ def best_losses(losses: Iterable[DataLoss]) -> tuple[DataLoss, ...]:
     return tuple(sorted(map(_best, groups.values()), key=lambda loss: loss.at))
 
 
+def is_alarming(loss: DataLoss) -> bool:
+    """Whether there is any sign that writes were lost."""
+    return loss.verdict != "none" and loss.suspected
+
+
 def last_losses(losses: Sequence[DataLoss], limit: int) -> tuple[DataLoss, ...]:
     """The last `limit` reports of each kind, so that ``none`` never evicts a loss. It is kept because it may replace
     another sentinel's ``unknown``."""
-    harmless = [one for one in losses if one.verdict == "none"][-limit:]
-    others = [one for one in losses if one.verdict != "none"][-limit:]
+    harmless = [one for one in losses if not is_alarming(one)][-limit:]
+    others = [one for one in losses if is_alarming(one)][-limit:]
     return tuple([one for one in losses if one in harmless or one in others])
 
 
@@ -83,6 +89,7 @@ def _best(reports: list[DataLoss]) -> DataLoss:
         best,
         confirmed=confirmed,
         uses_wait=uses_wait,
+        suspected=best.suspected or any(one.suspected and not one.pending for one in reports),
         summary=summary_of(best.verdict, confirmed, best.amount, uses_wait=uses_wait) if best.amount else best.summary,
         where=None if saved or failed else best.where,
         since=None if best.verdict == "none" else max(filter(None, (one.since for one in reports)), default=None),

@@ -57,8 +57,8 @@ class ReplicaReport(Struct, frozen=True, kw_only=True):
     differences: tuple[Difference, ...] = ()
     """How it differs from the master, worst first. All but minor differences are also in `reasons` or `problems`."""
     wiped: bool = False
-    """Whether it had its data only in memory, and seems to have lost power together with this sentinel. False in a
-    minority, which may have lost power alone."""
+    """Whether it had its data only in memory, and has exited or seems to have lost power with this sentinel. False in
+    a minority, which may have lost power alone."""
 
 
 class SentinelReport(Struct, frozen=True, kw_only=True):
@@ -149,7 +149,10 @@ class MasterReport(Struct, frozen=True, kw_only=True):
 def is_importing(master: MasterReport) -> bool:
     """Whether the master copies an outside server, and the sentinels leave it to that."""
     found = master.diagnosis
-    return master.state == "ok" and found is not None and found.outage and found.cause.code == Code.MIGRATING.code
+    if master.state != "ok" or found is None or not found.outage:
+        return False
+    # A master that will be replaced for its role has the same code, and a time limit.
+    return found.cause.code == Code.MIGRATING.code and "limit" not in found.cause.fields
 
 
 class OwnReport(Struct, frozen=True, kw_only=True):

@@ -263,7 +263,7 @@ class Journal:
         old = {(record.master, record.old_address) for record in records if record.old_address is not None}
         masters = tuple((name, address) for name, text in sorted(old) if (address := Address.read(text)))
         degraded = await self._in_thread(lambda: degraded_masters(store.entries_named(DOWN_EVENTS)))
-        self.on_remembered(FormerMasters(masters, was_killed, degraded))
+        self.on_remembered(FormerMasters(masters, was_killed, degraded, is_new=not last))
         if degraded:
             self._tasks.start_soon(self._note_recheck, name="recheck")
 

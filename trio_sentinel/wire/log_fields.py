@@ -105,6 +105,7 @@ def _data_loss(event: e.DataLossAssessed) -> dict[str, Any]:
         event,
         verdict=loss.verdict,
         confirmed=loss.confirmed,
+        suspected=None if loss.suspected else False,
         uses_wait=loss.uses_wait or None,
         summary=loss.summary,
         amount=loss.amount,

@@ -187,6 +187,7 @@ def _reading(
     saved, changes = _persisted(text, persistence, _SAVED_KEY), _persisted(text, persistence, _CHANGES_KEY)
     first_byte = _number(fields.get(b"repl_backlog_first_byte_offset"))
     keys, expiring_keys = _keys(text)
+    loading = None if persistence < 0 else text.startswith(b"1", persistence + len(_LOADING_KEY))
     return InfoReading(
         run_id=_run_id(text),
         role=_ROLES.get(fields.get(b"role", b"")),
@@ -206,7 +207,7 @@ def _reading(
         replid2_until=-1 if until is None else until,
         keys=keys,
         uptime_ms=_uptime_ms(text),
-        loading=None if persistence < 0 else text.startswith(b"1", persistence + len(_LOADING_KEY)),
+        loading=loading,
         aof_bytes=aof_bytes,
         aof_rewriting=aof_bytes is not None and any(_persisted(text, persistence, key) for key in _REWRITE_KEYS),
         master_silent_ms=max(0, _number(fields.get(b"master_last_io_seconds_ago")) or 0) * 1000,
@@ -226,6 +227,7 @@ def _reading(
         aof_base_bytes=(aof_bytes and _persisted(text, persistence, _AOF_BASE_KEY)) or 0,
         aof_pending_bytes=(aof_bytes and _persisted(text, persistence, _AOF_PENDING_KEY)) or 0,
         refusal_counts=None if host is not None else _refusal_counts(text, persistence),
+        loading_left_ms=_loading_left_ms(text, persistence) if loading else None,
     )
 
 
@@ -414,6 +416,19 @@ def setting(reply: Reply) -> tuple[str, str, str] | None:
         value = _text(reply[1])
         return (_text(reply[0]), value, "") if value.encode() == reply[1] else None
     return None
+
+
+def link_state(reply: Reply) -> str:
+    """Read a replica's reply to ROLE; empty for any other reply."""
+    match reply:
+        case [b"slave", _, _, bytes(state), _]:
+            return _text(state)
+    return ""
+
+
+def _loading_left_ms(text: bytes, persistence: int) -> int | None:
+    left_s = _persisted(text, persistence, b"\nloading_eta_seconds:")
+    return None if left_s is None else 1000 * left_s
 
 
 def has_every_rewrite_failed(reply: Reply) -> bool:

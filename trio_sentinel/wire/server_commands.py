@@ -41,7 +41,7 @@ from trio_sentinel.model.effects import (
     WriteMarker,
 )
 from trio_sentinel.model.servers.durable.fence import REQUIRED
-from trio_sentinel.model.values import Address, Channel, Hello, RunId
+from trio_sentinel.model.values import LINK_STATE, Address, Channel, Hello, RunId
 from trio_sentinel.wire import marker, members, notices, overrides, resp
 from trio_sentinel.wire.proofs import Call, Keys, Signer
 
@@ -62,6 +62,7 @@ class Awaited(enum.Enum):
     PROOF = "the reply to SENTINEL PROVE"
     SETTING = "the reply to CONFIG GET or CONFIG SET"
     STATISTICS = "the reply to INFO commandstats"
+    ROLE = "the reply to ROLE"
     MARKER = "the reply to the transaction that reads the position marker"
     MARKED = "the reply to the script that writes it"
     UNUSED = "a reply that is ignored, even if it denies a permission"
@@ -244,9 +245,11 @@ def _saved(saves: bool) -> tuple[tuple[str, ...], ...]:
 
 def read_settings(effect: ReadSettings, renamed: Renamed | None) -> Order:
     """The command statistics, and CONFIG GET, one name at a time: servers before Redis 7 accept no more."""
-    lines = [("CONFIG", "GET", name) for name in (marker.TITLE_SETTING, *effect.names)]
-    expected = (Awaited.STATISTICS, *(Awaited.SETTING,) * len(lines))
-    return Order(commands(renamed, ("INFO", "commandstats"), *lines), expected)
+    names = (marker.TITLE_SETTING, *effect.names) if effect.with_title else effect.names
+    asked: dict[tuple[str, ...], Awaited] = {("INFO", "commandstats"): Awaited.STATISTICS} if effect.with_title else {}
+    for name in names:
+        asked |= {("ROLE",): Awaited.ROLE} if name == LINK_STATE else {("CONFIG", "GET", name): Awaited.SETTING}
+    return Order(commands(renamed, *asked), tuple(asked.values()))
 
 
 def set_fence(effect: SetFence, renamed: Renamed | None) -> Order:
@@ -359,10 +362,6 @@ def drop_master_link(renamed: Renamed | None) -> Order:
 def kill_script(renamed: Renamed | None) -> Order:
     """SCRIPT KILL."""
     return Order(commands(renamed, ("SCRIPT", "KILL")), _NOTHING)
-
-
-def _options(effect: Promote | KillClients) -> dict[str, bool]:
-    return {"keeps_clients": effect.keeps_clients, "saves_role": effect.saves_role}
 
 
 ORDERS: Final[dict[type, Callable[[Any, str, Renamed | None], Order]]] = {

@@ -14,6 +14,10 @@ DEATH = Fault(kind=Kind.DEATH, role=Role.MASTER, after_ms=100)
 CRASH = Fault(kind=Kind.CRASH, role=Role.MASTER, after_ms=100, length_ms=500)
 
 
+def fault(kind: Kind, role: Role, after_s: int, length_s: int | None = None, **more) -> Fault:
+    return Fault(kind=kind, role=role, after_ms=1000 * after_s, length_ms=length_s and 1000 * length_s, **more)
+
+
 def a_day(*faults: Fault, hosts: int = 3, persistence: str = "aof", data_bytes: int = 0) -> Day:
     options = Options(
         seed=1,

@@ -36,7 +36,7 @@ def causes(cluster: Cluster) -> str:
 def test_a_loading_master_that_dies_again_may_be_marked_as_loading() -> None:
     cluster, master, _ = deployment(4000)
     master.kill()
-    master.restart(cluster.new_id(), loading_ms=2450)
+    master.restart(cluster.new_id(), loading_ms=20_000)
     cluster.world.run_for(2500)
     master.kill()
     cluster.world.run_for(2000)
@@ -57,7 +57,7 @@ def test_a_restarted_master_that_freezes_may_be_marked_as_restarted() -> None:
     assert "it restarted" in causes(cluster)
 
 
-def test_a_young_master_that_changed_its_role_unseen_may_be_marked_as_restarted() -> None:
+def test_a_young_master_that_changed_its_role_unseen_is_not_marked_as_restarted() -> None:
     cluster, master, replica = deployment(5000)
     cluster.sentinels[SENTINEL].crash()
     replica.follow(None)
@@ -69,7 +69,7 @@ def test_a_young_master_that_changed_its_role_unseen_may_be_marked_as_restarted(
     cluster.sentinels[SENTINEL].start()
     cluster.world.run_for(2000)
     assert master.life == 1
-    assert "it restarted" in causes(cluster)
+    assert not causes(cluster)
 
 
 def test_a_replica_whose_name_leads_elsewhere_may_be_down_whatever_is_observed_later() -> None:

@@ -18,6 +18,7 @@ from trio_sentinel.serve.rules import AwaitMajority
 from trio_sentinel.sim.cli.command import _parsed
 from trio_sentinel.sim.cli.losses import show_losses
 from trio_sentinel.sim.cli.screen import open_screen
+from trio_sentinel.sim.days.common import day_of
 from trio_sentinel.sim.fast import serve
 from trio_sentinel.sim.fast.cluster import Cluster
 from trio_sentinel.sim.properties.broken import Broken
@@ -58,6 +59,14 @@ def test_the_settings_are_those_that_init_writes() -> None:
     assert (server.get("appendfsync", "everysec"), OPTIONS.dump_ms) == ("everysec", 1000)
     assert OPTIONS.sync_delay_ms == 1000 * int(server.get("repl-diskless-sync-delay", 5))
     assert OPTIONS.repl_timeout_ms == 1000 * int(server.get("repl-timeout", 60))
+
+
+def test_the_available_set_up_differs_only_in_durable_mode_and_its_days_have_the_same_settings() -> None:
+    options, of_day = draw(1, "available"), day_of(1, "available").options_of("available")
+    assert options == evolve(draw(1, "init"), profile="available", durable=0)
+    for name in ("is_recommended", "durable", "crash_after_ms", "persistence", "sync_delay_ms", "failover_timeout_ms"):
+        assert getattr(of_day, name) == getattr(options, name)
+    assert run_options(options).broken is None
 
 
 def test_only_this_profile_has_serve_and_host_faults() -> None:

@@ -5,7 +5,9 @@ from __future__ import annotations
 import pytest
 from attrs import evolve
 
+from trio_sentinel.model.observations import NEVER_MS
 from trio_sentinel.model.observe.history import durability
+from trio_sentinel.model.observe.probes import stranded_clients
 from trio_sentinel.model.servers.durable import completeness
 from trio_sentinel.serve import rules
 from trio_sentinel.sim.fast.data import Dataset
@@ -13,6 +15,13 @@ from trio_sentinel.sim.search.options import draw
 from trio_sentinel.sim.search.runs import run_options
 
 pytestmark = pytest.mark.slow
+
+
+@pytest.fixture(autouse=True)
+def no_extra_polls(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Each message takes a random delay. These seeds reach their races only without the polls of a replaced master."""
+    monkeypatch.setattr(stranded_clients, "info_due_ms", lambda observed: NEVER_MS)
+    monkeypatch.setattr(stranded_clients, "_refused_writes", lambda info: 0)
 
 
 def broken_by_brief_partitions(seed: int) -> str | None:

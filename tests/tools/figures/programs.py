@@ -38,12 +38,15 @@ ON_CALL: Final = {
 DAYS: Final = 2000
 PAIRED_DAYS: Final = {
     "days on which Redis Sentinel is writable in the end": r"Redis Sentinel ends writable +(.*)",
-    "of those, trio-sentinel is not, and its wait protects nothing": r"\n  findings +(.*)",
-    "of those, trio-sentinel is not, and its wait protects a dataset": r"protective waits to the end +(.*)",
     "days on which only trio-sentinel is writable in the end": r"only trio-sentinel ends writable +(.*)",
-    "days on which trio-sentinel is more than 3 s slower": r"more than 3 s slower +(.*)",
-    "the same, without the days on which it protects a dataset": r"protecting nothing +(.*)",
     "days on which it is more than 3 s faster": r"more than 3 s faster +(.*)",
+    "days on which it keeps over 5 s of writes that Redis Sentinel loses": r"saved over 5 s of writes +(.*)",
+    "days on which it waits for an operator, and so keeps a dataset": r"protective waits to the end +(.*)",
+    "worse: no master, although the wait protects nothing": r"nothing protected +(.*?\))",
+    "worse: over 5 s of writes lost by replacing a dead master sooner": r"dead master sooner +(.*?\))",
+    "worse: the same for a partitioned master": r"partitioned master sooner +(.*?\))",
+    "worse: over 5 s of writes lost in another way": r"in another way +(.*?\))",
+    "worse: more than 3 s slower without saving a write": r"without saving a write +(.*?\))",
     "days with a broken [property](protocol/safety-properties.md)": r"broken properties +(.*)",
 }
 DURABLE_DAYS: Final = {
@@ -135,8 +138,10 @@ def on_call(seed: int) -> str:
 
 def paired_days(seed: int) -> str:
     """The default mode against stock. The classes of slower days are in the output on stderr."""
-    output = _output(f"trio_sentinel simulate --plain --paired-days default serve --seeds {seed}..{seed + DAYS - 1}")
-    head = (f"{DAYS:,} days from seed {seed}", "default mode", "with `serve`")
+    output = _output(
+        f"trio_sentinel simulate --plain --paired-days default available --seeds {seed}..{seed + DAYS - 1}"
+    )
+    head = (f"{DAYS:,} days from seed {seed}", "drop-in", "available")
     return table(head, _rows(PAIRED_DAYS, *output.split("== Set-up ")[1:]))
 
 

@@ -118,7 +118,7 @@ def test_after_a_power_failure_the_append_only_file_of_the_in_sync_replica_wins(
     if sentinel_too:
         kit.restart()
     kit.wait(DOWN_AFTER_MS + WAIT_MS + 1000)
-    assert promoted(kit) == [complete]
+    assert promoted(kit)[0] == complete
 
 
 # ---------------------------------------------------------------- a restarted master

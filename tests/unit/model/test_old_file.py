@@ -10,8 +10,8 @@ from trio_sentinel.model import effects as fx
 from trio_sentinel.model import events as e
 from trio_sentinel.model import inputs as i
 from trio_sentinel.model.observations import NEVER_SYNCED_MS, Claim
-from trio_sentinel.model.servers.data.positions import FIRST_LINK_MS
 from trio_sentinel.model.servers.identity import CLAIM_MS
+from trio_sentinel.model.servers.imports import FIRST_LINK_MS
 from trio_sentinel.model.values import Hello, Proof, RunId, ServerLink
 from trio_sentinel.reports.status import is_importing, status
 

@@ -121,12 +121,13 @@ def test_a_replica_without_a_link_comes_after_those_that_receive_the_stream() ->
     assert ranking(kit)[0] == R1, "better than none"
 
 
-def test_a_replica_without_a_link_for_five_minutes_is_refused() -> None:
-    kit = given(replicas=1)
+@pytest.mark.parametrize(("down_after_ms", "limit_ms"), [(100, 2000), (5000, 45_000), (60_000, LONG_CUT_OFF_MS)])
+def test_a_replica_is_stale_by_the_limit_of_stock_and_after_five_minutes_at_most(down_after_ms, limit_ms) -> None:
+    kit = given(replicas=1, down_after_ms=down_after_ms)
     kit.info(MASTER, master_info())
-    kit.info(R1, replica_info(master_link_down_ms=LONG_CUT_OFF_MS, master_link_up=False))
+    kit.info(R1, replica_info(master_link_down_ms=limit_ms, master_link_up=False))
     assert ranking(kit)[0] == R1
-    kit.info(R1, replica_info(master_link_down_ms=LONG_CUT_OFF_MS + 1, master_link_up=False))
+    kit.info(R1, replica_info(master_link_down_ms=limit_ms + 1, master_link_up=False))
     assert ranking(kit) == (None, {R1: Code.CUT_OFF})
 
 
@@ -139,7 +140,7 @@ def test_the_time_after_the_death_of_the_master_does_not_count() -> None:
     kit.servers[R1].info = replica_info(priority=0)
     kit.master_down()
     kit.wait(2 * LONG_CUT_OFF_MS)
-    lost_at_ms = wrote_at_ms - LONG_CUT_OFF_MS
+    lost_at_ms = wrote_at_ms - 45_000
     kit.info(R1, replica_info(master_link_down_ms=kit.now_ms - lost_at_ms + 1, master_link_up=False))
     assert ranking(kit) == (None, {R1: Code.CUT_OFF})
     in_time = replica_info(master_link_down_ms=kit.now_ms - lost_at_ms, master_link_up=False)

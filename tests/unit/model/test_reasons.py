@@ -638,7 +638,7 @@ def a_replica_does_not_answer_info() -> Given:
 
 
 @situation(
-    Code.CUT_OFF, "10.0.0.2:6379: Its data is stale: it has missed 7 min of the master's writes, and the limit is 5 min"
+    Code.CUT_OFF, "10.0.0.2:6379: Its data is stale: it has missed 7 min of the master's writes, and the limit is 45 s"
 )
 def a_replica_has_been_cut_off_for_long() -> Given:
     kit = given()

@@ -2,6 +2,7 @@
 
 The command keeps no state. Values that can differ between hosts are noted in the server's process title, which is set
 and saved together with the changes. A password cannot be put there, so the shared values come from a replica.
+The note also tells the sentinels that the master is a replica on purpose.
 """
 
 from __future__ import annotations
@@ -12,6 +13,7 @@ from typing import Final
 from urllib.parse import parse_qsl, urlencode
 
 from trio_sentinel.model.servers.durable.originals import TITLE
+from trio_sentinel.model.servers.imports import NOTE
 from trio_sentinel.wire.fields import Fields
 
 SHARED: Final = ("masteruser", "masterauth", "tls-replication")
@@ -22,7 +24,7 @@ NOTED: Final[Sequence[str]] = (
     "tls-client-key-file",
 )
 ALL: Final = (*SHARED, *NOTED, TITLE)
-_NOTE: Final = re.compile(r" before-import=(\S*)")
+_NOTE: Final = re.compile(NOTE + r"(\S*)")
 
 
 def are_changed(found: Fields) -> bool:
@@ -41,7 +43,7 @@ def changing(found: Fields, shared: Fields, wanted: Fields) -> dict[str, str]:
     """What a server must set to have the `wanted` settings, in place of those of any earlier import."""
     own = {**found, **restoring(found, shared)}
     note = urlencode({name: own[name] for name in NOTED if name in wanted and name in own}, safe="/")
-    return differences(found, {**own, **wanted, TITLE: f"{own.get(TITLE, '')} before-import={note}"})
+    return differences(found, {**own, **wanted, TITLE: f"{own.get(TITLE, '')}{NOTE}{note}"})
 
 
 def differences(found: Fields, wanted: Fields) -> dict[str, str]:

@@ -25,6 +25,7 @@ from trio_sentinel.model.reasons.wording import Note
 from trio_sentinel.model.servers.comparison.rules import Severity
 from trio_sentinel.reports.cluster import AskedSentinel, ClusterReport, is_alone
 from trio_sentinel.reports.history import DataLoss
+from trio_sentinel.reports.losses import is_alarming
 from trio_sentinel.reports.status import MasterReport, ReplicaReport, SentinelReport, is_importing
 from trio_sentinel.terminal import counted
 
@@ -214,7 +215,7 @@ def _master(report: ClusterReport, master: MasterReport) -> Iterator[RenderableT
     yield page.table(
         ("SENTINEL", "ID", "STATE", "REPORTED MASTER"), [_sentinel(report, master, one) for one in master.sentinels]
     )
-    yield from _losses([one for one in master.data_losses if one.verdict != "none"])
+    yield from _losses([one for one in master.data_losses if is_alarming(one)])
 
 
 def comparison(master: MasterReport, *, hints: bool = False) -> Iterator[RenderableType]:

@@ -116,7 +116,7 @@ def _select(s: Situation, master: Master, failover: Failover, phase: SelectingRe
     waited = s.now_ms - failover.phase_since_ms >= FRESH_INFO_WAIT_MS
     if not waited and any(awaited_info(s, master, failover)):
         return
-    if failover.mode is FailoverMode.AUTOMATIC and not master.s_down:  # it has come back since the election began
+    if _has_come_back(master, failover):
         if not _is_down_for_others(s, master):
             yield abort(s, master, Abort.NO_GOOD_REPLICA)
             return
@@ -144,6 +144,10 @@ def _select(s: Situation, master: Master, failover: Failover, phase: SelectingRe
         preferred=None if purpose is Purpose.SWITCHOVER else ranking.preferred,
         at_ms=s.now_ms,
     )
+
+
+def _has_come_back(master: Master, failover: Failover) -> bool:
+    return failover.mode is FailoverMode.AUTOMATIC and not master.s_down
 
 
 def _why_not_yet(s: Situation, master: Master, best: Address) -> str:

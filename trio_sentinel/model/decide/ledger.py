@@ -14,17 +14,18 @@ from trio_sentinel.model.events import (
     ProcessesChanged,
 )
 from trio_sentinel.model.observations import NEVER_SYNCED_MS, ServerObservation
-from trio_sentinel.model.records.ledger import Point, ancestry
+from trio_sentinel.model.records.ledger import Point, Process, ancestry
 from trio_sentinel.model.servers import identity
-from trio_sentinel.model.servers.data import evidence, positions, restarts
+from trio_sentinel.model.servers.data import evidence, positions, ranking, restarts
 from trio_sentinel.model.servers.durable import fence, membership
 from trio_sentinel.model.servers.overrides import pause_of
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master, ReconfiguringReplicas
-from trio_sentinel.model.values import Address, Epoch, InfoReading, Role
+from trio_sentinel.model.values import Address, Epoch, InfoReading, Millis, Role
 
 MAX_READERS = 32
 """More tools than this are not remembered. A few are enough to prevent a failover."""
+MISSED_STEP_MS = 10_000
 EMPTY_MS = 15_000
 """A master that had keys counts as empty after this time, in which every replica has reported too. A queue that runs
 empty for a moment does not."""
@@ -36,6 +37,7 @@ def hear_info(s: Situation, master: Master, observed: ServerObservation, reading
         return
     yield from _record_data(s, master, observed, reading)
     # Last, because only a ledger with an entry is saved, and the master's first INFO makes one.
+    yield from _record_process(s, master, observed)
     yield from _record_emptiness(s, master, observed)
     if reading.has_no_file != (observed.address in master.ledger.memory_only) and master.ledger.entries:
         servers = ({*master.ledger.memory_only} ^ {observed.address}).intersection(membership.members(master))
@@ -108,8 +110,25 @@ def _record_replicas(s: Situation, master: Master, head: Point, reading: InfoRea
     replicas = (s.server(master, address) for address in master.replicas)
     left = (one for one in replicas if one.address not in heard or one.master_link_down_ms)
     now = {one.address: before.get(one.address, one.point) for one in left}
-    if now.keys() != before.keys():
-        yield InSyncChanged(subject=s.state.subject_of_master(master), out_of_sync=tuple(now.items()), head=head.offset)
+    missed = tuple([(address, missed_ms) for address in now if (missed_ms := _missed_ms(s, master, address))])
+    if now.keys() != before.keys() or missed != master.ledger.missed:
+        subject = s.state.subject_of_master(master)
+        yield InSyncChanged(subject=subject, out_of_sync=tuple(now.items()), head=head.offset, missed=missed)
+
+
+def _missed_ms(s: Situation, master: Master, address: Address) -> Millis:
+    """Each change costs a save, so it grows in steps, and only until the replica is stale."""
+    observed = s.server(master, address)
+    missed_ms = min(observed.missed_ms, ranking.stale_after_ms(master) + 2 * MISSED_STEP_MS)
+    return 0 if s.confirmations(master) else missed_ms - missed_ms % MISSED_STEP_MS
+
+
+def _record_process(s: Situation, master: Master, observed: ServerObservation) -> Iterator[Event]:
+    """A new replication ID does not show a restarted sentinel whether the master has restarted too. Its run ID does."""
+    is_verified = observed.is_configured_master and observed.wrote_at_ms == s.now_ms
+    if is_verified and observed.run_id is not None and not s.confirmations(master):
+        if (processes := (Process(observed.address, observed.run_id, has_caught_up=True),)) != master.ledger.processes:
+            yield ProcessesChanged(subject=s.state.subject_of_master(master), processes=processes)
 
 
 def _record_holders(s: Situation, master: Master, observed: ServerObservation, reading: InfoReading) -> Iterator[Event]:

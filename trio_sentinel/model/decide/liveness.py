@@ -9,8 +9,8 @@ from msgspec.structs import replace
 from trio_sentinel.model.events import CameBack, Event, WentDown
 from trio_sentinel.model.observations import NEVER_MS, LinkObservation, ServerObservation, is_login_error
 from trio_sentinel.model.reasons.reason import Code, because, length
-from trio_sentinel.model.servers import crash, host_silence
-from trio_sentinel.model.servers.data import positions, restarts
+from trio_sentinel.model.servers import crash, host_silence, imports
+from trio_sentinel.model.servers.data import restarts
 from trio_sentinel.model.servers.durable import unsettled
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master, Peer, Replica
@@ -26,8 +26,8 @@ periods, which is twenty seconds without a master where a client sent it `REPLIC
 HANDED_OVER_PERIODS = 2
 """After a switchover, the leader has this many periods to announce the new master. If it has died, the old master
 counts as down without ``down-after-milliseconds``, and a failover confirms the new one."""
-
-
+ESTIMATE_MS = 2000
+"""A server extrapolates the rest of its load from whole seconds, so it can be wrong by this much."""
 ANSWER_MS = 500
 
 
@@ -83,7 +83,7 @@ def down_causes(s: Situation, master: Master) -> Iterator[tuple[Code, Millis, Mi
     unknown = observed.command.open and not observed.identified  # the right server may be there again
     if observed.foreign_reason and (master.s_down or not unknown):
         yield Code.FOREIGN_MASTER, observed.foreign_since_ms, master.settings.down_after_ms
-    is_copying = positions.copies_outside_server(s, master)
+    is_copying = imports.copies_outside_server(s, master)
     if master.role is Role.REPLICA and not is_copying:
         wrong_role_ms = master.settings.down_after_ms + UNTOLD_PERIODS * s.state.timing.publish_period_ms
         if observed.restarted_at_ms is not None and master.role_since_ms <= observed.restarted_at_ms:
@@ -96,9 +96,19 @@ def down_causes(s: Situation, master: Master) -> Iterator[tuple[Code, Millis, Mi
     if s.confirmations(master) and (at_ms := unsettled.unsettled_at_ms(s, master)) < NEVER_MS:
         yield Code.UNSETTLED, at_ms, 0
     if observed.loading and not is_copying and (since_ms := restarts.loading_since_ms(s, master)) is not None:
-        yield Code.LOADING, since_ms, master.settings.down_after_ms
+        yield Code.LOADING, since_ms, _loading_limit_ms(master, observed)
     if master.rebooting_since_ms is not None:
         yield Code.MASTER_REBOOTED, master.rebooting_since_ms, master.settings.reboot_down_after_ms
+
+
+def _loading_limit_ms(master: Master, observed: ServerObservation) -> Millis:
+    """In a rolling restart the successor restarts too, so a failover costs another `down-after-milliseconds` later. A
+    master that expects to need no longer than that is waited for. The time that it has already taken does not count,
+    except to end the wait for a load that hangs."""
+    down_after_ms = master.settings.down_after_ms
+    left_ms = (observed.loaded_at_ms or NEVER_MS) - (observed.info_at_ms or 0)
+    is_soon = left_ms <= down_after_ms + ESTIMATE_MS and not master.s_down
+    return 3 * down_after_ms if is_soon else down_after_ms
 
 
 def _has_handed_over(s: Situation, master: Master) -> bool:

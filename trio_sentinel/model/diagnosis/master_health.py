@@ -19,9 +19,9 @@ from trio_sentinel.model.reasons.reason import (
     noted,
 )
 from trio_sentinel.model.reasons.wording import Note, Phrase
-from trio_sentinel.model.servers import identity
+from trio_sentinel.model.servers import identity, imports
 from trio_sentinel.model.servers.comparison import replicas as comparison
-from trio_sentinel.model.servers.data import positions, restores
+from trio_sentinel.model.servers.data import restores
 from trio_sentinel.model.servers.problems import refusals
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import (
@@ -64,7 +64,7 @@ def _of_master(s: Situation, master: Master) -> Iterator[Reason]:
         quiet_ms = (2 if observed.command.open else 1) * s.state.timing.ping_period_ms
         if code in (Code.MASTER_GONE, Code.MASTER_LOST_DATA) or s.now_ms - since_ms > min(quiet_ms, limit_ms):
             yield _doubt(s, master, code, s.now_ms - since_ms, limit_ms)
-    if positions.copies_outside_server(s, master):
+    if imports.copies_outside_server(s, master):
         yield replication.of_import(s, master)
     if observed.loading and observed.command.open:
         reason = because(Code.MASTER_LOADING, master=master.name)
@@ -96,7 +96,8 @@ def _takes_writes(s: Situation, master: Master, replica: Replica) -> Iterator[Re
         yield identity.foreign_server(s, master, replica.address, Phrase.THE_SERVER(address=address))
         return
     if replica.role is Role.MASTER and not (replica.s_down or observed.loading or s.same_server(replica, master)):
-        yield because(Code.PROMOTED_MEANWHILE if master.s_down else Code.SECOND_MASTER, address=address)
+        has_master = master.role is Role.MASTER and not master.s_down
+        yield because(Code.SECOND_MASTER if has_master else Code.PROMOTED_MEANWHILE, address=address)
     if observed.refuses_login and observed.info_at_ms is None and not s.server(master).refuses_login:
         yield from (noted(reason, Note.MAY_TAKE_WRITES, address=address) for reason in refusals(observed, master))
 

@@ -20,9 +20,10 @@ from trio_sentinel.model.peers import reach, silence
 from trio_sentinel.model.reasons.reason import LOGIN, Code, Reason, because, length, listed
 from trio_sentinel.model.reasons.wording import Phrase, Step
 from trio_sentinel.model.records.override_kinds import Drain, Pause
+from trio_sentinel.model.servers import imports
 from trio_sentinel.model.servers.comparison.replicas import profile_of
-from trio_sentinel.model.servers.data import positions
-from trio_sentinel.model.servers.data.ranking import awaited
+from trio_sentinel.model.servers.data import positions, power_failures
+from trio_sentinel.model.servers.data.ranking import FAR_BEHIND_MS, awaited
 from trio_sentinel.model.servers.durable import choice, detach_address, membership
 from trio_sentinel.model.servers.overrides import active, drain_of
 from trio_sentinel.model.servers.selection import Purpose, ranking_for
@@ -103,11 +104,15 @@ def _first(reasons: Reasons, wanted: frozenset[str]) -> Reason | None:
 
 
 def _while_up(s: Situation, master: Master, blockers: Reasons, problems: Reasons) -> Iterator[Diagnosis]:
-    if positions.copies_outside_server(s, master):
+    if imports.copies_outside_server(s, master):
         observed = s.server(master)
         row = Step.FINISH_IMPORT if observed.master_link_up or observed.syncing else Step.RESUME_IMPORT
         found = step(row, master=master.name, leader=observed.replicates_from)
         yield diagnosis(replication.of_import(s, master), found)
+    if master.failover is None and (cause := problems.get(Code.MASTER_IS_REPLICA.code)):
+        left_ms = min(liveness.due(s, master), default=s.now_ms) - s.now_ms
+        wait = step(Step.WAIT_FOR_DOWN, left=length(max(0, left_ms)))
+        yield diagnosis(cause, joined(_resume(s, master) or [wait])) if master.replicas else from_hint(cause)
     if cause := problems.get(Code.LOADING.code):
         yield diagnosis(cause, step(Step.WAIT_FOR_LOAD))
     if master.failover is None and (cause := problems.get(Code.WRITERS_PAUSED.code)):
@@ -225,6 +230,11 @@ def _without_replica(s: Situation, master: Master, cause: Reason) -> Diagnosis:
     can_rescue = rescue.is_needed(s, master)
     if (drain := _drain_in_the_way(s, master)) is not None:
         return diagnosis(cause, joined([step(Step.RETURN, machine=drain.machine), *resume]))
+    if master.address in away and _is_far_ahead(s, master):
+        fallback = joined(
+            [step(Step.ELSE_RESCUE if can_rescue else Step.ELSE_START_REPLICA, master=master.name), *resume]
+        )
+        return diagnosis(cause, bring_back(s, master, [master.address]), fallback)
     if not (s.confirmations(master) or can_rescue) and (replicas := [one for one in away if one != master.address]):
         # Only durable mode keeps a master that restarts with less data from overwriting them.
         restart = step(Step.ELSE_START_MASTER, address=shown(s.state, master.address))
@@ -249,11 +259,19 @@ def _without_replica(s: Situation, master: Master, cause: Reason) -> Diagnosis:
     return from_hint(cause)
 
 
+def _is_far_ahead(s: Situation, master: Master) -> bool:
+    """Whether the master may still have writes that every replica is known to have missed."""
+    if s.confirmations(master) or power_failures.is_wiped(master, s.server(master)):
+        return False
+    missed_ms = (positions.missed_ms(s, master, s.server(master, one)) for one in master.replicas)
+    return min(missed_ms, default=0) > FAR_BEHIND_MS
+
+
 def _waiting(s: Situation, master: Master, blockers: Reasons, why_down: Reason) -> Diagnosis:
     """Nothing blocks a failover for long."""
     better = None if s.confirmations(master) else awaited(s, master)
     if (cause := blockers.get(Code.AWAITS_DATA.code)) and better is not None:
-        return diagnosis(cause, bring_back(s, master, [better[0]]))
+        return diagnosis(cause, bring_back(s, master, [better[0]]), _at_sentinel(Step.ELSE_FAIL_OVER, s, master))
     if cause := _first(blockers, codes(Code.AWAITS_DATA, Code.COPYING)):
         return diagnosis(cause, step(Step.WAIT))
     if (down_ms := s.now_ms - (master.s_down_since_ms or s.now_ms)) <= OVERDUE_MS:

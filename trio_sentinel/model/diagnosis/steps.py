@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 import shlex
 from collections.abc import Iterable, Sequence
 from typing import Final
@@ -20,9 +19,8 @@ from trio_sentinel.model.values import Address, Millis
 AND: Final = " && "
 """Joins the commands of a step that has several parts."""
 NEEDS_NOBODY: Final = frozenset(
-    {Step.WAIT, Step.WAIT_FOR_LOAD, Step.WAIT_FOR_SERVER, Step.WAIT_FOR_REPLICA, Step.WAIT_FOR_DISK}
+    {Step.WAIT, Step.WAIT_FOR_DOWN, Step.WAIT_FOR_LOAD, Step.WAIT_FOR_SERVER, Step.WAIT_FOR_REPLICA, Step.WAIT_FOR_DISK}
 )
-_LOADING_LEFT: Final = re.compile(rb"\nloading_eta_seconds:([0-9]{1,6})\r")
 REFUSED_WITHIN_MS: Final = 500
 """A host that is up refuses a connection sooner."""
 INSTALLED: Final = b"config_file:/var/lib/trio-sentinel-server/"
@@ -112,8 +110,7 @@ def _remedy(s: Situation, master: Master, address: Address) -> tuple[Step, str]:
 def loading_left_ms(s: Situation, master: Master) -> Millis:
     """How long the slowest loading server still needs, by its own estimate; 0 if none has one."""
     servers = (s.server(master, one) for one in (master.address, *master.replicas))
-    estimates = ((one, _LOADING_LEFT.search(one.info_text)) for one in servers if one.loading and one.command.open)
-    ends_ms = ((one.info_at_ms or 0) + 1000 * int(found[1]) for one, found in estimates if found)
+    ends_ms = (one.loaded_at_ms or 0 for one in servers if one.loading and one.command.open)
     return max((0, *(end_ms - s.now_ms for end_ms in ends_ms)))
 
 

@@ -127,6 +127,8 @@ def opened(s: Situation, heard: i.LinkOpened) -> tuple[str, ...] | None:
         assert isinstance(observed, ServerObservation)
         connection = observed.pubsub
         connection.heard_at_ms = s.now_ms
+        if observed.command.open and observed.identified:
+            observed.has_exited = False  # the process has kept its other connection
         refused_connections.note_accepted(s, observed)
     else:
         connection = observed.command
@@ -208,6 +210,8 @@ def lost(s: Situation, heard: i.LinkLost) -> tuple[str, ...] | None:
         return NO_MASTERS if observed.address.host in s.observations.addresses else None
     if isinstance(observed, PeerObservation):
         forget_questions(s, observed)
+    elif heard.channel is Channel.PUBSUB:
+        observed.has_exited = True
     return observed.masters
 
 

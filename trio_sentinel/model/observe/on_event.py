@@ -19,6 +19,7 @@ from trio_sentinel.model.observations import (
     MasterObservation,
     Opinion,
     PeerObservation,
+    Replaced,
     ServerObservation,
 )
 from trio_sentinel.model.observe import links, pace
@@ -90,6 +91,7 @@ def watch_server(s: Situation, name: str, address: Address) -> None:
     """Make the observations for one more server of a master. It must be fast: one INFO may name thousands."""
     if (name, address) not in s.observations.servers:
         observed = _new_server_observation(s, name, address)
+        observed.missed_ms = dict(s.state.masters[name].ledger.missed).get(address, 0)
         s.observations.servers[name, address] = s.observations.masters[name].servers[address] = observed
 
 
@@ -239,6 +241,8 @@ def _master_moved(s: Situation, event: e.MasterSwitched | e.MasterReset) -> Iter
         lineage.forget_all(s, event.subject.master)
     if isinstance(event, e.MasterSwitched):
         master = s.state.masters[event.subject.master]
+        if event.old in timer.servers:
+            timer.servers[event.old].replaced = Replaced(s.now_ms)
         if event.by is None:
             lineage.adopt(s, master, event.new)
         else:

@@ -191,6 +191,8 @@ def _master_stopped(s: Situation, heard: i.MasterStopped) -> tuple[str, ...] | N
 def _former_masters(s: Situation, heard: i.FormerMasters) -> None:
     for (name, _), server in s.observations.servers.items():
         server.was_up_at_kill = heard.was_killed and name not in heard.degraded
+        if server.had_exited is None:
+            server.had_exited = not (heard.was_killed or heard.is_new)
     for name, address in heard.addresses:
         observed = s.observations.servers.get((name, address))
         if observed is not None:

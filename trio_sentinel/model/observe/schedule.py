@@ -31,7 +31,19 @@ from trio_sentinel.model.observations import (
     Timer,
 )
 from trio_sentinel.model.observe import links, pace
-from trio_sentinel.model.observe.probes import fence, hellos, hosts, info, markers, members, overrides, ping, questions
+from trio_sentinel.model.observe.probes import (
+    evidence,
+    fence,
+    hellos,
+    hosts,
+    info,
+    markers,
+    members,
+    overrides,
+    ping,
+    questions,
+    stranded_clients,
+)
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import (
     Master,
@@ -168,6 +180,11 @@ def _run_server_timer(s: Situation, observed: ServerObservation, effects: list[E
     if waits and observed.command.open:
         look_ms = min(look_ms, ping.send(s, observed, down_after_ms, effects))
     elif observed.command.open and observed.pending < links.PENDING_LIMIT:
+        if observed.has_new_info:
+            observed.has_new_info = False
+            evidence.ask(s, master, observed, effects)
+            if observed.replaced is not None:
+                stranded_clients.disconnect(s, master, observed, effects)
         poll_ms = info.poll(s, master, observed, effects)
         is_durable = s.confirmations(master) > 0
         if is_durable:

@@ -328,7 +328,7 @@ class Code(enum.Enum):
         "{address} also reports the master role (split brain): writes to it will be lost")
     PROMOTED_MEANWHILE = ("says-master/promoted",
         "{address} reports the master role, but no failover to it has finished",
-        "Do not reconfigure it while the master is down: the sentinels compare its data, and choose the master")
+        "Do not reconfigure it while there is no master: the sentinels compare its data, and choose the master")
     MASTER_AGAIN = ("says-master/same",
         "This address points to the master itself, which has the same run ID",
         "Usually a proxy or NAT hides the address of a replica. Set replica-announce-ip on every server (and "
@@ -865,7 +865,8 @@ class Note(enum.Enum):
     WILL_BE_REPLACED = ("{text}", "Wait: the sentinels choose a new master")
     LEADER_GONE = ("{text}", "If its master {leader} is permanently lost, run REPLICAOF NO ONE on this server")
     REPLICA_TAKES_OVER = ("{text}",
-        "An in-sync replica takes over after down-after-milliseconds, unless failovers are paused")
+        "An in-sync replica takes over after down-after-milliseconds, unless loading is nearly finished or failovers "
+        "are paused")
     RESUME_NOW = ("{text}", "To have it replaced now: trio-sentinel resume {name}")
     MONITOR_ANEW = ("{text}",
         "If the master is lost, run REPLICAOF NO ONE on the best replica. Then, on each sentinel, run SENTINEL REMOVE "
@@ -930,6 +931,7 @@ class Step(enum.Enum):
 
     # ---- Waiting
     WAIT = ("No action is needed: the sentinels are choosing the master",)
+    WAIT_FOR_DOWN = ("No action is needed: the sentinels begin to choose a master in {left}",)
     WAIT_FOR_LOAD = ("Wait until the master has loaded its data",)
     WAIT_FOR_SERVER = ("Wait for {servers} to load the data and answer",)
     WAIT_FOR_REPLICA = ("Wait for {servers} to synchronise with the master",)
@@ -994,6 +996,11 @@ class Step(enum.Enum):
     ELSE_RESCUE = (
         "If that is impossible, promote the best remaining data. This can lose writes, even confirmed ones",
         "trio-sentinel rescue {master}")
+    ELSE_START_REPLICA = (
+        "If that is impossible, start a replica, and run status again. This can lose writes: all that it has missed",)
+    ELSE_FAIL_OVER = (
+        "If that is impossible, wait, or fail over now. This can lose writes: all that only this server has",
+        "redis-cli -h {host} -p {port} SENTINEL FAILOVER {master}")
     ELSE_FORGET = (
         "If {address} was already gone for good before this outage, forget it. That loses no write",
         "trio-sentinel forget {master} {address}")

@@ -14,7 +14,7 @@ from typing import Final, NamedTuple, TypeAlias
 from msgspec import Struct
 from msgspec.structs import replace
 
-from trio_sentinel.model.values import Address, Epoch
+from trio_sentinel.model.values import Address, Epoch, Millis
 
 MAX_ENTRIES: Final = 10
 """Older entries are dropped."""
@@ -73,7 +73,7 @@ class Ledger(Struct, frozen=True):
     readers: tuple[Address, ...] = ()
     """Durable mode: the tools with port 0 that may have confirmed a write which W replicas do not have yet."""
     processes: tuple[Process, ...] = ()
-    """Durable mode: the last known process of each server."""
+    """The last known process of the master, and in durable mode that of each server."""
     memory_only: tuple[Address, ...] = ()
     """The servers that have nothing on disk."""
     returning: tuple[Address, ...] = ()
@@ -81,6 +81,8 @@ class Ledger(Struct, frozen=True):
     hide the end of that wait. So their data is compared, and one that is missing is a holder."""
     is_empty: bool = False
     """Whether the master's timeline has no keys of an application, so that a copy of another server erases nothing."""
+    missed: tuple[tuple[Address, Millis], ...] = ()
+    """For how long the master has at least written without each of these out-of-sync replicas."""
 
     @property
     def replids(self) -> tuple[str, ...]:

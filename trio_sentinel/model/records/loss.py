@@ -79,6 +79,8 @@ class Holding(Struct, eq=False, kw_only=True):
     """Whether its loss was reported as unknown because the server is down."""
     failed: bool = False
     """Whether this sentinel saw it fail as the master, or was replacing it by force."""
+    was_replicated: bool | None = None
+    """Whether a replica was in sync then; None if none has reported."""
     file_of: str | None = None
     """If it has nothing under this ID but its append-only file: the ID under which that file was written."""
     is_intact: bool = False
@@ -186,6 +188,8 @@ class Loss(Struct, frozen=True, kw_only=True):
     """The writes were accepted between these moments; None: not known."""
     pending: bool = False
     """The server is down. Another report follows if it is resynchronised."""
+    suspected: bool = True
+    """False if the server has exited, and the master has every write that it was seen to have."""
     why: str = ""
     """Why the amount is not known, or why nothing was lost."""
     salvaged: str = ""

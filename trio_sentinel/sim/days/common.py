@@ -47,7 +47,7 @@ def _made_common(day: Day, rng: random.Random) -> Day:
 
 
 def _unnoticed_fault(rng: random.Random, after_ms: int) -> Iterator[Fault]:
-    """Replication has long been broken when the master's host reboots, or dies. Somebody starts a stopped replica."""
+    """Replication has long been broken when the master's host reboots, or dies. A stopped replica returns."""
     unnoticed_ms, reboot_ms = between(rng, UNNOTICED_MS), between(rng, REBOOT_MS)
     if rng.random() < 0.5:
         yield Fault(kind=Kind.BROKEN_LINK, role=Role.REPLICA, after_ms=after_ms)

@@ -12,6 +12,7 @@ from attrs import frozen
 from trio_sentinel.model.diagnosis.explain import outlook
 from trio_sentinel.model.engine import Engine
 from trio_sentinel.model.events import Abort, Event, FailoverAborted, MasterSwitched, PromotionSent
+from trio_sentinel.model.observations import NEVER_MS
 from trio_sentinel.sim.days.client import NAME, WRITE_MS, Acknowledged, Client, PooledClient
 from trio_sentinel.sim.days.day import Day, SetUp
 from trio_sentinel.sim.days.faults import Schedule, named_master
@@ -76,6 +77,10 @@ class Outcome:
     """The same if there is a master, and otherwise those that the best server or file lacks."""
     abandoned_at_ms: tuple[int, ...]
     """Those of them whose master was replaced while its process was dead."""
+    partitioned_at_ms: tuple[int, ...]
+    """Those of them whose master was replaced while it lived, and most sentinels could not reach it."""
+    promoted_at_ms: int
+    """When the last replica was promoted; NEVER_MS if none was."""
     has_refused_replicas: bool
     """Whether a leader has found no replica to promote."""
     kept_at_ms: tuple[int, ...]
@@ -110,6 +115,8 @@ class Side:
         self._replaced_at_ms: dict[tuple[FakeServer, int], int] = {}
         """When the sentinels last replaced each process while it lived."""
         self._replaced_dead: set[tuple[FakeServer, int]] = set()
+        self._replaced_partitioned: set[tuple[FakeServer, int]] = set()
+        self._promoted_at_ms = NEVER_MS
         self._has_refused_replicas = False
         self._unnamed: set[Write] = set()
         """The writes to a server that the newest configuration did not name."""
@@ -172,8 +179,10 @@ class Side:
     def _hear(self, sentinel: SimSentinel, event: Event) -> None:
         if type(event) is MasterSwitched and (old := self.cluster.servers[event.old]).up:
             self._replaced_at_ms[old, old.life] = self.world.now_ms
-        elif type(event) is PromotionSent and not (old := named_master(self.cluster)).up:
-            self._replaced_dead.add((old, old.life))
+        elif type(event) is PromotionSent:
+            self._promoted_at_ms = self.world.now_ms
+            if not is_reachable(GroundTruth(self.cluster), old := named_master(self.cluster)):
+                (self._replaced_partitioned if old.up else self._replaced_dead).add((old, old.life))
         elif type(event) is FailoverAborted and event.reason is Abort.NO_GOOD_REPLICA:
             self._has_refused_replicas = True
 
@@ -278,6 +287,10 @@ class Side:
             lost_at_ms=tuple(one.write.at_ms for one in self.client.writes if not master.has(one.write)),
             gone_at_ms=tuple(one.write.at_ms for one in gone),
             abandoned_at_ms=tuple(one.write.at_ms for one in gone if (one.server, one.life) in self._replaced_dead),
+            partitioned_at_ms=tuple(
+                one.write.at_ms for one in gone if (one.server, one.life) in self._replaced_partitioned
+            ),
+            promoted_at_ms=self._promoted_at_ms,
             has_refused_replicas=self._has_refused_replicas,
             kept_at_ms=tuple(one.at_ms for one in writes if _holds(best, one)),
             awaits_confirmed=self._awaits_confirmed(),

@@ -41,9 +41,14 @@ class Harm(enum.Enum):
     """How a day can be worse than with stock."""
 
     NO_MASTER = "no master, and nothing protected"
-    LOSS = "lost writes that Redis Sentinel keeps"
-    EARLY_LOSS = "the same, by replacing a dead master sooner"
+    EARLY_LOSS = "lost by replacing a dead master sooner"
+    PARTITION_LOSS = "lost by replacing a partitioned master sooner"
+    LOSS = "lost in another way"
     DELAY = "slower without saving a write"
+
+
+LOSSES: Final = frozenset({Harm.EARLY_LOSS, Harm.PARTITION_LOSS, Harm.LOSS})
+"""A loss repeats even if its cause differs."""
 
 
 @frozen(kw_only=True)
@@ -68,6 +73,8 @@ class Verdict:
     """The time whose writes only our side has lost ..."""
     lost_early_ms: int = 0
     """... and the part of it that a dead master had, which returned before stock would have replaced it."""
+    lost_in_partition_ms: int = 0
+    """Likewise for a partitioned master that the client could still reach."""
     saved_ms: int = 0
     """The time whose writes only stock has lost."""
     repeated: frozenset[Harm] = frozenset()
@@ -76,11 +83,12 @@ class Verdict:
     @property
     def harms(self) -> frozenset[Harm]:
         """Each way in which this day is worse than with stock."""
-        is_loss = self.lost_ms - self.lost_early_ms > LOSS_MS
+        unexplained_ms = self.lost_ms - self.lost_early_ms - self.lost_in_partition_ms
         found = {
             Harm.NO_MASTER: self.is_finding,
-            Harm.LOSS: is_loss,
-            Harm.EARLY_LOSS: self.lost_ms > LOSS_MS and not is_loss,
+            Harm.LOSS: unexplained_ms > LOSS_MS,
+            Harm.EARLY_LOSS: self.lost_ms > LOSS_MS >= self.lost_ms - self.lost_early_ms,
+            Harm.PARTITION_LOSS: self.lost_ms - self.lost_early_ms > LOSS_MS >= unexplained_ms,
             Harm.DELAY: self.is_slower and not self.saved_ms and self.protection is None,
         }
         return frozenset(harm for harm, holds in found.items() if holds)
@@ -118,7 +126,8 @@ def judge_day(day: Day, set_up: SetUp) -> Verdict:
     for variant in range(1, VARIANTS):
         if harms:
             again = play(variant)
-            harms, broken = harms & again.harms, broken or (again.broken and f"in variant {variant}: {again.broken}")
+            harms &= again.harms | (LOSSES if again.harms & LOSSES else frozenset())
+            broken = broken or (again.broken and f"in variant {variant}: {again.broken}")
     return evolve(verdict, repeated=harms, broken=broken)
 
 
@@ -147,11 +156,12 @@ def judge(set_up: SetUp, ours: Outcome, stock: Outcome) -> Verdict:
     our_outages, stock_outages = ours.outages(until_ms), stock.outages(until_ms)
     excess = _excess(_within(ours.waits, our_outages), _within(stock.waits, stock_outages))
     faults, cause = max(excess, key=excess.__getitem__, default=("", ""))
+    is_sooner = ours.promoted_at_ms < stock.promoted_at_ms and not stock.has_refused_replicas
     return Verdict(
         seed=ours.report.options.seed,
         set_up=set_up,
-        ours_ms=_length_ms(our_outages),
-        stock_ms=_length_ms(stock_outages),
+        ours_ms=length_ms(our_outages),
+        stock_ms=length_ms(stock_outages),
         is_writable=ours.is_writable,
         is_stock_writable=stock.is_writable and stock.faults_left <= ours.faults_left,
         protection=_protection(ours, stock, until_ms),
@@ -159,7 +169,8 @@ def judge(set_up: SetUp, ours: Outcome, stock: Outcome) -> Verdict:
         cause=cause,
         broken=ours.report.broken or (stock.report.broken and f"with Redis Sentinel: {stock.report.broken}"),
         lost_ms=lost_more_ms(ours, stock),
-        lost_early_ms=0 if stock.has_refused_replicas else _saved_ms(stock.kept_at_ms, ours.abandoned_at_ms),
+        lost_early_ms=_saved_ms(stock.kept_at_ms, ours.abandoned_at_ms) if is_sooner else 0,
+        lost_in_partition_ms=_saved_ms(stock.kept_at_ms, ours.partitioned_at_ms) if is_sooner else 0,
         saved_ms=lost_more_ms(stock, ours),
     )
 
@@ -179,7 +190,8 @@ def _writing_ms(times_ms: Sequence[int]) -> int:
     return sum(gap if gap <= MORNING_WRITE_MS else WRITE_MS for gap in gaps)
 
 
-def _length_ms(outages: Sequence[tuple[int, int]]) -> int:
+def length_ms(outages: Sequence[tuple[int, int]]) -> int:
+    """Of all outages together."""
     return sum(end - begin for begin, end in outages)
 
 
@@ -211,11 +223,11 @@ def _protection(ours: Outcome, stock: Outcome, until_ms: int) -> Protection | No
         if stock.replicas < needed:
             return Protection.FENCE
     elif needed:  # the wait has ended, so one of the two must explain all of its excess
-        ours_ms = _length_ms(ours.outages(until_ms))
-        if ours_ms - _length_ms(stock.unconfirmed(until_ms)) <= MARGIN_MS:
+        ours_ms = length_ms(ours.outages(until_ms))
+        if ours_ms - length_ms(stock.unconfirmed(until_ms)) <= MARGIN_MS:
             return Protection.FENCE
         awaited_ms = max(0, _awaited_ms(ours, until_ms) - _awaited_ms(stock, until_ms))
-        if ours_ms - _length_ms(stock.outages(until_ms)) - awaited_ms <= MARGIN_MS:
+        if ours_ms - length_ms(stock.outages(until_ms)) - awaited_ms <= MARGIN_MS:
             return Protection.CONFIRMED
     return None
 

@@ -37,6 +37,7 @@ class Limits:
     rejected_connections: int = 0
     oom_errors: int = 0
     fence_errors: int = 0
+    readonly_errors: int = 0
     full_syncs: int = 0
 
     def is_full(self, now_ms: int) -> bool:
@@ -50,12 +51,13 @@ class Limits:
     def restart(self, now_ms: int) -> None:
         """A new process has no clients, and has counted nothing."""
         self.lose_clients(now_ms)
-        self.rejected_connections = self.oom_errors = self.fence_errors = self.full_syncs = 0
+        self.rejected_connections = self.oom_errors = self.fence_errors = self.readonly_errors = self.full_syncs = 0
 
     @property
     def are_reported(self) -> bool:
         """Whether INFO has `info_lines`. Most runs reach no limit, and need not parse them."""
-        return self.at_maxclients or self.above_maxmemory or bool(self.rejected_connections or self.oom_errors)
+        refusals = self.rejected_connections + self.oom_errors + self.readonly_errors
+        return self.at_maxclients or self.above_maxmemory or refusals > 0
 
 
 def info_lines(server: FakeServer) -> dict[str, list[str]]:
@@ -63,7 +65,7 @@ def info_lines(server: FakeServer) -> dict[str, list[str]]:
     limits = server.limits
     clients = MAXCLIENTS - len(server.feeds) if limits.is_full(server.world.now_ms) else 1
     used = MAXMEMORY + 1000 if limits.above_maxmemory else MAXMEMORY // 2
-    errors = {"OOM": limits.oom_errors, "NOREPLICAS": limits.fence_errors}
+    errors = {"OOM": limits.oom_errors, "NOREPLICAS": limits.fence_errors, "READONLY": limits.readonly_errors}
     return {
         "Clients": [f"connected_clients:{clients}", f"maxclients:{MAXCLIENTS}"],
         "Memory": [f"used_memory:{used}", f"maxmemory:{MAXMEMORY}", "maxmemory_policy:noeviction"],
@@ -76,8 +78,8 @@ def info_text(server: FakeServer) -> bytes:
     """What the model parses only on demand (``model/records/profile.py``), as far as it concerns the limits."""
     if not server.limits.are_reported:
         return b""
-    lines = (line for section in info_lines(server).values() for line in section)
-    return "\r\n".join(("# Clients", *lines, f"connected_slaves:{len(server.shown().replicas)}", "")).encode()
+    lines = (line for name, section in info_lines(server).items() for line in (f"# {name}", *section))
+    return "\r\n".join((*lines, f"connected_slaves:{len(server.shown().replicas)}", "")).encode()
 
 
 # ---------------------------------------------------------------- transactions above maxmemory

@@ -150,6 +150,7 @@ class Node:
     """Whether ``serve`` starts it, and counts the writes after the marker in its append-only file."""
     note: Marker | None = None
     """What ``serve`` has found out about the file that this process has started with."""
+    _current_at_ms: int = 0
     _saw_exit: bool = False
     _cut_at: Marker | None = None
     _load: Load | None = None
@@ -234,6 +235,12 @@ class Node:
     def lineage(self) -> Mapping[int, int]:
         """See `Dataset`."""
         return self.data.lineage
+
+    @property
+    def current_at_ms(self) -> int:
+        """When it was last a master, or had its link to one."""
+        is_current = self.up and not self.starting and (self.master is None or self.link_up)
+        return self.world.now_ms if is_current else self._current_at_ms
 
     def has(self, write: Write) -> bool:
         """Whether `write` is in its `data`."""
@@ -537,6 +544,7 @@ class Node:
             self.lose_link()
 
     def lose_link(self) -> None:
+        self._current_at_ms = self.current_at_ms
         if self.link_up:
             self.link_lost_at_ms = self.world.now_ms
         self._close_feed()
@@ -684,6 +692,7 @@ class Node:
         """SIGKILL, or a power failure of the host."""
         if self.up and self.disk.survives(power_failure=with_host):
             self.save()
+        self._current_at_ms = self.current_at_ms
         self._saw_exit = not with_host if self.up else self._saw_exit
         self.up, self.host_up, self.frozen, self._load = False, not with_host, False, None
         self.touched_at_ms, self._first_rewrite = self.world.now_ms, None

@@ -78,7 +78,7 @@ def reading(server: FakeServer, shown: Shown) -> InfoReading:
     """The INFO of `server` with the replicas and the data of `shown`, as `wire/readings.py` reads it: it has one of the
     two offsets, by the role."""
     following = server.master is not None
-    limits = server.limits
+    limits, load = server.limits, server.load
     counts_syncs = limits.output_buffer_writes is not None and not following
     down_ms = 0
     if following and not server.link_up:
@@ -118,5 +118,6 @@ def reading(server: FakeServer, shown: Shown) -> InfoReading:
         removed_keys=server.expired_at_load + server.expired_keys,
         aof_base_bytes=0 if shown.aof_bytes is None else server.aof_base_bytes,
         loading=server.loading,
+        loading_left_ms=None if load is None else (load.began_ms + load.length_ms - server.world.now_ms) // 1000 * 1000,
         uptime_ms=(server.world.now_ms - server.started_at_ms) // 1000 * 1000,
     )

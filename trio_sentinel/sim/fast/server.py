@@ -11,11 +11,22 @@ from attrs import Factory, define, frozen
 
 from trio_sentinel.model import effects as fx
 from trio_sentinel.model import inputs as i
-from trio_sentinel.model.values import Address, Channel, Hello, InfoReading, MarkerReading, Proof, ServerLink
+from trio_sentinel.model.values import (
+    LINK_STATE,
+    SAVE_RULES,
+    Address,
+    Channel,
+    Hello,
+    InfoReading,
+    MarkerReading,
+    Proof,
+    ServerLink,
+)
 from trio_sentinel.sim.fast import limits
 from trio_sentinel.sim.fast.data import Write
 from trio_sentinel.sim.fast.network import Connection, Delivery
 from trio_sentinel.sim.fast.node import Condition, Copy, Node
+from trio_sentinel.sim.fast.persistence import Persistence
 from trio_sentinel.sim.fast.reading import Shown, look, reading
 from trio_sentinel.sim.fast.stream import HELLO_BYTES
 from trio_sentinel.sim.meter.truth import Change, metered
@@ -152,6 +163,16 @@ class FakeServer(Node):
             marker.TITLE_SETTING: self.template,
         }
 
+    @property
+    def save_rules(self) -> str:
+        """``save``"""
+        return "" if self.disk.mode is Persistence.NONE else "3600 1"
+
+    @property
+    def link_state(self) -> str:
+        """What a replica reports in its reply to ROLE."""
+        return "connected" if self.link_up else "sync" if self.syncing else "connect"
+
     def configure(self, changes: Mapping[str, str]) -> None:
         """CONFIG SET."""
         if self.saved_settings is None:
@@ -214,7 +235,8 @@ class FakeServer(Node):
         elif kind is fx.ReadSettings:
             assert isinstance(link, ServerLink)
             settings = {**self.settings, marker.TITLE_SETTING: self.title.decode()}
-            for name in (marker.TITLE_SETTING, *item.names) if self.obeys else ():
+            settings |= {SAVE_RULES: self.save_rules, LINK_STATE: self.link_state}
+            for name in (*[marker.TITLE_SETTING] * item.with_title, *item.names) if self.obeys else ():
                 self.network.send(connection, i.SettingHeard(link, name, settings[name]), back=True)
         elif kind is fx.ReadMarker:
             self._read_marker(connection, item)
@@ -389,6 +411,7 @@ class FakeServer(Node):
         """Accept a write of a client, or return None. Replicas get it after the delay of the network."""
         if not self.accepts_writes:
             self.limits.oom_errors += self.is_out_of_memory and self.writable
+            self.limits.readonly_errors += self.master is not None and not self.loading
             self.limits.fence_errors += self.writable and not self.accepts_deletions
             return None
         write = self._apply_write()

@@ -35,6 +35,7 @@ def info_text(server: FakeServer) -> bytes:
         "# Persistence",
         f"loading:{int(bool(reading.loading))}",
         *map("{}:{}".format, ("rdb_last_save_time", "rdb_changes_since_last_save"), reading.changes or ()),
+        *([] if reading.loading_left_ms is None else [f"loading_eta_seconds:{reading.loading_left_ms // 1000}"]),
         f"rdb_saves:{int(server.has_dumped)}",
         f"rdb_last_load_keys_loaded:{reading.loaded_keys or 0}",
         f"rdb_last_load_keys_expired:{server.expired_at_load}",
@@ -57,7 +58,7 @@ def info_text(server: FakeServer) -> bytes:
         "# CPU",
         "used_cpu_sys:0.000000",
         "",
-        *(["# Errorstats", *limits["Errorstats"], ""] if limits else []),
+        *([] if server.old else ["# Errorstats", *limits.get("Errorstats", []), ""]),
         "# Keyspace",
         *([f"db0:keys={reading.keys},expires={reading.expiring_keys},avg_ttl=0"] if reading.keys else []),
     ]

@@ -365,6 +365,8 @@ def _config(client: ClientConnection, argv: Argv) -> Reply:
     name = decode(argv[2]) if len(argv) > 2 else ""
     if argv[1].lower() == b"get" and name == marker.TITLE_SETTING:
         return array([bulk(argv[2]), bulk(client.server.title)])
+    if argv[1].lower() == b"get" and name == "save":
+        return array([bulk(argv[2]), bulk(client.server.save_rules.encode())])
     if argv[1].lower() == b"get" and name in client.server.settings:
         return array([bulk(argv[2]), bulk(client.server.settings[name].encode())])
     if argv[1].lower() == b"set" and name in client.server.settings:
@@ -402,9 +404,8 @@ def _role(client: ClientConnection, argv: Argv) -> Reply:
         linked = [(one.address.host, one.address.port, one.stream.offset) for one in server.replicas() if one.link_up]
         replicas = [array([bulk(str(value).encode()) for value in replica]) for replica in linked]
         return array([bulk(b"master"), offset, array(replicas)])
-    state = b"connected" if server.link_up else b"sync" if server.syncing else b"connect"
     host, port = bulk(server.master.host.encode()), integer(server.master.port)
-    return array([bulk(b"slave"), host, port, bulk(state), offset])
+    return array([bulk(b"slave"), host, port, bulk(server.link_state.encode()), offset])
 
 
 def _save(client: ClientConnection, argv: Argv) -> Reply:

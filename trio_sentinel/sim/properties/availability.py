@@ -26,6 +26,7 @@ REPLACED_MS: Final = 30_000
 """How long there may be no master, besides `down-after-milliseconds`."""
 DATA_WAIT_MS: Final = 20_000
 """How much longer that may take while a server that cannot be promoted may have the newest data."""
+FAR_BEHIND_MS, ROUNDING_MS = 10_000, 1000
 SLOW_SAVE_MS: Final = 1000
 """A sentinel whose saves take longer, apart from their fsyncs, does not count as one that works."""
 FAILOVER_FSYNCS: Final = 40
@@ -93,6 +94,7 @@ class Availability:
         waited_ms = now_ms - gap.since_ms
         text = f"{name} has had no writable master for {waited_ms} ms; usable: {', '.join(map(str, usable))}"
         limit_ms = down_after_ms + REPLACED_MS + (DATA_WAIT_MS if self.may_wait_for_data(name, usable) else 0)
+        limit_ms += max(_pause_ms(one, name, usable) for one in deciding)
         limit_ms += FAILOVER_FSYNCS * max(one.hardware.fsync_ms for one in self.cluster.servers.values())
         require(waited_ms <= limit_ms, 35, text)
 
@@ -152,6 +154,7 @@ class Availability:
             and not any(is_drained(one.engine.state, address, one.clock_ms()) for one in deciding)
             and all(_knows(one, name, address) for one in deciding)
             and all(one.cut_off_ms(name, address) <= CUT_OFF_MS for one in deciding)
+            and not any(is_stale(one, name, server) for one in deciding)
             and self._reach(deciding, server)
             and not self._is_unknown(name, deciding, server)
         ]
@@ -187,6 +190,26 @@ class Availability:
         cut_off = [one for one in deciding if not self.cluster.network.connects(one.address.host, server.address.host)]
         needed = min(one.engine.state.masters[name].votes_needed for one in deciding)
         return server.condition.is_alive and len(cut_off) < needed
+
+
+def _missed_ms(sentinel: SimSentinel, name: str, replica: FakeServer) -> int:
+    """For how long the master of this sentinel has outlived the link of a replica. INFO has whole seconds."""
+    master = sentinel.cluster.servers.get(sentinel.engine.state.masters[name].address)
+    return 0 if master is None else master.current_at_ms - replica.current_at_ms + ROUNDING_MS
+
+
+def is_stale(sentinel: SimSentinel, name: str, replica: FakeServer) -> bool:
+    """Whether only an operator may promote a replica, by the limit in docs/data.md."""
+    limit_ms = min(9 * sentinel.engine.state.masters[name].settings.down_after_ms, CUT_OFF_MS)
+    limit_ms = max(limit_ms, FAR_BEHIND_MS if replica.never_linked else 2 * ROUNDING_MS)
+    return _missed_ms(sentinel, name, replica) > limit_ms and not sentinel.cluster.extras.confirmations(name)
+
+
+def _pause_ms(sentinel: SimSentinel, name: str, usable: list[Address]) -> int:
+    """Redis Sentinel's pause after an attempt, if the replicas have all restarted and are far behind."""
+    replicas = (sentinel.cluster.servers[address] for address in usable)
+    are_behind = all(one.never_linked and _missed_ms(sentinel, name, one) > FAR_BEHIND_MS for one in replicas)
+    return 2 * sentinel.engine.state.masters[name].settings.failover_timeout_ms if are_behind else 0
 
 
 def _knows(sentinel: SimSentinel, name: str, address: Address) -> bool:

@@ -5,7 +5,6 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any, Final
 
 from trio_sentinel.model import events as e
-from trio_sentinel.model.servers.data.ranking import WAIT_MS
 from trio_sentinel.model.servers.host_silence import PROBE_MS
 from trio_sentinel.model.state import Master, SentinelState
 from trio_sentinel.model.values import Address, PeerLink, Role, is_ip
@@ -14,7 +13,7 @@ from trio_sentinel.sim.properties.failovers import INFO_MS
 from trio_sentinel.sim.properties.records import History, ReplayedSentinel, Rules
 
 if TYPE_CHECKING:
-    from trio_sentinel.sim.fast.cluster import FakeServer, SimSentinel
+    from trio_sentinel.sim.fast.cluster import SimSentinel
 
 
 def _went_down(history: History, sentinel: SimSentinel, replayed: ReplayedSentinel, event: e.WentDown) -> None:
@@ -62,21 +61,14 @@ def _answers_in_vain(history: History, sentinel: SimSentinel, master: Master) ->
         return "the master reports that it is a replica"
     if cluster.extras.confirmations(master.name) and _was_unsettled(history, master):
         return "in durable mode, a server has not replicated from the master"
-    if master.rebooting_since_ms is not None or (server is not None and _counts_as_restarted(sentinel, server)):
-        return "the master was restarted, and may have lost data"
+    if master.rebooting_since_ms is not None or (server is not None and server.life > 1) or place in cluster.tenants:
+        return "the master is another process, and may have lost data"
     if master.link(master.address) in sentinel.loading:
         return "the master is loading"
     if sentinel.engine.observations.servers[master.name, master.address].foreign_reason:
-        if place in cluster.tenants or history.duplicate_ids or _looks_foreign(history, sentinel, master):
+        if history.duplicate_ids or _looks_foreign(history, sentinel, master):
             return "the master looks like that of another deployment"
     return None
-
-
-def _counts_as_restarted(sentinel: SimSentinel, server: FakeServer) -> bool:
-    """A sentinel's file has no run IDs. So to a restarted sentinel, a young first process that has changed its role,
-    and thereby its replication ID, looks exactly like a restarted one."""
-    is_young = 0 < sentinel.started_at_ms - server.started_at_ms <= WAIT_MS
-    return server.life > 1 or (is_young and bool(server.history))
 
 
 def _is_misdirected(sentinel: SimSentinel, address: Address) -> bool:

@@ -57,7 +57,9 @@ def _replica_selected(
         if master.s_down and master.s_down_since_ms is not None:
             limit_ms += sentinel.clock_ms() - master.s_down_since_ms
         linked = observed.master_link_down_ms <= max(limit_ms, CUT_OFF_MS)
-        require(linked, 16, f"{sentinel.name} selected a replica that was disconnected for too long")
+        old = history.cluster.servers.get(master.address)
+        may_have_less = old is not None and (old.life > 1 if old.up else old.disk.file is None)
+        require(linked or may_have_less, 16, f"{sentinel.name} selected a replica that was disconnected for too long")
 
 
 def _promotion_sent(

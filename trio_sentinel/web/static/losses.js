@@ -7,7 +7,7 @@ import { clock } from "./words.js";
 const SHOWN = 5;
 
 export function Losses({ losses }) {
-  const items = (losses ?? []).filter((it) => it.verdict !== "none").slice(-SHOWN).reverse();
+  const items = (losses ?? []).filter((it) => it.verdict !== "none" && it.suspected).slice(-SHOWN).reverse();
   if (!items.length) return null;
   return html`<h3>Data loss</h3>
     <ol class="losses">

@@ -9,12 +9,14 @@
     # trio-sentinel process: NAME HOST PORT SERVER-HOST SERVER-PORT RUN-ID caught-up|restarted
     # trio-sentinel memory only: NAME HOST PORT SERVER-HOST SERVER-PORT
     # trio-sentinel empty: NAME HOST PORT ID
+    # trio-sentinel missed: NAME HOST PORT REPLICA-HOST REPLICA-PORT MILLISECONDS
 
 1. They are comments, which redis-sentinel and valkey-sentinel keep and ignore. These read a line in pieces of 1024
    bytes, so it must be shorter (as in ``wire/overrides.py``): the oldest IDs are left out.
 2. They hold for one address of the master. If an operator or another program has changed that since, they are ignored.
 3. The first line is all that format 2 has. It says which entries there are, and the second one adds to them.
-4. Earlier versions keep the last six unchanged. So a replica is superseded only while it is also out of sync.
+4. Earlier versions keep the last seven unchanged. So a replica is superseded, or has missed writes, only while it is
+   also out of sync.
 """
 
 from __future__ import annotations
@@ -33,7 +35,7 @@ from trio_sentinel.wire.resp import decode
 
 IDS, TIMELINE, OUT_OF_SYNC = "replication ids", "timeline", "out of sync"
 SUPERSEDED, RETURNING, READER, PROCESS, MEMORY_ONLY = "superseded", "returning", "reader", "process", "memory only"
-EMPTY: Final = "empty"
+EMPTY, MISSED = "empty", "missed"
 CAUGHT_UP, RESTARTED = "caught-up", "restarted"
 _ID: Final = "[0-9a-f]{40}"
 _NUMBER: Final = "-?[0-9]{1,20}"
@@ -45,6 +47,7 @@ _FORMS: Final = {
     RETURNING: re.compile("[^ ]+ [0-9]{1,5}"),
     MEMORY_ONLY: re.compile("[^ ]+ [0-9]{1,5}"),
     EMPTY: re.compile(_ID),
+    MISSED: re.compile("[^ ]+ [0-9]{1,5} [0-9]{1,12}"),
     READER: re.compile("[^ ]+ 0"),
     PROCESS: re.compile(f"[^ ]+ [0-9]{{1,5}} [^ ]+ ({CAUGHT_UP}|{RESTARTED})"),
 }
@@ -85,6 +88,7 @@ def lines(master: MasterSnapshot) -> Iterator[tuple[str, str, bytes]]:
         wanted += [(kind, [*map(str, address)], []) for address in addresses]
     for address, run_id, has_caught_up in ledger.processes:
         wanted.append((PROCESS, [*map(str, address), run_id, CAUGHT_UP if has_caught_up else RESTARTED], []))
+    wanted += [(MISSED, [*map(str, (*address, missed_ms))], []) for address, missed_ms in ledger.missed]
     if ledger.is_empty and ledger.newest is not None:
         wanted.append((EMPTY, [ledger.newest], []))
     for kind, first, optional in wanted if master.histories else ():
@@ -135,12 +139,14 @@ def _with_ledger(master: MasterSnapshot, comments: Sequence[Comment]) -> MasterS
         [_replica(*one.words)[0] for one in comments if one.kind == kind]
         for kind in (SUPERSEDED, RETURNING, READER, MEMORY_ONLY)
     )
+    missed = {_replica(*one.words[:2])[0]: int(one.words[2]) for one in comments if one.kind == MISSED}
     ledger = Ledger(
         entries=tuple([entries.get(replid, Entry(replid, 0)) for replid in histories]),
         out_of_sync=out_of_sync,
         head=int(head),
         superseded=tuple([address for address, _ in out_of_sync if address in superseded]),
         returning=tuple([address for address, _ in out_of_sync if address in returning]),
+        missed=tuple([(address, missed[address]) for address, _ in out_of_sync if address in missed]),
         readers=tuple(sorted(readers)),
         memory_only=tuple(sorted(memory_only)),
         processes=tuple(sorted(_process(*one.words) for one in comments if one.kind == PROCESS)),

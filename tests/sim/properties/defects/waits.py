@@ -82,12 +82,11 @@ def _empty_replica(patch: Patch) -> None:
 
 
 def _last_replica_is_refused(patch: Patch) -> None:
-    """Stock's limit: a replica that has had no link for ten times `down-after-milliseconds` before the master went down
-    is never promoted."""
+    """A replica that has lost its link a moment before the master failed is never promoted."""
     disqualified = ranking.disqualified
 
     def planted(s: Situation, master: Master, replica: Replica, **how: Any) -> Reason | None:
-        limit_ms = 10 * master.settings.down_after_ms + s.now_ms - (master.s_down_since_ms or s.now_ms)
+        limit_ms = master.settings.down_after_ms + 1000 + s.now_ms - (master.s_down_since_ms or s.now_ms)
         if s.server(master, replica.address).master_link_down_ms > limit_ms:
             return because(Code.OUT_OF_SYNC)
         return disqualified(s, master, replica, **how)
@@ -140,7 +139,7 @@ DEFECTS: dict[str, Defect] = {
         _last_replica_is_refused,
         ("29", "35"),
         (("kill server", 5),),
-        (*LONG_COPIES, *TWO_DEATHS, ("down_after_ms", 300)),
+        (*LONG_COPIES, *TWO_DEATHS, ("down_after_ms", 2000)),
     ),
     "two masters stay under one epoch": Defect(
         _two_masters_under_one_epoch,

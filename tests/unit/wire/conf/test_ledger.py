@@ -45,6 +45,11 @@ def test_that_the_master_is_empty_is_kept() -> None:
     assert load(written(IDS[:3], whole)).snapshot.masters[0].ledger == whole
 
 
+def test_what_a_replica_has_missed_is_kept_only_while_it_is_out_of_sync() -> None:
+    missed = (Address("10.0.0.2", 6379), 50_000), (Address("10.0.0.3", 6379), 50_000)
+    assert load(written(IDS[:3], replace(LEDGER, missed=missed))).snapshot.masters[0].ledger.missed == missed[:1]
+
+
 def test_the_servers_without_a_file_are_kept() -> None:
     whole = replace(LEDGER, memory_only=(Address("10.0.0.2", 6379), Address("127.0.0.1", 6379)))
     assert load(written(IDS[:3], whole)).snapshot.masters[0].ledger == whole

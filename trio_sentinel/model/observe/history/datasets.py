@@ -9,7 +9,7 @@ from msgspec.structs import replace
 from trio_sentinel.model.observations import NEVER_SYNCED_MS, Dataset, ServerObservation
 from trio_sentinel.model.records.ledger import NO_REPLID, Fork, Point, note_fork
 from trio_sentinel.model.records.loss import FileTail
-from trio_sentinel.model.servers.data.positions import file_growth, following_replicas, is_rewritten, unsynced_replicas
+from trio_sentinel.model.servers.data import positions
 from trio_sentinel.model.servers.data.writes import DELETION_BYTES, hello_bytes
 from trio_sentinel.model.servers.durable import markers
 from trio_sentinel.model.situation import Situation
@@ -39,14 +39,23 @@ def note(s: Situation, master: Master, observed: ServerObservation, reading: Inf
         aof_rewriting=reading.aof_rewriting,
         at_ms=s.now_ms,
     )
+    if observed.is_configured_master or not (data.as_master or reading.master_link_down_ms == NEVER_SYNCED_MS):
+        observed.missed_ms = min(observed.missed_ms, max(0, reading.master_link_down_ms))
     if reading.master_link_up:
         observed.disconnect_point = None
     elif observed.is_configured_master and data.as_master and reading.replid == master.ledger.newest:
-        heard = following_replicas(s, master, reading)
+        heard = positions.following_replicas(s, master, reading)
+        unsynced, last = positions.unsynced_replicas(s, master, reading), observed.data or data
+        has_written = last.run_id == data.run_id and (data.changes is None or last.changes != data.changes)
         for replica in (s.server(master, address) for address in master.replicas):
+            if replica.address in heard and replica.address not in unsynced:
+                replica.missed_ms = 0
+            elif has_written:
+                since_ms = max(last.at_ms, s.now_ms - s.state.timing.info_period_ms)
+                replica.missed_ms += positions.absent_ms(replica, since_ms, s.now_ms)
             replica.disconnect_point = None if replica.address in heard else replica.disconnect_point or data.point
         for address in master.ledger.returning:  # it may have caught up since the last INFO
-            if address in master.replicas and address not in (*heard, *unsynced_replicas(s, master, reading)):
+            if address in master.replicas and address not in (*heard, *unsynced):
                 s.server(master, address).disconnect_point = data.point
     if data.aof_bytes is not None and not observed.is_configured_master:
         data = replace(data, non_write_bytes=_non_write_bytes(s.server(master), observed.data, data))
@@ -83,7 +92,7 @@ def _is_promoted(reading: InfoReading) -> bool:
 def _non_write_bytes(at_master: ServerObservation, before: Dataset | None, data: Dataset) -> int | None:
     """The new `Dataset.non_write_bytes`. The sum restarts with the interval in which the master last reported, so
     it covers at least the time that the growth of the master's file is compared over."""
-    grown = file_growth(before, data.aof_bytes)
+    grown = positions.file_growth(before, data.aof_bytes)
     if before is None or grown is None or (before.run_id, before.point.replid) != (data.run_id, data.point.replid):
         return None
     last = at_master.data if at_master.restart is None else at_master.restart.had
@@ -116,7 +125,7 @@ def _unreported_fork(
             None if observed.is_configured_master or s.confirmations(master) else _recorded_point(master, observed)
         )
         return None if recorded is None else Fork(*recorded, base)
-    if (grown := file_growth(before, data.aof_bytes)) is None or is_rewritten(before, data):
+    if (grown := positions.file_growth(before, data.aof_bytes)) is None or positions.is_rewritten(before, data):
         return None
     if observed.is_configured_master:
         s.lineage(master).file_tails[replid] = FileTail(before.point.offset, grown)

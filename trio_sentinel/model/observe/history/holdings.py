@@ -8,6 +8,7 @@ from trio_sentinel.model.inputs import SalvageEnded
 from trio_sentinel.model.observations import ServerObservation
 from trio_sentinel.model.records.ledger import MAX_ENTRIES
 from trio_sentinel.model.records.loss import Holding, Mark, Rescue
+from trio_sentinel.model.servers import imports
 from trio_sentinel.model.servers.data import positions
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import FailoverMode, Master
@@ -24,7 +25,7 @@ def note(s: Situation, master: Master, observed: ServerObservation, reading: Inf
     data, holdings = observed.data, observed.holdings
     if data is None or reading.replid is None:
         return
-    if master.ledger.is_empty and reading.replid != master.ledger.newest and positions.copies_outside_server(s, master):
+    if master.ledger.is_empty and reading.replid != master.ledger.newest and imports.copies_outside_server(s, master):
         holdings.pop(master.ledger.newest or "", None)  # an import has replaced data without keys, which is no loss
     _note_failure(s, master, observed)
     _note_rescue(s, master)
@@ -70,6 +71,10 @@ def _note_failure(s: Situation, master: Master, observed: ServerObservation) -> 
     if has_failed or (observed.is_configured_master and master.role is Role.MASTER):
         for held in at_master.holdings.values():
             held.failed = has_failed or (held.failed and held.left_at_ms is not None)
+            if not held.failed:
+                held.was_replicated = None
+            elif (replica := master.replicas.get(observed.address)) and observed.data and not observed.data.as_master:
+                held.was_replicated = held.was_replicated or positions.is_in_sync(s, master, replica)
 
 
 def _note_rescue(s: Situation, master: Master) -> None:

@@ -23,6 +23,7 @@ from trio_sentinel.model.inputs import HelloHeard
 from trio_sentinel.model.majorities import is_majority
 from trio_sentinel.model.observations import Claim, Lineage, ServerObservation
 from trio_sentinel.model.reasons.reason import length
+from trio_sentinel.model.servers import imports
 from trio_sentinel.model.servers.data import positions
 from trio_sentinel.model.servers.durable import detach_address
 from trio_sentinel.model.servers.identity import claim_on, is_ours, may_follow
@@ -67,16 +68,13 @@ def judge(s: Situation, master: Master, observed: ServerObservation, reading: In
         else:
             why = _why_no_replica_of_ours(s, master, observed, reading, unknown, lineage)
             unheard = master.s_down if lineage.in_doubt else not lineage.histories
-            if not why and unheard and reading.run_id is not None and _follows_ours(s, master, reading):
+            if not why and unheard and _follows_ours(s, master, reading):
                 _remember(lineage.processes, reading.run_id)  # the master may be dead, and this one the next
             return why
     elif reading.role is Role.MASTER and not observed.is_configured_master and _is_copy(reading, lineage):
         return ""  # a new process with a copy of our data: it may get replicas and sentinels of its own yet
-    _remember(lineage.histories, reading.replid)
-    if reading.replid2 is not None:
-        _remember(lineage.histories, reading.replid2)
-    if reading.run_id is not None:
-        _remember(lineage.processes, reading.run_id)
+    _remember(lineage.histories, reading.replid, reading.replid2)
+    _remember(lineage.processes, reading.run_id)
     observed.was_master = observed.was_master or reading.role is Role.MASTER
     return ""
 
@@ -90,10 +88,8 @@ def adopt(s: Situation, master: Master, address: Address) -> None:
     """Record a server as a member because this deployment promoted it. A restarted sentinel may know no other
     replication ID yet."""
     observed, lineage = s.server(master, address), s.lineage(master)
-    for history in filter(None, (observed.replid, observed.replid2)):
-        _remember(lineage.histories, history)
-    if observed.run_id is not None:
-        _remember(lineage.processes, observed.run_id)
+    _remember(lineage.histories, observed.replid, observed.replid2)
+    _remember(lineage.processes, observed.run_id)
     observed.foreign_reason, lineage.in_doubt = "", False
 
 
@@ -102,11 +98,7 @@ def follow_hello(s: Situation, master: Master) -> None:
     down, and another server may have that address by now. So a dataset unrelated to the known lineage is in
     doubt, as after a start."""
     observed, lineage = s.server(master), s.lineage(master)
-    known = (
-        observed.run_id in lineage.processes
-        or observed.replid in lineage.histories
-        or observed.replid2 in lineage.histories
-    )
+    known = observed.run_id in lineage.processes or lineage.histories.keys() & {observed.replid, observed.replid2}
     if (known and not observed.foreign_reason) or not lineage.histories:
         adopt(s, master, master.address)
     else:
@@ -125,9 +117,9 @@ def forget_all(s: Situation, name: str) -> None:
         observed.data, observed.holdings = None, {}
 
 
-def _remember(known: dict[str, None], one: str) -> None:
-    known[one] = None
-    if len(known) > MAX_KNOWN:
+def _remember(known: dict[str, None], *ids: str | None) -> None:
+    known.update(dict.fromkeys(filter(None, ids)))
+    while len(known) > MAX_KNOWN:
         del known[next(iter(known))]
 
 
@@ -140,13 +132,9 @@ def _belongs_elsewhere(s: Situation, master: Master, reading: InfoReading, linea
             others = theirs.histories.keys() | theirs.processes.keys()
             others -= {reading.run_id, reading.replid, reading.replid2}
             apart = others and others.isdisjoint(lineage.histories.keys() | lineage.processes.keys())
-            if lineage.histories and apart and _servers(master).isdisjoint(_servers(s.state.masters[name])):
+            if lineage.histories and apart and timer.servers.keys().isdisjoint((master.address, *master.replicas)):
                 return f'it belongs to the master "{name}"'
     return ""
-
-
-def _servers(master: Master) -> set[Address]:
-    return {master.address, *master.replicas}
 
 
 def _why_no_master_of_ours(
@@ -325,38 +313,21 @@ def _members_know_better(s: Situation, name: str, named: Address, *, direct: boo
         return timer.lineage.in_doubt and (starts_again or s.server(master).command.open)
     if direct and timer.lineage.histories:
         return True  # meant for the sentinel that had our address before, or else it is also heard on our servers
-    if starts_again:
+    if starts_again or imports.is_hello_of_source(s, master, named):
         return True
-    # A master that imports data also replicates the hellos of its source's sentinels.
-    if _names_an_outsider_in_import(s, master, named):
-        return True
-    is_importing = bool(master.peers) and positions.was_redirected_empty(s, master)
+    is_importing = bool(master.peers) and imports.was_redirected_empty(s, master)
     if (master.role is not Role.MASTER and not is_importing) or master.s_down:
         return False
     member = any(s.state.same_address(named, address) for address in master.replicas)
     if not is_ours(s.server(master)):
         return not (member or direct or s.server(master).foreign_reason)  # it comes again when the master has answered
     # Silent sentinels may have lost their files, and be the foreign ones that our replica follows by now.
-    followed = any(_is_linked_to(s, s.server(master, address), named) for address in master.replicas)
+    replicas = (s.server(master, address) for address in master.replicas)
+    followed = any(is_ours(one) and one.master_link_up and s.follows(one, named) for one in replicas)
     if not (member or followed):
         return True  # a hello alone does not replace a master that works: tools that copy data copy hellos too
     said = [one.known_hello for one in timer.opinions.values() if not followed or s.is_recent(one.hello_at_ms)]
     return any(one is not None and s.state.same_address(one.named, master.address) for one in said)
-
-
-def _names_an_outsider_in_import(s: Situation, master: Master, named: Address) -> bool:
-    """Whether a master without data of its own follows an outside server, and `named` is not one of ours either. A
-    failover of ours would have promoted a known replica. This needs no peers, and holds while the master is down."""
-    observed = s.server(master)
-    if master.role is not Role.REPLICA or not master.ledger.is_empty or not observed.master_port:
-        return False
-    members = (one.address for one in master.replicas.values() if not one.upstream)
-    return not any(s.state.same_address(named, address) or s.follows(observed, address) for address in members)
-
-
-def _is_linked_to(s: Situation, observed: ServerObservation, leader: Address) -> bool:
-    """Whether a server of ours has a link to `leader`."""
-    return is_ours(observed) and observed.master_link_up and s.follows(observed, leader)
 
 
 def _compare_with_file(s: Situation, master: Master, observed: ServerObservation, reading: InfoReading) -> str | None:

@@ -15,8 +15,6 @@ from trio_sentinel.model.state import Master
 from trio_sentinel.model.values import InfoReading, Millis
 
 _CLOCK: Final = re.compile(rb"\nserver_time_usec:([0-9]{1,13})[0-9]{6}\r")
-RECENT_MS: Final = 3_600_000
-"""A master that has run for longer may have a new replication ID only because it has freed its backlog."""
 
 
 def note_file_start(s: Situation, master: Master, observed: ServerObservation, reading: InfoReading) -> None:
@@ -24,13 +22,18 @@ def note_file_start(s: Situation, master: Master, observed: ServerObservation, r
     data, before, start = observed.data, observed.earlier_data, observed.file_start
     if data is None or not master.ledger.entries:
         return
-    is_new = before is None or before.run_id != data.run_id
-    if is_new:
+    if _is_new_process(master, data, before):
         start = observed.file_start = _begin(s, master, observed, reading, start)
     if start is not None and not data.as_master:
         start.has_only_file &= not (reading.master_link_up or reading.replid in master.ledger.replids)
         if start.has_only_file and not (master.failover or _may_be_promoted_file(s.server(master))):
             start.writer = master.address  # this sentinel may learn late who the master was
+
+
+def _is_new_process(master: Master, data: Dataset, before: Dataset | None) -> bool:
+    if before is None:
+        return (master.address, data.run_id, True) not in master.ledger.processes
+    return before.run_id != data.run_id
 
 
 def _may_be_promoted_file(observed: ServerObservation) -> bool:
@@ -46,7 +49,6 @@ def _begin(
     if data is None or data.aof_bytes is None or data.empty:
         return None
     has_replicated = not {reading.replid, reading.replid2}.isdisjoint(master.ledger.replids)
-    is_recent = (reading.uptime_ms or 0) < RECENT_MS
     has_no_parent = reading.replid2 is None or reading.replid2_until <= 1  # promoted before it had a stream
     entry = master.ledger.entries[-1]
     was_reinstated = (
@@ -55,7 +57,7 @@ def _begin(
         and divergence.is_writer(observed, entry.replid)
     )
     is_writer = master.config_epoch <= entry.epoch or was_reinstated  # else it may have been promoted since
-    has_only_file = not has_replicated and (not data.as_master or (is_recent and has_no_parent and is_writer))
+    has_only_file = not has_replicated and (not data.as_master or (has_no_parent and is_writer))
     if not has_only_file and observed.earlier_data is None:
         return None
     clock = _CLOCK.search(observed.info_text)
@@ -74,7 +76,7 @@ def note_master(s: Situation, master: Master, observed: ServerObservation, befor
     """The master has reported its dataset; `before` is the last one from its address. If it has restarted, its trial
     begins, and the replicas are asked immediately."""
     data, pending = observed.data, observed.restart
-    if data is None or (before is not None and before.run_id == data.run_id):
+    if data is None or not _is_new_process(master, data, before):
         return  # nearly always
     observed.restart = None
     if observed.replid in (None, master.ledger.newest) or not master.replicas:

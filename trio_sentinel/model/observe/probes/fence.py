@@ -19,7 +19,7 @@ from trio_sentinel.model.servers.durable import fence, originals
 from trio_sentinel.model.servers.overrides import pause_of
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master
-from trio_sentinel.model.values import Millis
+from trio_sentinel.model.values import LINK_STATE, Millis
 
 NAMES: Final = tuple(fence.settings(0))
 SLOTS_MS: Final = 3000
@@ -121,6 +121,8 @@ def answered(s: Situation, heard: i.SettingHeard) -> tuple[str, ...] | None:
         known.settings_error = heard.error
         return None
     known.settings[heard.name] = heard.value
+    if heard.name == LINK_STATE:
+        return observed.masters
     if heard.name != NAMES[-1]:
         return None
     known.settings_are_current = True

@@ -29,7 +29,7 @@ from trio_sentinel.model.observe.history import (
     silent_links,
     starts,
 )
-from trio_sentinel.model.observe.probes import users
+from trio_sentinel.model.observe.probes import stranded_clients, users
 from trio_sentinel.model.servers import crash
 from trio_sentinel.model.servers.data.ranking import WAIT_MS
 from trio_sentinel.model.servers.durable import membership
@@ -43,6 +43,7 @@ from trio_sentinel.model.state import (
     WaitingForPromotion,
 )
 from trio_sentinel.model.values import (
+    SAVE_RULES,
     Address,
     InfoReading,
     Millis,
@@ -82,6 +83,8 @@ def poll(s: Situation, master: Master, observed: ServerObservation, effects: lis
     due_ms = _info_due_ms(s, master, observed)
     if s.state.extras.detect.crash_after is not None:
         due_ms = min(due_ms, crash.info_due_ms(s, master, observed))
+    if observed.replaced is not None:
+        due_ms = min(due_ms, stranded_clients.info_due_ms(observed))
     due_ms = max(due_ms, observed.no_info_before_ms)
     if s.now_ms < due_ms:
         return due_ms
@@ -142,7 +145,7 @@ def _info_period_ms(s: Situation, master: Master, observed: ServerObservation) -
             return CATCHING_UP_INFO_MS
         well = master.role is Role.MASTER and observed.identified and not s.confirmations(master)
         well = well and not (observed.handing_over or observed.restart is not None or _may_be_switched(s, master))
-        well = well and not _is_troubled(observed)
+        well = well and not (observed.loading or _is_troubled(observed))
         return info_period_ms if well else min(FAST_INFO_MS, info_period_ms)
     eager_since_ms = _eager_since_ms(s, master, observed)
     if eager_since_ms is not None:
@@ -151,7 +154,7 @@ def _info_period_ms(s: Situation, master: Master, observed: ServerObservation) -
         return min(max((observed.info_at_ms - eager_since_ms) // 10, least_ms), FAST_INFO_MS)
     if master.o_down or master.s_down or master.failover is not None or observed.master_link_down_ms != 0:
         return min(FAST_INFO_MS, info_period_ms)
-    if observed.silent_link is not None:
+    if observed.silent_link is not None or s.server(master).loading:
         return min(FAST_INFO_MS, info_period_ms)
     if master.role is Role.REPLICA and s.follows(s.server(master), observed.address):
         return min(FAST_INFO_MS, info_period_ms)  # it may be the master now
@@ -227,6 +230,9 @@ def answered(s: Situation, heard: i.InfoHeard) -> tuple[str, ...] | None:
     if is_durable:
         durability.note_process(s, master, observed, reading)
         durability.note_fence(s, master, observed, reading)
+    observed.has_new_info, observed.has_exited = True, False
+    if reading.loading and observed.is_configured_master:  # a replica may have to take over
+        s.due_sooner += s.observations.masters[master.name].servers.values()
     if reading.loading is not None:
         observed.set_loading(reading.loading, s.now_ms)
     refusals.note(s, observed, reading, heard.text)
@@ -261,6 +267,7 @@ def _note_reply(s: Situation, observed: ServerObservation, size: int) -> None:
 def _note_reading(s: Situation, master: Master, observed: ServerObservation, reading: InfoReading, text: bytes) -> None:
     """The fields that are neither about its own master nor about its data."""
     observed.started_at_ms = None if reading.uptime_ms is None else s.now_ms - reading.uptime_ms
+    observed.loaded_at_ms = None if reading.loading_left_ms is None else s.now_ms + reading.loading_left_ms
     observed.info_text, observed.profile = text, None
     observed.listed, observed.heard_ago_ms, observed.zone = reading.replicas, reading.heard_ago_ms, reading.zone
     if observed.denied:
@@ -360,9 +367,12 @@ def _note_restart(s: Situation, master: Master, observed: ServerObservation, rea
     """Note that another process answers than before."""
     if reading.run_id is not None and observed.run_id not in (None, reading.run_id):
         observed.run_id_changed_at_ms = observed.restarted_at_ms = s.now_ms
+        observed.had_exited, observed.save_rules_asked_at_ms = observed.has_exited, None
+        observed.durability.settings.pop(SAVE_RULES, None)
         resyncs.note_restart(s, master, observed)
         if observed.master_link_down_ms != NEVER_SYNCED_MS:
-            observed.stopped_at_ms = observed.answered_before_ms if observed.master_link_up else None
+            unlinked_at_ms = observed.run_id_at_ms - observed.master_link_down_ms if observed.master_host else None
+            observed.stopped_at_ms = observed.answered_before_ms if observed.master_link_up else unlinked_at_ms
         observed.users, observed.users_due_ms = None, s.now_ms
         if observed.started_at_ms is not None:
             observed.before_ran_ms = observed.run_id_at_ms - observed.started_at_ms

@@ -92,11 +92,8 @@ def is_fork_known(s: Situation, master: Master, replid: str) -> bool:
 def is_lost_master(s: Situation, master: Master, observed: ServerObservation) -> bool:
     """Whether a replaced master is down, and that has not been reported."""
     holdings = observed.holdings.values()
-    if (
-        observed.is_configured_master
-        or not any(one.wrote for one in holdings)
-        or any(one.announced for one in holdings)
-    ):
+    is_unreported = any(one.wrote for one in holdings) and not any(one.announced for one in holdings)
+    if observed.is_configured_master or not is_unreported:
         return False
     closed_ms = 0 if observed.command.open else s.now_ms - (observed.command.lost_at_ms or s.now_ms)
     return closed_ms > GONE_MS or master.replicas[observed.address].s_down
@@ -175,7 +172,18 @@ def loss_of(
         return None  # it has only changed its ID
     if _has_lost_everything(observed, tail):
         return _described(s, master, tail, "lost", RESTARTED_EMPTY, pending=pending)
-    return _described(s, master, tail, _verdict(s, master, tail, kept), _why_inexact(tail, pending), pending=pending)
+    loss = _described(s, master, tail, _verdict(s, master, tail, kept), _why_inexact(tail, pending), pending=pending)
+    return replace(loss, suspected=loss.verdict == "lost" or pending or not _looks_clean(observed, tail, kept))
+
+
+def _looks_clean(observed: ServerObservation, tail: _Tail, kept: dict[str, int]) -> bool:
+    """Whether a server exited, the timeline has all that it had reported, and it has counted no write since."""
+    if not observed.is_configured_master and any(one.was_replicated is False for one in tail.holdings.values()):
+        return False
+    are_kept = [one.offset <= kept[replid] for replid, one in tail.holdings.items() if replid in kept]
+    new = [one for replid, one in tail.holdings.items() if replid not in kept]
+    is_idle = all(one.writes_after is None and (observed.file_start or not (one.changes or (0, 1))[1]) for one in new)
+    return bool(observed.had_exited) and is_idle and all(are_kept) and tail.has_restarted == bool(are_kept)
 
 
 def _measure(
@@ -187,7 +195,6 @@ def _measure(
     is_placed = all(diverged_bytes(s, master, kept, [Point(replid, 0)]) is not None for replid in old)
     forks = {replid: fork for replid in kept if (fork := s.lineage(master).forks.get(replid)) is not None}
     estimated = {replid for replid, one in forks.items() if one.parent in old and one.at != one.base}
-    is_estimated = bool(estimated)
     is_complete = len(final) == len(old) and all(one.counted for one in old.values())
     is_same_process = all(one.run_id == run_id for one in old.values())
     marks = s.lineage(master).marks.get(first, ()) if first in kept else ()
@@ -196,11 +203,11 @@ def _measure(
         holdings=old,
         size=diverged_bytes(s, master, kept, [Point(replid, one.offset) for replid, one in old.items()]),
         is_placed=is_placed,
-        is_estimated=is_estimated,
+        is_estimated=bool(estimated),
         is_from_replica_file=not s.lineage(master).file_tails.keys() >= estimated,
         has_restarted=not is_same_process or any(one.restarted for one in old.values()),
         is_same_process=is_same_process,
-        is_exact=is_placed and is_complete and not is_estimated,
+        is_exact=is_placed and is_complete and not estimated,
         mark=max((one for one in marks if one.offset <= kept[first]), default=None),
         until_ms=None if None in ends else max(filter(None, ends), default=None),
         salvage=salvage,

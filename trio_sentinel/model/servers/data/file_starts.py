@@ -58,9 +58,9 @@ def may_lose_marker(master: Profile, profiles: Collection[Profile], titles: Coll
 
 
 def awaits_title(s: Situation, observed: ServerObservation) -> bool:
-    """Whether a restarted server is about to report its title."""
+    """Whether a restarted server is about to report its title, or the journal to show how it has stopped."""
     start = observed.file_start
-    return start is not None and start.title is None and s.now_ms - start.seen_at_ms < TITLE_MS
+    return start is not None and None in (start.title, observed.had_exited) and s.now_ms - start.seen_at_ms < TITLE_MS
 
 
 def has_all_data(s: Situation, master: Master, observed: ServerObservation, start: FileStart) -> bool:
@@ -81,6 +81,7 @@ def may_be_cut(observed: ServerObservation, start: FileStart) -> Loss:
         replid=start.entry.replid,
         epoch=start.entry.epoch,
         why=CRASHED if has_crashed else MAY_BE_CUT if own else OF_A_REPLICA,
+        suspected=has_crashed or start.was_cut or not (own and observed.had_exited),
         where=IN_FILES,
     )
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Final
 
 from trio_sentinel.model.observations import NEVER_SYNCED_MS, Dataset, ServerObservation
-from trio_sentinel.model.records.ledger import NO_REPLID, Timeline, ancestry
+from trio_sentinel.model.records.ledger import NO_END, NO_REPLID, Timeline, ancestry
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master, Replica
 from trio_sentinel.model.values import Address, InfoReading, Millis, Role
@@ -16,8 +16,6 @@ ACKNOWLEDGED_MS: Final = 2000
 """A replica acknowledges once a second, and INFO has whole seconds."""
 MAX_LAG_MS: Final = 5000
 """A replica acknowledges once a second. One that the master has not heard for longer than this is out of sync."""
-FIRST_LINK_MS: Final = 300_000
-"""An empty master may wait this long for its first snapshot to begin. The source may have to finish another first."""
 
 
 def timeline_of(s: Situation, master: Master) -> Timeline:
@@ -84,9 +82,7 @@ def following_replicas(s: Situation, master: Master, reading: InfoReading) -> se
     """The replicas that count as connected to the master. It also lists one that waits for its snapshot, or loads it.
     Durable mode leaves those out, because they cannot confirm a write."""
     heard = heard_replicas(s, master, reading)
-    if not reading.unsynced or not s.confirmations(master):
-        return heard
-    return heard.difference(unsynced_replicas(s, master, reading))
+    return heard.difference(unsynced_replicas(s, master, reading)) if s.confirmations(master) else heard
 
 
 def unsynced_replicas(s: Situation, master: Master, reading: InfoReading) -> list[Address]:
@@ -101,20 +97,31 @@ def is_recorded_out_of_sync(master: Master, replica: Replica) -> bool:
     return any(address == replica.address for address, _ in master.ledger.out_of_sync)
 
 
-def unlinked_ms(observed: ServerObservation, served_at_ms: Millis | None) -> Millis:
-    """For how long the master went on serving after a replica had lost its link."""
-    if observed.master_link_up or served_at_ms is None or observed.master_link_down_ms == NEVER_SYNCED_MS:
-        return 0
-    return max(0, served_at_ms - ((observed.info_at_ms or 0) - observed.master_link_down_ms))
+def absent_ms(observed: ServerObservation, since_ms: Millis, until_ms: Millis) -> Millis:
+    """How much of this period a replica spent without its link, or without answering."""
+    left_at_ms = (observed.info_at_ms or 0) - observed.master_link_down_ms
+    if observed.master_link_down_ms == NEVER_SYNCED_MS:
+        left_at_ms = observed.stopped_at_ms or 0
+    return max(0, until_ms - max(since_ms, observed.last_ok_at_ms if observed.master_link_up else left_at_ms))
+
+
+def missed_ms(s: Situation, master: Master, observed: ServerObservation) -> Millis:
+    """For how long the process that wrote the ledger's newest entry has served without a replica."""
+    at_master = s.server(master)
+    if (wrote_at_ms := at_master.wrote_at_ms) is None:
+        return observed.missed_ms
+    is_same = at_master.identified or at_master.last_ok_at_ms == at_master.answered_before_ms
+    serves = master.role is Role.MASTER and not (at_master.loading or at_master.foreign_reason or at_master.restart)
+    served_at_ms = max(wrote_at_ms, at_master.last_ok_at_ms if is_same and serves else 0)
+    if observed.master_link_up or observed.master_link_down_ms == NEVER_SYNCED_MS:  # it reports no time itself
+        return observed.missed_ms + absent_ms(observed, wrote_at_ms, served_at_ms)
+    return absent_ms(observed, -NO_END, served_at_ms)
 
 
 def kept_its_link(s: Situation, master: Master, observed: ServerObservation) -> bool:
-    """Whether a replica had a link until the last sign of life of the process that wrote the ledger's newest entry."""
-    at_master = s.server(master)
-    serves = at_master.identified and not (at_master.loading or at_master.foreign_reason) and master.role is Role.MASTER
-    same = serves and at_master.restart is None and at_master.wrote_at_ms is not None
-    served_at_ms = at_master.last_ok_at_ms if same else at_master.wrote_at_ms
-    return observed.master_link_down_ms != NEVER_SYNCED_MS and unlinked_ms(observed, served_at_ms) <= LINK_MARGIN_MS
+    """Whether a replica had a link for as long as the master has served."""
+    was_linked = observed.master_link_down_ms != NEVER_SYNCED_MS
+    return was_linked and (observed.master_link_up or missed_ms(s, master, observed) <= LINK_MARGIN_MS)
 
 
 def follows_another(s: Situation, master: Master, observed: ServerObservation) -> bool:
@@ -124,33 +131,3 @@ def follows_another(s: Situation, master: Master, observed: ServerObservation) -
     if s.state.settings.resolve_hostnames and s.awaits_ip(observed.master_host):
         return False  # it may be the right one
     return not s.follows(observed, master.address)
-
-
-def copies_outside_server(s: Situation, master: Master) -> bool:
-    """Whether the configured master replicates from a server that no file names, and had no data of its own, as in a
-    migration. A failover would then rescue nothing, and would end the copy unnoticed."""
-    observed = s.server(master)
-    if master.role is not Role.REPLICA:
-        return False
-    has_never_led = not (master.ledger.entries or master.config_epoch or observed.was_leading)
-    if not (has_never_led or was_redirected_empty(s, master)):
-        return False
-    members = (one.address for one in master.replicas.values() if not one.upstream)
-    return not any(s.follows(observed, address) for address in (master.address, *members))
-
-
-def was_redirected_empty(s: Situation, master: Master) -> bool:
-    """Whether the master was empty when it became a replica, and only an operator can have made it one: it was not
-    detached (port 0), not restarted with an outdated ``replicaof``, and not replaced by one of its replicas."""
-    observed = s.server(master)
-    if master.role is not Role.REPLICA or not master.ledger.is_empty or not observed.master_port:
-        return False
-    if observed.restarted_at_ms is not None and master.role_since_ms <= observed.restarted_at_ms:
-        return False
-    is_arriving = observed.master_link_up or observed.syncing or observed.loading
-    if not is_arriving and observed.master_link_down_ms == NEVER_SYNCED_MS:
-        if not observed.was_leading:
-            return False  # it may have restarted while this sentinel was down
-        if s.now_ms - max(observed.conf_changed_at_ms, observed.syncing_at_ms) > FIRST_LINK_MS:
-            return False  # it has copied nothing, so a failover loses nothing
-    return not any(one.role is Role.MASTER and not (one.upstream or one.s_down) for one in master.replicas.values())

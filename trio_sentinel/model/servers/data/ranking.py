@@ -22,7 +22,7 @@ from trio_sentinel.model.records.override_kinds import Drain
 from trio_sentinel.model.servers import identity, overrides, role_changes, zones
 from trio_sentinel.model.servers.comparison import replicas as comparison
 from trio_sentinel.model.servers.comparison.rules import LAG_BYTES
-from trio_sentinel.model.servers.data import positions, power_failures
+from trio_sentinel.model.servers.data import evidence, positions, power_failures
 from trio_sentinel.model.servers.problems import denied_commands, refusal
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master, Replica
@@ -31,8 +31,9 @@ from trio_sentinel.model.values import Address, Millis, Role
 WAIT_MS = 20_000
 """How long sentinels wait for a server that may have more data."""
 LONG_CUT_OFF_MS = 300_000
-"""Only an operator can promote a replica if the master has written for longer without it. This is the limit of Redis
-Sentinel with its default settings; there it is ten times `down-after-milliseconds`."""
+"""A replica that has missed more is stale, however long `down-after-milliseconds` is."""
+FAR_BEHIND_MS = 10_000
+"""What a restarted replica has missed is known only to within this time, the period of the master's INFO."""
 FAILED_MS = 60_000
 """A failed promotion counts against a replica for this long."""
 MOST_FAILURES = 2
@@ -88,7 +89,7 @@ class Rank(NamedTuple):
     other_zone: bool
     """It is outside the master's zone."""
     ran_ms: Millis
-    """Its uptime, in a switchover only."""
+    """Its uptime, in a switchover or while the master is loading."""
     offset: int
     """The rest of Redis Sentinel's order: replication offset, then run ID."""
     no_run_id: bool
@@ -206,9 +207,8 @@ def _twin(s: Situation, master: Master, replica: Replica) -> Address | None:
 def _unfit_data(s: Situation, master: Master, replica: Replica) -> Reason | None:
     """Why only an operator may decide that the data of this replica are good enough."""
     observed, at_master = s.server(master, replica.address), s.server(master)
-    if replica.role is Role.REPLICA:
-        if (lacks_ms := positions.unlinked_ms(observed, at_master.wrote_at_ms)) > LONG_CUT_OFF_MS:
-            return because(Code.CUT_OFF, since=length(lacks_ms), limit=length(LONG_CUT_OFF_MS))
+    if (stale := staleness(s, master, replica)) is not None:
+        return stale
     if _locks_us_out(s, at_master):
         linked = observed.master_link_up and not positions.follows_another(s, master, observed)
         # Without any INFO from the master, nothing shows that a lost link ended together with its last write.
@@ -219,6 +219,21 @@ def _unfit_data(s: Situation, master: Master, replica: Replica) -> Reason | None
     if _lacks_data(s, master, replica):
         return because(Code.NO_DATA, master=master.name)
     return None
+
+
+def stale_after_ms(master: Master) -> Millis:
+    """Redis Sentinel's limit is ten times `down-after-milliseconds`, the last of which follows the master's failure."""
+    return min(max(9 * master.settings.down_after_ms, positions.LINK_MARGIN_MS), LONG_CUT_OFF_MS)
+
+
+def staleness(s: Situation, master: Master, replica: Replica) -> Reason | None:
+    """Why a replica has missed too much. The limit protects the master's data, so it ends when that is lost."""
+    observed, at_master, limit_ms = s.server(master, replica.address), s.server(master), stale_after_ms(master)
+    limit_ms = limit_ms if observed.master_link_down_ms > 0 else max(limit_ms, FAR_BEHIND_MS)
+    if replica.role is not Role.REPLICA or (missed_ms := positions.missed_ms(s, master, observed)) <= limit_ms:
+        return None
+    is_lost = evidence.is_ahead(s, master, replica) or power_failures.is_wiped(master, at_master)
+    return None if is_lost else because(Code.CUT_OFF, since=length(missed_ms), limit=length(limit_ms))
 
 
 def _locks_us_out(s: Situation, at_master: ServerObservation) -> bool:
@@ -245,13 +260,14 @@ def _lacks_data(s: Situation, master: Master, replica: Replica) -> bool:
 
 
 def has_the_only_data(s: Situation, master: Master) -> bool:
-    """Whether the master was made a replica, follows no master, and no other server has any data. To make one of these
-    the master would delete what is left, so it must be the master again."""
+    """Whether the master was made a replica, follows no master, and all other servers are empty or stale. A promotion
+    would delete what is left, so it must be the master again."""
     observed, replicas = s.server(master), [one for one in master.replicas.values() if not one.s_down]
     if master.role is not Role.REPLICA or observed.master_link_up or not observed.keys or not observed.command.open:
         return False
     leads = any(one.role is Role.MASTER and s.follows(observed, one.address) for one in replicas)
-    return bool(replicas) and not leads and all(s.server(master, one.address).keys == 0 for one in replicas)
+    unfit = (s.server(master, one.address).keys == 0 or staleness(s, master, one) for one in replicas)
+    return bool(replicas) and not leads and all(unfit)
 
 
 def rank(
@@ -282,9 +298,9 @@ def rank(
             ranks[replica.address] = key._replace(priority=0) if rescue else key
     if not ranks:
         return Ranking(None, refused, {})
-    if moved:
+    if moved or s.server(master).loading:
         most = max(-key.offset for key in ranks.values())
-        ranks = {one: key._replace(ran_ms=_ran_ms(s, s.server(master, one), most)) for one, key in ranks.items()}
+        ranks = {one: key._replace(ran_ms=_ran_ms(s, s.server(master, one), most, moved)) for one, key in ranks.items()}
     best, *others = sorted(ranks, key=lambda one: (ranks[one], one))
     behind = {one: _why_behind(s, master, timeline, (one, ranks[one]), (best, ranks[best])) for one in others}
     fit = [one for one in others if not (ranks[one].failures or ranks[one].unsafe)]
@@ -333,9 +349,10 @@ def _is_writing(s: Situation, master: Master) -> bool:
     return serves and answers and master.role is Role.MASTER and not master.s_down
 
 
-def _ran_ms(s: Situation, observed: ServerObservation, most: int) -> Millis:
+def _ran_ms(s: Situation, observed: ServerObservation, most: int, needs_link: bool) -> Millis:
     """For how long a replica has run that can take over immediately. `most` is the highest offset of any."""
-    if observed.started_at_ms is None or most - observed.repl_offset > SOON_BYTES or not observed.master_link_up:
+    is_ready = most - observed.repl_offset <= SOON_BYTES and (observed.master_link_up or not needs_link)
+    if observed.started_at_ms is None or not is_ready:
         return NO_END
     ran_ms = s.now_ms - observed.started_at_ms
     crashes = observed.before_ran_ms is not None and max(observed.before_ran_ms, ran_ms) < SHORT_LIFE_MS
@@ -360,8 +377,12 @@ def awaited(s: Situation, master: Master) -> tuple[Address, Millis] | None:
         return None
     alive_at_ms = max(at_master.last_pong_at_ms if at_master.refuses_login else 0, at_master.rejected_at_ms or 0)
     failed_at_ms = max(master.s_down_since_ms or 0, alive_at_ms)
-    until_ms = max(failed_at_ms, s.server(master, ranking.best).started_at_ms or 0) + WAIT_MS
+    best = s.server(master, ranking.best)
+    until_ms = max(failed_at_ms, best.started_at_ms or 0) + WAIT_MS
     better = next(_may_have_more(s, master, ranking, master.replicas[ranking.best]), None)
+    is_far_behind = better == master.address and positions.missed_ms(s, master, best) > FAR_BEHIND_MS
+    if is_far_behind and power_failures.is_late(s, master, best):  # a quicker retry than stock's must not cost writes
+        until_ms = max(until_ms, failed_at_ms + 2 * master.settings.failover_timeout_ms)
     return None if better is None or until_ms <= s.now_ms else (better, until_ms)
 
 
@@ -369,10 +390,11 @@ def _may_have_more(s: Situation, master: Master, ranking: Ranking, best: Replica
     """A wait needs a gain: it is not worth the last second of a power failure."""
     eligible = [master.replicas[one] for one in (best.address, *ranking.behind)]
     in_sync = any(
-        positions.is_in_sync(s, master, one) or power_failures.lacks_only_last_second(s, master, one)
+        positions.is_in_sync(s, master, one) or power_failures.has_stopped_with_master(s, master, one)
         for one in eligible
     )
-    if not in_sync and master.role is Role.MASTER and not s.server(master).foreign_reason:
+    is_gone = s.server(master).foreign_reason or power_failures.is_wiped(master, s.server(master))
+    if not in_sync and master.role is Role.MASTER and not is_gone:
         yield master.address
     timeline = positions.timeline_of(s, master)
     reached = timeline.position(s.server(master, best.address).point)

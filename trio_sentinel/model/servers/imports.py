@@ -1,0 +1,69 @@
+"""Whether the configured master imports the data of an outside server (docs/migrating.md)."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from trio_sentinel.model.observations import NEVER_SYNCED_MS, ServerObservation
+from trio_sentinel.model.servers.durable.originals import TITLE
+from trio_sentinel.model.situation import Situation
+from trio_sentinel.model.state import Master
+from trio_sentinel.model.values import LINK_STATE, Address, Role
+
+NOTE: Final = " before-import="
+"""``import`` announces itself with this note in the master's process title."""
+FIRST_LINK_MS: Final = 300_000
+"""An import may wait this long for its first snapshot to begin. The source may have to finish another first."""
+
+
+def copies_outside_server(s: Situation, master: Master) -> bool:
+    """Whether the configured master replicates from a server that no file names, and had no data of its own, as in a
+    migration. A failover would then rescue nothing, and would end the copy unnoticed."""
+    observed = s.server(master)
+    if master.role is not Role.REPLICA:
+        return False
+    has_never_led = not (master.ledger.entries or master.config_epoch or observed.was_leading)
+    return (has_never_led or was_redirected_empty(s, master)) and _follows_an_outsider(s, master)
+
+
+def is_hello_of_source(s: Situation, master: Master, named: Address) -> bool:
+    """An import also replicates the hellos of its source's sentinels. A failover of ours would have promoted a known
+    replica instead of `named`. This needs no peers, and holds while the master is down."""
+    if master.role is not Role.REPLICA or not master.ledger.is_empty or not s.server(master).master_port:
+        return False
+    return _follows_an_outsider(s, master) and not any(s.state.same_address(named, one) for one in _replicas(master))
+
+
+def _follows_an_outsider(s: Situation, master: Master) -> bool:
+    return not any(s.follows(s.server(master), address) for address in (master.address, *_replicas(master)))
+
+
+def _replicas(master: Master) -> list[Address]:
+    return [one.address for one in master.replicas.values() if not one.upstream]
+
+
+def was_redirected_empty(s: Situation, master: Master) -> bool:
+    """Whether the master was empty when it became a replica, and only an operator can have made it one: it was not
+    detached (port 0), not restarted with an outdated ``replicaof``, and not replaced by one of its replicas."""
+    observed = s.server(master)
+    if master.role is not Role.REPLICA or not master.ledger.is_empty or not observed.master_port:
+        return False
+    if observed.restarted_at_ms is not None and master.role_since_ms <= observed.restarted_at_ms:
+        return False
+    is_arriving = observed.master_link_up or observed.syncing or observed.loading
+    if not is_arriving and observed.master_link_down_ms == NEVER_SYNCED_MS:
+        if not observed.was_leading:
+            return False  # it may have restarted while this sentinel was down
+        if not _is_intended(observed):
+            return False
+        if s.now_ms - max(observed.conf_changed_at_ms, observed.syncing_at_ms) > FIRST_LINK_MS:
+            return False  # it has copied nothing, so a failover loses nothing
+    return not any(one.role is Role.MASTER and not (one.upstream or one.s_down) for one in master.replicas.values())
+
+
+def _is_intended(observed: ServerObservation) -> bool:
+    """Whether ``import`` has announced the copy, or the source has answered. INFO does not tell a dead address from a
+    source that prepares its snapshot, but ROLE does. If the server denies that, the copy is not interrupted."""
+    settings = observed.durability.settings
+    is_unreached = settings.get(LINK_STATE) in ("connect", "connecting")
+    return NOTE in settings.get(TITLE, "") or observed.syncing_at_ms >= observed.conf_changed_at_ms or not is_unreached
