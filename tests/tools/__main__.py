@@ -2,6 +2,7 @@
 
 fuzz               feed mutated input to every parser, or to a live port
 mutants            inject small bugs into the product, and show those that no test notices
+audit              turn off each rule that Redis Sentinel lacks, and count the days on which it saves or costs
 pairs              simulate each pair of faults once, with both happening all the time
 hashes             the hashes of 1,050 seeds, which a refactoring must not change
 on_call            a simulated operator follows the next step of any sentinel

@@ -1,0 +1,1 @@
+"""What each rule that Redis Sentinel lacks saves and costs."""
