@@ -55,7 +55,7 @@ def test_a_stale_replica_is_better_than_a_cache_that_has_exited() -> None:
 @pytest.mark.xfail(reason="a member that returns as a master with an unknown replication ID counts as foreign")
 @pytest.mark.long
 def test_the_only_server_with_data_is_promoted_after_it_has_restarted_as_a_master() -> None:
-    assert run_options(draw(5020, "servers")).broken is None
+    assert run_options(draw(163312261, "servers")).broken is None
 
 
 @pytest.mark.xfail(
