@@ -137,7 +137,7 @@ async def _run(plan: Plan, readiness_port: int | None) -> int:
             from trio_sentinel.serve.relay.service import Relay
 
             try:
-                relay = Relay(plan.relay_port, plan.conf, plan.servers, partial(_reread_access, plan.words), log)
+                relay = Relay(plan.relay_port, plan, partial(_reread_access, plan.words), log)
             except StartupError as error:
                 log(Level.WARNING, f"Cannot listen on --relay-port {plan.relay_port}: {error.lines[0]}")
                 return 1

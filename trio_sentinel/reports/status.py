@@ -144,6 +144,8 @@ class MasterReport(Struct, frozen=True, kw_only=True):
     """Whether it has had no keys of its own lately, so that it may import others. None if the sentinel cannot tell."""
     leader_epoch: int = 0
     """The epoch of this sentinel's last vote for it, or the one in which it began to monitor it."""
+    host_after_ms: int | None = None
+    """``host_after``, if this sentinel detects dead hosts."""
 
 
 def is_importing(master: MasterReport) -> bool:
@@ -298,6 +300,7 @@ def report_of_master(
         quorum=master.settings.quorum,
         config_epoch=master.config_epoch,
         leader_epoch=master.leader_epoch,
+        host_after_ms=state.extras.detect.host_after_ms,
         durable=state.extras.confirmations(master.name),
         failover=FailoverReport(
             possible=not outlook.reasons,

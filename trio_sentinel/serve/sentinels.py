@@ -119,7 +119,7 @@ class Sentinels:
             found += map(replica_of_sentinel, list(listed.values())[len(asked) :])
             overrides = _overrides(answers[2])
             drains = {one.order.removeprefix("drain ") for one in overrides if one.kind == "drain"}
-            wiped = {one.address for report in _explained_masters(answers[3]) for one in report.replicas if one.wiped}
+            wiped = {one.address for report in explained_masters(answers[3]) for one in report.replicas if one.wiped}
             found = [evolve(one, wiped=str(one.address) in wiped) for one in found]
             return standing_of(
                 master,
@@ -149,7 +149,7 @@ class Sentinels:
                 config_epoch=number(fields, "config-epoch"),
                 sentinels=1 + number(fields, "num-other-sentinels"),
                 durable=_confirmations(answers[4]) > 0,
-                leader_epoch=max((one.leader_epoch for one in _explained_masters(answers[4])), default=0),
+                leader_epoch=max((one.leader_epoch for one in explained_masters(answers[4])), default=0),
             )
             # A sentinel that has lost its state knows no peers, and must not cut the others short.
             is_informed = vote.sentinels > 1 or not vote.durable
@@ -289,10 +289,11 @@ async def wait_named(sentinels: Sentinels, *, other_than: Address | None = None)
 
 def _confirmations(reply: Any) -> int:
     """W by the reply to SENTINEL EXPLAIN; 0 without durable mode."""
-    return max((one.durable for one in _explained_masters(reply)), default=0)
+    return max((one.durable for one in explained_masters(reply)), default=0)
 
 
-def _explained_masters(reply: Any) -> tuple[MasterReport, ...]:
+def explained_masters(reply: Any) -> tuple[MasterReport, ...]:
+    """The masters in a reply to SENTINEL EXPLAIN."""
     try:
         return () if isinstance(reply, ErrorText) else documents.read(StatusReport, reply).masters
     except ValidationError:

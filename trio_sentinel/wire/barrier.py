@@ -11,7 +11,7 @@ reply to ``PSUBSCRIBE *``, and that reply another barrier.
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from functools import cache
 from typing import Final
 
@@ -26,15 +26,22 @@ SENTINEL_NEEDS: Final = f"+spublish &{DRAIN_CHANNEL}"
 DRAIN_S: Final = 0.5
 """How long the leader waits for that."""
 WAIT_MS: Final = 1000
-WAITS: Final = fence.MAX_LAG_S
-"""A barrier fails after this many timeouts. One is not enough: a slow command may have used it up."""
+LONGEST_WAIT_MS: Final = 16_000
 SETTINGS: Final = tuple(fence.settings(0))
+CHECK: Final = resp.bulks(("CONFIG", "GET", *SETTINGS)) + resp.bulks(("INFO", "replication"))
 
 _BEGIN: Final = b"".join(
     map(resp.bulks, [("CONFIG", "GET", fence.REQUIRED), ("INFO", "replication"), ("SPUBLISH", CHANNEL, "")])
 )
 _REPLID: Final = re.compile(rb"\nmaster_replid:([0-9a-f]{40})")
 _GOOD_REPLICAS: Final = re.compile(rb"\nmin_slaves_good_slaves:([0-9]{1,9})")
+_LAG: Final = re.compile(rb",state=online,offset=[0-9]+,lag=(-?[0-9]{1,12})")
+
+
+def settings_in(reply: Sequence[object]) -> dict[str, str]:
+    """The reply to CONFIG GET."""
+    words = [resp.decode(one) for one in reply if isinstance(one, bytes)]
+    return dict(zip(words[::2], words[1::2], strict=False))
 
 
 def confirmations(settings: Mapping[str, str]) -> int:
@@ -44,15 +51,11 @@ def confirmations(settings: Mapping[str, str]) -> int:
     return required if fence.TIMING.items() <= settings.items() else max(1, required)
 
 
-def wait(replicas: int) -> bytes:
-    """The last command of a barrier. Alone, it would return immediately on a connection that has published nothing."""
-    return resp.bulks(("WAIT", str(replicas), str(WAIT_MS)))
-
-
 @cache
-def commands(replicas: int) -> bytes:
-    """A whole barrier. It has four replies. It reads W, which may have been raised a moment ago."""
-    return _BEGIN + wait(replicas)
+def commands(replicas: int, wait_ms: int = WAIT_MS) -> bytes:
+    """A whole barrier. It has four replies. It reads W, which may have been raised a moment ago. Alone, WAIT would
+    return immediately on a connection that has published nothing."""
+    return _BEGIN + resp.bulks(("WAIT", str(replicas), str(wait_ms)))
 
 
 def replid_as_master(info: bytes) -> bytes | None:
@@ -61,8 +64,13 @@ def replid_as_master(info: bytes) -> bytes | None:
     return found[1] if found is not None and b"\nrole:master" in info else None
 
 
-def is_fence_closed(info: bytes, replicas: int) -> bool:
-    """Whether the master refuses writes. It can do so for a second after the replicas are back, and clients must not
-    see that: most libraries retry a closed connection, but not ``NOREPLICAS``."""
-    found = _GOOD_REPLICAS.search(info)
-    return found is not None and int(found[1]) < replicas
+def is_fence_closing(info: bytes, replicas: int) -> bool:
+    """Whether the master refuses writes, or may do so within a second. It also does for up to a second after the
+    replicas are back. Clients should not see that, because most libraries do not retry after ``NOREPLICAS``."""
+    found, recent = _GOOD_REPLICAS.search(info), sum(int(lag) < fence.MAX_LAG_S for lag in _LAG.findall(info))
+    return found is not None and min(int(found[1]), recent) < replicas
+
+
+def is_denial(error: str) -> bool:
+    """Whether an error lasts until an operator acts, unlike BUSY or LOADING."""
+    return error.startswith(("NOPERM", "NOAUTH", "ERR unknown"))

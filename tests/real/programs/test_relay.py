@@ -7,6 +7,7 @@ import socket
 import urllib.request
 from collections.abc import Iterator
 from contextlib import closing, contextmanager
+from pathlib import Path
 from types import SimpleNamespace
 
 import pytest
@@ -17,6 +18,7 @@ from tests.lab.harness.connection import Conn, packed
 from tests.lab.harness.lab import Kind, Lab, Monitor
 from tests.lab.harness.machines import SERVER_PORT, hosts_missing
 from tests.lab.harness.processes import ANSWER_SECONDS, LOOPBACK
+from tests.lab.harness.sentinels import Sentinel
 from tests.lab.harness.served import ServedServer, served_servers
 from tests.lab.harness.servers import DEFAULT, DataServer
 from trio_sentinel.cli.doctor.relays import about_relays
@@ -38,6 +40,7 @@ class Relayed:
     replica: DataServer
     port: int
     metrics_port: int
+    sentinel: Sentinel
 
     def connect(self) -> closing[Conn]:
         return closing(Conn(self.port, timeout_s=ANSWER_SECONDS))
@@ -51,6 +54,9 @@ class Relayed:
         with self.connect() as conn:
             return conn.ask("PING") == "PONG"
 
+    def wait_for_log(self, text: str) -> None:
+        self.lab.wait_until(lambda: text in self.master.output(), f"serve logs: {text}")
+
     @contextmanager
     def unconfirmed(self) -> Iterator[None]:
         self.replica.stop()
@@ -62,16 +68,30 @@ class Relayed:
 
 @pytest.fixture
 def relayed(lab: Lab) -> Relayed:
+    """Without a sentinel, which would move the offset and undo changes of role. So the master counts as isolated."""
+    it = start(lab)
+    it.sentinel.kill()
+    lab.wait_until(it.answers, "the relay answers")
+    return it
+
+
+@pytest.fixture
+def monitored(lab: Lab) -> Relayed:
+    """With the fence, and a sentinel that never replaces the master."""
+    it = start(lab)
+    it.master.configure({"min-replicas-to-write": "1", **FENCE})
+    lab.wait_until(it.answers, "the relay answers")
+    return it
+
+
+def start(lab: Lab) -> Relayed:
     DEFAULT.needs_redis_7("the barrier uses SPUBLISH")
     (master,) = served_servers(lab, count=1)
     port, metrics_port = lab.ports.claim(), lab.ports.claim()
     sentinel = lab.sentinel(Kind.VALKEY, Monitor(master.port, down_after_ms=3_600_000))
     master.follow([sentinel.port], f"--relay-port={port}", f"--readiness-port={metrics_port}")
     lab.start(master)
-    it = Relayed(lab, master, lab.replicas_of(master, 100)[0], port, metrics_port)
-    sentinel.kill()  # it would move the offset, and undo changes of role
-    lab.wait_until(it.answers, "the relay answers")
-    return it
+    return Relayed(lab, master, lab.replicas_of(master, 100)[0], port, metrics_port, sentinel)
 
 
 def expect_closed(conn: Conn) -> None:
@@ -91,6 +111,75 @@ def test_no_reply_is_delivered_unless_a_replica_confirms_it(relayed: Relayed, co
     assert (relayed.metric("unconfirmed_total"), relayed.metric("interruptions_total")) == (1, 1)
     assert "too few replicas confirm writes" in relayed.master.output()
     relayed.lab.wait_until(relayed.answers, "it serves again")
+
+
+def test_replies_outlast_a_stall_that_closes_the_fence(monitored: Relayed) -> None:
+    """Requests that come meanwhile get no NOREPLICAS, and one that its client has given up is not executed."""
+    master = monitored.master
+    with monitored.connect() as worker, monitored.connect() as writer, monitored.connect() as impatient:
+        assert worker.ask("LPUSH", "jobs", "a", "b") == 2
+        assert writer.ask("PING") == impatient.ask("PING") == "PONG"
+        with monitored.unconfirmed():
+            worker.send("BRPOP", "jobs", 0)
+            monitored.lab.wait_until(lambda: not master.info()["min_slaves_good_slaves"], "the fence closes")
+            writer.send("INCR", "n")
+            impatient.send("BRPOP", "jobs", 0)
+            impatient.close()
+            waits = calls(monitored, "wait")
+            monitored.lab.wait_until(lambda: calls(monitored, "wait") > waits + 2, "the barrier is repeated")
+        assert (worker.read(), writer.read()) == (["jobs", "a"], 1)
+        assert worker.ask("LRANGE", "jobs", 0, -1) == ["b"]
+    assert monitored.metric("interruptions_total") == 0
+
+
+def test_a_busy_script_ends_no_term_and_can_be_killed_on_the_servers_port(monitored: Relayed) -> None:
+    monitored.master.configure({"busy-reply-threshold": "10"})
+    with monitored.connect() as caller, monitored.connect() as other:
+        assert other.ask("PING") == "PONG"
+        caller.send("EVAL", "while true do end", 0)
+        monitored.wait_for_log("BUSY")
+        other.send("INCR", "n")
+        with closing(Conn(monitored.master.port, timeout_s=ANSWER_SECONDS)) as direct:
+            assert direct.ask("SCRIPT", "KILL") == "OK"
+        assert "killed" in str(caller.read())
+        assert other.read() == 1
+
+
+def test_readers_stay_connected_while_dumps_fail(monitored: Relayed) -> None:
+    master = monitored.master
+    with monitored.connect() as conn:
+        assert conn.ask("SET", "key", 1) == "OK"
+        dump = Path(master.ask("CONFIG", "GET", "dir")[1], master.ask("CONFIG", "GET", "dbfilename")[1])
+        dump.unlink(missing_ok=True)
+        dump.mkdir()
+        master.configure({"save": "1 1"})
+        monitored.lab.wait_until(lambda: "MISCONF" in str(conn.ask("SET", "key", 1)), "the dump has failed")
+        checks = calls(monitored, "config|get")
+        monitored.lab.wait_until(lambda: calls(monitored, "config|get") > checks + 5, "the server is checked")
+        assert conn.ask("GET", "key") == "1"
+    master.configure({"save": ""})
+
+
+def test_one_acknowledgement_is_too_few_for_two_until_the_fence_is_lowered(monitored: Relayed) -> None:
+    with monitored.connect() as conn:
+        conn.sock.sendall(packed("SET", "key", 1) + packed("CONFIG", "SET", "min-replicas-to-write", 2))
+        monitored.wait_for_log("delays its clients")
+        assert monitored.metric("buffered_bytes") == 10
+        monitored.master.configure({"min-replicas-to-write": "1"})
+        assert conn.read() == conn.read() == "OK"
+
+
+def test_clients_of_a_stalled_master_are_disconnected_once_it_is_replaced(monitored: Relayed) -> None:
+    with monitored.connect() as conn:
+        assert conn.ask("PING") == "PONG"
+        monitored.master.ask("CLIENT", "PAUSE", 600_000, "WRITE")
+        conn.send("PING")
+        monitored.wait_for_log("delays its clients")
+        monitored.sentinel.ask("SENTINEL", "REMOVE", "mymaster")
+        monitored.sentinel.ask("SENTINEL", "MONITOR", "mymaster", LOOPBACK, monitored.lab.ports.claim(), 1)
+        expect_closed(conn)
+    monitored.wait_for_log("the sentinels report another master")
+    monitored.master.ask("CLIENT", "UNPAUSE")
 
 
 def test_a_barrier_releases_only_the_replies_that_came_before_it(relayed: Relayed) -> None:
@@ -128,13 +217,15 @@ def test_clients_see_a_closed_connection_instead_of_an_error(relayed: Relayed) -
         expect_closed(conn)
 
 
-def test_a_denied_barrier_confirms_nothing(relayed: Relayed) -> None:
-    with relayed.connect() as conn:
+def test_a_denied_barrier_confirms_nothing_until_it_is_permitted_again(monitored: Relayed) -> None:
+    with monitored.connect() as conn:
         assert conn.ask("PING") == "PONG"
-        relayed.master.deny("spublish")
+        monitored.master.deny("spublish")
         conn.send("SET", "key", 1)
-        expect_closed(conn)
-    relayed.lab.wait_until(lambda: "refuses the barrier: NOPERM" in relayed.master.output(), "the cause is logged")
+        monitored.wait_for_log("refuses the barrier: NOPERM")
+        assert monitored.metric("buffered_bytes") == 5
+        monitored.master.ask("ACL", "SETUSER", "default", "+spublish")
+        assert conn.read() == "OK"
 
 
 def test_a_slow_reader_gets_everything_from_a_small_buffer_and_idle_clients_cause_no_barrier(relayed: Relayed) -> None:
@@ -147,7 +238,7 @@ def test_a_slow_reader_gets_everything_from_a_small_buffer_and_idle_clients_caus
         assert relayed.metric("buffered_bytes") <= TUNNEL_BYTES + 16 * 1024
         assert all(conn.read() == value for _ in range(count))
         barriers, reads = relayed.metric("barrier_seconds_count"), calls(relayed, "config|get")
-        relayed.lab.wait_until(lambda: calls(relayed, "config|get") > reads + 1, "a second has passed")
+        relayed.lab.wait_until(lambda: calls(relayed, "config|get") > reads + 4, "a second has passed")
         assert (relayed.metric("barrier_seconds_count"), relayed.metric("buffered_bytes")) == (barriers, 0)
     with relayed.connect() as conn:  # as with `nc`
         conn.sock.sendall(b"INCR n\r\nECHO last\r\n")

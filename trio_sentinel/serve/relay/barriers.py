@@ -1,7 +1,11 @@
-"""The connection over which the relay sends its barriers (``wire/barrier.py``), one at a time."""
+"""The connection over which the relay sends its barriers (``wire/barrier.py``), one at a time, and checks its server.
+
+A barrier that times out or gets an error is repeated. Only the loss of the connection or of the master's role ends it.
+"""
 
 from __future__ import annotations
 
+from collections import deque
 from collections.abc import Callable
 from typing import Final
 
@@ -15,7 +19,9 @@ from trio_sentinel.wire.replies import ErrorReply, Reply, ReplyReader
 
 NOT_MASTER: Final = "the server is not the master"
 TOO_FEW: Final = "too few replicas confirm writes"
-PING: Final = b"PING\r\n"
+SILENT: Final = "the server is not responding"
+LATE_S: Final = 0.5
+"""A fence that is not closing stays open for a second. This time and the interval of the checks must fit into that."""
 
 
 @define(eq=False)
@@ -24,78 +30,129 @@ class Barriers:
     calls nothing more."""
 
     _transport: Transport
-    _replid: bytes
-    """The master's replication ID before the first client was connected."""
-    replicas: int
+    _now_s: Callable[[], float]
+    _on_ready: Callable[[], None]
+    """Called once, when the first check has found a master."""
     _on_confirmed: Callable[[], None]
     _on_failed: Callable[[str], None]
+    replicas: int = 0
+    """W."""
+    _replid: bytes | None = None
     _reader: ReplyReader = Factory(ReplyReader)
-    _awaited: list[Callable[[Reply], None]] = Factory(list)
-    """What handles each outstanding reply."""
-    _needed: int = 0
-    """W for the barrier in flight."""
-    _timeouts: int = 0
+    _awaited: deque[tuple[int, Callable[..., None]]] = Factory(deque)
+    """For each batch of commands: the number of its replies, and what handles them."""
+    _replies: list[Reply] = Factory(list)
+    _wait_ms: int = barrier.WAIT_MS
+    _begun_at_s: float | None = None
+    """Of the barrier that is not confirmed yet."""
+    _checking_since_s: float | None = None
+    _is_fence_closing: bool = False
+    _barrier_error: str = ""
+    _check_error: str = ""
+    _is_to_repeat: bool = False
     _has_failed: bool = False
 
+    @property
+    def error(self) -> str:
+        """The server's error for the last barrier or check."""
+        return self._barrier_error or self._check_error
+
+    def why_late(self) -> str:
+        """Why a new request could not be confirmed soon; empty if it could."""
+        overdue_s = self._now_s() - LATE_S
+        if self.error:
+            return f"the server refuses the barrier: {self.error}"
+        if self._is_fence_closing or (self._begun_at_s is not None and self._begun_at_s < overdue_s):
+            return TOO_FEW
+        return SILENT if self._checking_since_s is not None and self._checking_since_s < overdue_s else ""
+
+    def _send(self, commands: bytes, replies: int, handler: Callable[..., None]) -> None:
+        self._awaited.append((replies, handler))
+        self._transport.send(commands)
+
     def log_in(self, auth: bytes) -> None:
-        """Send this command before the first barrier."""
-        self._send(auth, self._ignore)
+        """Send this command before the first check."""
+        self._send(auth, 1, self._logged_in)
+
+    def _logged_in(self, reply: Reply) -> None:
+        if error := _error_in(reply):
+            self.lost(f"the server rejects the credentials: {error}")
+
+    # ------------------------------------------------------------ checks
+
+    def check(self) -> None:
+        """Read W and the fence, and repeat a barrier that got an error. A check adds nothing to the replication stream,
+        and keeps the server's ``timeout`` from closing the connection."""
+        if self._checking_since_s is None:
+            self._checking_since_s = self._now_s()
+            self._send(barrier.CHECK, 2, self._checked)
+        if self._is_to_repeat:
+            self._send_barrier(barrier.WAIT_MS)
+
+    def _checked(self, settings: Reply, info: Reply) -> None:
+        self._checking_since_s, self._check_error = None, _error_in(settings, info)
+        if not (isinstance(settings, list) and isinstance(info, bytes)):
+            return
+        is_first = self._replid is None
+        self._replid = self._replid or barrier.replid_as_master(info)
+        if self._is_same_master(info):
+            self.replicas = barrier.confirmations(barrier.settings_in(settings))
+            self._is_fence_closing = barrier.is_fence_closing(info, self.replicas)
+            if is_first and self._is_fence_closing:
+                self.lost(TOO_FEW)
+            elif is_first:
+                self._on_ready()
+
+    def _is_same_master(self, info: bytes) -> bool:
+        if self._replid is None or barrier.replid_as_master(info) != self._replid:
+            self.lost(NOT_MASTER)
+        return not self._has_failed
+
+    # ------------------------------------------------------------ barriers
 
     def begin(self) -> None:
         """Send a barrier."""
-        self._needed, self._timeouts = self.replicas, 0
-        self._send(barrier.commands(self.replicas), self._read_w, self._check_master, self._ignore, self._count)
+        assert self._begun_at_s is None, "a confirmation must belong to one barrier"
+        self._begun_at_s = self._now_s()
+        self._send_barrier(barrier.WAIT_MS)
 
-    def keep_alive(self) -> None:
-        """Keep the server's ``timeout`` from closing the connection. PING adds nothing to the replication stream."""
-        if not self._awaited:
-            self._send(PING, self._ignore)
+    def _send_barrier(self, wait_ms: int) -> None:
+        self._wait_ms, self._is_to_repeat = wait_ms, False
+        self._send(barrier.commands(self.replicas, wait_ms), 4, self._count)
 
-    def _send(self, commands: bytes, *handlers: Callable[[Reply], None]) -> None:
-        self._awaited += handlers
-        self._transport.send(commands)
-
-    def _ignore(self, reply: Reply) -> None:
-        """Any reply but an error will do."""
-
-    def _read_w(self, setting: Reply) -> None:
-        match setting:
-            case [_, bytes(value)] if value.isdigit():
-                self.replicas = self._needed = max(self._needed, int(value))
-            case _:
-                self.lost("the server does not tell how many replicas must confirm a write")
-
-    def _check_master(self, info: Reply) -> None:
-        if not isinstance(info, bytes) or barrier.replid_as_master(info) != self._replid:
-            self.lost(NOT_MASTER)
-        elif barrier.is_fence_closed(info, self._needed):
-            self.lost(TOO_FEW)
-
-    def _count(self, acknowledged: Reply) -> None:
-        if isinstance(acknowledged, int) and acknowledged >= self._needed:
-            self._on_confirmed()
-        elif self._timeouts + 1 < barrier.WAITS:
-            self._timeouts += 1
-            self._send(barrier.wait(self._needed), self._count)
-        else:
-            self.lost(TOO_FEW)
+    def _count(self, *replies: Reply) -> None:
+        match replies:
+            case [_, bytes(required)], bytes(info), int(), int(acknowledged) if required.isdigit():
+                self._barrier_error, self.replicas = "", max(self.replicas, int(required))
+                if not self._is_same_master(info):
+                    return
+                if acknowledged >= self.replicas:
+                    self._begun_at_s = None
+                    self._on_confirmed()
+                elif barrier.is_fence_closing(info, self.replicas):
+                    self._send_barrier(barrier.WAIT_MS)  # an operator may lift the fence
+                else:  # each attempt awaits a newer offset, which a lagging replica would never reach in the same time
+                    self._send_barrier(min(2 * self._wait_ms, barrier.LONGEST_WAIT_MS))
+            case _:  # after an error, such as BUSY for SPUBLISH, the reply to WAIT proves nothing
+                self._barrier_error = _error_in(*replies) or "ERR unknown setting min-replicas-to-write"
+                self._is_to_repeat = True
 
     # ------------------------------------------------------------ Handler
 
     def received(self, data: bytes) -> None:
-        """After an error, such as a denied SPUBLISH, the reply to WAIT would prove nothing."""
+        """Handle each batch whose replies are complete."""
         try:
-            for reply in self._reader.feed(data):
-                if isinstance(reply, ErrorReply):
-                    self.lost(f"the server refuses the barrier: {reply.text.decode(errors='replace')[:200]}")
-                elif not self._has_failed:
-                    self._awaited.pop(0)(reply)
+            self._replies += self._reader.feed(data)
         except ProtocolError as error:
             self.lost(f"protocol error: {error.text}")
+        while self._awaited and len(self._replies) >= self._awaited[0][0] and not self._has_failed:
+            count, handler = self._awaited.popleft()
+            batch, self._replies = self._replies[:count], self._replies[count:]
+            handler(*batch)
 
     def ended(self) -> None:
         """The sentinels disconnect a server's clients whenever they change its role."""
-        self.lost(CLOSED_BY_PEER.lower())
+        self.lost(_error_in(*self._replies) or CLOSED_BY_PEER.lower())
 
     def drained(self) -> None:
         """Ignored: commands are small."""
@@ -106,3 +163,7 @@ class Barriers:
             self._has_failed = True
             self._transport.close(flush=False)
             self._on_failed(reason)
+
+
+def _error_in(*replies: Reply) -> str:
+    return next((one.text.decode(errors="replace")[:200] for one in replies if isinstance(one, ErrorReply)), "")

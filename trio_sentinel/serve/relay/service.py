@@ -17,9 +17,10 @@ from trio_sentinel.runtime.sockets.poller import EagerPoller
 from trio_sentinel.runtime.sockets.reactor import Reactor
 from trio_sentinel.serve.relay.barriers import NOT_MASTER, TOO_FEW
 from trio_sentinel.serve.relay.metrics import Counters
+from trio_sentinel.serve.relay.replacement import Replacement
 from trio_sentinel.serve.relay.term import Term
 from trio_sentinel.serve.relay.tunnels import Tunnels
-from trio_sentinel.serve.server_conf import ServerConf
+from trio_sentinel.serve.supervisor import Plan
 from trio_sentinel.wire.conf.directives import DEFAULT_BIND, Directives
 
 MAX_CLIENTS: Final = 10_000
@@ -31,15 +32,17 @@ REREAD_S: Final = 1.0
 
 
 class Relay:
-    """The relay of the server with this configuration. `reread` returns `access` as the server's files now have it.
+    """The relay of the server in `plan`. `reread` returns its credentials as its files now have them.
     Raises StartupError if it cannot listen."""
 
-    def __init__(self, port: int, conf: ServerConf, access: Access, reread: Callable[[], Access], log: Log) -> None:
+    def __init__(self, port: int, plan: Plan, reread: Callable[[], Access], log: Log) -> None:
+        conf = plan.conf
         # Only on the server's own addresses: on any other, a tunnel could lead to another server than the barriers do.
         listeners = open_listeners(Directives(port=port, bind=conf.bind or DEFAULT_BIND))
         fit_descriptors(2 * MAX_CLIENTS)
         self.counters: Final = Counters()
-        self._server, self._access, self._log = conf.here, access, log
+        self._server, self._access, self._log = conf.here, plan.servers, log
+        self._replacement = Replacement(plan.settings.name, conf, plan.settings.sentinels, plan.sentinels)
         self._reactor = Reactor(poller=EagerPoller())
         self._tunnels = Tunnels(self._reactor, conf.here.port, self.counters)
         self._reread, self._is_rereading = reread, False
@@ -54,7 +57,8 @@ class Relay:
             while True:
                 while not self._tunnels.waiting:
                     await self._tunnels.arrived.park()
-                began_s, term = trio.current_time(), Term(self._reactor, self._tunnels, self._server, self._access)
+                began_s = trio.current_time()
+                term = Term(self._reactor, self._tunnels, self._server, self._access, self._replacement, self._warn)
                 await term.run()
                 if term.has_served:
                     self._logged = ""
@@ -84,6 +88,7 @@ class Relay:
         self._warn(f"The relay cannot accept clients: {reason}. Raise 'ulimit -n' to twice the number of clients")
 
     def _warn(self, text: str) -> None:
-        if text != self._logged:
-            self._logged = text
+        """A text is not repeated until there was another one, which may be empty."""
+        if text and text != self._logged:
             self._log(Level.WARNING, text)
+        self._logged = text

@@ -1,36 +1,40 @@
-"""A *term*: the time in which one server process is the master under one replication ID, and confirms barriers.
+"""A *term*: the time in which one server process is the master under one replication ID.
 
-Every tunnel belongs to one term, and is closed the moment that it ends.
+Every tunnel belongs to one term, and is closed the moment that it ends. That drops its held replies, whose commands
+have been executed. So a term with clients ends only when the server is gone, or may no longer be the master.
 """
 
 from __future__ import annotations
 
 import socket
-from collections.abc import Sequence
-from contextlib import AbstractAsyncContextManager, suppress
-from typing import Any, Final
+from collections.abc import Callable
+from contextlib import suppress
+from functools import partial
+from typing import Final
 
 import trio
 from attrs import Factory, define
+from trio_util import AsyncBool, move_on_when
 
 from trio_sentinel.client.access import Access
-from trio_sentinel.client.connection import FOUND_SERVER, Connection, NoAnswer, open_connection
+from trio_sentinel.client.connection import NoAnswer, open_connection
 from trio_sentinel.interfaces import Handler, Transport
 from trio_sentinel.model.values import Address
 from trio_sentinel.runtime.sockets.dialing import Dialing
 from trio_sentinel.runtime.sockets.reactor import Reactor
-from trio_sentinel.serve.relay.barriers import NOT_MASTER, TOO_FEW, Barriers
+from trio_sentinel.serve.relay.barriers import Barriers
+from trio_sentinel.serve.relay.replacement import Replacement
 from trio_sentinel.serve.relay.tunnels import Tunnels
 from trio_sentinel.wire import barrier, resp
-from trio_sentinel.wire.fields import fields_of
 from trio_sentinel.wire.replies import ErrorText
 
-CHECK_S: Final = 1.0
-"""How often W and the role are read. That also closes the idle clients of a master that is isolated or replaced."""
+CHECK_S: Final = 0.25
+"""How often the server is checked ..."""
+CHECK_LATE_S: Final = 0.05
+"""... and how often while requests are held back."""
+SUBSCRIBE_S: Final = 1.0
 HOLD_S: Final = barrier.DRAIN_S + 0.25
 """How long requests are held back for a switchover. By then, the leader has paused the server's writes."""
-FOREVER_S: Final = float("inf")
-"""A busy server delays the relay's clients as it does all others, but is no reason to disconnect them."""
 
 
 @define(eq=False)
@@ -41,26 +45,28 @@ class Term:
     _tunnels: Tunnels
     _server: Address
     _access: Access
+    _replacement: Replacement
+    _warn: Callable[[str], None]
     why: str = ""
     """Why it has ended."""
     has_served: bool = False
     disconnected: int = 0
     _dialing: Dialing | None = None
     _barriers: Barriers | None = None
+    _is_late: AsyncBool = Factory(AsyncBool)
     _scope: trio.CancelScope = Factory(trio.CancelScope)
 
     async def run(self) -> None:
         """Return when it has ended."""
         with self._scope:
             async with trio.open_nursery() as nursery:
-                try:
-                    async with self._connect() as control:
-                        await self._serve(control, nursery)
-                except NoAnswer as error:
-                    self._end(error.reason.text)
-
-    def _connect(self) -> AbstractAsyncContextManager[Connection]:
-        return open_connection(self._server, self._access, resp3=False, endless=True, longest=FOUND_SERVER)
+                place, connected = (await self._resolve(), self._server.port), partial(self._connected, nursery)
+                self._dialing = self._reactor.dial(place, connected, on_failed=self._end, tls=self._access.tls)
+                nursery.start_soon(self._end_when_replaced)
+                while True:
+                    await trio.sleep(CHECK_LATE_S if self._is_late.value else CHECK_S)
+                    if self._barriers is not None:
+                        self._check(self._barriers)
 
     def _end(self, why: str) -> None:
         if not self.why:
@@ -73,48 +79,40 @@ class Term:
             if self._barriers is not None:
                 self._barriers.lost(why)
 
-    async def _serve(self, control: Connection, nursery: trio.Nursery) -> None:
-        replid, replicas = await self._read_master(control)
-        nursery.start_soon(self._drain_for_switchovers)
-
-        def connected(transport: Transport) -> Handler:
-            self._barriers = barriers = Barriers(transport, replid, replicas, self._tunnels.confirmed, self._end)
-            if (password := self._access.password) is not None:
-                barriers.log_in(resp.bulks(("AUTH", self._access.user or "default", password)))
-            self._tunnels.counters.replicas = replicas
+    def _connected(self, nursery: trio.Nursery, transport: Transport) -> Handler:
+        def ready() -> None:
+            self._tunnels.counters.replicas = barriers.replicas
             self._tunnels.open(barriers.begin)
-            return barriers
+            nursery.start_soon(self._drain_for_switchovers)
+            nursery.start_soon(self._replacement.read_settings)
 
-        place = (await self._resolve(), self._server.port)
-        await trio.lowlevel.checkpoint_if_cancelled()
-        self._dialing = self._reactor.dial(place, connected, on_failed=self._end, tls=self._access.tls)
+        barriers = Barriers(transport, self._reactor.stopwatch_s, ready, self._tunnels.confirmed, self._end)
+        if (password := self._access.password) is not None:
+            barriers.log_in(resp.bulks(("AUTH", self._access.user or "default", password)))
+        barriers.check()
+        self._barriers = barriers
+        return barriers
+
+    def _check(self, barriers: Barriers) -> None:
+        if self.why:
+            return
+        why = barriers.why_late()
+        if not self._tunnels.is_admitting and barrier.is_denial(barriers.error):
+            self._end(why)  # no reply is held yet, and the next term reads the credentials again
+            return
+        if bool(why) != self._is_late.value:
+            self._warn(f"The relay delays its clients: {why}" if why else "")
+        self._is_late.value = bool(why)
+        self._tunnels.set_late(is_late=bool(why))
+        self._tunnels.counters.replicas = barriers.replicas
+        barriers.check()
+
+    async def _end_when_replaced(self) -> None:
+        """Clients ask the sentinels again only when their connection is closed."""
         while True:
-            await trio.sleep(CHECK_S)
-            now, replicas = await self._read_master(control)
-            if now != replid:
-                self._end(NOT_MASTER)
-            elif self._barriers is not None:
-                self._barriers.replicas = self._tunnels.counters.replicas = replicas
-                self._barriers.keep_alive()
-
-    async def _read_master(self, control: Connection) -> tuple[bytes, int]:
-        """The replication ID and W. Ends the term, and so is cancelled, unless the server accepts writes."""
-        info = resp.encode(await self._ask(control, ("INFO", "replication")))
-        replicas = barrier.confirmations(fields_of(await self._ask(control, ("CONFIG", "GET", *barrier.SETTINGS))))
-        if (replid := barrier.replid_as_master(info)) is None:
-            self._end(NOT_MASTER)
-        elif barrier.is_fence_closed(info, replicas):
-            self._end(TOO_FEW)
-        await trio.lowlevel.checkpoint()
-        assert replid is not None
-        return replid, replicas
-
-    async def _ask(self, control: Connection, words: Sequence[str]) -> Any:
-        reply = await control.ask_and_wait(words, FOREVER_S)
-        if isinstance(reply, ErrorText):
-            self._end(f"the server refuses {words[0]}: {reply.text[:200]}")
-        await trio.lowlevel.checkpoint()
-        return reply
+            await self._is_late.wait_value(True)
+            async with move_on_when(self._is_late.wait_value, False):
+                self._end(await self._replacement.wait())
 
     async def _resolve(self) -> str:
         """``bind`` accepts names."""
@@ -127,15 +125,13 @@ class Term:
         """A paused master confirms no barrier, so the replies to its last writes would be dropped. The leader therefore
         announces the pause, and waits until the relay has delivered them and closed its subscription."""
         while True:
-            try:
-                async with self._connect() as subscriber:
-                    await self._ask(subscriber, ("SSUBSCRIBE", barrier.DRAIN_CHANNEL))
-                    await subscriber.hear()
-                    resume_at_s = trio.current_time() + HOLD_S
-                    with trio.move_on_at(resume_at_s):
-                        await self._tunnels.drain()
-            except NoAnswer:
-                await trio.sleep(CHECK_S)
-            else:
-                await trio.sleep_until(resume_at_s)
-                self._tunnels.resume()
+            resume_at_s = None
+            with suppress(NoAnswer):
+                async with open_connection(self._server, self._access, resp3=False, endless=True) as subscriber:
+                    if not isinstance(await subscriber.ask("SSUBSCRIBE", barrier.DRAIN_CHANNEL), ErrorText):
+                        await subscriber.hear()
+                        resume_at_s = trio.current_time() + HOLD_S
+                        with trio.move_on_at(resume_at_s):
+                            await self._tunnels.drain()
+            await trio.sleep_until(resume_at_s or trio.current_time() + SUBSCRIBE_S)
+            self._tunnels.end_drain()

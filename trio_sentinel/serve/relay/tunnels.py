@@ -27,6 +27,8 @@ TUNNEL_BYTES: Final = HIGH_WATER - CHUNK
 """A tunnel stops reading replies at this size. With more, its client's transport would stop reading requests."""
 TOTAL_BYTES: Final = 64 * 1024 * 1024
 """Above this many in all tunnels, each reads only one chunk at a time."""
+SWEEP_S: Final = 1.0
+"""How often clients are looked for that have given up a request which is held back."""
 
 
 class _Callbacks(NamedTuple):
@@ -48,7 +50,7 @@ class Tunnel:
     _server: SocketTransport | None = None
     _dialing: Dialing | None = None
     _request: bytes = b""
-    """Read, but not forwarded yet: there is no connection to the server, or the relay is draining."""
+    """Read, but not forwarded yet: there is no connection to the server, or the relay holds requests back."""
     _size: int = 0
     """Bytes of replies that the client's kernel has not taken yet ..."""
     _held: int = 0
@@ -72,7 +74,7 @@ class Tunnel:
     # ------------------------------------------------------------ requests
 
     def _forward(self, data: bytes) -> None:
-        if self._server is None or self._all.is_draining:
+        if self._server is None or self._all.holds_requests:
             self._request += data
             self._client.pause()
             return
@@ -82,10 +84,15 @@ class Tunnel:
 
     def resume(self) -> None:
         """Forward requests again, if that is possible."""
-        if self._server is not None and not (self._all.is_draining or self._server.unsent):
+        if self._server is not None and not (self._all.holds_requests or self._server.unsent):
             request, self._request = self._request, b""
             self._client.resume()
             self._forward(request)
+
+    def close_if_abandoned(self) -> None:
+        """A client that has timed out sends its request again, and its BRPOP would take a job that is never read."""
+        if self._request and self._client.is_ended_by_peer():
+            self.close()
 
     def _client_ended(self) -> None:
         """The server must learn it now, or an abandoned BLPOP would take a job. The client may still read, so the
@@ -150,8 +157,10 @@ class Tunnels:
     _reactor: Reactor
     _server_port: int
     counters: Counters
-    is_draining: bool = False
-    """Whether requests are held back."""
+    holds_requests: bool = False
+    """Whether requests are held back: for a switchover, or while barriers are late."""
+    _is_draining: bool = False
+    _is_late: bool = False
     waiting: dict[Tunnel, None] = Factory(dict)
     """Clients that are not connected to the server yet, the oldest first."""
     arrived: trio.lowlevel.ParkingLot = Factory(trio.lowlevel.ParkingLot)
@@ -164,6 +173,7 @@ class Tunnels:
     _covered: dict[Tunnel, list[bytes]] | None = None
     """Replies for the barrier in flight; None if there is none."""
     _sent_at_s: float = 0.0
+    _sweep_at_s: float = 0.0
     _is_planned: bool = False
     _idle: trio.lowlevel.ParkingLot = Factory(trio.lowlevel.ParkingLot)
 
@@ -176,7 +186,7 @@ class Tunnels:
         self.waiting[tunnel] = None
         if is_loopback(client.local_host) and not is_loopback(client.remote_host):
             tunnel.close()  # forwarded by NAT. The server would take it for a local client
-        elif self._is_admitting:
+        elif self._is_admitting and not self.holds_requests:
             self._admit(tunnel)
         else:
             self.arrived.unpark_all()
@@ -240,8 +250,7 @@ class Tunnels:
                 tunnel.release(b"".join(replies))
         if not self._is_admitting:
             self._is_admitting = True
-            for tunnel in tuple(self.waiting):
-                self._admit(tunnel)
+            self._resume()
         if self._idle and self._covered is None:
             self._idle.unpark_all()
 
@@ -252,22 +261,40 @@ class Tunnels:
         for tunnel in tunnels:
             tunnel.close()
         self._send_barrier = self._covered = None
-        self._is_admitting = self.is_draining = False
+        self._is_admitting = self._is_draining = self._is_late = self.holds_requests = False
         return len(tunnels)
 
-    # ------------------------------------------------------------ switchovers
+    # ------------------------------------------------------------ holding back requests
+
+    def set_late(self, *, is_late: bool) -> None:
+        """While barriers are late the fence may close, so a request would only get ``NOREPLICAS``."""
+        if not (is_late or self._is_late):
+            return
+        if not is_late or trio.current_time() >= self._sweep_at_s:
+            self._sweep_at_s = trio.current_time() + SWEEP_S
+            for tunnel in (*self._open, *self.waiting):
+                tunnel.close_if_abandoned()
+        self._is_late = is_late
+        self._resume()
 
     async def drain(self) -> None:
-        """Hold back requests until `resume`, and return once those that were forwarded have been answered. The server
-        answers them before it answers a later barrier, unless they block."""
-        self.is_draining = True
+        """Hold back requests until `end_drain`, and return once those that were forwarded have been answered. The
+        server answers them before it answers a later barrier, unless they block."""
+        self._is_draining = self.holds_requests = True
         for _ in range(2):  # the first barrier may have been sent before the last request
             if self._covered is None and self._send_barrier is not None:
                 self._begin_barrier()
             await self._idle.park()
 
-    def resume(self) -> None:
-        """Forward requests again."""
-        self.is_draining = False
-        for tunnel in tuple(self._open):
-            tunnel.resume()
+    def end_drain(self) -> None:
+        """The switchover has paused writes, or was aborted."""
+        self._is_draining = False
+        self._resume()
+
+    def _resume(self) -> None:
+        self.holds_requests = self._is_draining or self._is_late
+        if self._is_admitting and not self.holds_requests:
+            for tunnel in tuple(self._open):
+                tunnel.resume()
+            for tunnel in tuple(self.waiting):
+                self._admit(tunnel)

@@ -17,6 +17,8 @@ from trio_sentinel.sim.properties.broken import require
 from trio_sentinel.wire import barrier
 
 BARRIER_BYTES: Final = 93
+HOLD_MS: Final = 30_000
+"""How long a client waits for a held reply. Safety must not depend on the relay giving up sooner in a partition."""
 LOOKS_MS: Final = (2, 100)
 """The first and the longest pause between two looks at the replicas."""
 
@@ -36,7 +38,7 @@ class Barrier:
     def send(cls, server: FakeServer, release: Callable[[], None]) -> None:
         """Call `release` if the barrier is confirmed."""
         server.propagate(BARRIER_BYTES)
-        until_ms = server.world.now_ms + barrier.WAITS * barrier.WAIT_MS
+        until_ms = server.world.now_ms + HOLD_MS
         cls(server, server.life, server.replid, server.stream.offset, until_ms, release).look(LOOKS_MS[0])
 
     def look(self, pause_ms: int) -> None:
