@@ -42,6 +42,7 @@ if TYPE_CHECKING:
     from trio_sentinel.model.settings import Balancers as Balancers
     from trio_sentinel.model.settings import Detect as Detect
     from trio_sentinel.model.settings import Expected as Expected
+    from trio_sentinel.model.settings import Relay as Relay
     from trio_sentinel.model.settings import Salvage as Salvage
     from trio_sentinel.model.settings import Zones as Zones
     from trio_sentinel.model.values import Address as Address
@@ -87,7 +88,7 @@ if not TYPE_CHECKING:  # a type checker must not take a misspelt name for one th
         "trio_sentinel.library.config": "ANY_PORT BufferLimit Monitor SentinelConfig Tls",
         "trio_sentinel.library.opening": "open_sentinel",
         "trio_sentinel.library.sentinel": "GlobalChanges MasterChanges Sentinel",
-        "trio_sentinel.model.settings": "Balancers Detect Expected Salvage Zones",
+        "trio_sentinel.model.settings": "Balancers Detect Expected Relay Salvage Zones",
         "trio_sentinel.model.values": "Address Origin",
         "trio_sentinel.model.views": "MasterView PeerView QuorumView ReplicaView",
         "trio_sentinel.model.servers.comparison.rules": "Difference",

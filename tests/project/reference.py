@@ -33,7 +33,7 @@ Settings are named after [the directives](configuration.md). Obvious types are o
 SECTIONS: Final = {
     "Running a sentinel": """
         open_sentinel SentinelConfig Monitor Tls BufferLimit ANY_PORT Http Peers peer_proofs Journal Notify
-        Kubernetes Detect Balancers Expected Salvage Zones
+        Kubernetes Detect Balancers Relay Expected Salvage Zones
     """,
     "Using a sentinel": "Sentinel Address MasterView ReplicaView PeerView QuorumView events notifications_of",
     "Follow a master": "follow_master FollowedMaster BlockingMaster MasterAddress",
@@ -79,7 +79,7 @@ WITH_DEFAULTS: Final = {*SECTIONS["Running a sentinel"].split(), "Plan"}
 """Classes that users construct. They only receive the others, so those defaults do not matter."""
 WITH_HEADING: Final = {"SentinelConfig", "Tls", "Sentinel", "FollowedMaster", "LocalDeployment", "Deployment"}
 """All other classes are items of a list."""
-TABLES: Final = "Http Peers Journal Notify Kubernetes Detect Balancers Expected Salvage Zones"
+TABLES: Final = "Http Peers Journal Notify Kubernetes Detect Balancers Relay Expected Salvage Zones"
 """configuration.md has the defaults and meanings of these classes' fields."""
 PLAIN_TYPES: Final = {"str", "int", "float", "bool", "StrPath", "Millis", "Epoch"}
 """Fields of these types are shown without them."""

@@ -19,6 +19,7 @@ from trio_sentinel.model.settings import (
     Balancers,
     Detect,
     Expected,
+    Relay,
     Salvage,
     Zones,
 )
@@ -181,6 +182,7 @@ class SentinelConfig:
     expected: Expected = field(factory=Expected)
     salvage: Salvage | None = None
     balancers: Balancers = field(factory=Balancers)
+    relay: Relay = field(factory=Relay)
 
 
 LONG_S: Final = {"down_after": 600, "failover_timeout": 7200}

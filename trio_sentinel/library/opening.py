@@ -152,6 +152,7 @@ def _load_code(config: SentinelConfig) -> _Loaded:
         kubernetes=config.kubernetes,
         detect=config.detect,
         balancers=config.balancers,
+        relay=config.relay,
         durable=dict(config.durable),
         salvage=config.salvage,
         zones=config.zones,

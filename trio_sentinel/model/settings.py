@@ -15,6 +15,7 @@ from trio_sentinel.model.values import Address, Millis, RunId, canonical_ip
 DEFAULT_DOWN_AFTER_MS = 30_000
 DEFAULT_FAILOVER_TIMEOUT_MS = 180_000
 MOST_CONFIRMATIONS: Final = 16
+HIGHEST_PORT: Final = 65535
 LONGEST_NOTICE_S: Final = 0.5
 CRASH_AFTER_S: Final = (0.05, 60)
 """In less time no connection is tried twice. A larger number is probably meant in milliseconds."""
@@ -197,6 +198,28 @@ class Expected(Struct, frozen=True, kw_only=True):
                 raise ValueError(f"'{name}' must be at least 1, not {value}")
 
 
+class Relay(Struct, frozen=True, kw_only=True):
+    """The table ``[relay]``: where the servers' relays listen, and how Sentinel clients find them (docs/relay.md)."""
+
+    sentinel_port: int | None = None
+    """The discovery port: a second port, which shows each master at its relay's address. It uses TLS if the sentinel
+    has a ``tls-port``. Off by default."""
+    ports: dict[str, int] = {}
+    """Maps a master's name, or ``"*"`` for all other masters, to the relay's port on each of its servers. 0 means that
+    the master has no relay."""
+
+    def __post_init__(self) -> None:
+        if self.sentinel_port is not None and not 1 <= self.sentinel_port <= HIGHEST_PORT:
+            raise ValueError(f"'sentinel_port' must be 1 to {HIGHEST_PORT}, not {self.sentinel_port}")
+        for name, port in self.ports.items():
+            if not 0 <= port <= HIGHEST_PORT:
+                raise ValueError(f"'ports.{name}' must be 1 to {HIGHEST_PORT}, or 0 for no relay, not {port}")
+
+    def port_of(self, master: str) -> int | None:
+        """The relay's port on the servers of this master; None if they have no relay."""
+        return self.ports.get(master, self.ports.get("*")) or None
+
+
 class ExtraSettings(Struct, frozen=True, kw_only=True):
     """What rules read of sentinel.toml, which has the settings that redis-sentinel would refuse. A field is a table of
     that file. All of them reach ``SentinelState.extras`` together."""
@@ -206,6 +229,7 @@ class ExtraSettings(Struct, frozen=True, kw_only=True):
     expected: Expected = Expected()
     salvage: Salvage | None = None
     zones: Zones = Zones()
+    relay: Relay = Relay()
     durable: dict[str, int] = {}
     """The table ``[durable]``: durable mode (docs/durability.md). Each key is a master's name, or ``"*"`` for all
     other masters. Its value is the number of replicas that must confirm a write, up to 16. 0 turns the mode off, and
