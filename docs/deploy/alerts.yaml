@@ -38,6 +38,26 @@ groups:
           summary: "{{ $labels.master_name }} is up, but refuses writes or connections: {{ $labels.code }}"
           description: "`trio-sentinel status {{ $labels.master_name }}` shows the next step."
 
+      - alert: MasterRelayUnusable
+        expr: min by (master_name) (trio_sentinel_relay_usable{role="master"}) == 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "Clients cannot use the relay of {{ $labels.master_name }}, and no replica has taken over"
+          description: "`trio-sentinel status {{ $labels.master_name }}` shows the next step."
+
+      - alert: DurableModeAtRisk
+        expr: >
+          max by (master_name, address, code)
+          (trio_sentinel_member_problem{code=~"relay-suspect|no-spare-replica|no-fence|not-durable"}
+          or trio_sentinel_member_problem{role="replica", code="relay-unusable"})
+          * on (master_name) group_left min by (master_name) (trio_sentinel_durable_replicas)
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.address }} of {{ $labels.master_name }} (W = {{ $value }}): {{ $labels.code }}"
+          description: "`trio-sentinel explain {{ $labels.master_name }}` shows how to fix it."
+
       - alert: WritesNotReplicated
         expr: max by (master_name) (trio_sentinel_member_problem{code="not-replicated"})
         for: 1m

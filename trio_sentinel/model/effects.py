@@ -72,6 +72,15 @@ class TryLogin(Struct, frozen=True):
     link: ServerLink
 
 
+class ProbeRelay(Struct, frozen=True):
+    """Probe the relay on this port of the server's host; answered by RelayProbed."""
+
+    audible: ClassVar[bool] = False
+
+    link: ServerLink
+    port: int
+
+
 class ReadUsers(Struct, frozen=True):
     """Send ACL LIST on a separate connection; answered by UsersHeard."""
 
@@ -390,6 +399,7 @@ Effect: TypeAlias = (
     | ProbeHost
     | CheckPermissions
     | ReadUsers
+    | ProbeRelay
     | ReadSettings
     | SetFence
     | ReadMarker

@@ -238,6 +238,18 @@ class Members(Struct, frozen=True):
     """As in the `Ledger`."""
     answering: tuple[Address, ...] = ()
     """Those of `servers` that have recently answered the sender."""
+    bad_relays: tuple[Address, ...] = ()
+    """Those of `servers` whose relays fail the sender's probes."""
+
+
+class RelayAnswer(enum.Enum):
+    """The result of one probe of a relay."""
+
+    USABLE = "it would serve clients as a master with enough replicas"
+    OTHER = "it reacts, but does not know the probe"
+    DENIED = "its server refuses its credentials or its commands"
+    SILENT = "only its kernel accepts connections"
+    UNREACHABLE = "no connection can be opened"
 
 
 class Position(NamedTuple):

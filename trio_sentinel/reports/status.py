@@ -18,12 +18,14 @@ from trio_sentinel.model.diagnosis import causes, explain, outage, zone_loss
 from trio_sentinel.model.diagnosis.causes import ON_PURPOSE, Diagnosis
 from trio_sentinel.model.diagnosis.members import ReplicaOutlook, master_named_by
 from trio_sentinel.model.diagnosis.steps import shown
-from trio_sentinel.model.observations import Observations, ServerObservation, lag_bytes
+from trio_sentinel.model.observations import Observations, ServerObservation, reported_lag_bytes
 from trio_sentinel.model.reasons.reason import Code, Reason
+from trio_sentinel.model.servers import relays
 from trio_sentinel.model.servers.comparison import replicas as comparison
 from trio_sentinel.model.servers.comparison.rules import Difference
 from trio_sentinel.model.servers.data.power_failures import is_wiped
 from trio_sentinel.model.servers.problems import problems_of
+from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import PHASE_WORDS, Master, Peer, Replica, SentinelState
 from trio_sentinel.model.values import Address, Millis, Role
 from trio_sentinel.reports.certificates import CertificateReport
@@ -32,6 +34,15 @@ from trio_sentinel.reports.standing import OrderReport, orders_of
 
 MasterState: TypeAlias = Literal["ok", "sdown", "odown", "failover"]
 InstanceState: TypeAlias = Literal["ok", "down", "disconnected"]
+
+
+class RelayReport(Struct, frozen=True, kw_only=True):
+    """The relay of one server."""
+
+    port: int
+    state: Literal["ok", "suspect", "unusable", "unknown"]
+    """``unusable`` if a quorum of the sentinels cannot use it, and ``suspect`` if fewer cannot. ``unknown`` before its
+    first probe, and while its server is not responding."""
 
 
 class ReplicaReport(Struct, frozen=True, kw_only=True):
@@ -59,6 +70,8 @@ class ReplicaReport(Struct, frozen=True, kw_only=True):
     wiped: bool = False
     """Whether it had its data only in memory, and has exited or seems to have lost power with this sentinel. False in
     a minority, which may have lost power alone."""
+    relay: RelayReport | None = None
+    """None without a relay, or without durable mode."""
 
 
 class SentinelReport(Struct, frozen=True, kw_only=True):
@@ -146,6 +159,8 @@ class MasterReport(Struct, frozen=True, kw_only=True):
     """The epoch of this sentinel's last vote for it, or the one in which it began to monitor it."""
     host_after_ms: int | None = None
     """``host_after``, if this sentinel detects dead hosts."""
+    relay: RelayReport | None = None
+    """None without a relay, or without durable mode."""
 
 
 def is_importing(master: MasterReport) -> bool:
@@ -282,12 +297,10 @@ def report_of_master(
     """The report on one master, as it is now."""
     outlook = explain.outlook(state, observations, master, now_ms)
     myself = _own_report(state, observations, master, outlook.own)
-    placed = zone_loss.placement(
-        explain.situation_at(state, observations, now_ms), master, Address.read(myself.address)
-    )
+    s = explain.situation_at(state, observations, now_ms)
+    placed = zone_loss.placement(s, master, Address.read(myself.address))
     replicas = tuple(
-        _replica(state, observations, master, replica, outlook, placed.replicas[address])
-        for address, replica in master.replicas.items()
+        _replica(s, master, one, outlook, placed.replicas[one.address]) for one in master.replicas.values()
     )
     sentinels = (
         myself,
@@ -326,6 +339,7 @@ def report_of_master(
         not_compared=outlook.not_compared,
         reaches_majority=outlook.reaches_majority,
         empty=master.ledger.is_empty,
+        relay=_relay(s, master, master.current_address),
     )
     return diagnosed(report, outlook.incident)
 
@@ -370,14 +384,19 @@ def _state(s_down: bool, reached: bool) -> InstanceState:
     return "down" if s_down else "ok" if reached else "disconnected"
 
 
+def _relay(s: Situation, master: Master, address: Address) -> RelayReport | None:
+    observed = s.observations.servers.get((master.name, address))
+    if observed is None or (relay := observed.relay) is None:
+        return None
+    if relays.reporters(s, master, address):
+        return RelayReport(port=relay.port, state="unusable" if relays.is_unusable(s, master, address) else "suspect")
+    return RelayReport(port=relay.port, state="ok" if relay.is_good and observed.command.open else "unknown")
+
+
 def _replica(
-    state: SentinelState,
-    observations: Observations,
-    master: Master,
-    replica: Replica,
-    of_master: explain.Outlook,
-    zone: str | None,
+    s: Situation, master: Master, replica: Replica, of_master: explain.Outlook, zone: str | None
 ) -> ReplicaReport:
+    state, observations = s.state, s.observations
     observed = observations.servers.get((master.name, replica.address))
     outlook: ReplicaOutlook = of_master.replicas[replica.address]
     is_linked = observed is not None and observed.master_link_up and replica.role is Role.REPLICA
@@ -388,7 +407,7 @@ def _replica(
         link="up" if is_linked and is_heard else "down",
         lag_bytes=None
         if replica.s_down
-        else lag_bytes(observations.servers.get((master.name, master.address)), observed),
+        else reported_lag_bytes(observations.servers.get((master.name, master.address)), observed),
         priority=None if observed is None or observed.info_at_ms is None else observed.priority,
         zone=zone,
         promotable=not outlook.refused,
@@ -398,6 +417,7 @@ def _replica(
         version=_version(observed),
         differences=outlook.differences,
         wiped=of_master.reaches_majority and observed is not None and is_wiped(master, observed),
+        relay=_relay(s, master, replica.address),
     )
 
 

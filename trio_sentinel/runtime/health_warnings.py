@@ -34,6 +34,8 @@ TOLD: Final = frozenset(
         Code.NO_GOOD_REPLICA,
         Code.MAXMEMORY,
         Code.MAXCLIENTS,
+        Code.RELAY_UNUSABLE,
+        Code.RELAY_SUSPECT,
         Code.LINK_DOWN,
         Code.LINK_SILENT,
         Code.CUT_OFF,

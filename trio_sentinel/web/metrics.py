@@ -82,6 +82,10 @@ FAMILIES: Final = {
     "trio_sentinel_member_problem": Family(
         "1 for each problem of a master, a replica or another sentinel", (*_NAME, "role", "address", "code")
     ),
+    "trio_sentinel_durable_replicas": Family("W: the replicas that must confirm a write, in durable mode", _NAME),
+    "trio_sentinel_relay_usable": Family(
+        "0 if a quorum cannot use a server's relay, otherwise 1; absent while unknown", (*_NAME, "role", "address")
+    ),
     "trio_sentinel_master_ping_seconds": Family("Round-trip time of the last PING", _MASTER),
     "trio_sentinel_problem": Family("1 for each problem with this sentinel itself", ("code",)),
     "trio_sentinel_certificate_expiry_timestamp_seconds": Family("When a TLS certificate in use expires", ("file",)),
@@ -213,6 +217,7 @@ def families(
     yield from _of_failovers(counters, figures, reports)
     yield _of_differences(reports)
     yield _of_members(reports)
+    yield from _of_durable_mode([one for one in reports if one.durable])
     yield from _of_losses(counters, figures)
     yield generate_latest(counters)
 
@@ -288,6 +293,18 @@ def _of_members(reports: Sequence[MasterReport]) -> bytes:
             place = f'master_name="{_escaped(report.name)}",role="{role}",address="{_escaped(address)}"'
             labels |= {f'{{{place},code="{one.code}"}}': None for one in reasons if one.code not in ON_PURPOSE}
     return _family("trio_sentinel_member_problem", [*labels])
+
+
+def _of_durable_mode(reports: Sequence[MasterReport]) -> Iterator[bytes]:
+    names = [f'master_name="{_escaped(one.name)}"' for one in reports]
+    yield _family("trio_sentinel_durable_replicas", [f"{{{one}}}" for one in names], [one.durable for one in reports])
+    usable: dict[str, int] = {}
+    for name, report in zip(names, reports, strict=True):
+        replicas = (("replica", one.address, one.relay) for one in report.replicas if one.address != report.address)
+        for role, address, relay in (("master", report.address, report.relay), *replicas):
+            if relay is not None and relay.state != "unknown":
+                usable[f'{{{name},role="{role}",address="{_escaped(address)}"}}'] = int(relay.state != "unusable")
+    yield _family("trio_sentinel_relay_usable", [*usable], [*usable.values()])
 
 
 def _of_losses(counters: Counters, names: Iterable[str]) -> Iterator[bytes]:

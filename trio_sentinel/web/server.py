@@ -309,7 +309,10 @@ class Server:
             if connection.is_over:
                 raise ConnectionAbortedError  # anycorn would ignore what is sent, and an endless answer never end
             connection.sends_since_s = time.monotonic()
-            await send(message)
+            try:
+                await send(message)
+            except ssl.SSLError as error:  # the client has closed TLS, as HAProxy does with a check that it gives up
+                raise ConnectionAbortedError from error
             connection.sends_since_s = None
 
         async def call(scope: Message, receive: Receive, send: Send, *threads: object) -> None:

@@ -21,7 +21,7 @@ from trio_sentinel.wire import resp
 CHANNEL: Final = "__trio_sentinel__:barrier"
 DRAIN_CHANNEL: Final = "__trio_sentinel__:drain"
 """Before a switchover, the leader publishes here until the relay has delivered its replies and unsubscribed."""
-RELAY_NEEDS: Final = f"+wait +spublish +ssubscribe &{CHANNEL} &{DRAIN_CHANNEL}"
+RELAY_NEEDS: Final = f"+multi +wait +spublish +ssubscribe &{CHANNEL} &{DRAIN_CHANNEL}"
 SENTINEL_NEEDS: Final = f"+spublish &{DRAIN_CHANNEL}"
 DRAIN_S: Final = 0.5
 """How long the leader waits for that."""
@@ -29,6 +29,15 @@ WAIT_MS: Final = 1000
 LONGEST_WAIT_MS: Final = 16_000
 SETTINGS: Final = tuple(fence.settings(0))
 CHECK: Final = resp.bulks(("CONFIG", "GET", *SETTINGS)) + resp.bulks(("INFO", "replication"))
+TRIAL: Final = (
+    ("MULTI",),
+    ("CONFIG", "GET", fence.REQUIRED),
+    ("INFO", "replication"),
+    ("SPUBLISH", CHANNEL, ""),
+    ("WAIT", "0", "1"),
+    ("SSUBSCRIBE", DRAIN_CHANNEL),
+)
+"""The relay's commands, only queued so that the server checks the permissions. If MULTI is denied, they do no harm."""
 
 _BEGIN: Final = b"".join(
     map(resp.bulks, [("CONFIG", "GET", fence.REQUIRED), ("INFO", "replication"), ("SPUBLISH", CHANNEL, "")])

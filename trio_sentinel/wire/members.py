@@ -26,12 +26,14 @@ class _Message(msgspec.Struct, omit_defaults=True):
     superseded: list[_Server] = []
     returning: list[_Server] = []
     answering: list[_Server] = []
+    bad_relays: list[_Server] = []
 
 
 def message(members: Members) -> bytes:
     """The payload for PUBLISH."""
     lists = (
-        [*map(str, servers)] for servers in (members.servers, members.superseded, members.returning, members.answering)
+        [*map(str, servers)]
+        for servers in (members.servers, members.superseded, members.returning, members.answering, members.bad_relays)
     )
     return _MESSAGE + msgspec.json.encode(
         _Message(members.sender, encode(members.master), members.confirmations, *lists)
@@ -48,6 +50,6 @@ def in_message(payload: bytes) -> Members | None:
         return None
     lists = (
         tuple(filter(None, map(Address.read, texts)))
-        for texts in (told.servers, told.superseded, told.returning, told.answering)
+        for texts in (told.servers, told.superseded, told.returning, told.answering, told.bad_relays)
     )
     return Members(RunId(told.sender), decode(told.master), told.confirmations, *lists)

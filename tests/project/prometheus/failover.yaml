@@ -176,3 +176,29 @@ tests:
               summary: "r:1 of m has a problem: link-silent"
               description: "`trio-sentinel explain m` shows how to fix it."
       - {alertname: MasterRefusesClients, eval_time: 6m, exp_alerts: []}
+
+  - name: no relay is usable
+    interval: 1m
+    input_series:
+      - series: 'trio_sentinel_relay_usable{master_name="m", role="master", address="h:1"}'
+        values: 1 1 0x8
+      - series: 'trio_sentinel_member_problem{master_name="m", role="replica", address="r:1", code="relay-unusable"}'
+        values: 1x8
+      - series: 'trio_sentinel_durable_replicas{master_name="m"}'
+        values: 2x8
+    alert_rule_test:
+      - {alertname: MasterRelayUnusable, eval_time: 1m, exp_alerts: []}
+      - alertname: MasterRelayUnusable
+        eval_time: 4m
+        exp_alerts:
+          - exp_labels: {severity: critical, master_name: m}
+            exp_annotations:
+              summary: Clients cannot use the relay of m, and no replica has taken over
+              description: "`trio-sentinel status m` shows the next step."
+      - alertname: DurableModeAtRisk
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: {severity: warning, master_name: m, address: "r:1", code: relay-unusable}
+            exp_annotations:
+              summary: "r:1 of m (W = 2): relay-unusable"
+              description: "`trio-sentinel explain m` shows how to fix it."

@@ -16,13 +16,14 @@ from tests.sim.test_durable import (
     with_a_tool,
     with_files,
 )
+from tests.sim.test_relays import with_a_firewall, with_relays
 from trio_sentinel.model import inputs as i
 from trio_sentinel.model.reasons.reason import Code
 from trio_sentinel.model.reasons.wording import Note
 from trio_sentinel.model.servers.data.restores import NotRestored
 from trio_sentinel.model.servers.durable import detach_address
 from trio_sentinel.model.state import SelectingReplica
-from trio_sentinel.model.values import ServerLink
+from trio_sentinel.model.values import RelayAnswer, ServerLink
 from trio_sentinel.sim.fast.server import FakeServer
 from trio_sentinel.wire.server_users import read_users
 
@@ -276,3 +277,16 @@ def the_leader_waits_for_the_fence():
     leader = until_detached(made)
     made.advance(0.5)
     return made, leader
+
+
+@situation(Code.RELAY_UNUSABLE, "master: The relay is unusable: 3 of 3 sentinels cannot connect to 192.0.2.1:9379")
+def the_relays_port_is_closed():
+    return with_relays(*[RelayAnswer.UNREACHABLE] * 3)
+
+
+@situation(
+    Code.RELAY_SUSPECT,
+    "master: The relay is suspect: 1 of 3 sentinels cannot use 192.0.2.1:9379, which is below the quorum",
+)
+def one_sentinel_cannot_use_the_relay():
+    return with_a_firewall(lambda sentinel, server: sentinel == server == 0)

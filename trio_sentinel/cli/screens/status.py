@@ -34,6 +34,7 @@ SHOWN_WHOLE: Final = 10
 LISTED: Final = 30
 """If there are more, up to this many masters with problems have one line each."""
 LOSS_SHOWN_FOR: Final = timedelta(hours=24)
+RELAY_STYLES: Final = {"ok": "", "unusable": BAD}
 STATES: Final = {
     "ok": ("ok", page.GOOD),
     "sdown": ("DOWN", BAD),
@@ -57,6 +58,8 @@ def _refusal(master: MasterReport) -> str:
         return "IMPORTING"
     if _has(master, Code.LOADING):
         return "LOADING"
+    if master.diagnosis is not None and master.diagnosis.cause.code == Code.RELAY_UNUSABLE.code:
+        return "RELAY UNUSABLE"
     is_only_full = _has(master, Code.MAXCLIENTS) and not (
         _has(master, Code.NOT_WRITABLE) or _has(master, Code.MAXMEMORY)
     )
@@ -200,22 +203,33 @@ def _master(report: ClusterReport, master: MasterReport) -> Iterator[RenderableT
     yield heading(report, master)
     yield from outlook(report, master)
     if master.durable:
-        yield Text(f"  Durable mode is on, for writes confirmed by WAIT {master.durable}.", style=QUIET)
+        relay = "" if master.relay is None else f" or by the relay on port {master.relay.port}"
+        yield Text(f"  Durable mode is on, for writes confirmed by WAIT {master.durable}{relay}.", style=QUIET)
     if _severity(report, master) != GOOD and not (master.diagnosis and master.diagnosis.minority):
         yield Text(f"  More: {_explain(report, master)}", style=QUIET)
     if master.zone_risks and master.state == "ok":
         yield Text("  Zones:", style=POOR)
         yield page.reasons(master.zone_risks)
     yield Text()
-    first = (_in_zone(master.address, master.zone), "master", "", "", "", "")
-    rows = [first, *(_replica(master, one) for one in master.replicas if one.address != master.address)]
-    yield page.table(("SERVER", "ROLE", "LINK", "BEHIND", "PRIORITY", "NEXT MASTER?"), rows, right=(3, 4))
+    yield _servers(master)
     yield from comparison(master)
     yield Text()
     yield page.table(
         ("SENTINEL", "ID", "STATE", "REPORTED MASTER"), [_sentinel(report, master, one) for one in master.sentinels]
     )
     yield from _losses([one for one in master.data_losses if is_alarming(one)])
+
+
+def _servers(master: MasterReport) -> RenderableType:
+    replicas = [one for one in master.replicas if one.address != master.address]
+    titles, relays = ["SERVER", "ROLE", "LINK", "BEHIND", "PRIORITY"], [master.relay, *(one.relay for one in replicas)]
+    first = (_in_zone(master.address, master.zone), "master", "", "", "", "")
+    rows = [first, *(_replica(master, one) for one in replicas)]
+    if any(relays):
+        titles.append("RELAY")
+        states = ("none" if one is None else one.state for one in relays)
+        rows = [(*row[:-1], say(it, RELAY_STYLES.get(it, POOR)), row[-1]) for row, it in zip(rows, states, strict=True)]
+    return page.table((*titles, "NEXT MASTER?"), rows, right=(3, 4))
 
 
 def comparison(master: MasterReport, *, hints: bool = False) -> Iterator[RenderableType]:

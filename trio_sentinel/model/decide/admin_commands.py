@@ -35,7 +35,9 @@ from trio_sentinel.model.inputs import (
     Setting,
     TimingSetAsked,
 )
+from trio_sentinel.model.peers import candidacy
 from trio_sentinel.model.reasons.refusals import Refusal
+from trio_sentinel.model.servers import relays
 from trio_sentinel.model.servers.durable.membership import may_leave
 from trio_sentinel.model.servers.selection import Purpose, ranking_for, select
 from trio_sentinel.model.settings import MasterSettings
@@ -186,14 +188,16 @@ def failover(s: Situation, asked: FailoverAsked, start: Start) -> Verdict:
         return Refusal.NO_SUCH_MASTER
     if asked.coordinated and s.server(master).failover_state is None:
         return Refusal.NO_HANDOVER
-    if master.failover is not None or _has_just_changed(s, master):
+    if master.failover is not None or _has_just_changed(s, master) or candidacy.is_led_elsewhere(s, master):
         return Refusal.IN_PROGRESS
     if s.state.current_epoch >= MAX_EPOCH:
         return Refusal.NO_MORE_EPOCHS
-    if ranking_for(s, master, Purpose.SWITCHOVER if asked.coordinated else Purpose.FORCED).best is None:
+    if (best := ranking_for(s, master, Purpose.SWITCHOVER if asked.coordinated else Purpose.FORCED).best) is None:
         return Refusal.NO_GOOD_REPLICA
     durable, works = s.confirmations(master) > 0, not master.s_down and s.server(master).command.open
     if durable and not works and select(s, master, Purpose.FORCED).address is None:
+        return Refusal.NO_GOOD_REPLICA
+    if works and relays.against_switchover(s, master, best) is not None:
         return Refusal.NO_GOOD_REPLICA
     if s.state.disk_failing:
         return Refusal.NOT_SAVED

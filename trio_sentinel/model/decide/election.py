@@ -348,7 +348,8 @@ def check_election(s: Situation, master: Master) -> Iterator[Event]:
         if any(_awaited_rivals(s, master, failover)):
             return
         if _is_outvoted(s, master, failover, votes):
-            yield _not_elected(s, master, failover, s.now_ms)
+            retry_at_ms = candidacy.after_lost_election_ms(s, master, failover, *_most_votes(s, master, failover))
+            yield _not_elected(s, master, failover, retry_at_ms)
             return
     if forced or votes >= master.votes_needed:
         yield LeaderElected(subject=subject, votes=votes, voters=master.voters, at_ms=s.now_ms)
@@ -400,7 +401,11 @@ def _not_elected(
     """A request is retried only if its votes were late, or if it met another candidate: two operators may have
     requested a switchover concurrently."""
     met_another = master.leader_epoch > failover.epoch or any(_votes_for_others(s, master, failover))
-    tries_again = failover.mode is FailoverMode.AUTOMATIC or (failover.order is not None and (met_another or timed_out))
+    tries_again = (
+        failover.mode is FailoverMode.AUTOMATIC
+        or (met_another and master.o_down)
+        or (failover.order is not None and (met_another or timed_out))
+    )
     return FailoverAborted(
         subject=s.state.subject_of_master(master),
         reason=Abort.NOT_ELECTED,

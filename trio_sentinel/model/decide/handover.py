@@ -29,6 +29,8 @@ NEAR_BYTES = 16_384
 """A replica that lacks no more than this has nearly caught up, even over a slow link."""
 FRESH_OFFSET_MS = 1000
 """The master's offset must be this recent to judge that by."""
+ANSWERED_MS = 500
+"""A paused master is asked for INFO all the time, and gets FAILOVER only this soon after a reply."""
 SHORT_PAUSE_MS = 10
 """Nothing can end the pause of a master without FAILOVER before its time. So it is this short, and repeated until the
 candidate has caught up."""
@@ -80,6 +82,8 @@ def _order_handover(
 ) -> Iterator[Event]:
     """While the writers are paused: send FAILOVER when the candidate has everything, or has had its time."""
     waited, has_all = s.now_ms - paused_at_ms >= CATCH_UP_MS, _has_caught_up(s, master, phase)
+    if master.s_down or s.now_ms - (s.server(master).info_at_ms or 0) > ANSWERED_MS:
+        return  # in a partition, FAILOVER would arrive whenever that heals, even in the middle of a real failover
     if _is_careful(failover) and has_all and (missing := comparison.missing_keys(s, master, phase.candidate)):
         yield abort(s, master, Abort.NO_GOOD_REPLICA, f"{told_of(phase.candidate, missing)}. {missing.hint}")
     elif _is_careful(failover) and waited and (why := _too_far_behind(s, master, phase.candidate)):

@@ -11,12 +11,12 @@ from collections.abc import Callable, Iterator
 from trio_sentinel.model.events import Event
 from trio_sentinel.model.inputs import SwitchoverAsked
 from trio_sentinel.model.observations import ServerObservation
-from trio_sentinel.model.peers import reach
+from trio_sentinel.model.peers import candidacy, reach
 from trio_sentinel.model.reasons.reason import Code, Reason, because, length, noted, with_drain
 from trio_sentinel.model.reasons.refusals import Refusal, Refused
 from trio_sentinel.model.reasons.wording import Note, Phrase
 from trio_sentinel.model.records.override_kinds import Drain, Known, StandingOrder
-from trio_sentinel.model.servers import zones
+from trio_sentinel.model.servers import relays, zones
 from trio_sentinel.model.servers.comparison import replicas as comparison
 from trio_sentinel.model.servers.data.ranking import (
     Ranking,
@@ -37,6 +37,8 @@ LEAVE_MS = 10_000
 LEAVE_AGAIN_MS = 5000
 """... and after one that was aborted, the next one does not begin sooner after its start."""
 LEAVE_LOOK_MS = 200
+RELAY_TURN_MS = 1200
+"""Sentinels notice that a relay fails up to a second apart."""
 UPTIME_MARGIN_MS = 2000
 """INFO has the uptime in whole seconds."""
 TWICE_MS = 2000
@@ -61,6 +63,14 @@ def begin(
     return tuple(start(s, master, FailoverMode.COORDINATED, order))
 
 
+def check(s: Situation, master: Master, start: Start) -> Iterator[Event]:
+    """Start the first of the switchovers that a sentinel decides on itself."""
+    for rule in (evacuate, leave_unusable_relay, honour_priority) if master.failover is None else ():
+        if events := tuple(rule(s, master, start)):
+            yield from events
+            return
+
+
 def evacuate(s: Situation, master: Master, start: Start) -> Iterator[Event]:
     """Hand over a master whose machine is about to stop."""
     drained = drain_of(s, master.address)
@@ -77,6 +87,37 @@ def evacuate(s: Situation, master: Master, start: Start) -> Iterator[Event]:
             drained=drained.order.what.machine,
         )
         yield from start(s, master, FailoverMode.COORDINATED, order)
+
+
+def leave_unusable_relay(s: Situation, master: Master, start: Start) -> Iterator[Event]:
+    """Hand over a master whose relay has been unusable for `down-after-milliseconds`. The server works, so nothing is
+    lost. The sentinels that find it so take turns, because the first may be unable to lead."""
+    relay = s.server(master).relay
+    if relay is None or not relay.is_failing or (to := relay_successor(s, master)) is None:
+        return
+    its, attempted_at_ms = s.server(master, to).relay, s.observations.masters[master.name].attempted_at_ms
+    assert its is not None
+    ready_at_ms = max(
+        relay.since_ms + master.settings.down_after_ms,
+        its.since_ms + relays.FAILING_MS,  # all relays may be recovering, or the peers have yet to judge this one
+        (master.changing_since_ms or 0) + TWICE_MS,
+        (attempted_at_ms or 0) + LEAVE_AGAIN_MS,
+    )
+    turn = sorted(relays.reporters(s, master, master.address)).index(s.state.my_id)
+    if s.now_ms >= ready_at_ms + turn * RELAY_TURN_MS and not candidacy.is_led_elsewhere(s, master):
+        origin = Origin(name=f"the sentinel {s.state.my_id[:8]}", reason="the master's relay is unusable")
+        order = Switchover(to=to, until_ms=s.now_ms + s.limit_ms(master, LEAVE_MS), origin=origin)
+        yield from start(s, master, FailoverMode.COORDINATED, order)
+
+
+def relay_successor(s: Situation, master: Master) -> Address | None:
+    """The best replica with a usable relay, if the master's is unusable and a switchover could begin."""
+    if not relays.is_unusable(s, master, master.address) or pause_of(s, master) is not None:
+        return None
+    ranking = ranking_for(s, master, Purpose.SWITCHOVER)
+    usable = (one for one in (ranking.best, *ranking.behind) if one is not None and relays.is_usable(s, master, one))
+    linked = (one for one in usable if s.server(master, one).master_link_up)
+    return next((one for one in linked if next(switchover_blockers(s, master, one), None) is None), None)
 
 
 def honour_priority(s: Situation, master: Master, start: Start) -> Iterator[Event]:
@@ -132,7 +173,8 @@ def _has_restarted(observed: ServerObservation, drain: Known) -> bool:
 
 def due(s: Situation, master: Master) -> Iterator[Millis]:
     """When to look again whether a master can leave its machine, or a machine is back."""
-    if master.failover is None and _preferred(s, master) is not None:
+    relay = s.server(master).relay
+    if master.failover is None and (_preferred(s, master) is not None or (relay is not None and relay.is_failing)):
         yield s.now_ms + LEAVE_LOOK_MS
     if s.state.standing and master.failover is None:
         if any(drain_of(s, address) is not None for address in (master.address, *master.replicas)):
@@ -184,7 +226,7 @@ def switchover_blockers(s: Situation, master: Master, to: Address | None, *, for
         s, master, to, ranking_for(s, master, Purpose.SWITCHOVER, to=to and replica_at(s, master, to))
     )
     if not force and master.failover is None and (new := target(s, master, to)) is not None:
-        for risk in comparison.risks(s, master, new):
+        for risk in filter(None, (*comparison.risks(s, master, new), relays.against_switchover(s, master, new))):
             yield because(Code.UNSAFE_REPLICA, address=new, why=risk.text, remedy=risk.hint, master=master.name)
     up = 1 + len(reach.reachable(s, master))
     if up < master.votes_needed:

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 
 from trio_sentinel.model.diagnosis.steps import shown
 from trio_sentinel.model.reasons.reason import Code, Reason, because, length, listed
-from trio_sentinel.model.servers import identity
+from trio_sentinel.model.servers import identity, relays
 from trio_sentinel.model.servers.comparison.replicas import profile_of
 from trio_sentinel.model.servers.data import file_starts
 from trio_sentinel.model.servers.durable import choice, fence, membership, originals
@@ -33,6 +33,8 @@ def problems(s: Situation, master: Master) -> Iterator[Reason]:
             yield because(Code.NOT_WRITABLE, needed=replicas, count=count)
         elif count == replicas:
             yield because(Code.NO_SPARE_REPLICA, needed=replicas)
+    if not master.s_down and (relay := relays.problem(s, master, master.current_address)) is not None:
+        yield relay
     yield from _of_fence(s, master)
     if error := at_master.durability.marker_error:
         user = master.settings.auth_user or "default"

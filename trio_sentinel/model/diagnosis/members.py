@@ -21,6 +21,7 @@ from trio_sentinel.model.reasons.reason import (
     with_error,
 )
 from trio_sentinel.model.reasons.wording import Note
+from trio_sentinel.model.servers import relays
 from trio_sentinel.model.servers.comparison import replicas as comparison
 from trio_sentinel.model.servers.comparison.rules import Difference
 from trio_sentinel.model.servers.data import positions
@@ -105,6 +106,7 @@ def of_replica(s: Situation, master: Master, replica: Replica, ranking: Ranking,
         *_of_place(s, master, address, Code.REPLICA_ON_LOOPBACK),
         *(_with_cause(s, master, one, differences) for one in _of_replication(s, master, replica)),
         *_of_data(s, master, replica),
+        *filter(None, [None if replica.s_down else relays.problem(s, master, address)]),
     )
     refused = ranking.refused.get(address)
     if refused is not None:

@@ -12,7 +12,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from trio_sentinel.model.decide import liveness, rescue
+from trio_sentinel.model.decide import liveness, rescue, switchover
 from trio_sentinel.model.diagnosis import replication, slow_servers, steps
 from trio_sentinel.model.diagnosis.causes import TEMPORARY, Diagnosis, codes, diagnosis, from_hint
 from trio_sentinel.model.diagnosis.steps import NextStep, bring_back, joined, shown, step
@@ -130,6 +130,10 @@ def _while_up(s: Situation, master: Master, blockers: Reasons, problems: Reasons
         fallback = step(Step.RUN_UNCONFIRMED) if s.confirmations(master) else fallback
         found = _get_replicas(s, master)
         yield diagnosis(cause, found, fallback if found.needs_operator else None)
+    if cause := problems.get(Code.RELAY_UNUSABLE.code):
+        if (to := switchover.relay_successor(s, master)) is not None:
+            yield diagnosis(cause, step(Step.REPAIR_RELAY, remedy=cause.hint, address=shown(s.state, to)))
+        yield from_hint(cause)
 
 
 def _of_successor(s: Situation, master: Master) -> Diagnosis | None:
@@ -139,11 +143,15 @@ def _of_successor(s: Situation, master: Master) -> Diagnosis | None:
     if known.good_replicas >= needed or not others:
         return None
     cause = because(Code.NOT_WRITABLE, needed=needed, count=known.good_replicas)
+    if (host := master.current_address.host) in s.observations.unresolvable:
+        return replace(diagnosis(cause, step(Step.FIX_DNS, hosts=host)), outage=True)
     return replace(diagnosis(cause, step(Step.WAIT_FOR_REPLICA, servers=_listed(s, others))), outage=True)
 
 
 def _get_replicas(s: Situation, master: Master) -> NextStep:
     """What gives a master the replicas that ``min-replicas-to-write`` requires."""
+    if master.address.host in s.observations.unresolvable:  # a replica even hangs while it looks that name up
+        return step(Step.FIX_DNS, hosts=master.address.host)
     answering = [one for one in choice.reachable(s, master) if one != master.address]
     unheard = [one for one in answering if replication.unheard(s, master, master.replicas[one])]
     lacking = [one for one in answering if one not in unheard]

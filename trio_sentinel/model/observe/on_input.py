@@ -33,6 +33,7 @@ from trio_sentinel.model.observe.probes import (
     overrides,
     ping,
     questions,
+    relays,
     users,
 )
 from trio_sentinel.model.peers import trust
@@ -223,6 +224,7 @@ PERCEIVE: dict[type[i.Input], Callable[[Situation, Any], tuple[str, ...] | None]
     i.AccessDenied: links.access_denied,
     i.LoginTried: links.login_tried,
     i.OrdersTried: links.orders_tried,
+    i.RelayProbed: relays.answered,
     i.UsersHeard: users.answered,
     i.SettingHeard: fence.answered,
     i.MarkerHeard: markers.heard,

@@ -42,6 +42,7 @@ from trio_sentinel.model.observe.probes import (
     overrides,
     ping,
     questions,
+    relays,
     stranded_clients,
 )
 from trio_sentinel.model.situation import Situation
@@ -190,7 +191,7 @@ def _run_server_timer(s: Situation, observed: ServerObservation, effects: list[E
         if is_durable:
             fence.keep_closed(s, master, observed, effects)
             fence.drop_writers(s, master, observed, effects)
-            poll_ms = min(poll_ms, markers.read(s, master, observed, effects))
+            poll_ms = min(poll_ms, markers.read(s, master, observed, effects), relays.probe(s, observed, effects))
         if is_durable or s.state.extras.lifts_fence(master.name):
             poll_ms = min(poll_ms, fence.ask(s, observed, effects))
         if observed.file_start is not None or observed.run_id_changed_at_ms is not None:

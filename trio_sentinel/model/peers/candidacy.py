@@ -156,10 +156,19 @@ def next_attempt_at_ms(s: Situation, master: Master) -> Millis:
     if attempt_at_ms is None:
         return 0
     wait_ms = 0 if could_succeed(s, master) else 2 * master.settings.failover_timeout_ms
-    if master.voted_for not in (None, s.state.my_id):
-        patience_ms = _patience_ms(s, master, master.voted_for, attempt_at_ms)
-        wait_ms = max(wait_ms, patience_ms + _after(s, master, master.voted_for) * STAND_STEP_MS)
+    if (leader := _other_leader(s, master)) is not None:
+        patience_ms = _patience_ms(s, master, leader, attempt_at_ms)
+        wait_ms = max(wait_ms, patience_ms + _after(s, master, leader) * STAND_STEP_MS)
     return attempt_at_ms + wait_ms
+
+
+def _other_leader(s: Situation, master: Master) -> RunId | None:
+    """The peer that has this sentinel's last vote, or is known to have won that election without it."""
+    if master.voted_for != s.state.my_id:
+        return master.voted_for
+    opinions = s.observations.masters[master.name].opinions.values()
+    votes = [one.voted_for for one in opinions if one.vote_epoch == master.leader_epoch > master.config_epoch]
+    return next((one for one in master.peers if votes.count(one) >= master.votes_needed), None)
 
 
 def _patience_ms(s: Situation, master: Master, leader: RunId, voted_at_ms: Millis) -> Millis:
@@ -168,6 +177,17 @@ def _patience_ms(s: Situation, master: Master, leader: RunId, voted_at_ms: Milli
     asked_at_ms = s.opinion(master, leader).asked_for_vote_at_ms if leader in master.peers else 0
     at_work_ms = asked_at_ms + s.limit_ms(master, GONE_MS) - voted_at_ms
     return max(patience_ms, min(at_work_ms, s.election_ms(master) + role_changes.longest_ms(s, master)))
+
+
+def is_led_elsewhere(s: Situation, master: Master) -> bool:
+    """Whether the leader of the last election is a peer that is at work, and could succeed. A second one would undo
+    its steps, and promote again."""
+    leader = _other_leader(s, master)
+    if leader is None or leader not in master.peers or master.leader_epoch <= master.config_epoch:
+        return False
+    asked_at_ms = max(master.attempt_at_ms or 0, s.opinion(master, leader).asked_for_vote_at_ms)
+    is_at_work = s.now_ms < min(asked_at_ms + s.limit_ms(master, GONE_MS), next_attempt_at_ms(s, master))
+    return is_at_work and silence.answers(s, leader) and could_succeed(s, master)
 
 
 def least_patience_ms(s: Situation, master: Master) -> Millis:

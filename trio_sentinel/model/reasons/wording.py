@@ -478,6 +478,20 @@ class Code(enum.Enum):
     UNSETTLED = ("unsettled",
         "The master has restarted, or a failover has left servers detached",
         "An election compares all servers and chooses the master. No action is needed")
+    RELAY_UNUSABLE = ("relay-unusable",
+        "The relay is unusable: {count} of {voters} sentinels cannot connect to {relay}",
+        "Open port {port} of {host} to the sentinels and the applications, and check that serve runs its relay there")
+    RELAY_SILENT = ("relay-unusable/silent",
+        "The relay is unusable: {relay} accepts connections, but serve does not answer",
+        "Restart serve on {host}, and check that it has enough CPU and memory")
+    RELAY_DENIED = ("relay-unusable/denied",
+        "The relay is unusable: the server refuses the credentials or the commands of {relay}",
+        "The log of serve on {host} has the error, and docs/relay.md lists the required permissions")
+    RELAY_CHOICE = ("relay-unusable/rank",
+        "More sentinels can use the relay of the chosen one", "Fix the problem that is listed for it")
+    RELAY_SUSPECT = ("relay-suspect",
+        "The relay is suspect: {count} of {voters} sentinels cannot use {relay}, which is below the quorum",
+        "Check the log of serve on {host}, and that every sentinel can connect to its port {port}")
     NOT_WRITABLE = ("not-writable",
         "The master refuses writes: it has {count} of the {needed} replicas that durable mode requires",
         "Start or reconnect a replica")
@@ -932,6 +946,7 @@ class Step(enum.Enum):
     # ---- Waiting
     WAIT = ("No action is needed: the sentinels are choosing the master",)
     WAIT_FOR_DOWN = ("No action is needed: the sentinels begin to choose a master in {left}",)
+    REPAIR_RELAY = ("{remedy}. If it stays unusable, the sentinels switch over to {address}",)
     WAIT_FOR_LOAD = ("Wait until the master has loaded its data",)
     WAIT_FOR_SERVER = ("Wait for {servers} to load the data and answer",)
     WAIT_FOR_REPLICA = ("Wait for {servers} to synchronise with the master",)

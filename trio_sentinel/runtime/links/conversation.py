@@ -118,6 +118,11 @@ class Conversation:
         """The IP of our end; empty until the connection is open."""
         return "" if self._inbox.transport is None else self._inbox.transport.local_host
 
+    @property
+    def has_connected(self) -> bool:
+        """Whether the connection is or was open."""
+        return self._inbox.transport is not None
+
     def accept(self, limits: Limits) -> None:
         """Read replies with other limits than those of a link. Call it before the first command is sent."""
         self._reader = ReplyReader(limits=limits)

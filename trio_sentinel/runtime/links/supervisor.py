@@ -1,7 +1,7 @@
 """One supervisor per master: the task that owns all work for that master until it is removed. It has three kinds of
 child scope:
 
-    probing     the links to the master and its replicas; permission checks; user lists; salvages
+    probing     the links to the master and its replicas; permission checks; user lists; relay probes; salvages
     gossip      the links to the other sentinels, shared between masters; introductions
     failover    one per attempt, cancelled when the attempt ends: handovers, draining a relay, and logging
 
@@ -19,7 +19,15 @@ import trio
 from attrs import Factory, define, field
 
 from trio_sentinel.interfaces import Log, Model
-from trio_sentinel.model.effects import CheckPermissions, Introduce, PauseWriters, PollInfo, ReadUsers, Repoint
+from trio_sentinel.model.effects import (
+    CheckPermissions,
+    Introduce,
+    PauseWriters,
+    PollInfo,
+    ProbeRelay,
+    ReadUsers,
+    Repoint,
+)
 from trio_sentinel.model.events import Event, MasterRemoved
 from trio_sentinel.model.state import PHASE_WORDS, Failover
 from trio_sentinel.model.values import Epoch, Level, Millis
@@ -28,6 +36,7 @@ from trio_sentinel.runtime.links.manager import LinkManager
 from trio_sentinel.runtime.links.peers import Prover, introduce
 from trio_sentinel.runtime.links.permission_check import check_permissions
 from trio_sentinel.runtime.links.relay_drain import drain_relay
+from trio_sentinel.runtime.links.relay_probe import probe_relay
 from trio_sentinel.runtime.links.salvage import SalvageStore, Salvaging
 from trio_sentinel.runtime.links.scope import Scope
 from trio_sentinel.runtime.links.user_list import list_users
@@ -38,7 +47,7 @@ MAX_INTRODUCTIONS: Final = 64
 """At most this many introductions are in flight, for all masters together. The model repeats those that are dropped."""
 SALVAGE_THREADS: Final = 4
 
-ConversationEffect: TypeAlias = CheckPermissions | ReadUsers | Introduce | PauseWriters | Repoint
+ConversationEffect: TypeAlias = CheckPermissions | ReadUsers | ProbeRelay | Introduce | PauseWriters | Repoint
 
 
 @define(eq=False, repr=False)
@@ -128,6 +137,9 @@ class Supervisors:
                 task = f"user list of {link.address}"
                 if not supervisor.probing.is_running(task):
                     supervisor.probing.start(task, list_users, self._model, link, self._links.connect(link))
+            case ProbeRelay(link, port):
+                relay = self._links.connect_plainly(link.address._replace(port=port))
+                supervisor.probing.start(f"relay probe of {link.address}", probe_relay, self._model, link, relay)
             case Introduce():
                 supervisor.gossip.start(f"introduction to {effect.address}", self._introduce, effect)
             case PauseWriters(link, drains_relay=True):

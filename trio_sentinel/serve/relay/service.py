@@ -18,9 +18,11 @@ from trio_sentinel.runtime.sockets.reactor import Reactor
 from trio_sentinel.serve.relay.barriers import NOT_MASTER, TOO_FEW
 from trio_sentinel.serve.relay.metrics import Counters
 from trio_sentinel.serve.relay.replacement import Replacement
+from trio_sentinel.serve.relay.self_test import why_denied
 from trio_sentinel.serve.relay.term import Term
 from trio_sentinel.serve.relay.tunnels import Tunnels
 from trio_sentinel.serve.supervisor import Plan
+from trio_sentinel.wire import relay_probe
 from trio_sentinel.wire.conf.directives import DEFAULT_BIND, Directives
 
 MAX_CLIENTS: Final = 10_000
@@ -29,6 +31,7 @@ PATIENCE_S: Final = 2.0
 """How long a new client waits for a master that has too few replicas, as just after a promotion."""
 AGAIN_S: Final = 0.05
 REREAD_S: Final = 1.0
+TEST_S: Final = 2.0
 
 
 class Relay:
@@ -44,9 +47,11 @@ class Relay:
         self._server, self._access, self._log = conf.here, plan.servers, log
         self._replacement = Replacement(plan.settings.name, conf, plan.settings.sentinels, plan.sentinels)
         self._reactor = Reactor(poller=EagerPoller())
-        self._tunnels = Tunnels(self._reactor, conf.here.port, self.counters)
+        self._tunnels = Tunnels(self._reactor, conf.here.port, self.counters, self._answer_probe)
         self._reread, self._is_rereading = reread, False
-        self._logged = ""
+        self._logged = self._denial = ""
+        self._term: Term | None = None
+        self._probed = trio.Event()
         for sock in listeners.plain:
             self._reactor.listen(sock, self._tunnels.accept, on_trouble=self._cannot_accept)
 
@@ -54,11 +59,13 @@ class Relay:
         """Serve until cancelled."""
         async with trio.open_nursery() as nursery:
             await nursery.start(self._reactor.run)
+            nursery.start_soon(self._test_while_probed)
             while True:
                 while not self._tunnels.waiting:
                     await self._tunnels.arrived.park()
                 began_s = trio.current_time()
                 term = Term(self._reactor, self._tunnels, self._server, self._access, self._replacement, self._warn)
+                self._term = term
                 await term.run()
                 if term.has_served:
                     self._logged = ""
@@ -71,6 +78,22 @@ class Relay:
                 # A client that came during the attempt may know of a promotion, so it gets another one.
                 self._refuse(trio.current_time() - PATIENCE_S if term.why == TOO_FEW else began_s, term.why)
                 await trio.sleep(AGAIN_S)
+
+    def _answer_probe(self) -> bytes:
+        """A relay that waits for its server or for replicas is usable: another master would not help."""
+        self._probed.set()
+        return relay_probe.DENIED if self._denial or (self._term and self._term.denial) else relay_probe.USABLE
+
+    async def _test_while_probed(self) -> None:
+        while True:
+            await self._probed.wait()
+            denial = await why_denied(self._server, self._access, is_logged_in=self._tunnels.is_admitting)
+            if denial and denial != self._denial:
+                self._log(Level.WARNING, f"The relay is unusable: the server refuses its masteruser: {denial}")
+            self._denial, self._probed = denial, trio.Event()
+            if denial:
+                await self._renew_access()
+            await trio.sleep(TEST_S)
 
     async def _renew_access(self) -> None:
         """A password or a certificate may have been rotated. The next term does not wait for the disk."""

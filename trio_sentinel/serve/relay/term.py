@@ -68,6 +68,12 @@ class Term:
                     if self._barriers is not None:
                         self._check(self._barriers)
 
+    @property
+    def denial(self) -> str:
+        """The error with which the server refuses its barriers, if an operator has to act."""
+        error = "" if self._barriers is None or self.why else self._barriers.error
+        return error if barrier.is_denial(error) else ""
+
     def _end(self, why: str) -> None:
         if not self.why:
             self.why, self.has_served = why, self._tunnels.is_admitting

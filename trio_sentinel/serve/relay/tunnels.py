@@ -1,6 +1,7 @@
 """The relay's data path: each client has a tunnel to the server, which holds replies until a barrier is confirmed.
 
-1. Bytes are never parsed, so TLS, scripts, transactions and blocking commands pass through.
+1. Bytes are never parsed, so TLS, scripts, transactions and blocking commands pass through. The relay answers only
+   the sentinels' probe itself, so a connection counts as a client once it has begun with anything else.
 2. A reply is released only by a barrier that was sent after it arrived. All tunnels share one barrier at a time.
 3. Requests are read even while replies are backed up, because a client may send a whole pipeline before it reads. The
    replies then wait in the server, under its own output buffer limits.
@@ -22,11 +23,13 @@ from trio_sentinel.runtime.sockets.dialing import Dialing
 from trio_sentinel.runtime.sockets.reactor import Reactor
 from trio_sentinel.runtime.sockets.transport import CHUNK, HIGH_WATER, SocketTransport
 from trio_sentinel.serve.relay.metrics import Counters
+from trio_sentinel.wire import relay_probe
 
 TUNNEL_BYTES: Final = HIGH_WATER - CHUNK
 """A tunnel stops reading replies at this size. With more, its client's transport would stop reading requests."""
 TOTAL_BYTES: Final = 64 * 1024 * 1024
 """Above this many in all tunnels, each reads only one chunk at a time."""
+FIRST_BYTES_S: Final = 1.0
 SWEEP_S: Final = 1.0
 """How often clients are looked for that have given up a request which is held back."""
 
@@ -56,10 +59,17 @@ class Tunnel:
     _held: int = 0
     """... and how many of them await a barrier."""
     _is_server_gone: bool = False
+    _may_be_probe: bool = True
 
     def start(self) -> Handler:
         """The handler of the client's connection."""
         return _Callbacks(self._forward, self._client_ended, self._flow, self.close)
+
+    def count_as_client(self) -> None:
+        """It is no probe. One that stays silent is connected too, so that the server's limits apply to it."""
+        if self._may_be_probe:
+            self._may_be_probe = False
+            self._all.add(self)
 
     def connect(self, reactor: Reactor, port: int) -> None:
         """Open the connection to the server."""
@@ -74,13 +84,17 @@ class Tunnel:
     # ------------------------------------------------------------ requests
 
     def _forward(self, data: bytes) -> None:
-        if self._server is None or self._all.holds_requests:
+        if self._server is not None and not self._all.holds_requests:
+            self._server.send(data)
+            if self._server.unsent:
+                self._client.pause()
+        elif self._may_be_probe and data == relay_probe.REQUEST:
+            self._client.send(self._all.answer_probe())
+            self.close()
+        else:
             self._request += data
             self._client.pause()
-            return
-        self._server.send(data)
-        if self._server.unsent:
-            self._client.pause()
+            self.count_as_client()
 
     def resume(self) -> None:
         """Forward requests again, if that is possible."""
@@ -147,7 +161,7 @@ class Tunnel:
             self._dialing.close()
         if self._server is not None:
             self._server.close(flush=False)
-        self._server, self._size = None, 0
+        self._server, self._size, self._may_be_probe = None, 0, False
 
 
 @define(eq=False)
@@ -157,6 +171,7 @@ class Tunnels:
     _reactor: Reactor
     _server_port: int
     counters: Counters
+    answer_probe: Callable[[], bytes]
     holds_requests: bool = False
     """Whether requests are held back: for a switchover, or while barriers are late."""
     _is_draining: bool = False
@@ -178,19 +193,23 @@ class Tunnels:
     _idle: trio.lowlevel.ParkingLot = Factory(trio.lowlevel.ParkingLot)
 
     def accept(self, client: Transport) -> Handler:
-        """The handler of a new client."""
+        """The handler of a new connection."""
         assert isinstance(client, SocketTransport)
         tunnel = Tunnel(self, client)
+        if is_loopback(client.local_host) and not is_loopback(client.remote_host):
+            tunnel.close()  # forwarded by NAT. The server would take it for a local client
+        self._reactor.call_later(tunnel.count_as_client, FIRST_BYTES_S)
+        return tunnel.start()
+
+    def add(self, tunnel: Tunnel) -> None:
+        """Connect a client to the server, or let it wait."""
         self.counters.connections += 1
         self.counters.clients += 1
         self.waiting[tunnel] = None
-        if is_loopback(client.local_host) and not is_loopback(client.remote_host):
-            tunnel.close()  # forwarded by NAT. The server would take it for a local client
-        elif self._is_admitting and not self.holds_requests:
+        if self._is_admitting and not self.holds_requests:
             self._admit(tunnel)
         else:
             self.arrived.unpark_all()
-        return tunnel.start()
 
     def _admit(self, tunnel: Tunnel) -> None:
         del self.waiting[tunnel]

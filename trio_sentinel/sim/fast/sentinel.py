@@ -14,10 +14,22 @@ from trio_sentinel.model import inputs as i
 from trio_sentinel.model.engine import NOTHING, Engine, Outcome
 from trio_sentinel.model.events import MasterSwitched
 from trio_sentinel.model.servers.data.power_failures import RECHECK_PERIODS
+from trio_sentinel.model.servers.relays import FAILING_MS
 from trio_sentinel.model.settings import PeerRules
 from trio_sentinel.model.snapshot import Snapshot
 from trio_sentinel.model.state import Master, SendingPromotion
-from trio_sentinel.model.values import Address, Channel, Epoch, Hello, LinkId, PeerLink, Proof, RunId, ServerLink
+from trio_sentinel.model.values import (
+    Address,
+    Channel,
+    Epoch,
+    Hello,
+    LinkId,
+    PeerLink,
+    Proof,
+    RelayAnswer,
+    RunId,
+    ServerLink,
+)
 from trio_sentinel.sim.fast.crash_points import PlannedCrash
 from trio_sentinel.sim.fast.hardware import INSTANT, REPLACE_FSYNCS, Hardware
 from trio_sentinel.sim.fast.name_service import DEADLINE_MS
@@ -585,6 +597,15 @@ class SimSentinel:
                 0, self.hear, connection, i.HostProbed(effect.link, self.network.is_host_silent(connection))
             )
 
+    def _probe_relay(self, effect: fx.ProbeRelay) -> None:
+        server, connection = self.cluster.servers.get(effect.link.address), self.commands.get(effect.link)
+        answer = RelayAnswer.UNREACHABLE
+        if server is not None and server.up and self.network.connects(self.address.host, server.address.host):
+            answer = server.relay_faults.get(self.address.host, RelayAnswer.USABLE)
+        if connection is not None:
+            delay_ms = FAILING_MS if answer in (RelayAnswer.SILENT, RelayAnswer.UNREACHABLE) else 0
+            self.world.after(delay_ms, self.hear, connection, i.RelayProbed(effect.link, answer))
+
     def _try_orders(self, effect: fx.CheckPermissions) -> None:
         """Most servers refuse nothing, so that nothing is learnt."""
         server, observed = self.network.processes.get(effect.link.address), self.engine.observations.of(effect.link)
@@ -738,6 +759,7 @@ EFFECT_HANDLERS: dict[type[fx.Effect], Callable[[SimSentinel, Any], None]] = {  
     fx.PollInfo: SimSentinel._send,
     fx.TryLogin: SimSentinel._ignore,
     fx.ReadUsers: SimSentinel._ignore,
+    fx.ProbeRelay: SimSentinel._probe_relay,
     fx.ProbeHost: SimSentinel._probe_host,
     fx.CheckPermissions: SimSentinel._try_orders,
     fx.ReadSettings: SimSentinel._send,

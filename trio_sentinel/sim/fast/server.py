@@ -20,6 +20,7 @@ from trio_sentinel.model.values import (
     InfoReading,
     MarkerReading,
     Proof,
+    RelayAnswer,
     ServerLink,
 )
 from trio_sentinel.sim.fast import limits
@@ -72,6 +73,8 @@ class FakeServer(Node):
     """``min-replicas-to-write``: with fewer connected replicas no write is accepted."""
     max_lag_s: int = 10
     """``min-replicas-max-lag``"""
+    relay_faults: dict[str, RelayAnswer] = Factory(dict)
+    """What these hosts get from its relay, if the sentinels know of one. For all others it is usable."""
     template: str = "{title}"
     """``proc-title-template``, without the note of ``serve``."""
     started_clean: bool = False

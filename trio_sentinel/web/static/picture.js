@@ -54,8 +54,8 @@ const Box = ({ tone, title, tag, children }) =>
     ${children}
   </li>`;
 
-function Facts({ of: { version, zone } }) {
-  const facts = [version, zone && `zone ${zone}`].filter(Boolean);
+function Facts({ of: { version, zone, relay } }) {
+  const facts = [version, zone && `zone ${zone}`, relay && `relay on port ${relay.port}: ${relay.state}`].filter(Boolean);
   return facts.length > 0 && html`<p>${facts.join(", ")}</p>`;
 }
 
@@ -66,6 +66,7 @@ function roleOf({ state, address, replicas, diagnosis }) {
   // In the last phases of a failover the address is that of the promoted replica already.
   if (state === "failover" && replicas.every((each) => each.address !== address)) return ["calm", "being replaced"];
   if (!diagnosis?.outage) return ["calm", "current master"];
+  if (diagnosis.cause.code === "relay-unusable") return ["bad", "relay unusable"];
   return ["bad", diagnosis.cause.code === "maxclients" ? "refuses connections" : "refuses writes"];
 }
 
@@ -75,6 +76,7 @@ function Master({ master }) {
   return html`<${Box} tone=${tone} title=${master.address}>
     <p>${tone === "bad" && html`<${Icon} name="cross" />`}${role}</p>
     <p>${opinions > 0 && `marked down by ${opinions} of ${master.sentinels.length}, `}quorum ${master.quorum}</p>
+    ${master.durable > 0 && html`<p>durable mode, W = ${master.durable}</p>`}
     <${Facts} of=${master} />
   <//>`;
 }

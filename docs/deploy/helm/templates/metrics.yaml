@@ -67,6 +67,20 @@ spec:
           annotations:
             summary: "The master of {{ $release }} is up, but refuses writes or connections: {{ `{{ $labels.code }}` }}"
             description: "Run: {{ $run }} status"
+        - alert: MasterRelayUnusable
+          expr: min by (namespace, service) (trio_sentinel_relay_usable{{ trimSuffix "}" $of }}, role="master"}) == 0
+          for: 1m
+          labels: {severity: critical}
+          annotations:
+            summary: Clients cannot use the relay of {{ $release }}, and no replica has taken over
+            description: "Run: {{ $run }} status"
+        - alert: DurableModeAtRisk
+          expr: max by (namespace, service, address, code) (trio_sentinel_member_problem{{ trimSuffix "}" $of }}, code=~"relay-unusable|relay-suspect|no-spare-replica|no-fence|not-durable"})
+          for: 5m
+          labels: {severity: warning}
+          annotations:
+            summary: "{{ `{{ $labels.address }}` }} of {{ $release }} has a problem: {{ `{{ $labels.code }}` }}"
+            description: "Run: {{ $run }} status"
         - alert: WritesNotReplicated
           expr: max by (namespace, service) (trio_sentinel_member_problem{{ trimSuffix "}" $of }}, code="not-replicated"})
           for: 1m

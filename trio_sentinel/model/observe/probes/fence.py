@@ -7,7 +7,7 @@ from typing import Final
 
 from trio_sentinel.model import inputs as i
 from trio_sentinel.model import views
-from trio_sentinel.model.effects import DropClients, DropReplicas, Effect, ReadSettings
+from trio_sentinel.model.effects import DropClients, DropReplicas, Effect, ReadSettings, ResolveName
 from trio_sentinel.model.majorities import is_majority
 from trio_sentinel.model.observations import NEVER_MS, ServerObservation, Stall
 from trio_sentinel.model.observe.support import support_of
@@ -19,7 +19,7 @@ from trio_sentinel.model.servers.durable import fence, originals
 from trio_sentinel.model.servers.overrides import pause_of
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master
-from trio_sentinel.model.values import LINK_STATE, Millis
+from trio_sentinel.model.values import LINK_STATE, Millis, is_ip
 
 NAMES: Final = tuple(fence.settings(0))
 SLOTS_MS: Final = 3000
@@ -36,6 +36,12 @@ def ask(s: Situation, observed: ServerObservation, effects: list[Effect]) -> Mil
     if asked_at_ms is None or s.now_ms >= asked_at_ms + s.state.timing.info_period_ms:
         known.settings_asked_at_ms = asked_at_ms = s.now_ms
         effects.append(ReadSettings(observed.link, NAMES))
+        if (
+            known.as_master
+            and not is_ip(host := observed.address.host)
+            and known.good_replicas < s.state.extras.confirmations(observed.master)
+        ):
+            effects.append(ResolveName(host))  # the replicas need that name, and this sentinel's connection does not
     return asked_at_ms + s.state.timing.info_period_ms
 
 

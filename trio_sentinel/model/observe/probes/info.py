@@ -17,6 +17,7 @@ from trio_sentinel.model.observations import (
     NEVER_MS,
     NEVER_SYNCED_MS,
     ServerObservation,
+    lag_bytes,
 )
 from trio_sentinel.model.observe import links, names, pace
 from trio_sentinel.model.observe.history import (
@@ -63,6 +64,7 @@ ORDERS_PERIOD_MS = 600_000
 """How often we check that a server would let us promote it. While it refuses, we check with each INFO."""
 CATCHING_UP_INFO_MS = 500
 """INFO period of a master whose switchover waits for the replica to reach its offset."""
+NOTABLE_LAG_BYTES = 65_536
 INFO_BYTES_PER_MS = 4096
 FREE_INFO_BYTES = 65536
 """The share of one master: this many bytes of INFO in a millisecond, for all its servers together, beyond the free
@@ -128,6 +130,8 @@ def _info_due_ms(s: Situation, master: Master, observed: ServerObservation) -> M
     if master.s_down and not observed.is_configured_master and down_since_ms is not None and sent_at_ms < down_since_ms:
         return s.now_ms  # offsets no longer change: asked now, a leader need not wait for them later
     period_ms = _info_period_ms(s, master, observed)
+    if s.state.extras.durable and period_ms > FAST_INFO_MS and _seems_to_lag(s, master, observed):
+        return s.now_ms
     if period_ms < FAST_INFO_MS:
         return max(observed.info_at_ms, sent_at_ms) + period_ms
     if sent_at_ms > observed.info_at_ms:
@@ -136,6 +140,14 @@ def _info_due_ms(s: Situation, master: Master, observed: ServerObservation) -> M
         half_ms = period_ms // 2
         return pace.aligned(s, observed.number, sent_at_ms + period_ms + half_ms, half_ms)
     return pace.aligned(s, observed.number, sent_at_ms + period_ms, period_ms)
+
+
+def _seems_to_lag(s: Situation, master: Master, observed: ServerObservation) -> bool:
+    """Whether a replica's offset is older than the master's, and much lower. Durable mode reads the master's ten times
+    as often, so that is usually no real lag."""
+    at_master = s.server(master)
+    is_older = not observed.is_configured_master and (observed.polling.sent_at_ms or 0) < (at_master.info_at_ms or 0)
+    return is_older and (lag_bytes(at_master, observed) or 0) > NOTABLE_LAG_BYTES
 
 
 def _info_period_ms(s: Situation, master: Master, observed: ServerObservation) -> Millis:
@@ -246,6 +258,8 @@ def answered(s: Situation, heard: i.InfoHeard) -> tuple[str, ...] | None:
     if is_durable:
         durability.note_intact(s, master, observed)
         durability.note_readers(master, observed, reading)
+        servers = s.observations.masters[master.name].servers.values() if observed.is_configured_master else ()
+        s.due_sooner += (one for one in servers if _seems_to_lag(s, master, one))
     if observed.is_configured_master:
         silent_links.note_master(s, master, reading)
     elif observed.silent_link is not None:

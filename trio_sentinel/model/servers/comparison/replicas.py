@@ -8,7 +8,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from trio_sentinel.model.observations import ServerObservation, lag_bytes
+from trio_sentinel.model.observations import ServerObservation, lag_bytes, reported_lag_bytes
 from trio_sentinel.model.reasons.reason import Code, Reason, because, length
 from trio_sentinel.model.records.profile import UNKNOWN, Profile, read_profile
 from trio_sentinel.model.servers.comparison import rules
@@ -96,6 +96,8 @@ def _lasting_lag(at_master: ServerObservation, observed: ServerObservation) -> i
     """The replication lag, without what the master wrote between the replica's INFO and its own."""
     lag, now, before = lag_bytes(at_master, observed), at_master.data, at_master.earlier_data
     if not lag or now is None or before is None or not before.point.replid == now.point.replid == observed.replid:
+        return 0
+    if (reported_lag_bytes(at_master, observed) or 0) <= rules.LAG_BYTES:
         return 0
     gap_ms = max(0, now.at_ms - (observed.info_at_ms or 0)) + IN_FLIGHT_MS
     written = now.point.offset - before.point.offset

@@ -1,0 +1,126 @@
+"""The sentinels monitor the relays, in whole simulated deployments."""
+
+from __future__ import annotations
+
+import pytest
+
+from tests.sim.test_durable import assert_recovers, deployment, happened, override, report, servers
+from trio_sentinel.errors import CommandRefused
+from trio_sentinel.model import events as e
+from trio_sentinel.model import inputs as i
+from trio_sentinel.model.records.override_kinds import Pause
+from trio_sentinel.model.servers import relay_note
+from trio_sentinel.model.values import Origin, RelayAnswer
+from trio_sentinel.sim import Deployment
+
+USABLE, OTHER, DENIED, SILENT, UNREACHABLE = RelayAnswer
+DOWN_AFTER_S = 5
+
+
+def set_relays(made: Deployment, *answers: RelayAnswer) -> None:
+    for server, answer in zip(servers(made), answers, strict=False):
+        server.relay_faults = {made._host(one): answer for one in made.sentinels}
+
+
+def with_relays(*answers: RelayAnswer, seed: int = 0) -> Deployment:
+    made = deployment(down_after_s=DOWN_AFTER_S, seed=seed)
+    set_relays(made, *answers)
+    for server in servers(made):
+        server.template += f" {relay_note.note(9379)}"
+    made.advance(15)
+    return made
+
+
+def with_a_firewall(is_closed) -> Deployment:
+    """`is_closed` gets the numbers of a sentinel and of a server."""
+    made = with_relays()
+    for number, server in enumerate(servers(made)):
+        closed = (one for index, one in enumerate(made.sentinels) if is_closed(index, number))
+        server.relay_faults = {made._host(one): UNREACHABLE for one in closed}
+    made.advance(30)
+    return made
+
+
+def switchover(made: Deployment, sentinel: str, to: int, **options) -> str | None:
+    answers = []
+    ask = made._sentinel(sentinel).ask
+    ask(lambda n: i.SwitchoverAsked(n, made.name, made.servers[to], 10_000, Origin(), **options), answers.append)
+    made.advance_until(lambda: answers)
+    return answers[0].error
+
+
+@pytest.mark.parametrize("answer", [DENIED, SILENT, UNREACHABLE])
+@pytest.mark.parametrize("seed", range(3))
+def test_a_master_with_an_unusable_relay_hands_over_once_and_loses_nothing(answer, seed) -> None:
+    made = with_relays(USABLE, DENIED, seed=seed)
+    set_relays(made, answer)
+    took_s = made.advance_until(lambda: made.master_address() == made.servers[2])
+    assert DOWN_AFTER_S <= took_s <= DOWN_AFTER_S + 2
+    made.advance(30)
+    assert len(happened(made, e.FailoverStarted)) == 1
+    assert not made.cluster.network.meter.losses()
+    assert [one.relay.state for one in (report(made), *report(made).replicas)] == ["ok", "unusable", "unusable"]
+
+
+def test_nothing_moves_while_all_are_broken_nor_when_they_recover_together() -> None:
+    made = with_relays()
+    set_relays(made, SILENT, SILENT, SILENT)
+    made.advance(60)
+    found = report(made).diagnosis
+    assert (found.cause.code, found.outage) == ("relay-unusable", True)
+    set_relays(made, USABLE, USABLE, USABLE)
+    made.advance(10)
+    assert report(made).diagnosis is None
+    assert not happened(made, e.FailoverStarted)
+
+
+@pytest.mark.parametrize(
+    "is_closed",
+    [lambda sentinel, server: sentinel != server, lambda sentinel, server: sentinel == server == 0],
+    ids=["each reaches only its own", "one is cut off"],
+)
+def test_no_sentinel_acts_on_its_own_view(is_closed) -> None:
+    made = with_a_firewall(is_closed)
+    assert report(made).degraded
+    assert not happened(made, e.FailoverStarted)
+
+
+def test_a_short_fault_an_older_relay_and_a_pause_cause_no_switchover() -> None:
+    made = with_relays()
+    for answer, seconds in ((DENIED, DOWN_AFTER_S - 2), (OTHER, 30)):
+        set_relays(made, answer)
+        made.advance(seconds)
+    override(made, Pause())
+    set_relays(made, SILENT)
+    made.advance(30)
+    assert report(made).relay.state == "unusable"
+    assert not happened(made, e.FailoverStarted)
+
+
+def test_a_switchover_to_a_closed_port_is_refused_even_on_that_host() -> None:
+    made = with_a_firewall(lambda sentinel, server: server not in (0, sentinel))
+    assert "cannot connect to 192.0.2.2:9379" in switchover(made, "s2", 1)
+    with pytest.raises(CommandRefused):
+        made.failover("s2")
+    assert switchover(made, "s2", 1, force=True) is None
+
+
+@pytest.mark.parametrize("broken", [1, 2])
+def test_a_failover_prefers_a_usable_relay_to_a_priority(broken: int) -> None:
+    made = with_a_firewall(lambda sentinel, server: server == broken)
+    servers(made)[broken].priority = 1
+    made.freeze(made.servers[0])
+    made.advance(30)
+    assert [one.address for one in happened(made, e.PromotionSent)] == [made.servers[3 - broken]]
+
+
+def test_the_data_comes_before_the_relay_and_a_switchover_follows() -> None:
+    made = with_relays(USABLE, UNREACHABLE)
+    made.freeze(made.servers[2])
+    made.cluster.cut.add((made.servers[0].host, made.servers[2].host))
+    made.advance(1)
+    made.kill(made.servers[0], power=True)
+    made.thaw(made.servers[2])
+    made.advance(40)
+    assert [one.address for one in happened(made, e.PromotionSent)] == [*made.servers[1:]]
+    assert_recovers(made)

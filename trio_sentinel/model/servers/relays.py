@@ -1,0 +1,72 @@
+"""Whether clients could use each server's relay (docs/relay.md).
+
+Each sentinel probes the relays (``observe/probes/relays.py``), and tells its peers which ones fail. Decisions need a
+quorum, in both directions: one sentinel may be cut off from a good relay, and the one on a relay's own host reaches it
+even if its port is closed to all others.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+from trio_sentinel.model.observations import ServerObservation
+from trio_sentinel.model.reasons.reason import Code, Reason, because
+from trio_sentinel.model.servers import relay_note
+from trio_sentinel.model.situation import Situation
+from trio_sentinel.model.state import Master
+from trio_sentinel.model.values import Address, RelayAnswer, RunId
+
+FAILING_MS: Final = 2000
+"""A relay fails once it has given no good answer for this long. One probe may take as long."""
+_CAUSES: Final = {RelayAnswer.DENIED: Code.RELAY_DENIED, RelayAnswer.SILENT: Code.RELAY_SILENT}
+
+
+def port_of(s: Situation, observed: ServerObservation) -> int | None:
+    """The port that clients are sent to, or else the one that ``serve`` reports. None without a relay."""
+    return s.state.extras.relay.port_of(observed.master) or relay_note.port_in(observed.durability.settings)
+
+
+def failing(s: Situation, master: Master) -> tuple[Address, ...]:
+    """The servers whose relays fail this sentinel's probes."""
+    servers = s.observations.masters[master.name].servers.values()
+    return tuple([one.address for one in servers if one.relay is not None and one.relay.is_failing])
+
+
+def reporters(s: Situation, master: Master, address: Address) -> list[RunId]:
+    """The sentinels that are up, and whose probes a server's relay fails."""
+    if (relay := s.server(master, address).relay) is None:
+        return []
+    found = [s.state.my_id] if relay.is_failing else []
+    for run_id, peer in master.peers.items():
+        told = s.opinion(master, run_id).members
+        if told is not None and not peer.s_down and any(s.state.same_address(one, address) for one in told.bad_relays):
+            found.append(run_id)
+    return found
+
+
+def is_unusable(s: Situation, master: Master, address: Address) -> bool:
+    """Whether a quorum finds that."""
+    return len(reporters(s, master, address)) >= master.settings.quorum
+
+
+def is_usable(s: Situation, master: Master, address: Address) -> bool:
+    """Whether it has passed this sentinel's last probe, and no quorum disagrees."""
+    relay = s.server(master, address).relay
+    return relay is not None and relay.is_good and not is_unusable(s, master, address)
+
+
+def problem(s: Situation, master: Master, address: Address) -> Reason | None:
+    """What is wrong with a server's relay."""
+    relay, count = s.server(master, address).relay, len(reporters(s, master, address))
+    if relay is None or not count:
+        return None
+    row = _CAUSES.get(relay.answer or RelayAnswer.UNREACHABLE, Code.RELAY_UNUSABLE)
+    row = row if is_unusable(s, master, address) else Code.RELAY_SUSPECT
+    host = s.state.named_host(address.host)
+    return because(row, relay=Address(host, relay.port), host=host, port=relay.port, count=count, voters=master.voters)
+
+
+def against_switchover(s: Situation, master: Master, to: Address) -> Reason | None:
+    """Why a switchover would take the relay from its clients. If the master's is unusable too, they lose nothing."""
+    is_worse = is_unusable(s, master, to) and not is_unusable(s, master, master.address)
+    return problem(s, master, to) if is_worse else None

@@ -1,0 +1,20 @@
+"""The one request that a relay answers itself, if a connection begins with it.
+
+It is plain text and needs no credentials, because the relay has neither the TLS session nor the users. So the answer is
+one word, and the details are in the log of ``serve``.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+from trio_sentinel.model.values import RelayAnswer
+
+REQUEST: Final = b"TRIO-SENTINEL-RELAY\r\n"
+USABLE: Final = b"+USABLE\r\n"
+DENIED: Final = b"-UNUSABLE\r\n"
+
+
+def answer_in(data: bytes) -> RelayAnswer:
+    """What the first bytes from a relay mean."""
+    return {USABLE: RelayAnswer.USABLE, DENIED: RelayAnswer.DENIED}.get(data, RelayAnswer.OTHER)
