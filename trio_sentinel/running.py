@@ -22,6 +22,7 @@ from trio_sentinel.errors import CommandRefused
 from trio_sentinel.host import host, name_service, resolve_names
 from trio_sentinel.interfaces import Log
 from trio_sentinel.model import views
+from trio_sentinel.model.diagnosis.config_warnings import about_relay
 from trio_sentinel.model.diagnosis.explain import situation_at
 from trio_sentinel.model.diagnosis.location import Location, Outage, locate, outage_of
 from trio_sentinel.model.effects import Answer, AnswerOpinion
@@ -44,7 +45,7 @@ from trio_sentinel.reports.status import (
     strangers_of,
 )
 from trio_sentinel.runtime.as_raised import as_raised
-from trio_sentinel.runtime.assembly import Assembly, assemble
+from trio_sentinel.runtime.assembly import Assembly, announced_port, assemble
 from trio_sentinel.runtime.bridge import Bridge
 from trio_sentinel.runtime.clients.accounts import AclUsers
 from trio_sentinel.wire.acl.file import fresh_selector
@@ -343,9 +344,13 @@ async def run_sentinel(
     directives = configuration.directives
     ask = await name_service(configuration.snapshot, extras.kubernetes)
     names = await resolve_names(configuration.snapshot, ask)
-    with as_raised() as callers_block, await trio.to_thread.run_sync(_prepared, configuration, listeners) as start:
+    with (
+        as_raised() as callers_block,
+        await trio.to_thread.run_sync(_prepared, configuration, extras, listeners) as start,
+    ):
         contexts, listeners = start.contexts, start.listeners
-        for warning in (*configuration.warnings, *start.warnings):
+        doubts = about_relay(configuration.snapshot, extras, announced_port(directives), names.get)
+        for warning in (*configuration.warnings, *start.warnings, *doubts):
             log(Level.WARNING, warning)
         async with trio.open_nursery() as resolving:
             parts = assemble(
@@ -375,6 +380,8 @@ async def run_sentinel(
             async with parts.service.run(parts.start):
                 for sock in listeners.without_tls:
                     parts.listen(sock)
+                for sock in () if directives.tls_port else listeners.discovery:
+                    parts.listen(sock, discovery=True)
                 if contexts is not None:
                     running.certificates = certificates = _serve_tls(running, parts, start, contexts)
                     if directives.tls_auto_reload_interval:
@@ -407,7 +414,7 @@ class _Start:
         self.listeners.close()
 
 
-def _prepared(configuration: Configuration, listeners: network.Listeners | None) -> _Start:
+def _prepared(configuration: Configuration, extras: Extras, listeners: network.Listeners | None) -> _Start:
     """Blocks, also for names in ``bind``. Raises StartupError."""
     disk.refuse_unsaved_votes(configuration.path)
     directives = configuration.directives
@@ -415,6 +422,7 @@ def _prepared(configuration: Configuration, listeners: network.Listeners | None)
     contexts = tls.make_contexts(directives)
     if listeners is None:
         listeners = network.open_listeners(directives)
+    listeners = network.with_discovery(listeners, directives, extras)
     about_password = warning_of_password(directives)
     warnings = [about_password] if about_password else []
     warnings += (*(contexts.warnings if contexts else ()), *listeners.warnings)
@@ -424,6 +432,8 @@ def _prepared(configuration: Configuration, listeners: network.Listeners | None)
 def _serve_tls(running: Running, parts: Assembly, start: _Start, first: tls.TlsContexts) -> CertificateReloader:
     """Listen with TLS; the returned object renews the certificates."""
     tls_listeners = [parts.listen(sock, first.server) for sock in start.listeners.tls]
+    if parts.configuration.directives.tls_port:
+        tls_listeners += [parts.listen(sock, first.server, discovery=True) for sock in start.listeners.discovery]
 
     def use(contexts: tls.TlsContexts) -> None:
         running.server_tls, running.port.certificates = contexts.server, contexts.certificates

@@ -22,7 +22,9 @@ from msgspec.structs import replace
 
 from trio_sentinel.adapters.system import NO_LISTENER
 from trio_sentinel.errors import StartupError
+from trio_sentinel.model.values import Address
 from trio_sentinel.wire.conf.directives import Directives
+from trio_sentinel.wire.conf.extras import NO_EXTRAS, Extras
 
 SOMAXCONN: Final = Path("/proc/sys/net/core/somaxconn")
 USUAL_BACKLOG: Final = 511
@@ -31,6 +33,7 @@ LONG_BACKLOG: Final = 4096
 the process is busy for 20 ms, a queue of 511 overflows, and the dropped clients try again only a second later."""
 ATTEMPTS: Final = 20
 """How often another free port is tried when another process has taken the last one first."""
+DISCOVERY: Final = "relay.sentinel_port"
 MAX_UNIX_PATH: Final = 108  # sun_path with its final zero
 
 _UNSUPPORTED: Final = frozenset(
@@ -57,6 +60,7 @@ class Listeners(Struct, frozen=True, kw_only=True):
     tls: tuple[socket.socket, ...]
     unix: socket.socket | None
     warnings: tuple[str, ...]
+    discovery: tuple[socket.socket, ...] = ()
 
     @property
     def without_tls(self) -> tuple[socket.socket, ...]:
@@ -65,7 +69,7 @@ class Listeners(Struct, frozen=True, kw_only=True):
 
     def close(self) -> None:
         """Close all of them (only if no reactor has taken them over)."""
-        for sock in (*self.without_tls, *self.tls):
+        for sock in (*self.without_tls, *self.tls, *self.discovery):
             sock.close()
 
 
@@ -86,6 +90,26 @@ def open_listeners(directives: Directives) -> Listeners:
     return Listeners(plain=plain, tls=tls, unix=unix, warnings=tuple(warnings))
 
 
+def with_discovery(listeners: Listeners, directives: Directives, extras: Extras) -> Listeners:
+    """Also listen on the discovery port, if there is one. Raises StartupError, and then closes `listeners`."""
+    warnings = list(listeners.warnings)
+    with contextlib.ExitStack() as undo:
+        undo.callback(listeners.close)
+        opened = _listen_tcp(directives, _discovery_port(directives, extras), DISCOVERY, warnings, undo)
+        undo.pop_all()
+    return replace(listeners, discovery=opened, warnings=tuple(warnings))
+
+
+def _discovery_port(directives: Directives, extras: Extras) -> int:
+    """0 if there is none. Raises StartupError."""
+    port = extras.relay.sentinel_port
+    http = None if extras.http is None else Address.read(extras.http.listen)
+    others = {directives.port: "'port'", directives.tls_port: "'tls-port'", http.port if http else 0: "the HTTP port"}
+    if port is not None and port in others:
+        raise StartupError(f"{DISCOVERY} and {others[port]} are both {port}. Give the discovery port its own number")
+    return port or 0
+
+
 class Tried(Struct, frozen=True, kw_only=True):
     """What may change until the next start: it is no mistake in the configuration."""
 
@@ -95,7 +119,7 @@ class Tried(Struct, frozen=True, kw_only=True):
     """Addresses that this machine does not have now."""
 
 
-def try_listeners(directives: Directives) -> Tried:
+def try_listeners(directives: Directives, extras: Extras = NO_EXTRAS) -> Tried:
     """See whether `open_listeners` would work, and accept nothing.
 
     Raises:
@@ -103,7 +127,8 @@ def try_listeners(directives: Directives) -> Tried:
     """
     taken: dict[int, None] = {}
     elsewhere: dict[str, None] = {}
-    for port, kind in ((directives.port, "tcp"), (directives.tls_port, "tls")):
+    discovery = _discovery_port(directives, extras)
+    for port, kind in ((directives.port, "tcp"), (directives.tls_port, "tls"), (discovery, DISCOVERY)):
         for word in directives.bind if port else ():
             host = word.removeprefix("-")
             try:

@@ -81,6 +81,11 @@ class Checked:
             if replicas := self.extras.confirmations(name):
                 no_wait = "" if self.extras.detect.wait_for_fence else "; failovers do not wait for the fence"
                 yield f"durable mode for {name}, for writes confirmed by WAIT {replicas}{no_wait}"
+            if (relay_port := self.extras.relay.port_of(name)) is not None:
+                yield f"the relays of {name} are on port {relay_port}"
+        if (discovery := self.extras.relay.sentinel_port) is not None:
+            tls = ", with TLS" if self.configuration.directives.tls_port else ""
+            yield f"reports the relays to clients of the discovery port {discovery}{tls}"
         for kind, count in (("sentinels", self.extras.expected.sentinels), ("servers", self.extras.expected.servers)):
             if count is not None:
                 yield f"forgets {kind} that are down while {count} others are up"
@@ -151,7 +156,8 @@ def read(words: Sequence[str], command: str) -> Checked | None:
     from trio_sentinel.adapters.extras_file import load_proofs
     from trio_sentinel.adapters.logs import Log, LogOptions
     from trio_sentinel.adapters.lookup import asking_until
-    from trio_sentinel.model.diagnosis.config_warnings import about_durable_mode
+    from trio_sentinel.model.diagnosis.config_warnings import about_durable_mode, about_relay
+    from trio_sentinel.runtime.assembly import announced_port
     from trio_sentinel.wire.conf import full_report
 
     try:
@@ -167,7 +173,8 @@ def read(words: Sequence[str], command: str) -> Checked | None:
     except StartupError as error:
         print_error(str(error))
         return None
-    taken, elsewhere, refusals = _try_listeners(configuration.directives)
+    taken, elsewhere, refusals = _try_listeners(configuration.directives, extras)
+    resolve = asking_until(NAMES_S)
     return Checked(
         path=line.path,
         configuration=configuration,
@@ -176,9 +183,10 @@ def read(words: Sequence[str], command: str) -> Checked | None:
         problems=tuple(dict.fromkeys([*_problems(configuration), *refusals, *_problems_with_services(extras)])),
         warnings=(
             *_wrong_file(line.path),
-            *warnings_of(configuration, asking_until(NAMES_S)),
+            *warnings_of(configuration, resolve),
             *_services_without_master(configuration, extras),
             *about_durable_mode(configuration.snapshot, extras),
+            *about_relay(configuration.snapshot, extras, announced_port(configuration.directives), resolve),
             *_doubts_about_tls(configuration.directives),
             *(
                 f"bind {host}: this host does not have that address, so the sentinel cannot start here"
@@ -214,12 +222,12 @@ def _services_without_master(configuration: Configuration, extras: Extras) -> It
             yield f"the Service {service} will not be updated: the master {master} is not monitored"
 
 
-def _try_listeners(directives: Directives) -> tuple[tuple[int, ...], tuple[str, ...], tuple[str, ...]]:
+def _try_listeners(directives: Directives, extras: Extras) -> tuple[tuple[int, ...], tuple[str, ...], tuple[str, ...]]:
     """The ports that are taken, the addresses that this machine does not have, and why it could not listen at all."""
     from trio_sentinel.adapters.network import try_listeners
 
     try:
-        tried = try_listeners(directives)
+        tried = try_listeners(directives, extras)
     except StartupError as error:
         return (), (), tuple(line.removeprefix("Warning: ") for line in error.lines[:-1] or error.lines)
     return tried.taken, tried.elsewhere, ()

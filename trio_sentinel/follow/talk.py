@@ -11,7 +11,7 @@ from trio_sentinel.errors import SentinelError
 from trio_sentinel.follow.rules import Answer
 from trio_sentinel.model.values import Address
 from trio_sentinel.wire import resp
-from trio_sentinel.wire.fields import address_of, instances_of, master_address, number
+from trio_sentinel.wire.fields import READ_REPLICAS, address_of, instances_of, master_address, number
 from trio_sentinel.wire.login import Handshake
 from trio_sentinel.wire.replies import ErrorText, as_map, client_reader
 
@@ -123,7 +123,7 @@ def _answer(my_id: Any, peers: Any, master: Any, address: Any, replicas: Any = N
         address=_usable(named),
         epoch=number(as_map(master), "config-epoch"),
         peers=_peers(peers),
-        replicas=_replicas(replicas),
+        replicas=_replicas(replicas) or _read_replicas(master) if isinstance(replicas, list) else (),
         withheld=replicas.text[:MAX_TEXT] if isinstance(replicas, ErrorText) else "",
     )
 
@@ -135,6 +135,12 @@ def _peers(reply: Any) -> dict[str, Address]:
 
 def _replicas(reply: Any) -> tuple[Address, ...]:
     return tuple(filter(_usable, map(address_of, instances_of(reply))))
+
+
+def _read_replicas(master: Any) -> tuple[Address, ...]:
+    """The discovery port lists them only in the description of their master."""
+    listed = str(as_map(master).get(READ_REPLICAS, "")).split(",")
+    return tuple(filter(None, (_usable(Address.read(one)) for one in listed)))
 
 
 def _usable(address: Address | None) -> Address | None:

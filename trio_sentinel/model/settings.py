@@ -149,11 +149,11 @@ class Salvage(Struct, frozen=True, kw_only=True):
             raise ValueError(f"'timeout' must be 1 to 600 seconds, not {self.timeout:g}")
 
 
-def _host_key(text: str) -> str:
+def _host_key(text: str, table: str = "hosts") -> str:
     """A host, or ``host:port``, spelled as the model spells addresses."""
     address = Address(text, 0) if canonical_ip(text) else Address.read(text, 0)
     if address is None or usable_host(address.host) != address.host:
-        raise ValueError(f"{text!r} in 'hosts' is neither a host nor HOST:PORT")
+        raise ValueError(f"{text!r} in '{table}' is neither a host nor HOST:PORT")
     host = canonical_ip(address.host) or address.host.lower()
     return str(Address(host, address.port)) if address.port else host
 
@@ -207,17 +207,35 @@ class Relay(Struct, frozen=True, kw_only=True):
     ports: dict[str, int] = {}
     """Maps a master's name, or ``"*"`` for all other masters, to the relay's port on each of its servers. 0 means that
     the master has no relay."""
+    addresses: dict[str, int] = {}
+    """For members that share a host, or are behind NAT. Maps the ``host:port`` that the sentinel reports for a server
+    to its relay's port, and that of another sentinel to its discovery port."""
 
     def __post_init__(self) -> None:
+        for address, port in self.addresses.items():
+            if Address.read(address) is None or not 1 <= port <= HIGHEST_PORT:
+                raise ValueError(f"'addresses' must map HOST:PORT to a port, unlike {address!r} = {port}")
+        force_setattr(self, "addresses", {_host_key(one, "addresses"): port for one, port in self.addresses.items()})
         if self.sentinel_port is not None and not 1 <= self.sentinel_port <= HIGHEST_PORT:
             raise ValueError(f"'sentinel_port' must be 1 to {HIGHEST_PORT}, not {self.sentinel_port}")
         for name, port in self.ports.items():
             if not 0 <= port <= HIGHEST_PORT:
                 raise ValueError(f"'ports.{name}' must be 1 to {HIGHEST_PORT}, or 0 for no relay, not {port}")
 
-    def port_of(self, master: str) -> int | None:
-        """The relay's port on the servers of this master; None if they have no relay."""
-        return self.ports.get(master, self.ports.get("*")) or None
+    def port_of(self, master: str, server: Address | None = None) -> int | None:
+        """The relay's port on the servers of this master, or on one of them; None without a relay."""
+        usual = self.ports.get(master, self.ports.get("*")) or None
+        return usual if server is None else self._second_port(server, usual)
+
+    def discovery_port_of(self, peer: Address, own_port: int) -> int | None:
+        """A sentinel whose first port is the same as ours has the same second one. For any other, a guess could lead
+        to the first port of some sentinel."""
+        return self._second_port(peer, self.sentinel_port if peer.port == own_port else None)
+
+    def _second_port(self, member: Address, usual: int | None) -> int | None:
+        """Never the member's first port, which would bypass the relay."""
+        port = self.addresses.get(str(member).lower(), usual) if self.addresses else usual
+        return None if port == member.port else port
 
 
 class ExtraSettings(Struct, frozen=True, kw_only=True):

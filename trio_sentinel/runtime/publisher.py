@@ -19,6 +19,7 @@ from typing import Any, Final, Generic, Protocol, TypeAlias, TypeVar
 import trio
 from attrs import Factory, define
 from msgspec import Struct, field
+from msgspec.structs import replace
 
 from trio_sentinel.errors import SentinelError
 from trio_sentinel.interfaces import Log
@@ -26,6 +27,7 @@ from trio_sentinel.model.effects import Announce
 from trio_sentinel.model.events import Event
 from trio_sentinel.model.values import Level
 from trio_sentinel.wire import glob, resp
+from trio_sentinel.wire.discovery import Discovery
 from trio_sentinel.wire.log_fields import LogFields, fields_of
 from trio_sentinel.wire.notifications import Notification, Notifications, notifications_of
 
@@ -68,13 +70,15 @@ class Message(dict[int, bytes]):
     `pattern` is None for a subscription of the channel itself.
     """
 
-    __slots__ = ("channel", "pattern", "payload")
+    __slots__ = ("channel", "for_discovery", "pattern", "payload")
 
-    def __init__(self, pattern: bytes | None, channel: bytes, payload: bytes) -> None:
+    def __init__(self, pattern: bytes | None, channel: bytes, payload: bytes, translated: str | None = None) -> None:
         super().__init__()
         self.pattern = pattern
         self.channel = channel
         self.payload = payload
+        self.for_discovery = None if translated is None else Message(pattern, channel, resp.encode(translated))
+        """What subscribers on the discovery port get instead."""
 
     def __missing__(self, proto: int) -> bytes:
         head = (b"message",) if self.pattern is None else (b"pmessage", self.pattern)
@@ -184,6 +188,8 @@ class EventPublisher:
     call_soon: Callable[[Callable[[], None]], None] = lambda callback: callback()
     """Calls something after the clients' sockets were served (`Reactor.call_after_round`)."""
     stopwatch_s: Callable[[], float] = time.perf_counter
+    discovery: Discovery | None = None
+    """Set if the sentinel has a discovery port."""
     _channels: _Index = Factory(dict)
     _patterns: _Index = Factory(dict)
     _numbers: dict[bytes, int] = Factory(dict)  # pattern -> its number; a later one has a higher number
@@ -205,6 +211,9 @@ class EventPublisher:
                 del self._streams[stream]
         notifications = notifications_of(announce.event)
         self.record(announce.event, notifications)
+        if self.discovery is not None and self._subscriptions and any(one.published for one in notifications):
+            pairs = zip(notifications, self.discovery.payloads(announce.event), strict=True)
+            notifications = tuple(replace(one, discovery_payload=payload) for one, payload in pairs)
         for notification in notifications:
             self._log(notification, announce.event)
             self._await_delivery(notification)
@@ -214,7 +223,7 @@ class EventPublisher:
     def tell(self, notification: Notification) -> None:
         """Send the log and the subscribers a notification that belongs to no event (of a script)."""
         self._log(notification, None)
-        self._await_delivery(notification)
+        self._await_delivery(replace(notification, discovery_payload=notification.payload))
         self.flush()
 
     def flush(self) -> None:
@@ -266,7 +275,7 @@ class EventPublisher:
         assert notification.channel is not None
         channel = resp.encode(notification.channel)
         payload = resp.encode(notification.payload)
-        message = Message(None, channel, payload)
+        message = Message(None, channel, payload, notification.discovery_payload)
         yield from self._in_steps(message, self._channels.get(channel, ()))
         if not self._patterns:
             return
@@ -276,7 +285,7 @@ class EventPublisher:
             if self._numbers.get(pattern) != number:
                 del fitting.patterns[pattern]
                 continue
-            message = Message(pattern, channel, payload)
+            message = Message(pattern, channel, payload, notification.discovery_payload)
             yield from self._in_steps(message, self._patterns.get(pattern, ()))
 
     def _in_steps(self, message: Message, subscribers: Iterable[Subscriber]) -> Iterator[None]:

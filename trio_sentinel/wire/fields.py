@@ -10,6 +10,8 @@ from trio_sentinel.model.values import Address
 from trio_sentinel.wire.replies import ErrorText, as_map
 
 Fields: TypeAlias = Mapping[str, str]
+READ_REPLICAS: Final = "read-replicas"
+"""A field of ``SENTINEL MASTER`` on the discovery port: the replicas' own addresses, separated by commas."""
 WITHHELD: Final = "IDONTKNOW"
 """The error with which a sentinel sends a client to the next one."""
 

@@ -13,6 +13,7 @@ from trio_sentinel.model.servers.problems import problems_of
 from trio_sentinel.model.state import SentinelState
 from trio_sentinel.model.values import Millis
 from trio_sentinel.model.views import status_of
+from trio_sentinel.wire.discovery import HIDDEN, Discovery
 
 SPOKEN_VERSION: Final = "9.1.2"
 """The version of Valkey whose behaviour this port has. Client libraries choose features by it."""
@@ -87,12 +88,18 @@ def wanted_sections(names: Iterable[bytes]) -> tuple[str, ...]:
 
 
 def sentinel_lines(
-    state: SentinelState, running: int, queued: int, now_ms: Millis, observations: Observations | None = None
+    state: SentinelState,
+    running: int,
+    queued: int,
+    now_ms: Millis,
+    observations: Observations | None = None,
+    discovery: Discovery | None = None,
 ) -> list[str]:
     """The Sentinel section; `queued` scripts include the `running` ones."""
     tilt, problems = state.tilt_since_ms, problems_of(state, None, observations)
+    masters = [one for one in state.masters.values() if discovery is None or discovery.port_of(one) != HIDDEN]
     lines = [
-        f"sentinel_masters:{len(state.masters)}",
+        f"sentinel_masters:{len(masters)}",
         f"sentinel_tilt:{int(tilt is not None)}",
         f"sentinel_tilt_since_seconds:{-1 if tilt is None else (now_ms - tilt) // 1000}",
         f"sentinel_total_tilt:{state.total_tilt}",
@@ -105,12 +112,14 @@ def sentinel_lines(
         lines.append(f"sentinel_crash_after_milliseconds:{crash_after_ms}")
     if (host_after_ms := state.extras.detect.host_after_ms) is not None:
         lines.append(f"sentinel_host_after_milliseconds:{host_after_ms}")
-    for index, master in enumerate(state.masters.values()):
-        current = master.current_address
-        address = f"{state.announced_host(current.host)}:{current.port}"
+    for index, master in enumerate(masters):
+        (host, port), replicas = master.current_address, len(master.replicas)
+        if discovery is not None and not discovery.is_direct(master):
+            port, replicas = discovery.port_of(master), 0
+        address = f"{state.announced_host(host)}:{port}"
         lines.append(
             f"master{index}:name={master.name},status={status_of(master)},address={address},"
-            f"slaves={len(master.replicas)},sentinels={master.voters}"
+            f"slaves={replicas},sentinels={master.voters}"
         )
     for index, problem in enumerate(problems):
         lines.append(f"problem{index}:code={problem.code},text={_one_value(problem.text)}")

@@ -40,6 +40,8 @@ class Notification(Struct, frozen=True):
     """Whether the notification script of its master is run for it."""
     about: Subject | None = None
     """The instance it is about, when that is another one than the subject of the event."""
+    discovery_payload: str | None = None
+    """What subscribers on the discovery port get instead of ``payload``; None for nothing."""
 
     @property
     def line(self) -> str:

@@ -13,7 +13,7 @@ from trio_sentinel.model.reasons.hosts import fault_of
 from trio_sentinel.model.reasons.wording import Caution
 from trio_sentinel.model.settings import ExtraSettings, GlobalSettings
 from trio_sentinel.model.snapshot import MasterSnapshot, Snapshot
-from trio_sentinel.model.values import is_ip
+from trio_sentinel.model.values import Address, is_ip
 
 LEAST_DOWN_AFTER_MS: Final = 100
 LEAST_FAILOVER_TIMEOUT_MS: Final = 1000
@@ -49,6 +49,35 @@ def about_durable_mode(snapshot: Snapshot, extras: ExtraSettings) -> Iterator[st
     if extras.detect.host_after is not None and extras.detect.wait_for_fence:
         if any(extras.confirmations(master.name) for master in snapshot.masters):
             yield Caution.HOST_AFTER_WITH_WAIT()
+
+
+def about_relay(
+    snapshot: Snapshot, extras: ExtraSettings, own_port: int, resolve: Callable[[str], str | None]
+) -> Iterator[str]:
+    """Where the table ``[relay]`` has no effect, or makes the discovery port leave out a master or a sentinel."""
+
+    def reported(member: Address) -> Address:
+        is_kept = is_ip(member.host) or snapshot.settings.announce_hostnames
+        return member if is_kept else member._replace(host=resolve(member.host) or member.host)
+
+    relay = extras.relay
+    for name in sorted(relay.ports.keys() - {"*", *(master.name for master in snapshot.masters)}):
+        yield Caution.RELAY_UNKNOWN(master=name)
+    if relay.sentinel_port is None:
+        return
+    for master in snapshot.masters:
+        ports = {one: relay.port_of(master.name, one) for one in map(reported, (master.address, *master.replicas))}
+        relays = [Address(server.host, port) for server, port in ports.items() if port is not None]
+        if not extras.confirmations(master.name):
+            if relays:
+                yield Caution.RELAY_NOT_DURABLE(master=master.name)
+        elif missing := [server for server, port in ports.items() if port is None]:
+            yield Caution.RELAY_MISSING(master=master.name, server=missing[0])
+        if len({*relays, *ports}) < len(relays) + len(ports):
+            yield Caution.RELAY_SHARED(master=master.name)
+    for peer in sorted({reported(address) for master in snapshot.masters for _, address in master.peers}):
+        if peer.port and relay.discovery_port_of(peer, own_port) is None:
+            yield Caution.DISCOVERY_PEER(peer=peer)
 
 
 def _quorum(master: MasterSnapshot) -> Iterator[str]:

@@ -1057,6 +1057,17 @@ class Caution(_Words):
     HOST_AFTER_WITH_WAIT = (
         "with host_after, a short network outage causes a failover, which then waits 4 s for the fence; set "
         "wait_for_fence = false in [detect], or remove host_after")
+    RELAY_UNKNOWN = "relay.ports lists {master}, but no master of that name is monitored"
+    RELAY_MISSING = (
+        "{master} is durable, but no relay is set for {server}, so the discovery port does not report that server; "
+        "add the port of 'serve --relay-port', which is not the server's own, to relay.ports")
+    RELAY_NOT_DURABLE = (
+        "{master}: the discovery port reports a relay, but without durable mode a failover can still lose writes; "
+        "enable durable mode, or set its entry in relay.ports to 0")
+    RELAY_SHARED = "{master}: servers on one host need different ports for their relays; list them in relay.addresses"
+    DISCOVERY_PEER = (
+        "the discovery port does not list the sentinel {peer}, which uses other ports than this one; add its "
+        "discovery port to relay.addresses")
     SECONDS_MEANT = "{master}: {setting} is {ms} milliseconds; {meant} was probably meant"
     PORT_ZERO = "{master}: the sentinel cannot connect to port 0"
     NAME_UNRESOLVED = "{master}: DNS lookup failed for {host}; the sentinel will retry"

@@ -12,15 +12,16 @@ from trio_sentinel.runtime.clients.registry import SessionContext, host_of
 from trio_sentinel.runtime.clients.session import Session
 from trio_sentinel.runtime.sockets.tls import TlsTransport
 from trio_sentinel.wire import resp
+from trio_sentinel.wire.discovery import Discovery
 
 
-def admit(context: SessionContext, transport: Transport) -> Handler:
+def admit(context: SessionContext, transport: Transport, discovery: Discovery | None = None) -> Handler:
     """Return the handler of a new connection: a session, or one that ignores everything after a rejection."""
     remote = transport.remote
     host = host_of(remote)
     refusal = context.refusal_of(remote, host)
     if refusal is None:
-        session = Session(context, transport, host)
+        session = Session(context, transport, host, discovery)
         if isinstance(transport, TlsTransport):
             _log_in_by_certificate(session, transport.peer_certificate)
         return session

@@ -218,7 +218,9 @@ def information(session: Session, argv: Argv) -> Reply:
     context = session.context
     sections = info.wanted_sections(argv[1:])
     scripts, model = context.scripts, context.model
-    lines = info.sentinel_lines(model.state, scripts.running, scripts.queued, model.now_ms(), model.observations)
+    lines = info.sentinel_lines(
+        model.state, scripts.running, scripts.queued, model.now_ms(), model.observations, session.discovery
+    )
     facts = _facts(session) if sections != ("sentinel",) else {}
     mode = "redis_mode" if context.directives.extended_redis_compatibility else "server_mode"
     return resp.bulk(info.render(sections, facts, context.identity.listeners, lines, mode=mode))

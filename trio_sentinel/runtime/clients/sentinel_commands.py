@@ -18,6 +18,7 @@ from trio_sentinel.runtime.clients.outbox import Reply, Slot
 from trio_sentinel.runtime.clients.registry import CommandHandler
 from trio_sentinel.runtime.clients.session import Session
 from trio_sentinel.wire import answers, glob, requests, resp
+from trio_sentinel.wire.discovery import HIDDEN, NO_RELAY
 from trio_sentinel.wire.fields import WITHHELD
 from trio_sentinel.wire.operator.commands import FORGET
 from trio_sentinel.wire.requests import MakeRequest, refuse
@@ -35,21 +36,43 @@ def _master(session: Session, argv: Argv) -> Master:
 # ---------------------------------------------------------------- reading
 
 
+def _port(session: Session, master: Master) -> int:
+    """Where this client writes. Its error makes clients ask another sentinel, which may have the missing setting."""
+    if session.discovery is None:
+        return master.current_address.port
+    if (port := session.discovery.port_of(master)) == HIDDEN:
+        raise CommandRefused(WITHHELD, NO_RELAY)
+    return port
+
+
+def _description(session: Session, master: Master, now_ms: Millis) -> bytes:
+    model, discovery = session.context.model, session.discovery
+    view = views.view_of_master(model.state, model.observations, master, now_ms)
+    if discovery is None or _port(session, master) == view.port:
+        return resp.fields(answers.master_fields(view), session.proto)
+    found = views.replicas(model.state, model.observations, master, now_ms)
+    readable = (Address(one.host, one.port) for one in found if one.announced)
+    return resp.fields(discovery.master_fields(view, readable), session.proto)
+
+
 def masters(session: Session, argv: Argv) -> Reply:
     """MASTERS, PRIMARIES."""
     model = session.context.model
+    if session.discovery is not None:
+        shown = [one for one in model.state.masters.values() if session.discovery.port_of(one) != HIDDEN]
+        return resp.array([_description(session, one, model.now_ms()) for one in shown])
     return answers.masters(views.masters(model.state, model.observations, model.now_ms()), session.proto)
 
 
 def master(session: Session, argv: Argv) -> Reply:
     """MASTER, PRIMARY."""
-    model = session.context.model
-    view = views.view_of_master(model.state, model.observations, _master(session, argv), model.now_ms())
-    return resp.fields(answers.master_fields(view), session.proto)
+    return _description(session, _master(session, argv), session.context.model.now_ms())
 
 
 def replicas(session: Session, argv: Argv) -> Reply:
     """REPLICAS, SLAVES."""
+    if session.discovery is not None and not session.discovery.is_direct(_master(session, argv)):
+        return resp.array([])  # some libraries stay connected to each replica, and write there after its promotion
     model = session.context.model
     found = views.replicas(model.state, model.observations, _master(session, argv), model.now_ms())
     return answers.replicas(found, session.proto)
@@ -58,9 +81,8 @@ def replicas(session: Session, argv: Argv) -> Reply:
 def sentinels(session: Session, argv: Argv) -> Reply:
     """SENTINELS."""
     model = session.context.model
-    return answers.peers(
-        views.peers(model.state, model.observations, _master(session, argv), model.now_ms()), session.proto
-    )
+    found = views.peers(model.state, model.observations, _master(session, argv), model.now_ms())
+    return answers.peers(found if session.discovery is None else session.discovery.peers(found), session.proto)
 
 
 def myid(session: Session, argv: Argv) -> Reply:
@@ -76,13 +98,12 @@ def get_address(session: Session, argv: Argv) -> Reply:
     if master is None:
         return resp.null_array(session.proto)
     if views.may_be_withheld(state, master):
-        session.context.known_answers.forget()
+        session.known_answers.forget()
         if views.is_withheld(state, model.observations, master):
             raise CommandRefused(
                 WITHHELD, "This sentinel reaches no majority, and its master is fenced. Ask another one"
             )
-    address = master.current_address
-    return resp.bulks([state.announced_host(address.host), address.port])
+    return resp.bulks([state.announced_host(master.current_address.host), _port(session, master)])
 
 
 def ckquorum(session: Session, argv: Argv) -> Reply:
