@@ -115,7 +115,7 @@ def _services(group: Group, host: str, files: Mapping[str, File], release_name: 
     yield Service(
         kind="sentinel",
         unit=units.SENTINEL_UNIT,
-        ports=(group.sentinel_port, group.http_port),
+        ports=(group.sentinel_port, group.http_port, *([group.discovery_port] if group.has_discovery else [])),
         reads_at_start=digests(SENTINEL_CONF, SENTINEL_TOML, PEER_SECRET, f"systemd/{units.SENTINEL_UNIT}")
         | {release_name},
         reloads=digests(CERT_FILE, CA_FILE),

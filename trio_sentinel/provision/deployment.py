@@ -47,6 +47,13 @@ class Master:
     """None until ``relays.py`` has chosen, if the inventory does not."""
     relay_port: int = 0
     readiness_port: int | None = None
+    discovery: bool | None = None
+    """Whether its applications use the sentinels' discovery port. None as for `relay`."""
+
+    @property
+    def advertises_relay(self) -> bool:
+        """Whether that port reports the relay. In the available set-up it stays open, and reports the server."""
+        return bool(self.discovery and self.durable)
 
     @property
     def runs_relay(self) -> bool:
@@ -71,6 +78,7 @@ class Group:
     hosts: tuple[str, ...]
     masters: tuple[Master, ...]
     sentinel_port: int
+    discovery_port: int
     http_port: int
     zones: Mapping[str, str]
     """Host -> zone, for the hosts that have one."""
@@ -80,6 +88,15 @@ class Group:
     def sentinels(self) -> tuple[Address, ...]:
         """One on each host."""
         return tuple(Address(host, self.sentinel_port) for host in self.hosts)
+
+    @property
+    def has_discovery(self) -> bool:
+        """Whether its sentinels listen on `discovery_port`."""
+        return any(master.discovery for master in self.masters)
+
+    def sentinels_for(self, master: Master) -> tuple[Address, ...]:
+        """Where the applications of `master` ask for it."""
+        return tuple(Address(host, self.discovery_port) for host in self.hosts) if master.discovery else self.sentinels
 
     @property
     def quorum(self) -> int:

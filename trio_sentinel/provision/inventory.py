@@ -69,6 +69,7 @@ class MasterEntry(Struct, kw_only=True):
     setup: Setup | None = None
     relay: RelayMode | None = None
     relay_port: Port | None = None
+    discovery: bool | None = None
     readiness_port: Port | None = None
     durable: Annotated[int, Meta(ge=0)] | None = None
     down_after_ms: Annotated[int, Meta(ge=1000, le=3_600_000)] = 5000
@@ -82,6 +83,7 @@ class Inventory(Struct, kw_only=True):
     hosts: tuple[str | HostEntry, ...] = ()
     masters: dict[str, MasterEntry] = {}
     sentinel_port: Port = 26379
+    discovery_port: Port | None = None
     http_port: Port = HTTP_PORT
     exclude_zones: tuple[str, ...] = ()
     certificate_days: Annotated[int, Meta(ge=1, le=3650)] = 730
@@ -222,6 +224,7 @@ def _group(name: str, inventory: Inventory, hosts: Sequence[HostEntry], owners: 
         hosts=addresses,
         masters=tuple(masters),
         sentinel_port=inventory.sentinel_port,
+        discovery_port=inventory.discovery_port or inventory.sentinel_port + RELAY_PORT_OFFSET,
         http_port=inventory.http_port,
         zones=zones,
         exclude_zones=tuple(zone for zone in inventory.exclude_zones if zone in zones.values()),
@@ -242,6 +245,8 @@ def refuse_port_clashes(group: Group) -> None:
 def _ports(group: Group, host: str) -> Iterator[tuple[int, str]]:
     yield CHECK_PORT, "HAProxy's port for health checks"
     yield group.sentinel_port, "sentinel_port"
+    if group.has_discovery:
+        yield group.discovery_port, "discovery_port"
     yield group.http_port, "http_port"
     for master in group.masters:
         if master.runs_on(host):
@@ -285,6 +290,7 @@ def _master(name: str, entry: MasterEntry, hosts: Sequence[str]) -> Master:
         server_config=entry.server_config,
         users={permissions.APP: permissions.APP_ON_SERVERS, **entry.users},
         relay=entry.relay,
+        discovery=entry.discovery,
         relay_port=entry.relay_port or entry.port + RELAY_PORT_OFFSET,
         readiness_port=entry.readiness_port,
     )

@@ -39,7 +39,8 @@ ON_SERVERS: Final = {
         "config|rewrite config|get config|set client|kill client|list client|pause client|unpause"
     ),
     # FLUSHALL is for `import --replace`. With REPLICAOF, this user can erase the data anyway.
-    OPERATOR: "+@admin +@connection " + _allow("info role dbsize memory|stats memory|doctor flushall"),
+    OPERATOR: "+@admin +@connection "
+    + _allow("info role dbsize memory|stats memory|doctor flushall script|kill function|kill"),
     MONITORING: f"{_CONNECT} " + _allow("info role client|list slowlog|len latency|latest latency|histogram"),
 }
 WITH_RELAY: Final = {REPLICATION: barrier.RELAY_NEEDS, SENTINEL: barrier.SENTINEL_NEEDS}
@@ -55,7 +56,8 @@ _DISCOVER: Final = f"{_CONNECT} +client|setinfo +role " + _allow(
 _QUERIES: Final = " ".join(name for name in OPERATOR_COMMANDS if name not in WITH_ACTION)
 _OBSERVE: Final = f"&* {_DISCOVER} {_SUBSCRIBE} +info " + _allow(f"{_QUERIES} ckquorum", "sentinel|")
 
-APP_ON_SENTINELS: Final = f"&* {_DISCOVER} {_SUBSCRIBE}"
+APP_ON_SENTINELS: Final = f"&* {_DISCOVER} {_SUBSCRIBE} +client|tracking"
+"""rueidis enables client-side caching on every connection, and gives up if that is refused."""
 ON_SENTINELS: Final = {
     REPLICATION: f"&+switch-master {_DISCOVER} +subscribe "
     + _allow("orders explain failover switchover drain return", "sentinel|"),

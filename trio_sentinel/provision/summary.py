@@ -42,7 +42,7 @@ CRASH_DETECTION: Final = (
     "failover, even if a restart would have been enough."
 )
 RELAY: Final = (
-    "HAProxy's write port holds each reply until replicas have confirmed it. The cost: a round trip to a replica for "
+    "The relay holds each reply until replicas have confirmed it. The cost: a round trip to a replica for "
     "each request, including reads, and about half the throughput."
 )
 HOST_DETECTION: Final = (
@@ -63,6 +63,8 @@ def show(screen: Screen, plan: Plan, now: datetime, *, dry_run: bool) -> None:
         screen.facts(list(_changes(plan, changed)))
     if dry_run:
         _suggest_choice(screen, plan)
+        _before_installing(screen, plan)
+        _after_installing(screen, plan)
         screen.say("\nNo file was changed. To apply this plan, run the command without --plan.")
         return
     if plan.before is None:
@@ -77,6 +79,7 @@ def show(screen: Screen, plan: Plan, now: datetime, *, dry_run: bool) -> None:
     for host in () if plan.before is None else sorted(plan.before.hosts.keys() - plan.vault.hosts.keys()):
         _heading(screen, f"First stop {host}")
         screen.say(f"  ssh root@{host} sh {Path(host_folder(host)).name}/install.sh --stop")
+    _before_installing(screen, plan)
     departures = list(_departures(plan))
     _install(screen, plan, changed or plan.deployment.hosts, {address.host for _, address in departures})
     if departures:
@@ -86,6 +89,7 @@ def show(screen: Screen, plan: Plan, now: datetime, *, dry_run: bool) -> None:
     _heading(screen, "Check the result")
     screen.say(f"  trio-sentinel status {_profile_option(plan)}")
     screen.say(f"  ssh root@{plan.deployment.hosts[0]} trio-sentinel doctor {manifest.ETC}/{manifest.SENTINEL_CONF}")
+    _after_installing(screen, plan)
     if plan.vault.rotating:
         _heading(screen, "Finish the rotation")
         screen.note(
@@ -188,20 +192,75 @@ def _clients_affected(plan: Plan, group: Group, master: Master) -> bool:
     assert plan.before is not None
     was = {host for host, record in plan.before.hosts.items() if record.group == group.name}
     files = (CA_CERTIFICATE, *(f"{PASSWORDS}/{master.name}/{user}" for user in master.users))
-    return was != set(group.hosts) or any(path in plan.writes for path in files)
+    return was != set(group.hosts) or _moves_clients(plan, master) or any(path in plan.writes for path in files)
+
+
+def _moves_clients(plan: Plan, master: Master) -> bool:
+    """Whether this run changes the sentinel port in the URLs of an installed master."""
+    was = None if plan.before is None else plan.before.masters.get(master.name)
+    return was is not None and was.discovery_port != plan.vault.masters[master.name].discovery_port
+
+
+def _before_installing(screen: Screen, plan: Plan) -> None:
+    for master in plan.deployment.masters:
+        if _moves_clients(plan, master) and not master.discovery:
+            _heading(screen, f"First update the applications of {master.name}")
+            screen.note(
+                f"Give them the new files in {plan.folder}/{urls.URLS}/{master.name}/ before you install a host. The "
+                "discovery port will stop serving them."
+            )
+
+
+def _after_installing(screen: Screen, plan: Plan) -> None:
+    for master in plan.deployment.masters:
+        if steps := list(_steps_to_protection(plan, master)):
+            _heading(screen, f"What remains to protect all writes to {master.name}")
+            screen.facts([(f"{number}.", step) for number, step in enumerate(steps, 1)])
+
+
+def _steps_to_protection(plan: Plan, master: Master) -> Iterator[str]:
+    if not master.durable:
+        return
+    was = None if plan.before is None else plan.before.masters.get(master.name)
+    apply = "in the master's table, run init, and install all hosts."
+    if not master.runs_relay:
+        yield f'Set relay = "standby" {apply}'
+    missing = {} if master.relay == "enabled" else {'relay = "enabled"': "HAProxy's clients"}
+    missing |= {} if master.discovery else {"discovery = true": "Sentinel clients"}
+    if missing:
+        yield (
+            f"Set {' and '.join(missing)} {apply} Until then, {' and '.join(missing.values())} bypass the relay, and "
+            f"need WAIT {master.durable}."
+        )
+    if not master.discovery or _moves_clients(plan, master):
+        yield (
+            f"Once all hosts are installed, restart the applications with the new files in {plan.folder}/{urls.URLS}/"
+            f"{master.name}/. To read from replicas, a library's own Sentinel support then needs "
+            "REDIS_READ_SENTINELS, and follow_master must be newer than 0.3.0."
+        )
+    elif was is not None and (not was.advertises_relay or was.relay != master.relay == "enabled"):
+        yield (
+            "Open connections still bypass the relay. Once all hosts are installed, close them with: "
+            f"trio-sentinel switchover {master.name} {_profile_option(plan)}"
+        )
 
 
 def _application(folder: Path, group: Group, master: Master) -> Iterator[tuple[str, str]]:
     yield "URLs", f"in {folder}/{urls.path_of(master, APP)}; see docs/frameworks.md"
-    yield "sentinels", " ".join(map(str, group.sentinels))
+    yield "sentinels", " ".join(map(str, group.sentinels_for(master)))
+    if master.discovery:
+        yield "replica reads", f"a library's own Sentinel support finds the replicas on port {group.sentinel_port}"
     yield "master name", master.name
     others = "".join(f"; also {user}" for user in master.users if user != APP)
     yield "user", f"{APP}, on the servers and on the sentinels{others}"
     yield "password", f"in {folder}/{PASSWORDS}/{master.name}/{APP}"
     yield "TLS", f"required, with the CA certificate {folder}/{CA_CERTIFICATE}"
-    if master.relay == "enabled":
-        yield "durable writes", f"all on HAProxy's port {master.write_port}; elsewhere, add WAIT {master.durable} 1000"
-        yield "firewall", f"open port {master.relay_port} between the hosts too, for the relay"
+    routes = ["through these sentinels"] if master.advertises_relay else []
+    routes += [f"on HAProxy's port {master.write_port}"] if master.relay == "enabled" else []
+    if routes:
+        yield "durable writes", f"all {' and '.join(routes)}; elsewhere, add WAIT {master.durable} 1000"
+        more = f", and port {group.discovery_port} to the applications" if master.discovery else ""
+        yield "firewall", f"also open the relay's port {master.relay_port} to all hosts and applications{more}"
     elif master.durable:
         yield "durable writes", f"follow each with WAIT {master.durable} 1000, or enable the relay (docs/relay.md)"
     proxy = Address(group.hosts[0], master.write_port)

@@ -82,6 +82,9 @@ class MasterRecord(Struct, kw_only=True):
     hosts: list[str]
     relay: RelayMode = "disabled"
     relay_port: int = 0
+    discovery_port: int | None = None
+    """Set if its applications were given that port."""
+    advertises_relay: bool = False
 
 
 class Vault(Struct, kw_only=True):
@@ -119,7 +122,6 @@ def update(
     vault: Vault, deployment: Deployment, now: datetime, *, rotate: Sequence[str], retire: bool, renew: bool
 ) -> None:
     """Add the secrets that `deployment` lacks, drop those that it no longer needs, keep the rest. Raises Refused."""
-    _refuse_moves(vault, deployment)
     vault.secrets = {name: vault.secrets.get(name) or Secret() for name in _secret_names(deployment)}
     if retire:
         _retire(vault)
@@ -144,6 +146,8 @@ def update(
                 hosts=hosts,
                 relay=master.relay or "disabled",
                 relay_port=master.relay_port,
+                discovery_port=group.discovery_port if master.discovery else None,
+                advertises_relay=master.advertises_relay,
             )
 
 
@@ -159,7 +163,7 @@ def _secret_names(deployment: Deployment) -> Iterator[str]:
             yield from (f"{master.name}/{user}" for user in (*master.users, REPLICATION))
 
 
-def _refuse_moves(vault: Vault, deployment: Deployment) -> None:
+def refuse_moves(vault: Vault, deployment: Deployment) -> None:
     """Refuse changes after which a master would start without its data, or sentinels would lose each other."""
     if vault.hosts and vault.hosts.keys().isdisjoint(deployment.hosts):
         raise Refused(

@@ -94,6 +94,8 @@ def make_plan(
     before = _read_vault(folder)
     if before is None and (rotate or retire or renew):
         raise Refused(f"There are no secrets in {folder} yet. Run this in the directory where you first ran init")
+    if before is not None:
+        vault.refuse_moves(before, deployment)
     deployment = relays.settled(deployment, {} if before is None else before.masters)
     after = _read_vault(folder) or vault.new_vault(now)
     vault.update(after, deployment, now, rotate=rotate, retire=retire, renew=renew)

@@ -25,7 +25,7 @@ def test_the_libraries_find_the_hosts_and_the_credentials_in_the_urls(init, patt
     assert "shop/urls/shop/app.env" in init("shop", *hosts)[1]
     found, password = variables("shop/urls/shop/app.env"), Path("shop/passwords/shop/app").read_text().strip()
     settings = settings_of(**url.read(found["FOLLOW_URL"]))
-    assert (settings.name, list(settings.sentinels)) == ("shop", [(host, 26379) for host in hosts])
+    assert (settings.name, list(settings.sentinels)) == ("shop", [(host, 29379) for host in hosts])
     for login in (settings.server_login, settings.sentinel_login):
         assert (login.user, login.password, login.tls.check_hostname) == ("app", password, True)
     for name, port in (("HAPROXY_URL", 7379), ("HAPROXY_READ_URL", 8379), ("HAPROXY_BARE_URL", 7379)):
@@ -33,7 +33,7 @@ def test_the_libraries_find_the_hosts_and_the_credentials_in_the_urls(init, patt
         assert [options[key] for key in ("host", "port", "username", "password")] == [hosts[0], port, "app", password]
     assert redis.ConnectionPool.from_url(found["HAPROXY_RQ_URL"]).make_connection().retry.get_retries() == 1
     sentinels = [kombu.Connection(one) for one in kombu.Connection(found["CELERY_SENTINEL_URL"]).alt]
-    assert [(one.hostname, one.port, one.password) for one in sentinels] == [(host, 26379, password) for host in hosts]
+    assert [(one.hostname, one.port, one.password) for one in sentinels] == [(host, 29379, password) for host in hosts]
 
 
 def test_a_user_gets_only_its_own_password_and_the_shared_address(init) -> None:
