@@ -11,6 +11,7 @@ import pytest
 from tests.lab.__main__ import SCENARIOS, main
 from tests.lab.harness.machines import hosts_missing
 from tests.lab.harness.processes import REPOSITORY, read_text
+from tests.lab.harness.servers import redis7_missing
 
 
 def run(words: str, *more: str, limit_s: float = 600, story: Path | None = None) -> None:
@@ -84,3 +85,12 @@ def test_switchovers_leave_busy_confirmed_writers_in_no_doubt() -> None:
 @pytest.mark.long
 def test_a_reboot_and_a_power_cut_of_all_hosts_are_told_apart() -> None:
     assert main(["restarts", "reboot-all", "power-cut", "--mode", "durable"]) == 0
+
+
+@pytest.mark.real
+@pytest.mark.slow
+@pytest.mark.long
+def test_sentinel_clients_of_the_durable_set_up_of_init_lose_no_write_and_no_job() -> None:
+    if missing := redis7_missing():
+        pytest.skip(f"left out: TLS between hosts, because {missing}")
+    run("relay --sentinel-clients --times 1 --faults replicas-stall frozen-serve partition")

@@ -411,7 +411,7 @@ def _failover_aborted(state: SentinelState, event: e.FailoverAborted) -> None:
     master.failover = None
     master.changing_since_ms = None
     master.timeouts += event.timed_out
-    if running.mode is FailoverMode.AUTOMATIC and event.retry_at_ms is not None:
+    if running.order is None and event.retry_at_ms is not None:
         master.stand_at_ms = event.retry_at_ms
         master.failed_attempts += 1
     elif master.voted_for == state.my_id:

@@ -11,12 +11,21 @@ from pathlib import Path
 import trio
 from attrs import define, evolve, field, frozen
 
+from tests.lab.harness.jobs import Jobs
 from tests.lab.harness.lab import MASTER, open_lab
-from tests.lab.harness.machines import SENTINEL_PORT, SERVER_PORT, Machine
+from tests.lab.harness.machines import SENTINEL_PORT, Machine
 from tests.lab.harness.writer import Client, LocalClient, Write, Writer
 from tests.lab.history import faults, setups
 from tests.lab.history.outcome import Outcome, Round, judge_reports, judge_rounds
-from tests.lab.history.relayed import Ledger, LocalReader, LocalRelayedClient, RelayedClient
+from tests.lab.history.relayed import (
+    DISCOVERY_PORT,
+    Follower,
+    Ledger,
+    LocalReader,
+    LocalRelayedClient,
+    RedisPySentinel,
+    RelayedClient,
+)
 from tests.lab.history.reports import loss_reports, salvaged
 from tests.lab.history.setups import SETUPS, Setup, Side
 from tests.lab.hosts import claims
@@ -71,6 +80,7 @@ def check(task: Task) -> Outcome:
             outcome = judge_rounds(run.rounds, records, run.followers)
             if task.side is not Side.STOCK:
                 judge_reports(run.rounds, records, loss_reports(lab.machines[0]), salvaged(lab.machines))
+            outcome.by_client = run.ledger.by_client
             outcome.reads, outcome.stale_reads = run.ledger.reads, run.ledger.stale
             outcome.claims = [*claims.findings(records)]
             outcome.tracebacks = [one.name for one in lab.machines if _has_traceback(one)]
@@ -96,17 +106,20 @@ class _Run:
     followers: list[Write] = field(factory=list)
     """The writes of the clients that ask a sentinel."""
     ledger: Ledger = field(factory=Ledger)
+    jobs: Jobs | None = None
 
     async def run(self) -> None:
         async with trio.open_nursery() as watching:
             watching.start_soon(watch, self.site, self.records, LOOK_S)
             await self._until_ready()
             if self.task.side.is_relayed:
-                following, local = self._relayed(RelayedClient), self._relayed(LocalRelayedClient, LocalReader)
+                following, local = self._relayed()
             else:
                 following, local = self._writer(Client, 1500), self._writer(LocalClient, 100)
             with following, local:
                 await self._rounds(following)
+            if self.jobs is not None:
+                self.jobs.close()
             await trio.sleep(2 * LOOK_S)  # until the last look has the last write
             watching.cancel_scope.cancel()
         self.followers = self._named(following.writes)
@@ -121,18 +134,29 @@ class _Run:
         clients = [kind([(one.address, SENTINEL_PORT)], PERIOD_S, machine=one, **how) for one in self.site.voters]
         return Writer(clients=clients, clock=time.time)
 
-    def _relayed(self, *kinds: type[RelayedClient]) -> Writer:
-        """The same behind the relays. They wait for longer than a barrier may take."""
+    def _relayed(self) -> tuple[Writer, Writer]:
+        """The same behind the relays, with two libraries that know all sentinels, and with a job queue."""
         how = {"timeout_s": 3.0, "bitmap": True, "asks_replid": True, "ledger": self.ledger}
-        places = [(kind, one) for kind in kinds for one in self.site.voters]
-        clients = [kind([(one.address, SENTINEL_PORT)], PERIOD_S, machine=one, **how) for kind, one in places]
-        return Writer(clients=clients, clock=time.time)
+        hosts = list(self.site.voters)
+
+        def client(kind: type[RelayedClient], machine: Machine, known: list[Machine]) -> RelayedClient:
+            return kind([(one.address, DISCOVERY_PORT) for one in known], PERIOD_S, machine=machine, **how)
+
+        following = [client(RelayedClient, one, [one]) for one in hosts]
+        following += [client(RedisPySentinel, hosts[0], hosts), client(Follower, hosts[1], hosts)]
+        local = [client(kind, one, []) for kind in (LocalRelayedClient, LocalReader) for one in hosts]
+        self.jobs = Jobs([client(RelayedClient, one, hosts).open for one in hosts[:3]])
+        return Writer(clients=following, clock=time.time), Writer(clients=local, clock=time.time)
 
     def _named(self, writes: list[Write]) -> list[Write]:
         """With hosts for addresses, and with 0 for too few confirmations."""
-        names = {f"{one.address}:{SERVER_PORT}": one.name for one in self.site.voters}
+        names = {one.address: one.name for one in self.site.voters}
         return [
-            evolve(one, server=names[one.server], replicas=(one.replicas or 1) if self._is_confirmed(one) else 0)
+            evolve(
+                one,
+                server=names[one.server.rpartition(":")[0]],
+                replicas=(one.replicas or 1) if self._is_confirmed(one) else 0,
+            )
             for one in sorted(writes, key=lambda one: one.at)
         ]
 
@@ -163,6 +187,8 @@ class _Run:
             if number % BACKUP_EVERY == 0:
                 for machine in self.site.voters:
                     faults.back_up(machine)
+            if self.jobs is not None:
+                await trio.to_thread.run_sync(self.jobs.begin)
             planned = next(plan)
             this = Round(tuple(one.kind for one in planned), time.time())
             self.rounds.append(this)
@@ -175,6 +201,8 @@ class _Run:
                 this.repaired_at = time.time()
                 this.master = await self._recovered(writer)
                 asking.cancel_scope.cancel()
+            if self.jobs is not None and this.master is not None:
+                this.jobs = await trio.to_thread.run_sync(self.jobs.finish)
             this.ended_at = time.time()
             if this.master is None:
                 return

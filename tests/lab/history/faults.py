@@ -23,6 +23,7 @@ from attrs import evolve, frozen
 from tests.lab.harness.lab import MASTER, Flavour
 from tests.lab.harness.machines import Machine
 from tests.lab.harness.served import ServedServer
+from tests.lab.history.relayed import RELAY_PORT
 from tests.lab.history.setups import Setup, Side
 from tests.lab.hosts import faults
 from tests.lab.hosts.connection import LOST, Connection
@@ -241,6 +242,57 @@ async def failover_requested(job: Job, *, coordinated: bool = True) -> None:
     await trio.sleep(2.0)
 
 
+# ---------------------------------------------------------------- stalls and broken relays
+
+
+async def replicas_frozen(job: Job) -> None:
+    async with trio.open_nursery() as nursery:
+        for machine in evolve(job, machine=job.present_master()).others(job.setup.hosts - 1):
+            nursery.start_soon(faults.server_frozen, evolve(job, machine=machine))
+
+
+async def stream_stalled(job: Job) -> None:
+    """No replica gets the master's stream, while the sentinels reach everything."""
+    master = job.present_master()
+    links = await faults.send(master.server, "CLIENT", "LIST", "TYPE", "replica")
+    await _stall(job, "the replication stream", [(master, int(one)) for one in re.findall(r" addr=\S+:(\d+)", links)])
+
+
+async def relay_ports_closed(job: Job) -> None:
+    """No other host reaches any relay."""
+    await _stall(job, "the way to the relays", [(one, RELAY_PORT) for one in job.others(job.setup.hosts - 1)])
+
+
+async def _stall(job: Job, what: str, routes: list[tuple[Machine, int]]) -> None:
+    job.tell(f"{what} stalls")
+    with ExitStack() as stalled:
+        for machine, port in routes:
+            stalled.enter_context(machine.stalling(port))
+        await trio.sleep(job.for_s)
+
+
+async def serve_frozen(job: Job) -> None:
+    server = job.machine.server
+    job.tell(f"serve {job.machine.name} is frozen, without its server")
+    server.send_signal(signal.SIGSTOP)
+    await trio.sleep(job.for_s)
+    if server.alive and not server.stopped:
+        server.send_signal(signal.SIGCONT)
+
+
+async def relay_denied(job: Job, *, everywhere: bool = False) -> None:
+    """The sentinels may save the rule, so the repair waits for a server that restarts, and saves it too."""
+    machines = job.site.voters if everywhere else [job.machine]
+    job.tell(f"WAIT is denied on {' '.join(one.name for one in machines)}")
+    for machine in machines:
+        await faults.send(machine.server, "ACL", "SETUSER", "default", "-wait")
+    await trio.sleep(job.for_s)
+    for machine, words in itertools.product(machines, ("ACL SETUSER default +@all", "CONFIG REWRITE")):
+        with trio.move_on_after(30):
+            while await faults.send(machine.server, *words.split()) != "OK":
+                await trio.sleep(0.2)
+
+
 # ---------------------------------------------------------------- the plan
 
 
@@ -282,8 +334,17 @@ KINDS = {
     "switchover": Kind(failover_requested),
     "forced-failover": Kind(partial(failover_requested, coordinated=False)),
     "power-failure": Kind(power_failure),
-    "serve-killed": Kind(serve_killed, kills=True),
 }
+OF_RELAYS = {
+    "serve-killed": Kind(serve_killed, kills=True),
+    "serve-frozen": Kind(serve_frozen),
+    "relay-denied": Kind(relay_denied),
+    "all-relays-denied": Kind(partial(relay_denied, everywhere=True)),
+    "relay-ports-closed": Kind(relay_ports_closed),
+    "replicas-frozen": Kind(replicas_frozen),
+    "stream-stalled": Kind(stream_stalled),
+}
+KINDS |= OF_RELAYS
 SECOND = ("partition", "one-way", "server-killed", "server-frozen", "restart", "restart-empty", "switchover")
 """These may also happen during another fault."""
 
@@ -292,7 +353,7 @@ def rounds(seed: str, setup: Setup, kinds: tuple[str, ...] = (), *, relayed: boo
     """Endless rounds, with each kind once before any is repeated. A third have a second fault, unless `kinds` are
     named. Times count from the start of the round."""
     rng = random.Random(seed)
-    applies = {"power-failure": setup.append_only, "serve-killed": relayed}
+    applies = {"power-failure": setup.append_only, **dict.fromkeys(OF_RELAYS, relayed)}
     names = kinds or [name for name in KINDS if applies.get(name, True)]
     for name in itertools.chain.from_iterable(rng.sample(names, len(names)) for _ in itertools.count()):
         long = bool(kinds) or rng.random() < 0.75

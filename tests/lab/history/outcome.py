@@ -9,6 +9,7 @@ from math import inf
 
 from attrs import define, field
 
+from tests.lab.harness.jobs import Tally
 from tests.lab.harness.writer import Write
 from tests.lab.history import oracle
 from tests.lab.history.oracle import SplitBrain
@@ -47,6 +48,9 @@ class Round:
     """With a master that woke up while it was partitioned."""
     woken_s: float = 0.0
     """How long after that the last of these ended."""
+    jobs: Tally = field(factory=Tally)
+    keeps_master: bool = False
+    """Whether one replication ID lasted through the round: there was no promotion, and no restart of the master."""
     silence_s: float = 0.0
     """The longest time in which no client that asks a sentinel had a write acknowledged that was kept."""
 
@@ -57,6 +61,7 @@ class Round:
     def summary(self) -> str:
         lost = f"{len(self.lost)} lost, {len(self.held)} on a survivor, {len(self.salvaged)} salvaged"
         notes = ["rescue"] * self.rescue + ([self.reported.value] if self.reported else [])
+        notes += ["same master"] * self.keeps_master + [str(self.jobs)] * any(self.jobs)
         return "; ".join([f"{self}: {self.silence_s:.1f} s without writes", lost, *notes])
 
     @property
@@ -80,6 +85,7 @@ class Outcome:
     """The hosts on which a process of ours wrote one."""
     claims: list[tuple[bool, str]] = field(factory=list)
     """The findings about what switchovers have claimed."""
+    by_client: Mapping[str, int] = field(factory=dict)
     reads: int = 0
     stale_reads: list[str] = field(factory=list)
     """Only clients behind the relay read."""
@@ -103,6 +109,8 @@ def judge_rounds(rounds: list[Round], records: Records, followers: Sequence[Writ
     gone = {write.number for one in rounds for write in one.lost}
     kept = [write for write in followers if write.number not in gone]
     for this in rounds:
+        ids = {one.replid for one in records.writes if this.begun_at - 1.0 < one.at < this.ended_at}
+        this.keeps_master = len(ids) == 1
         this.silence_s = oracle.longest_silence(kept, this.begun_at, this.ended_at)
     judged = [write for write in records.writes if masters and write.at < masters[-1].asked_at]
     return Outcome(records.changes[0].at, rounds, len(judged), sum(bool(write.replicas) for write in judged))
@@ -148,6 +156,8 @@ def findings(outcome: Outcome, side: Side, *, timed: bool) -> Iterator[tuple[boo
         where = f"round {number} at {this.begun_at - outcome.begun_at:.0f} s ({this})"
         if this.master is None:
             yield side is not Side.STOCK, f"{where}: no recovery in {this.ended_at - this.repaired_at:.0f} s"
+        if this.keeps_master and (this.jobs.lost or this.jobs.repeated):
+            yield True, f"{where}: {this.jobs.lost} jobs lost and {this.jobs.repeated} repeated under the same master"
         if this.lost_confirmed:
             yield durable, f"{where}: {this.lost_confirmed} confirmed writes lost"
         if this.reported in (Agreement.DIFFERS, Agreement.SILENT, Agreement.FALSE):
@@ -191,6 +201,12 @@ def _column(side: Side, outcomes: Sequence[Outcome]) -> Iterator[tuple[str, str]
             "reads; stale ones",
             f"{sum(one.reads for one in outcomes):,}; {sum(len(one.stale_reads) for one in outcomes)}",
         )
+        by_client = (sum(one.by_client.get(name, 0) for one in outcomes) for name in ("RedisPySentinel", "Follower"))
+        yield "writes by redis-py's Sentinel class; by `follow_master`", "; ".join(f"{one:,}" for one in by_client)
+        for word, keeps in (("without", True), ("with", False)):
+            tallies = [one.jobs for one in rounds if one.keeps_master is keeps]
+            counts = (len(tallies), *map(sum, zip(Tally(), *tallies, strict=True)))
+            yield f"rounds {word} a change of master; jobs; lost; repeated", "; ".join(f"{one:,}" for one in counts)
     yield "rounds that lost confirmed writes", total(lambda one: one.lost_confirmed > 0)
     yield "rounds with two writable masters", splits(lambda one: one.split)
     yield "the same after a master woke up partitioned", splits(lambda one: one.split_after_freeze)

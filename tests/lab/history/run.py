@@ -2,9 +2,9 @@
 masters were writable, on each side: durable mode, the default mode, and stock sentinels.
 
 Bad in durable mode: a confirmed write is lost, or two masters are writable. A master that wakes up partitioned may be
-writable for four seconds. Behind the relay, clients send no WAIT: every acknowledged write counts as confirmed, and a
-stale read is bad too. Bad in both modes: the deployment does not recover after a round, or a switchover wrongly
-says that no acknowledged write was lost.
+writable for four seconds. Behind the relay, clients send no WAIT: every acknowledged write counts as confirmed. A
+stale read is bad too, and so is a job that is lost or repeated without a change of master. Bad in both modes: the
+deployment does not recover after a round, or a switchover wrongly says that no acknowledged write was lost.
 """
 
 from __future__ import annotations

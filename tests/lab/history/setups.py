@@ -11,7 +11,7 @@ from attrs import frozen
 from tests.lab.harness.lab import MASTER, Flavour, Kind, Lab
 from tests.lab.harness.machines import SERVER_PORT, Machine
 from tests.lab.harness.served import ServedServer
-from tests.lab.history.relayed import RELAY_PORT
+from tests.lab.history.relayed import DISCOVERY_PORT, RELAY_PORT
 from tests.lab.hosts.site import Site
 
 DOWN_AFTER_MS = 1000
@@ -93,6 +93,8 @@ def _add_sentinel(machine: Machine, master: Machine, setup: Setup, side: Side) -
     extras = f'[salvage]\ndir = "{SALVAGE}"\n'
     if side.is_durable:
         extras += f"[durable]\n{MASTER} = {setup.confirmations}\n"
+    if side.is_relayed:
+        extras += f"[relay]\nsentinel_port = {DISCOVERY_PORT}\nports = {{ {MASTER} = {RELAY_PORT} }}\n"
     if side is Side.RELAY_NO_WAIT:
         extras += "[detect]\nhost_after = 0.5\nwait_for_fence = false\n"
     (machine.directory / "sentinel.toml").write_text(extras)

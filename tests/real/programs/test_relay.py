@@ -26,6 +26,7 @@ from trio_sentinel.client.access import Access
 from trio_sentinel.model.settings import ExtraSettings
 from trio_sentinel.model.values import Address
 from trio_sentinel.serve.relay.tunnels import TUNNEL_BYTES
+from trio_sentinel.wire import relay_probe
 from trio_sentinel.wire.barrier import DRAIN_CHANNEL
 
 pytestmark = [pytest.mark.real, pytest.mark.any_server]
@@ -301,9 +302,32 @@ def test_doctor_tries_the_relay_and_names_what_is_missing(relayed: Relayed) -> N
         return [(one.level, one.code) for one in findings]
 
     assert found(relayed.master, relayed.replica) == [("ok", "relay"), ("warning", "no-relay")]
+    with socket.create_connection((LOOPBACK, relayed.master.port), source_address=("127.0.0.2", 0)) as direct:
+        for command, warnings in ((b"SET a 1", [("warning", "direct-writes")]), (b"WAIT 1 0", []), (b"GET a", [])):
+            direct.sendall(command + b"\r\n")
+            direct.recv(100)
+            assert found(relayed.master) == [("ok", "relay"), *warnings]
     assert found(relayed.master, w=0) == [("problem", "no-relay")]
     relayed.master.deny("spublish")
     assert found(relayed.master) == [("problem", "no-relay")]
+
+
+def probe(relayed: Relayed) -> bytes:
+    with relayed.connect() as conn:
+        conn.sock.sendall(relay_probe.REQUEST)
+        return conn.sock.recv(100)
+
+
+def test_the_probe_finds_a_lost_permission_even_on_a_replica_and_no_fault_in_a_wait(monitored: Relayed) -> None:
+    with monitored.unconfirmed():
+        monitored.wait_for_log("delays its clients")
+        assert probe(monitored) == relay_probe.USABLE
+    monitored.sentinel.kill()
+    monitored.master.ask("REPLICAOF", LOOPBACK, monitored.lab.ports.claim())
+    for rule, answer in (("-wait", relay_probe.DENIED), ("+wait", relay_probe.USABLE)):
+        monitored.master.ask("ACL", "SETUSER", "default", rule)
+        monitored.lab.wait_until(lambda answer=answer: probe(monitored) == answer, f"the probe notices {rule}")
+    assert "The relay is unusable" in monitored.master.output()
 
 
 def calls(relayed: Relayed, command: str) -> int:

@@ -399,11 +399,12 @@ def _not_elected(
     s: Situation, master: Master, failover: Failover, retry_at_ms: Millis, *, timed_out: bool = False
 ) -> Event:
     """A request is retried only if its votes were late, or if it met another candidate: two operators may have
-    requested a switchover concurrently."""
+    requested a switchover concurrently. A forced failover that has lost leaves the winner its time, like an automatic
+    one."""
     met_another = master.leader_epoch > failover.epoch or any(_votes_for_others(s, master, failover))
     tries_again = (
         failover.mode is FailoverMode.AUTOMATIC
-        or (met_another and master.o_down)
+        or (failover.mode is FailoverMode.FORCED and met_another)
         or (failover.order is not None and (met_another or timed_out))
     )
     return FailoverAborted(

@@ -716,6 +716,15 @@ class Code(enum.Enum):
     RELAY_NOT_DRAINED = ("no-relay/switchover",
         "The sentinels may not announce a switchover to the relay, so it would drop the last replies",
         "Grant the user {user}: {rules}")
+    RELAY_PORTS = ("relay-ports",
+        "Closed connections of the relay hold {count} of this host's {limit} local ports. Without one, clients fail",
+        "Set the kernel parameter net.ipv4.tcp_tw_reuse=1 on every server's host, or use connection pools")
+    DIRECT_WRITES = ("direct-writes",
+        "Clients on {hosts} write without the relay and without WAIT, so a failover can lose their writes",
+        "Give them the sentinels' discovery port or HAProxy's write port, and restart them (docs/relay.md)")
+    UNCONFIRMED_WRITES = ("direct-writes/no-relay",
+        "Clients on {hosts} write without WAIT, and there is no relay, so a failover can lose their writes",
+        "Enable the relay (docs/relay.md), or follow each important write with WAIT")
     NO_FENCE_WAIT = ("no-fence-wait",
         "Failovers do not wait for the fence, and there is no relay: only writes confirmed by WAIT are safe from a "
         "split brain", "")
