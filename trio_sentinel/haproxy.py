@@ -68,6 +68,8 @@ class Service(Struct, frozen=True, kw_only=True):
     """While the proxy knows no master, new connections wait up to `HOLD_S` for one, instead of being closed."""
     relay_port: int | None = None
     """The port of ``serve --relay-port`` on the servers' hosts. The write port then points to the master's relay."""
+    relay_grace_s: int = 0
+    """With a relay: how long its clients stay connected while no sentinel has a majority, as in a network stall."""
 
     __repr__ = hiding("password")
 
@@ -218,12 +220,13 @@ def _client_ports(service: Service, number: int, check_port: int) -> str:
     tcp-request content reject"""
 
     def servers(query: str, port: int | None = None) -> str:
+        timeout_s = 4 + (service.relay_grace_s if port else 0)
         return f"""\
     option httpchk
     http-check send meth HEAD uri-lf /masters/{name}/{query}address=%[srv_name] ver HTTP/1.1 hdr Host localhost
     http-check send-state
     http-check expect status 200
-    timeout check 4s
+    timeout check {timeout_s}s
     default-server check addr 127.0.0.1 port {check_port} inter 10ms fall 1 rise 1 on-marked-down shutdown-sessions
 {_lines(f"server {one.host}:{one.port} {Address(one.host, port or one.port)}" for one in service.servers)}"""
 
@@ -272,7 +275,16 @@ backend {name}.replicas
 def _sentinels(service: Service, number: int) -> str:
     first = number % len(service.sentinels)  # each master starts with another one, which spreads the load
     ordered = [*service.sentinels[first:], *service.sentinels[:first]]
-    login = header = tls = ""
+    login = header = tls = grace = ""
+    if service.relay_port is not None and service.relay_grace_s:
+        grace = f"""\
+    # Closing a connection drops the replies that the relay holds, and a replaced master's relay confirms nothing. So
+    # the master passes its check for another {service.relay_grace_s} s while no sentinel can answer.
+    acl is_master var(txn.server),strcmp(proc.master{number}) eq 0
+    acl is_recent date,sub(proc.confirmed{number}) le {service.relay_grace_s}
+    http-response set-var(proc.confirmed{number}) date if is_master {{ status 200 }}
+    http-after-response set-status 200 if is_master is_recent {{ status ge 500 }}
+"""
     if service.password is not None:
         token = base64.b64encode(f"{service.user}:{service.password}".encode()).decode()
         value = f'"Basic {token}"'
@@ -297,7 +309,7 @@ backend {service.name}.sentinels
     retry-on conn-failure empty-response response-timeout 503
     http-request set-var(txn.server) url_param(address) if {{ path_end /primary }}
     http-response set-var(proc.master{number}) var(txn.server) if {{ status 200 }} {{ var(txn.server) -m found }}
-{login}    option httpchk
+{grace}{login}    option httpchk
     http-check send meth HEAD uri /masters/{service.name}/majority{header}
     default-server check inter 1s fastinter 250ms fall 2 rise 1{tls}
     # With TLS, these versions would require the name in the Host header, localhost, in each sentinel's certificate.

@@ -1362,3 +1362,26 @@ def test_an_epoch_is_read_back_from_its_address(epoch: int) -> None:
     observed = made._sentinel("s1").engine.observations.servers[made.name, made.servers[1]]
     observed.master_host, observed.master_port = detach_address.mark(epoch)
     assert [detach_address.detached_in(observed, max(0, epoch + off)) for off in (-3, 0, 3)] == [epoch] * 3
+
+
+def test_only_a_replica_that_falls_behind_reports_lag_under_heavy_writes() -> None:
+    """The master is asked for its offset every second, and an idle replica only every ten."""
+    made, lags = deployment(latency_ms=(5, 10)), []
+    for step in range(200):
+        if step == 160:
+            cut(made, made.servers[0].host, made.servers[2].host)
+        master(made).propagate(2_000_000)
+        for _ in range(10):
+            made.advance(0.01)
+            lags.append([one.lag_bytes for one in report(made).replicas] if step % 3 == 0 else lags[-1])
+    assert max(first for first, _ in lags) <= 4_100_000
+    assert lags[-1][1] > 20_000_000
+
+
+def test_a_failed_lookup_of_the_master_is_the_next_step_while_it_has_no_replicas() -> None:
+    made = deployment()
+    for server in made.servers[1:]:
+        made.freeze(server)
+    made.advance(6)
+    made._sentinel("s1").engine.observations.unresolvable.add(made.servers[0].host)
+    assert "DNS" in report(made).next_step

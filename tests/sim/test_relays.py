@@ -2,16 +2,24 @@
 
 from __future__ import annotations
 
+import io
+import re
+
 import pytest
+from rich.console import Console
 
 from tests.sim.test_durable import assert_recovers, deployment, happened, override, report, servers
+from trio_sentinel.cli.screens.status import status_page
 from trio_sentinel.errors import CommandRefused
 from trio_sentinel.model import events as e
 from trio_sentinel.model import inputs as i
 from trio_sentinel.model.records.override_kinds import Pause
 from trio_sentinel.model.servers import relay_note
 from trio_sentinel.model.values import Origin, RelayAnswer
+from trio_sentinel.reports.cluster import ClusterReport
+from trio_sentinel.reports.status import OwnReport
 from trio_sentinel.sim import Deployment
+from trio_sentinel.web import metrics
 
 USABLE, OTHER, DENIED, SILENT, UNREACHABLE = RelayAnswer
 DOWN_AFTER_S = 5
@@ -22,8 +30,8 @@ def set_relays(made: Deployment, *answers: RelayAnswer) -> None:
         server.relay_faults = {made._host(one): answer for one in made.sentinels}
 
 
-def with_relays(*answers: RelayAnswer, seed: int = 0) -> Deployment:
-    made = deployment(down_after_s=DOWN_AFTER_S, seed=seed)
+def with_relays(*answers: RelayAnswer, seed: int = 0, down_after_s: float = DOWN_AFTER_S) -> Deployment:
+    made = deployment(down_after_s=down_after_s, seed=seed, latency_ms=(1, 20))
     set_relays(made, *answers)
     for server in servers(made):
         server.template += f" {relay_note.note(9379)}"
@@ -60,6 +68,29 @@ def test_a_master_with_an_unusable_relay_hands_over_once_and_loses_nothing(answe
     assert len(happened(made, e.FailoverStarted)) == 1
     assert not made.cluster.network.meter.losses()
     assert [one.relay.state for one in (report(made), *report(made).replicas)] == ["ok", "unusable", "unusable"]
+
+
+@pytest.mark.parametrize("seed", range(6))
+def test_the_sentinels_take_turns_even_if_a_probe_takes_longer_than_down_after(seed) -> None:
+    made = with_relays(seed=seed, down_after_s=0.5)
+    set_relays(made, SILENT)
+    made.advance(5.5)
+    assert made.master_address() != made.servers[0]
+    assert len(happened(made, e.FailoverStarted)) == 1
+
+
+def test_the_page_and_the_metrics_show_the_same_report() -> None:
+    found = report(with_relays(USABLE, DENIED))
+    text = b"".join(metrics._of_durable_mode([found])).decode()
+    assert 'durable_replicas{master_name="mymaster"} 1' in text
+    assert re.findall(r'role="(\w+)",address="192.0.2.(.):6379"} (.)', text) == [
+        ("master", "1", "1"),
+        ("replica", "2", "0"),
+        ("replica", "3", "1"),
+    ]
+    console = Console(file=io.StringIO(), width=200)
+    console.print(status_page(ClusterReport(sentinel=OwnReport(id="a"), masters=(found,))))
+    assert re.search(r"(?s)degraded.*by the relay on port 9379.*replica .* unusable ", console.file.getvalue())
 
 
 def test_nothing_moves_while_all_are_broken_nor_when_they_recover_together() -> None:

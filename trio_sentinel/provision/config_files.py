@@ -21,6 +21,8 @@ from trio_sentinel.provision.vault import Vault
 HEADER: Final = "# Written by `trio-sentinel init`. To change it, edit the inventory and run that command again.\n"
 PEER_SECRET, WEBHOOK_SECRET = "peers.secret", "webhook.secret"
 FAILOVER_TIMEOUT_MS: Final = 60_000
+REGROUP_S: Final = 5
+"""After a stall, the sentinels need this long to hear from each other again."""
 SALVAGE_MB: Final = 1024
 
 
@@ -125,6 +127,7 @@ def haproxy_conf(deployment: Deployment, group: Group, host: str, vault: Vault) 
             ca_file=f"{ETC}/{CA_FILE}",
             holds_connections=master.setup == "available",
             relay_port=master.relay_port if master.relay == "enabled" else None,
+            relay_grace_s=master.down_after_ms // 1000 + REGROUP_S,
         )
         for master in group.masters
     ]

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import ssl
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, suppress
 
@@ -9,7 +10,17 @@ import pytest
 import trio
 
 from trio_sentinel.web import server as module
-from trio_sentinel.web.server import CPU_BURST_S, CPU_SHARE, Application, Budget, Message, Receive, Send, Server
+from trio_sentinel.web.server import (
+    CPU_BURST_S,
+    CPU_SHARE,
+    Application,
+    Budget,
+    Connection,
+    Message,
+    Receive,
+    Send,
+    Server,
+)
 from trio_sentinel.web.sockets import listen
 
 REQUEST = b"GET / HTTP/1.1\r\nHost: localhost\r\n\r\n"
@@ -145,3 +156,15 @@ async def test_a_probe_is_answered_while_all_other_requests_wait(monkeypatch: py
         assert await client.receive_some() == b"alive"
         for stream in (client, *others):
             await stream.aclose()
+
+
+async def test_a_client_that_has_closed_tls_before_the_answer_is_no_bug() -> None:
+    async def send(message: Message) -> None:
+        raise ssl.SSLError("PROTOCOL_IS_SHUTDOWN")
+
+    bugs: list[Exception] = []
+    with listen("127.0.0.1", 0) as listener:
+        await Server(listener, greet, report_bug=bugs.append)._wrapped(Connection(listener))(
+            {"type": "http"}, None, send
+        )
+    assert not bugs

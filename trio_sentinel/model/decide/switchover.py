@@ -98,10 +98,9 @@ def leave_unusable_relay(s: Situation, master: Master, start: Start) -> Iterator
     its, attempted_at_ms = s.server(master, to).relay, s.observations.masters[master.name].attempted_at_ms
     assert its is not None
     ready_at_ms = max(
-        relay.since_ms + master.settings.down_after_ms,
+        relay.since_ms + max(master.settings.down_after_ms, relays.FAILING_MS + RELAY_TURN_MS),  # all know their turn
         its.since_ms + relays.FAILING_MS,  # all relays may be recovering, or the peers have yet to judge this one
-        (master.changing_since_ms or 0) + TWICE_MS,
-        (attempted_at_ms or 0) + LEAVE_AGAIN_MS,
+        max(master.changing_since_ms or 0, attempted_at_ms or 0) + TWICE_MS,
     )
     turn = sorted(relays.reporters(s, master, master.address)).index(s.state.my_id)
     if s.now_ms >= ready_at_ms + turn * RELAY_TURN_MS and not candidacy.is_led_elsewhere(s, master):
