@@ -44,7 +44,7 @@ class Answer:
     replicas: tuple[Address, ...] = ()
     """The replicas, if it was asked for them."""
     withheld: str = ""
-    """Why it does not tell them."""
+    """Why it does not report them, or the master."""
 
 
 @frozen
@@ -157,7 +157,7 @@ class Follower:
             answer = evolve(answer, sentinel_id=str(sentinel))
         one.answer, one.settled, one.asked_at = answer, True, None
         one.settled_at = one.known_at = now
-        one.problem = "" if answer.address is not None else "it does not monitor a master with this name"
+        one.problem = "" if answer.address else answer.withheld or "it does not monitor a master with this name"
         self._forget_second_addresses(answer.sentinel_id)
         self._meet(now)
         self._choose(now)

@@ -11,7 +11,7 @@ from trio_sentinel.errors import SentinelError
 from trio_sentinel.follow.rules import Answer
 from trio_sentinel.model.values import Address
 from trio_sentinel.wire import resp
-from trio_sentinel.wire.fields import READ_REPLICAS, address_of, instances_of, master_address, number
+from trio_sentinel.wire.fields import READ_REPLICAS, WITHHELD, address_of, instances_of, master_address, number
 from trio_sentinel.wire.login import Handshake
 from trio_sentinel.wire.replies import ErrorText, as_map, client_reader
 
@@ -116,6 +116,8 @@ def _answer(my_id: Any, peers: Any, master: Any, address: Any, replicas: Any = N
     if isinstance(master, ErrorText) and master.text.startswith("ERR unknown command"):
         raise Refused("it is a data server, not a sentinel")
     run_id = my_id if isinstance(my_id, str) else ""
+    if isinstance(master, ErrorText) and master.text.startswith(WITHHELD):
+        return Answer(run_id, None, withheld=master.text[:MAX_TEXT])
     if isinstance(master, ErrorText) or (named := master_address(address, master)) is None:
         return Answer(run_id, None)
     return Answer(

@@ -10,16 +10,19 @@ from pathlib import Path
 
 import pytest
 import redis
+import trio
 
+import trio_sentinel
 from tests.lab.harness.certificates import Certificates
 from tests.lab.harness.connection import Conn
 from tests.lab.harness.lab import LOOPBACK, MASTER, Kind, Lab, Monitor, Sentinel
 from tests.lab.harness.waiting import wait_until
+from trio_sentinel.provision import permissions
 from trio_sentinel.wire.fields import fields_of, instances_of
 
 pytestmark = pytest.mark.real
 
-PEERS = ("a" * 40, "b" * 40, "c" * 40)
+PEERS = ("a" * 40, "b" * 40)
 
 
 def start(lab: Lab, sentinel: Sentinel, settings: str) -> None:
@@ -61,10 +64,18 @@ def test_each_port_has_its_own_replies(lab: Lab, proto: int, host: str) -> None:
             assert f"address={host}:{port},slaves={replicas}" in conn.ask("INFO")
         for word in ("GET-MASTER-ADDR-BY-NAME", "MASTER"):
             assert str(discovery.ask("SENTINEL", word, "forgotten")).startswith("IDONTKNOW This master is durable")
+        with trio_sentinel.follow_master("forgotten", [(LOOPBACK, second)], timeout=0.1) as master:
+            wait_until(lambda: "[relay]" in why_no_master(master), "it says why")
         assert "name=forgotten" not in discovery.ask("INFO")
         assert [one["port"] for one in instances_of(discovery.ask("SENTINEL", "SENTINELS", "shop"))] == [
             str(its_second)
         ]
+
+
+def why_no_master(master) -> str:
+    with pytest.raises(trio_sentinel.NoMaster) as raised:
+        master.address()
+    return str(raised.value)
 
 
 def test_no_event_of_a_failover_has_a_first_port(lab: Lab) -> None:
@@ -88,7 +99,7 @@ def test_no_event_of_a_failover_has_a_first_port(lab: Lab) -> None:
             direct = [(channel, text.replace(str(port), str(relay))) for channel, text in direct]
         assert [heard(conn, "+slave") for conn in others] == [direct, direct]
 
-        for run_id, port in zip(PEERS, (unmapped, one.port), strict=False):
+        for run_id, port in zip(PEERS, (unmapped, one.port), strict=True):
             one.ask(
                 "PUBLISH", "__sentinel__:hello", f"127.0.0.2,{port},{run_id},1,{MASTER},{LOOPBACK},{one.address()[1]},1"
             )
@@ -119,6 +130,31 @@ def test_it_has_the_certificates_and_the_password_of_the_tls_port(lab: Lab, tmp_
     assert not answers()
     one.send_signal(signal.SIGHUP)
     wait_until(answers, "the new certificate is in use")
+
+
+def test_the_users_of_init_can_enable_tracking_and_end_scripts(lab: Lab) -> None:
+    server = lab.trio_of_servers()[0]
+    server.ask("ACL", "SETUSER", "operator", *permissions.ON_SERVERS["operator"].split())
+    assert [server.ask("ACL", "DRYRUN", "operator", word, "KILL") for word in ("SCRIPT", "FUNCTION")] == ["OK", "OK"]
+    line = permissions.user_line("app", ["secret"], permissions.APP_ON_SENTINELS)
+    with closing(Conn(lab.sentinel(Kind.OURS, Monitor(server.port), lines=[line]).port, timeout_s=30)) as conn:
+        assert [conn.ask("AUTH", "app", "secret"), conn.ask("CLIENT", "TRACKING", "ON", "OPTIN")] == ["OK", "OK"]
+
+
+async def test_an_embedded_sentinel_has_one_and_releases_it(lab: Lab, tmp_path: Path) -> None:
+    second, relay, server = (lab.ports.claim() for _ in range(3))
+    config = trio_sentinel.SentinelConfig(
+        masters=[trio_sentinel.Monitor("shop", LOOPBACK, server, quorum=2)],
+        state=tmp_path / "state",
+        port=trio_sentinel.ANY_PORT,
+        bind=[LOOPBACK],
+        durable={"*": 1},
+        relay=trio_sentinel.Relay(sentinel_port=second, ports={"*": relay}),
+    )
+    for _ in range(2):
+        async with trio_sentinel.open_sentinel(config), await trio.open_tcp_stream(LOOPBACK, second) as client:
+            await client.send_all(b"SENTINEL GET-MASTER-ADDR-BY-NAME shop\r\n")
+            assert (await client.receive_some()).endswith(b"\n%d\r\n" % relay)
 
 
 @pytest.mark.parametrize(
