@@ -1,8 +1,8 @@
 """The connections between the processes of a local deployment, some of which can be cut.
 
-Every process listens on a unix socket only. Its entrance is a TCP port of 127.0.0.1 that passes the bytes on. Each
+Every process listens on a unix socket. Its entrance is a TCP port of 127.0.0.1 that passes the bytes on. Each
 server and each sentinel connects from a loopback address of its own, so an entrance knows who comes. Everybody else is
-the client.
+the client. A relay and a discovery port need TCP, so they listen on that address, behind a second entrance.
 """
 
 from __future__ import annotations
@@ -84,6 +84,10 @@ class Entrance:
     place: str
     path: str
     """The unix socket of the process."""
+    host: str | None = None
+    """If set, the process listens there instead, on the port of the same number."""
+    second: Entrance | None = None
+    """To its relay or its discovery port; opened and closed with this one."""
     address: Address = field(init=False)
     _reserved: socket.socket = field(init=False)
     _listening: trio.CancelScope | None = None
@@ -105,17 +109,25 @@ class Entrance:
             raise
         return sock
 
+    def add_second(self, host: str) -> None:
+        """Reserve a second port, for which the process listens on `host`."""
+        self.second = Entrance(self.network, self.place, self.path, host)
+
     def open(self, nursery: trio.Nursery) -> None:
         """Accept connections in tasks of `nursery`, until `close`."""
         listener = self._bind(self.address.port)
         listener.listen(BACKLOG)
         self._listening = trio.CancelScope()
         nursery.start_soon(self._accept, trio.socket.from_stdlib_socket(listener), self._listening, nursery)
+        if self.second is not None:
+            self.second.open(nursery)
 
     def close(self) -> None:
         """Refuse connections from now on. The open ones end with the process."""
         if self._listening is not None:
             self._listening.cancel()
+        if self.second is not None:
+            self.second.close()
 
     @contextmanager
     def silent(self) -> Iterator[None]:
@@ -137,6 +149,8 @@ class Entrance:
     def release(self) -> None:
         """Give the port back."""
         self._reserved.close()
+        if self.second is not None:
+            self.second.release()
 
     async def _accept(
         self, listener: trio.socket.SocketType, listening: trio.CancelScope, nursery: trio.Nursery
@@ -153,10 +167,12 @@ class Entrance:
                 nursery.start_soon(self._serve, client, self.network.places.get(host, CLIENT))
 
     async def _serve(self, client: trio.socket.SocketType, source: str) -> None:
-        with client, trio.socket.socket(socket.AF_UNIX) as process, suppress(OSError):
+        with client, trio.socket.socket(socket.AF_INET if self.host else socket.AF_UNIX) as process, suppress(OSError):
             client.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
             await self.network.wait_reaches(source, self.place)
-            await process.connect(self.path)
+            if self.host:
+                process.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+            await process.connect((self.host, self.address.port) if self.host else self.path)
             async with trio.open_nursery() as nursery:
                 nursery.start_soon(self._carry, client, process, source, nursery.cancel_scope)
                 await self._carry(process, client, source, nursery.cancel_scope)

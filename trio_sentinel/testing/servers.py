@@ -18,6 +18,7 @@ import trio
 from attrs import define
 
 from trio_sentinel.errors import StartupError
+from trio_sentinel.model.servers import relay_note
 from trio_sentinel.model.values import Address
 from trio_sentinel.testing.network import LOOPBACK, Entrance
 from trio_sentinel.wire.server_commands import command
@@ -90,8 +91,9 @@ class Server:
     def configure(self, master: Address | None) -> None:
         """Write its configuration. The server rewrites it when a sentinel changes its role."""
         self.directory.mkdir()
+        relay = self.entrance.second
         lines = [
-            "port 0",
+            f"port {0 if relay is None else self.entrance.address.port}",
             f"unixsocket {self.entrance.path}",
             f"bind {self.source}",  # it listens nowhere else; before Redis 7, this is where it connects from, too
             f"bind-source-addr {self.source}",
@@ -107,6 +109,11 @@ class Server:
         ]
         version = _version_of(self.program)
         lines = [line for line in lines if SINCE.get(line.split()[0], 0) <= version]
+        if relay is not None:
+            if version < 7:
+                raise StartupError(f"relay=True needs Redis 7 or Valkey, and {self.program[0]} is Redis {version}")
+            # As under `serve`: without this note, a switchover would not wait for the relay's replies.
+            lines.append(f'proc-title-template "{{title}} {relay_note.note(relay.address.port)}"')
         if master is not None:
             lines.append(f"replicaof {master.host} {master.port}")
         (self.directory / "server.conf").write_text("\n".join(lines) + "\n")

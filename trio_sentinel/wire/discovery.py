@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from typing import Any, Final
 
-from attrs import frozen
+from msgspec import Struct
 from msgspec.structs import asdict, replace
 
 from trio_sentinel.model import events
@@ -25,8 +25,7 @@ HIDDEN: Final = 0
 NO_RELAY: Final = "This master is durable, but its relay's port is not in the table [relay] of sentinel.toml"
 
 
-@frozen(eq=False, repr=False)
-class Discovery:
+class Discovery(Struct, frozen=True, eq=False):
     """Translates the addresses in the replies and events of one sentinel."""
 
     _state: SentinelState
