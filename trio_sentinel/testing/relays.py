@@ -5,10 +5,12 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from trio_sentinel.client.access import Access
+from trio_sentinel.follow.start import settings_of
 from trio_sentinel.interfaces import Log
 from trio_sentinel.model.values import Address
 from trio_sentinel.serve.relay.service import Relay
 from trio_sentinel.serve.server_conf import ServerConf
+from trio_sentinel.serve.supervisor import Plan
 from trio_sentinel.testing.servers import Server
 
 
@@ -17,4 +19,13 @@ def make_relay(server: Server, master: str, sentinels: Sequence[Address], log: L
     first, second = server.entrance.address, server.entrance.second
     assert second is not None
     conf = ServerConf(port=first.port, bind=(server.source,), announced_host=first.host)
-    return Relay(second.address.port, conf, Access(), Access, log)
+    plan = Plan(
+        words=server.program,
+        conf=conf,
+        settings=settings_of(master, sentinels, user=None, password=None),
+        sentinels=Access(),
+        servers=Access(),
+        failover_timeout_s=0,  # the relay neither starts nor stops its server
+        handover_timeout_s=0,
+    )
+    return Relay(second.address.port, plan, Access, log)

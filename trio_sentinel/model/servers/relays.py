@@ -23,7 +23,8 @@ _CAUSES: Final = {RelayAnswer.DENIED: Code.RELAY_DENIED, RelayAnswer.SILENT: Cod
 
 def port_of(s: Situation, observed: ServerObservation) -> int | None:
     """The port that clients are sent to, or else the one that ``serve`` reports. None without a relay."""
-    return s.state.extras.relay.port_of(observed.master) or relay_note.port_in(observed.durability.settings)
+    reported = observed.address._replace(host=s.state.announced_host(observed.address.host))
+    return s.state.extras.relay.port_of(observed.master, reported) or relay_note.port_in(observed.durability.settings)
 
 
 def failing(s: Situation, master: Master) -> tuple[Address, ...]:
