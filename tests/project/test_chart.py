@@ -15,13 +15,14 @@ import pytest
 
 from tests.project.chart_files import CHART, MANIFEST, VERSION_FOLLOWS, sizing_table, with_version
 from tests.project.test_deploy import OLDEST_KUBERNETES, ROOT, said
+from trio_sentinel.kubernetes.launch import MORE_EXTRAS
 from trio_sentinel.provision.sizing import WITH_APPEND_ONLY_FILE, replication_settings
 from trio_sentinel.wire.conf.extras import load_extras
 
 yaml = pytest.importorskip("yaml", reason="left out: PyYAML is not installed (pip install '.[dev]')")
 
 EVERYTHING: Final = (
-    *("--set", "tls.enabled=true", "--set", "tls.existingSecret=certificates"),
+    *("--set", "tls.enabled=true", "--set", "tls.existingSecret=certificates", "--set", "setup=durable"),
     *("--set", "metrics.enabled=true", "--set", "metrics.serviceMonitor.enabled=true"),
     *("--set", "networkPolicy.enabled=true", "--set", "networkPolicy.allowExternal=false"),
     *("--set", "podAntiAffinityPreset=hard", "--set", "persistence.storageClass=fast", "--set", "podLabels.team=shop"),
@@ -162,6 +163,45 @@ def test_only_a_chosen_durable_setup_points_to_the_relay(values: str, listens: b
     assert (detect.host_after, detect.wait_for_fence) == (0.5, False)
 
 
+@pytest.mark.parametrize(
+    ("values", "has_port"),
+    [
+        ("setup=durable", True),
+        ("relay.enabled=true", True),
+        ("relay.discovery=true", True),
+        ("setup=available,relay.discovery=true", True),
+        ("replicas=3", False),
+        ("setup=available", False),
+        ("setup=durable,relay.enabled=false", False),
+        ("setup=durable,relay.discovery=false", False),
+    ],
+)
+def test_a_new_release_that_uses_the_relay_has_the_discovery_port(values: str, has_port: bool) -> None:
+    documents = rendered("--set", f"{values},networkPolicy.enabled=true,networkPolicy.allowExternal=false")
+    (sentinel,), (server,) = (pod(documents, kind)["spec"]["containers"] for kind in ("sentinel", "server"))
+    declared = {one["name"]: one["containerPort"] for one in sentinel["ports"]}
+    published = named(documents, "Service", "shop-sentinel")["spec"]["ports"]
+    ports = [26379, 29379] if has_port else [26379]
+    assert [one["port"] for one in published] == [declared[one["targetPort"]] for one in published] == ports
+    (rule,) = named(documents, "NetworkPolicy")["spec"]["ingress"]
+    assert ({"port": 29379} in rule["ports"]) is has_port
+    if has_port:
+        assert "--relay-port=9379" in server["args"] and {"port": 9379} in rule["ports"]
+        for labels in (pod(documents, "sentinel")["metadata"]["labels"], {"shop-client": "true"}):
+            assert any(one["podSelector"]["matchLabels"].items() <= labels.items() for one in rule["from"])
+    more = {one["name"]: one.get("value") for one in sentinel["env"]}.get(MORE_EXTRAS.decode(), "")
+    text = named(documents, "ConfigMap")["data"]["sentinel.toml"] + more
+    relay = load_extras(text.encode(), path="sentinel.toml").relay
+    assert (relay.sentinel_port, relay.port_of("mymaster")) == ((29379, 9379) if has_port else (None, None))
+
+
+def test_the_discovery_port_restarts_no_server_and_changes_nothing_that_an_old_sentinel_reads() -> None:
+    off, on = (rendered(*MANIFEST, "--set", f"setup=durable,relay.discovery={one}") for one in ("false", "true"))
+    assert (pod(off, "server"), named(off, "ConfigMap")) == (pod(on, "server"), named(on, "ConfigMap"))
+    (old,), (new,) = (pod(one, "sentinel")["spec"]["containers"] for one in (off, on))
+    assert {field for field in new if old[field] != new[field]} == {"env", "ports"}
+
+
 def test_scaling_or_changing_the_setup_restarts_no_server() -> None:
     assert pod(rendered(*MANIFEST, "--set", "replicas=1,setup=available"), "server") == pod(
         rendered(*MANIFEST, "--set", "setup=durable"), "server"
@@ -230,6 +270,9 @@ def test_readiness_takes_the_place_of_min_ready_seconds_where_kubernetes_ignores
         ("setup=durable,sentinel.extras=[durable]", "would override setup"),
         ("setup=durable,replicas=2", "needs three servers"),
         ("setup=available,relay.enabled=true", "needs durable mode"),
+        ("setup=durable,relay.enabled=false,relay.discovery=true", "which these values disable"),
+        ("setup=durable,sentinel.extras=[relay]", "conflicts with the chart's own"),
+        ("setup=durable,metrics.port=29379", "discovery port"),
         ("sentinel.waitForFence=false,sentinel.extras=[detect]", "would override sentinel.hostAfterSeconds"),
         ("stopped=true,persistence.enabled=false", "would delete all data"),
         ("auth.aclUsers.app.permissions=+@read", "has no password"),

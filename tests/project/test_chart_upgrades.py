@@ -22,6 +22,7 @@ LOOKUP: Final = re.compile(r"lookup \S+ (\S+) \S+ (\([^()]*\)|[^\s)]+)")
 FAKE: Final = '{{ define "fake" }}{{ dig (first .) (last .) dict (b64dec "%s" | fromJson) | toJson }}{{ end }}'
 OLD: Final = "auth.password=old"
 BOTH: Final = f"{OLD},auth.additionalPassword=new"
+DURABLE: Final = f"{OLD},setup=durable"
 FIVE: Final = f"{OLD},replicas=5,setup=durable"
 TLS: Final = "tls.enabled=true,tls.existingSecret=certificates"
 
@@ -51,7 +52,10 @@ def upgrade(objects: dict[str, Any], values: str, directory: Path) -> tuple[int,
     for path in chart.glob("templates/*"):
         path.write_text(LOOKUP.sub(r'include "fake" (list \1 \2) | fromJson', path.read_text()))
     (chart / "templates" / "_fake.tpl").write_text(FAKE % base64.b64encode(json.dumps(objects).encode()).decode())
-    status, output = helm("template", "shop", str(chart), "--namespace", "default", "--set", values)
+    # "helm template" does not print the notes.
+    notes = 'notes: {{ include (print .Template.BasePath "/NOTES.txt") . | toJson }}'
+    (chart / "templates" / "notes.yaml").write_text(notes)
+    status, output = helm("template", "shop", str(chart), "--is-upgrade", "--namespace", "default", "--set", values)
     return status, " ".join(output.split())
 
 
@@ -85,6 +89,8 @@ def upgrade(objects: dict[str, Any], values: str, directory: Path) -> tuple[int,
         (OLD, {}, f"{OLD},sentinel.masterSet=other", "start over"),
         (OLD, {}, f"{OLD},fullnameOverride=other", "with empty ones"),
         (OLD, {}, f"{OLD},persistence.enabled=false", "cannot be changed in place"),
+        (DURABLE, {}, f"{DURABLE},relay.enabled=false", "Move its clients to port 26379 first"),
+        (DURABLE, {}, f"{DURABLE},relay.enabled=false,relay.discovery=false", None),
     ],
 )
 def test_an_upgrade_is_safe_or_refused(
@@ -92,6 +98,27 @@ def test_an_upgrade_is_safe_or_refused(
 ) -> None:
     status, output = upgrade(cluster(before, **state), after, tmp_path)
     assert (status == 0) if refusal is None else (status != 0 and refusal in output), output
+
+
+@pytest.mark.parametrize(
+    ("before", "after", "has_port", "note"),
+    [
+        (f"{DURABLE},relay.discovery=false", DURABLE, False, "--set relay.discovery=true"),
+        (f"{DURABLE},relay.discovery=false", f"{DURABLE},relay.discovery=true", True, "move them to port 29379"),
+        (f"{OLD},setup=available", DURABLE, False, "--set relay.discovery=true"),
+        (OLD, OLD, False, "Sentinels shop-sentinel.default:26379"),
+        (DURABLE, DURABLE, True, "Sentinels shop-sentinel.default:29379"),
+        (DURABLE, f"{OLD},setup=available", True, "A failover can lose"),
+        (DURABLE, f"{DURABLE},relay.discovery=false", False, "Sentinel clients bypass the relay"),
+        (DURABLE, f"{DURABLE},tls.extraPort=6380,tls.existingSecret=a", True, "6380 of shop-master is an exception"),
+    ],
+)
+def test_an_upgrade_changes_the_sentinels_ports_only_on_request_and_says_what_remains(
+    before: str, after: str, has_port: bool, note: str, tmp_path: Path
+) -> None:
+    status, output = upgrade(cluster(before), after, tmp_path)
+    assert status == 0 and note in output, output
+    assert ("port: 29379" in output, "sentinel_port" in output) == (has_port, has_port)
 
 
 def test_an_upgrade_keeps_the_generated_password(tmp_path: Path) -> None:

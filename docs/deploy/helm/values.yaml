@@ -38,6 +38,10 @@ relay:
   # The master's Service holds each reply until W replicas have confirmed it, so clients need no WAIT (docs/relay.md).
   # By default it is enabled with "setup: durable". It needs durable mode, and Redis 7 or Valkey.
   enabled: null
+  # The sentinels advertise the relay on a second port, 29379, so Sentinel-aware clients need no WAIT either.
+  # By default a new release has it if it uses the relay, and "helm upgrade" keeps what is installed.
+  # true also enables the relay.
+  discovery: null
 
 persistence:
   # A volume for each server, with "appendonly yes".

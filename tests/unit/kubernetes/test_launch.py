@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import hashlib
 import os
+import subprocess
+import sys
 from pathlib import Path
 
 import pytest
@@ -46,3 +48,15 @@ def test_a_huge_source_is_refused_before_anything_is_written(tmp_path: Path) -> 
     with pytest.raises(SystemExit, match=r"source: .* limit"):
         launch.main(["--copy", str(source), str(target), str(tmp_path / "no-program")])
     assert not target.exists()
+
+
+def test_more_extras_are_appended_once_and_relative_paths_stay_valid(tmp_path: Path) -> None:
+    (given := tmp_path / "etc").mkdir()
+    for name, text in {"sentinel.conf": "port 1", "sentinel.toml": "[http]", "token": "secret"}.items():
+        (given / name).write_text(text)
+    words = [sys.executable, "-m", launch.__name__, "--copy", given / "sentinel.conf", tmp_path / "sentinel.conf"]
+    words += ["--", "echo", "--extras", given / "sentinel.toml"]
+    for _ in range(2):  # the directory outlives a restart of the container
+        output = subprocess.check_output(words, env={**os.environb, launch.MORE_EXTRAS: b"[relay]"}, text=True)
+        extras = Path(output.removeprefix("--extras").strip())
+        assert (extras.read_text(), extras.with_name("token").read_text()) == ("[http]\n[relay]\n", "secret")

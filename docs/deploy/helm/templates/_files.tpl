@@ -53,6 +53,18 @@ tls-auth-clients {{ ternary "yes" "no" .authClients }}
 {{- end -}}
 {{- end -}}
 
+{{/*
+The rest of sentinel.toml, which trio-sentinel 0.3.0 would refuse. It is not in the ConfigMap, because an old container
+that restarts during an upgrade reads the new ConfigMap.
+*/}}
+{{- define "trio-sentinel.moreExtras" -}}
+{{- with include "trio-sentinel.discoveryPort" . -}}
+[relay]
+sentinel_port = {{ . }}
+ports = { {{- quote $.Values.sentinel.masterSet }} = {{ include "trio-sentinel.relayPort" $ -}} }
+{{- end -}}
+{{- end -}}
+
 {{/* A table in sentinel.extras replaces the chart's. TOML needs a key outside of any table to come first. */}}
 {{- define "trio-sentinel.sentinel.toml" -}}
 {{- $extras := .Values.sentinel.extras -}}

@@ -42,7 +42,7 @@ Releases that have chosen no set-up keep their direct connections.
 */}}
 {{- define "trio-sentinel.relayPort" -}}
 {{- $enabled := toString .Values.relay.enabled -}}
-{{- if or (eq $enabled "true") (and (ne $enabled "false") .Values.setup) }}9379{{ end -}}
+{{- if or (eq $enabled "true") (and (ne $enabled "false") (or .Values.setup .Values.relay.discovery)) }}9379{{ end -}}
 {{- end -}}
 
 {{/* The same, but empty unless the master's Service points to the relay. */}}
@@ -50,6 +50,30 @@ Releases that have chosen no set-up keep their direct connections.
 {{- if include "trio-sentinel.sentinel.toml" . | include "trio-sentinel.confirmations" | int -}}
 {{- include "trio-sentinel.relayPort" . -}}
 {{- end -}}
+{{- end -}}
+
+{{/* Whether the installed release has the discovery port: "true" or "false". Empty if Helm sees no such release. */}}
+{{- define "trio-sentinel.hadDiscovery" -}}
+{{- $name := print (include "trio-sentinel.name" .) "-sentinel" -}}
+{{- with lookup "v1" "Service" .Release.Namespace $name -}}
+  {{- $names := list -}}
+  {{- range .spec.ports }}{{ $names = append $names .name }}{{ end -}}
+  {{- has "discovery" $names -}}
+{{- end -}}
+{{- end -}}
+
+{{/*
+The sentinels' second port, which advertises the relay; empty if they have none. By default an installed release keeps
+what it has, also outside durable mode, because its clients depend on it. "helm template" cannot tell an upgrade from
+an installation, and adds the port: that breaks no address, whereas removing it would.
+*/}}
+{{- define "trio-sentinel.discoveryPort" -}}
+{{- $enabled := .Values.relay.discovery -}}
+{{- if not (kindIs "bool" $enabled) -}}
+  {{- $had := include "trio-sentinel.hadDiscovery" . -}}
+  {{- $enabled = or (eq $had "true") (and (not $had) (include "trio-sentinel.usedRelayPort" .)) -}}
+{{- end -}}
+{{- if $enabled }}29379{{ end -}}
 {{- end -}}
 
 {{/* The bytes of a Kubernetes quantity, such as 1.5Gi, 500M or 2e9. */}}

@@ -30,6 +30,17 @@
 {{- if and (eq (toString $values.relay.enabled) "true") (not (include "trio-sentinel.usedRelayPort" .)) }}
   {{- fail "\n\nrelay.enabled=true needs durable mode.\nSet setup=durable, or remove that value." }}
 {{- end }}
+{{- with include "trio-sentinel.discoveryPort" . }}
+  {{- if not $relayPort }}
+    {{- fail (printf "\n\nThe sentinels' port %s advertises the relay, which these values disable.\nMove its clients to port 26379 first, then set relay.discovery=false." .) }}
+  {{- end }}
+  {{- if regexMatch `(?m)^\s*\[relay[.\]]` $values.sentinel.extras }}
+    {{- fail "\n\nThe table [relay] in sentinel.extras conflicts with the chart's own.\nRemove the table, or set relay.discovery=false." }}
+  {{- end }}
+  {{- if eq (int .) (int $values.metrics.port) }}
+    {{- fail (printf "\n\nmetrics.port cannot be %s, which is the sentinels' discovery port.\nChange it, or set relay.discovery=false." .) }}
+  {{- end }}
+{{- end }}
 {{- $hostAfter := float64 $values.sentinel.hostAfterSeconds }}
 {{- if and $hostAfter (or (lt $hostAfter 0.3) (gt $hostAfter 60.0)) }}
   {{- fail "\n\nsentinel.hostAfterSeconds must be 0.3 to 60, or 0 to turn it off." }}

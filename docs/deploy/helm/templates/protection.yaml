@@ -31,6 +31,9 @@ spec:
     - ports:
         - {port: 6379}
         - {port: 26379}
+        {{- with include "trio-sentinel.discoveryPort" . }}
+        - {port: {{ . }}}
+        {{- end }}
         {{- with include "trio-sentinel.relayPort" . }}
         - {port: {{ . }}}
         {{- end }}

@@ -53,6 +53,9 @@ spec:
           args: [trio-sentinel, /run/trio-sentinel/sentinel.conf, --extras, /etc/trio-sentinel/sentinel.toml]
           env:
             - {name: TRIO_SENTINEL_STATE_DIR, value: /var/lib/trio-sentinel}
+            {{- with include "trio-sentinel.moreExtras" . }}
+            - {name: TRIO_SENTINEL_MORE_EXTRAS, value: {{ quote . }}}
+            {{- end }}
             {{- with $passwords.server }}
             {{- include "trio-sentinel.passwordEnv" (list "PASSWORD" .) | nindent 12 }}
             {{- end }}
@@ -62,6 +65,9 @@ spec:
             {{- with $sentinel.extraEnv }}{{ toYaml . | nindent 12 }}{{ end }}
           ports:
             - {name: sentinel, containerPort: 26379}
+            {{- with include "trio-sentinel.discoveryPort" . }}
+            - {name: discovery, containerPort: {{ . }}}
+            {{- end }}
             - {name: http, containerPort: {{ .Values.metrics.port }}}
           {{- /* /health fails if the master refuses the password, so an update stops at the first such sentinel. */}}
           {{- $listens := dict "tcpSocket" (dict "port" "sentinel") }}

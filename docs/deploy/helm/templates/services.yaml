@@ -92,6 +92,10 @@ spec:
   selector: {{- include "trio-sentinel.selector" (list . "sentinel") | nindent 4 }}
   ports:
     - {name: sentinel, port: 26379, targetPort: sentinel}
+    {{- /* The target is a name, so that during a rollout only the pods that have the port get its clients. */}}
+    {{- with include "trio-sentinel.discoveryPort" . }}
+    - {name: discovery, port: {{ . }}, targetPort: discovery}
+    {{- end }}
     {{- if .Values.metrics.enabled }}
     - {name: http, port: {{ .Values.metrics.port }}, targetPort: http}
     {{- end }}
