@@ -335,6 +335,26 @@ def test_a_sentinel_may_take_minutes_to_start() -> None:
     assert probe["periodSeconds"] * probe["failureThreshold"] >= 300
 
 
+@pytest.mark.parametrize(
+    ("values", "failures"),
+    [
+        ("replicas=3", 6),
+        ("livenessProbe.failureThreshold=9", 9),
+        ("livenessProbe.periodSeconds=2,livenessProbe.failureThreshold=1", 30),
+        ("terminationGracePeriodSeconds=60", 14),
+        ("sentinel.downAfterMilliseconds=1200000", 79),
+    ],
+)
+def test_a_frozen_serve_is_killed_only_after_the_time_for_two_switchovers(values: str, failures: int) -> None:
+    probe = pod(rendered("--set", f"setup=durable,{values}"), "server")["spec"]["containers"][0]["livenessProbe"]
+    assert (probe["httpGet"], probe["failureThreshold"]) == ({"port": "readiness", "path": "/metrics"}, failures)
+
+
+def test_without_a_relay_liveness_does_not_use_the_readiness_port() -> None:
+    """Every path there would fail while the server loads."""
+    assert pod(manifest(), "server")["spec"]["containers"][0]["livenessProbe"]["tcpSocket"] == {"port": "redis"}
+
+
 def test_no_probe_starts_a_process() -> None:
     containers = [one for kind in ("server", "sentinel") for one in pod(manifest(), kind)["spec"]["containers"]]
     probes = [probe for one in containers for name, probe in one.items() if name.endswith("Probe")]

@@ -116,6 +116,8 @@ minReadySeconds: 35
 # Probes of the servers. customProbe replaces a probe entirely.
 # A server may wait a long time for the sentinels or for a replica before it opens its port.
 startupProbe: {enabled: true, initialDelaySeconds: 0, periodSeconds: 1, timeoutSeconds: 5, failureThreshold: 86400, customProbe: {}}
+# With a set-up or the relay, this tests serve instead of the server's port. failureThreshold is then raised, if
+# necessary, to span a minute, and to give the sentinels time for two attempts at a switchover before the pod is killed.
 livenessProbe: {enabled: true, initialDelaySeconds: 0, periodSeconds: 10, timeoutSeconds: 5, failureThreshold: 6, customProbe: {}}
 # Passes when the data is loaded and a replica is in sync. Updates and evictions rely on it, so it cannot be disabled.
 readinessProbe: {enabled: true, initialDelaySeconds: 0, periodSeconds: 2, timeoutSeconds: 5, failureThreshold: 3, customProbe: {}}

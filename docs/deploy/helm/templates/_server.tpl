@@ -99,7 +99,13 @@ spec:
       {{- end }}
       {{- $listens := dict "tcpSocket" (dict "port" "redis") }}
       {{- $inSync := dict "httpGet" (dict "port" "readiness" "path" "/") }}
-      {{- include "trio-sentinel.probes" (list $probes (dict "startupProbe" $listens "livenessProbe" $listens "readinessProbe" $inSync)) | trim | nindent 6 }}
+      {{- $lives := $listens }}
+      {{- if include "trio-sentinel.relayPort" . }}
+        {{- /* With a relay, serve answers this path without asking the server, which may be busy or loading. */}}
+        {{- $lives = dict "httpGet" (dict "port" "readiness" "path" "/metrics") }}
+        {{- $_ := set $probes.livenessProbe "failureThreshold" (include "trio-sentinel.livenessFailures" . | int) }}
+      {{- end }}
+      {{- include "trio-sentinel.probes" (list $probes (dict "startupProbe" $listens "livenessProbe" $lives "readinessProbe" $inSync)) | trim | nindent 6 }}
       resources: {{- toYaml .Values.resources | nindent 8 }}
       securityContext: {{- toYaml .Values.securityContext | nindent 8 }}
       volumeMounts:
@@ -130,6 +136,19 @@ spec:
     - {name: data, emptyDir: {}}
     {{- end }}
     {{- with .Values.extraVolumes }}{{ toYaml . | nindent 4 }}{{ end }}
+{{- end -}}
+
+{{/*
+How many liveness probes serve may miss: at least those of a minute, in case the relay is overloaded. SIGTERM follows,
+on which a serve that recovers switches over. Only SIGKILL, after the grace period, takes the server away. By then the
+sentinels must have had time for a switchover and its retry, which starts after twice the failover timeout.
+*/}}
+{{- define "trio-sentinel.livenessFailures" -}}
+{{- $probe := .Values.livenessProbe -}}
+{{- $period := $probe.periodSeconds | default 10 -}}
+{{- $grace := .Values.terminationGracePeriodSeconds -}}
+{{- $switchover := divf (add .Values.sentinel.downAfterMilliseconds (mul 3 .Values.sentinel.failoverTimeout)) 1000 -}}
+{{- max $probe.failureThreshold (divf 60 $period | ceil) (divf (subf $switchover $grace) $period | ceil | add1) -}}
 {{- end -}}
 
 {{/* An eighth of a volume of this size, in MB. */}}
