@@ -5,6 +5,7 @@ from __future__ import annotations
 
 import json
 import shutil
+import signal
 import ssl
 import time
 from collections.abc import Callable
@@ -13,8 +14,8 @@ from contextlib import closing, suppress
 import trustme
 
 from tests.lab.cluster import events
-from tests.lab.cluster.images import CHART, FIRST_RELEASE, LAST_RELEASE, chart_of
-from tests.lab.cluster.release import Release, expect, run, wait_until
+from tests.lab.cluster.images import BEFORE_DISCOVERY, CHART, FIRST_RELEASE, LAST_RELEASE, chart_of
+from tests.lab.cluster.release import Release, expect, kill_in, run, wait_until
 from tests.lab.cluster.stock import StockRelease
 from trio_sentinel.adapters.system import VERSION
 
@@ -167,6 +168,84 @@ def silent_master(shop: Release) -> None:
         expect(not found["clients"]["service"]["lost"], "no write through the Service is lost")
 
 
+def _wait_replaced(shop: Release, master: str) -> None:
+    def is_replaced() -> bool:
+        with closing(shop.clients.by_notes()) as client:
+            return shop.master() != master and bool(client.ask("SET", "again", 1))
+
+    wait_until(is_replaced, "the master is replaced")
+    time.sleep(5)  # the writers must recover while the fault lasts, or their downtime shows it
+
+
+def _restarts(shop: Release) -> dict[str, int]:
+    return {name: pod["status"]["containerStatuses"][0]["restartCount"] for name, pod in shop.pods("server").items()}
+
+
+def sentinel_client(shop: Release) -> None:
+    """redis-py connects as the notes say, and sends no WAIT. It loses no write in a partition, when the master's host
+    dies, or in a switchover."""
+    shop.install("setup=durable")
+    shop.follow_notes()
+    shop.expect_healthy()
+    with shop.writing("partition", may_lose=True):
+        with shop.partitioned(master := shop.master()):
+            _wait_replaced(shop, master)
+        shop.settle()
+    expect(shop.results[-1]["clients"]["sentinels"]["lost"], "the partition costs the client of port 26379 writes")
+    shop.expect_healthy()
+    with shop.writing("dead host", may_lose=True):
+        with shop.partitioned(master := shop.master(), from_clients=True):
+            shop.kill(master)
+            _wait_replaced(shop, master)
+        shop.settle()
+    shop.expect_healthy()
+    with shop.writing("switchover"):
+        shop.move_to((SERVERS.index(shop.master()) + 1) % len(SERVERS))
+    expect(not any(one["clients"]["notes"]["last_error"] for one in shop.results), "the client has always recovered")
+
+
+def frozen_serve(shop: Release) -> None:
+    """The master's serve freezes. The sentinels switch over without loss, and only then is it restarted. A server that
+    does not respond for just as long is not restarted."""
+    shop.install("setup=durable,replicas=4,terminationGracePeriodSeconds=20,sentinel.failoverTimeout=20000")
+    shop.follow_notes()
+    shop.expect_healthy()
+    master = shop.master()
+    with shop.writing():
+        kill_in(shop.cgroups("memory", master), "trio-sentinel", signal.SIGSTOP)
+        _wait_replaced(shop, master)
+        expect(not any(_restarts(shop).values()), "the switchover comes before the restart")
+        busy = shop.cgroups("memory", min(set(SERVERS) - {master, shop.master()}))
+        kill_in(busy, "valkey-server", signal.SIGSTOP)
+        wait_until(lambda: _restarts(shop)[master], "serve has restarted")
+        kill_in(busy, "valkey-server", signal.SIGCONT)
+        shop.settle()
+    failed = [one for one in shop.get("events")["items"] if "Liveness probe failed" in one["message"]]
+    expect({one["involvedObject"]["name"] for one in failed} & {*SERVERS} == {master}, "only that pod fails its probe")
+    shop.expect_healthy()
+
+
+def enable_discovery(shop: Release) -> None:
+    """A durable release of 0.3.0 is upgraded, gets the discovery port on request, and is rolled back. Its old image
+    also starts with that port in the manifest, as when Argo CD updates only the chart."""
+    shop.install(f"setup=durable,image.tag={BEFORE_DISCOVERY}", chart=chart_of(shop.place, BEFORE_DISCOVERY))
+    with shop.writing("upgrade"):
+        shop.change(f"image.tag={VERSION}")
+    expect(len(shop.get("service", "shop-sentinel")["spec"]["ports"]) == 1, "the upgrade adds no port")
+    with shop.writing("opt in"):
+        shop.change("relay.discovery=true")
+    shop.follow_notes()
+    shop.expect_healthy()
+    events.measure(shop, "partition")
+    shop.ways = Release.ways
+    with shop.writing("rollback"):
+        shop.helm("rollback", "shop", "1")
+        shop.settle()
+    with shop.writing("old image"):
+        shop.change("relay.discovery=true")
+    shop.expect_healthy()
+
+
 def kill_all(shop: Release) -> None:
     """All containers die at once."""
     shop.install()
@@ -288,6 +367,7 @@ def scale_to_one(shop: Release) -> None:
 def change_setup(shop: Release) -> None:
     """The release changes to the other set-up and back. No server restarts, and each set-up survives a switchover."""
     shop.install()
+    shop.follow_notes()
     for setup in ("available" if shop.setup == "durable" else "durable", shop.setup):
         before = [one["metadata"]["uid"] for one in shop.pods("server").values()]
         with shop.writing(f"to {setup}"):
@@ -463,6 +543,7 @@ CASES: dict[str, Callable[[Release], None]] = {
         *(partitioned_master, silent_master, kill_all, delete_all_pods, enable_aof, scale_down, lose_sentinel_volumes),
         *(render_twice, scale_down_with_tls, scale_to_one, change_setup, starve_sentinels),
         *(upgrade_from_first_release, upgrade_from_last_release),
+        *(sentinel_client, frozen_serve, enable_discovery),
         *(enable_authentication, restore_backup, migrate, other_values),
     )
 }

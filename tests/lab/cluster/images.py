@@ -23,6 +23,8 @@ PYTHON = re.findall(r"library/python:(\d+\.\d+)-", (CHART / "Containerfile").rea
 """The version in the chart's image."""
 FIRST_RELEASE, LAST_RELEASE = "6f253960", "b1a527cf"
 """The commits with chart 0.1.0, and with the last chart that has no value ``setup``."""
+BEFORE_DISCOVERY = "35c06b34"
+"""Release 0.3.0, which has the relay but no discovery port."""
 PATH = "PATH=/usr/local/bin:/bin"
 OURS = {"Entrypoint": ["trio-sentinel"], "User": "65532:65532", "Env": [PATH.replace("=", "=/opt/trio-sentinel/bin:")]}
 TOOLS = ("sh", "cat", "cp", "cut", "grep", "head", "id", "ls", "mv", "seq", "sleep", "tar", "test", "timeout", "tr")
@@ -58,9 +60,9 @@ def make_first_release(place: Path) -> Path:
     return _make_release(place, FIRST_RELEASE, "trio-sentinel-valkey:0.1.0", server)
 
 
-def make_last_release(place: Path) -> Path:
+def make_runtime_of(place: Path, commit: str) -> Path:
     """The archive of its image. The tag is the commit, because the version can be the current one."""
-    return _make_release(place, LAST_RELEASE, f"trio-sentinel-runtime:{LAST_RELEASE}", _tools(place))
+    return _make_release(place, commit, f"trio-sentinel-runtime:{commit}", _tools(place))
 
 
 def chart_of(place: Path, commit: str) -> Path:

@@ -58,7 +58,7 @@ def wait_until(condition: Callable[[], object], what: str) -> None:
 class Release:
     """`setup` and `values` are given to every ``helm install``, but `setup` only to the current chart."""
 
-    ways = ("service", "sentinels")
+    ways: tuple[str, ...] = ("service", "sentinels")
 
     def __init__(self, namespace: str, setup: str = "", values: str = "") -> None:
         self.namespace = namespace
@@ -105,6 +105,12 @@ class Release:
     def change(self, *values: str) -> None:
         """An upgrade, until its rollout has finished."""
         self.upgrade(*values)
+        self.settle()
+
+    def follow_notes(self) -> None:
+        """From now on, a plain Sentinel client writes too, at the address in the notes."""
+        self.clients.notes = self.helm("get", "notes", "shop")
+        self.ways = (*Release.ways, "notes")
         self.settle()
 
     def expect_refusal(self, *values: str, saying: str) -> str:
@@ -310,10 +316,13 @@ class Release:
                 state.write_text("THAWED")
 
     @contextmanager
-    def partitioned(self, name: str) -> Iterator[None]:
-        """A pod reaches no other pod. The clients, which run on the node, still reach it."""
+    def partitioned(self, name: str, *, from_clients: bool = False) -> Iterator[None]:
+        """A pod reaches no other pod. The clients, which run on the node, still reach it unless `from_clients`."""
         address, table = self.pods()[name]["status"]["podIP"], f"ip cut-{self.namespace}"
         rules = "".join(f"add rule {table} pods ip {side} {address} drop;" for side in ("saddr", "daddr"))
+        if from_clients:
+            rules += f"add chain {table} node {{ type filter hook input priority -10; }};"
+            rules += f"add rule {table} node ip saddr {address} drop;"
         run("nft", f"add table {table}; add chain {table} pods {{ type filter hook forward priority -10; }}; {rules}")
         try:
             yield
@@ -321,8 +330,8 @@ class Release:
             run("nft", f"delete table {table}")
 
 
-def kill_in(groups: list[Path], program: str = "") -> None:
-    """SIGKILL for the processes in the containers of these cgroups."""
+def kill_in(groups: list[Path], program: str = "", number: int = signal.SIGKILL) -> None:
+    """Signal the processes in the containers of these cgroups."""
     victims = []
     for pid in (pid for group in groups for one in group.glob("*/cgroup.procs") for pid in one.read_text().split()):
         with suppress(OSError):
@@ -330,7 +339,7 @@ def kill_in(groups: list[Path], program: str = "") -> None:
                 victims.append(int(pid))
     for victim in victims:
         with suppress(OSError):
-            os.kill(victim, signal.SIGKILL)
+            os.kill(victim, number)
 
 
 def remove_released_volumes() -> None:

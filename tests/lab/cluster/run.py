@@ -16,7 +16,7 @@ from typing import Any
 from tests.lab.cluster.cases import CASES, LARGE
 from tests.lab.cluster.cluster import Cluster, Unavailable, open_cluster
 from tests.lab.cluster.events import CLUSTER_WIDE, EVENTS
-from tests.lab.cluster.images import make_first_release, make_last_release
+from tests.lab.cluster.images import BEFORE_DISCOVERY, LAST_RELEASE, make_first_release, make_runtime_of
 
 SETUPS = ("available", "durable")
 USUAL = ("delete-master", "kill-server")
@@ -62,7 +62,9 @@ def run(given: argparse.Namespace) -> int:
             if "upgrade-from-first-release" in names:
                 cluster.load(make_first_release(place))
             if "upgrade-from-last-release" in names:
-                cluster.load(make_last_release(place))
+                cluster.load(make_runtime_of(place, LAST_RELEASE))
+            if "enable-discovery" in names:
+                cluster.load(make_runtime_of(place, BEFORE_DISCOVERY))
             results += _play(cluster, names, setups, options, min(given.jobs, MAX_JOBS))
             if given.times > 1:
                 measured = [one for one in results if one["name"] in EVENTS]

@@ -5,6 +5,7 @@ They run in the network of the cluster, on its first node.
 
 from __future__ import annotations
 
+import re
 import socket
 import ssl
 import threading
@@ -14,6 +15,8 @@ from contextlib import closing, suppress
 from dataclasses import dataclass
 from itertools import count, pairwise
 from typing import Any
+
+import redis
 
 CONNECT_S = 0.3
 ANSWER_S = 1.0
@@ -65,6 +68,30 @@ class Connection:
         self._sock.close()
 
 
+class LibraryConnection:
+    """redis-py's Sentinel client, with timeouts and otherwise its defaults."""
+
+    def __init__(self, host: str, port: int, master: str, password: str) -> None:
+        options = {"password": password, "socket_timeout": ANSWER_S, "socket_connect_timeout": CONNECT_S}
+        self._sentinels = redis.Sentinel([(host, port)], sentinel_kwargs=options, **options)
+        self._master = self._sentinels.master_for(master)
+
+    def ask(self, *words: object) -> Any:
+        """The reply to a command. Raises OSError."""
+        try:
+            return self._master.execute_command(*words)
+        except redis.RedisError as error:
+            raise OSError(str(error)) from error
+
+    def close(self) -> None:
+        """Disconnect."""
+        for client in (self._master, *self._sentinels.sentinels):
+            client.close()
+
+
+Connect = Callable[[], Connection | LibraryConnection]
+
+
 @dataclass
 class Clients:
     """How the clients of a release connect. A scenario changes this when an operator would reconfigure them."""
@@ -76,6 +103,8 @@ class Clients:
     tls: ssl.SSLContext | None = None
     service_tls: tuple[int, ssl.SSLContext] | None = None
     """Another port of the Service."""
+    notes: str = ""
+    """What Helm has printed."""
 
     def server(self, host: str) -> Connection:
         """A connection to a server."""
@@ -108,9 +137,15 @@ class Clients:
             raise OSError("no master yet")
         return master
 
+    def by_notes(self) -> LibraryConnection:
+        """An application that uses the sentinels' address in the notes."""
+        ((host, port, master),) = re.findall(r"^Sentinels +(\S+):(\d+), master name (\S+)", self.notes, re.MULTILINE)
+        return LibraryConnection(f"{host}.svc.cluster.local", int(port), master, self.password)
 
-def write(connect: Callable[[], Connection], over: threading.Event) -> dict[str, Any]:
-    """Write until it is `over`, each write followed by WAIT. Downtime is measured between writes that survived."""
+
+def write(connect: Connect, over: threading.Event) -> dict[str, Any]:
+    """Write until it is `over`, each write followed by WAIT. A library sends none, and relies on every reply. Downtime
+    is measured between writes that survived."""
     key, began = f"numbers:{connect.__name__}:{time.time()}", time.monotonic()
     acknowledged: dict[int, float] = {}
     confirmed: set[int] = set()
@@ -122,7 +157,7 @@ def write(connect: Callable[[], Connection], over: threading.Event) -> dict[str,
             connection = connection or connect()
             connection.ask("SADD", key, number)
             acknowledged[number], error = time.monotonic(), ""
-            if connection.ask("WAIT", 1, WAIT_MS):
+            if isinstance(connection, LibraryConnection) or connection.ask("WAIT", 1, WAIT_MS):
                 confirmed.add(number)
         except (OSError, ValueError) as problem:
             if connection is not None:
@@ -142,7 +177,7 @@ def write(connect: Callable[[], Connection], over: threading.Event) -> dict[str,
     }
 
 
-def _members(connect: Callable[[], Connection], key: str) -> set[int]:
+def _members(connect: Connect, key: str) -> set[int]:
     for _ in range(100):
         with suppress(OSError), closing(connect()) as connection:
             return set(map(int, connection.ask("SMEMBERS", key)))
