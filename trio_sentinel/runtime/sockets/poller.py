@@ -9,7 +9,6 @@ import io
 import os
 import select
 import socket
-import time
 from typing import Final, Protocol
 
 import trio
@@ -21,8 +20,6 @@ WRITE: Final = 4  # EPOLLOUT
 TROUBLE: Final = 8 | 16  # EPOLLERR | EPOLLHUP: always reported
 ENDED: Final = 0x2000  # EPOLLRDHUP: the other side has closed its sending half
 ONCE: Final = 1 << 30  # EPOLLONESHOT
-EAGER_WAIT_S: Final = 0.001
-EAGER_SLICE_S: Final = 0.005
 
 
 class Poller(Protocol):
@@ -68,32 +65,15 @@ class EpollPoller:
     def ready(self, limit: int) -> list[tuple[int, int]]:
         return self._epoll.poll(0, limit)
 
+    def block(self, timeout_s: float, limit: int) -> list[tuple[int, int]]:
+        """Like `ready`, but blocks the thread until there are any, or for this long."""
+        return self._epoll.poll(timeout_s, limit)
+
     async def wait(self) -> None:
         await trio.lowlevel.wait_readable(self._epoll.fileno())
 
     def close(self) -> None:
         self._epoll.close()
-
-
-class EagerPoller(EpollPoller):
-    """For a data path, where a pass through Trio's scheduler takes longer than the work. While sockets keep becoming
-    ready, it blocks the thread for up to `EAGER_WAIT_S`, and is a checkpoint only once in `EAGER_SLICE_S`."""
-
-    def __init__(self) -> None:
-        super().__init__()
-        self._found: list[tuple[int, int]] = []
-        self._eager_until_s = 0.0
-
-    def ready(self, limit: int) -> list[tuple[int, int]]:
-        found, self._found = self._found, []
-        return found or super().ready(limit)
-
-    async def wait(self) -> None:
-        if time.monotonic() < self._eager_until_s:
-            self._found = self._epoll.poll(EAGER_WAIT_S)
-        if not self._found:
-            await super().wait()
-            self._eager_until_s = time.monotonic() + EAGER_SLICE_S
 
 
 class SystemSockets:

@@ -15,7 +15,7 @@ import trio
 from attrs import Factory, define
 
 from trio_sentinel.client.access import Access
-from trio_sentinel.client.connection import FOUND_SENTINEL, Connection, NoAnswer, at_once, open_connection
+from trio_sentinel.client.connection import FOUND_SENTINEL, WRONG_LOGIN, Connection, NoAnswer, at_once, open_connection
 from trio_sentinel.follow.rules import MAX_SENTINELS
 from trio_sentinel.model.majorities import is_majority
 from trio_sentinel.model.values import Address
@@ -119,13 +119,16 @@ class Replacement:
 
     async def _poll(self, sentinel: Address, contact: Contact) -> None:
         while True:
-            with suppress(NoAnswer):
+            try:
                 async with open_connection(sentinel, self._access, endless=True, longest=FOUND_SENTINEL) as connection:
                     my_id = await connection.ask("SENTINEL", "MYID")
                     contact.id = my_id if isinstance(my_id, str) else str(sentinel)
                     while True:
                         await self._ask(connection, contact)
                         await trio.sleep(TICK_S)
+            except NoAnswer as error:
+                if error.reason.code in WRONG_LOGIN:  # its password was rotated, but there is no partition
+                    contact.silent_s = contact.host_silent_s = 0
             await trio.sleep(TICK_S)
 
     async def _poll_host(self, sentinel: Address, contact: Contact) -> None:

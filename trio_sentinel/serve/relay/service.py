@@ -13,9 +13,8 @@ from trio_sentinel.adapters.system import fit_descriptors
 from trio_sentinel.client.access import Access, Unusable
 from trio_sentinel.interfaces import Log
 from trio_sentinel.model.values import Level
-from trio_sentinel.runtime.sockets.poller import EagerPoller
-from trio_sentinel.runtime.sockets.reactor import Reactor
 from trio_sentinel.serve.relay.barriers import NOT_MASTER, TOO_FEW
+from trio_sentinel.serve.relay.eager_reactor import EagerReactor
 from trio_sentinel.serve.relay.metrics import Counters
 from trio_sentinel.serve.relay.replacement import Replacement
 from trio_sentinel.serve.relay.self_test import why_denied
@@ -46,7 +45,7 @@ class Relay:
         self.counters: Final = Counters()
         self._server, self._access, self._log = conf.here, plan.servers, log
         self._replacement = Replacement(plan.settings.name, conf, plan.settings.sentinels, plan.sentinels)
-        self._reactor = Reactor(poller=EagerPoller())
+        self._reactor = EagerReactor()
         self._tunnels = Tunnels(self._reactor, conf.here.port, self.counters, self._answer_probe)
         self._reread, self._is_rereading = reread, False
         self._logged = self._denial = ""
@@ -64,14 +63,16 @@ class Relay:
                 while not self._tunnels.waiting:
                     await self._tunnels.arrived.park()
                 began_s = trio.current_time()
-                term = Term(self._reactor, self._tunnels, self._server, self._access, self._replacement, self._warn)
+                term = Term(
+                    self._reactor, self._tunnels, self._server, lambda: self._access, self._replacement, self._warn
+                )
                 self._term = term
                 await term.run()
                 if term.has_served:
                     self._logged = ""
                 if term.why not in (NOT_MASTER, TOO_FEW) and not self._is_rereading:
                     self._is_rereading = True
-                    nursery.start_soon(self._renew_access)
+                    nursery.start_soon(self._renew_access_and_rest)
                 if term.disconnected:
                     self.counters.interruptions += 1
                     self._warn(f"The relay has disconnected its clients ({term.disconnected}): {term.why}")
@@ -87,18 +88,22 @@ class Relay:
     async def _test_while_probed(self) -> None:
         while True:
             await self._probed.wait()
-            denial = await why_denied(self._server, self._access, is_logged_in=self._tunnels.is_admitting)
+            if denial := await why_denied(self._server, self._access, is_logged_in=False):
+                await self._renew_access()
+                denial = await why_denied(self._server, self._access, is_logged_in=self._tunnels.is_admitting)
             if denial and denial != self._denial:
                 self._log(Level.WARNING, f"The relay is unusable: the server refuses its masteruser: {denial}")
             self._denial, self._probed = denial, trio.Event()
-            if denial:
-                await self._renew_access()
             await trio.sleep(TEST_S)
 
     async def _renew_access(self) -> None:
-        """A password or a certificate may have been rotated. The next term does not wait for the disk."""
+        """A password or a certificate may have been rotated."""
         with suppress(Unusable):
             self._access = await trio.to_thread.run_sync(self._reread, abandon_on_cancel=True)
+
+    async def _renew_access_and_rest(self) -> None:
+        """The next term does not wait for the disk."""
+        await self._renew_access()
         await trio.sleep(REREAD_S)
         self._is_rereading = False
 

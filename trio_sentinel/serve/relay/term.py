@@ -44,7 +44,7 @@ class Term:
     _reactor: Reactor
     _tunnels: Tunnels
     _server: Address
-    _access: Access
+    _access: Callable[[], Access]
     _replacement: Replacement
     _warn: Callable[[str], None]
     why: str = ""
@@ -61,7 +61,7 @@ class Term:
         with self._scope:
             async with trio.open_nursery() as nursery:
                 place, connected = (await self._resolve(), self._server.port), partial(self._connected, nursery)
-                self._dialing = self._reactor.dial(place, connected, on_failed=self._end, tls=self._access.tls)
+                self._dialing = self._reactor.dial(place, connected, on_failed=self._end, tls=self._access().tls)
                 nursery.start_soon(self._end_when_replaced)
                 while True:
                     await trio.sleep(CHECK_LATE_S if self._is_late.value else CHECK_S)
@@ -93,8 +93,8 @@ class Term:
             nursery.start_soon(self._replacement.read_settings)
 
         barriers = Barriers(transport, self._reactor.stopwatch_s, ready, self._tunnels.confirmed, self._end)
-        if (password := self._access.password) is not None:
-            barriers.log_in(resp.bulks(("AUTH", self._access.user or "default", password)))
+        if (password := self._access().password) is not None:
+            barriers.log_in(resp.bulks(("AUTH", self._access().user or "default", password)))
         barriers.check()
         self._barriers = barriers
         return barriers
@@ -133,7 +133,7 @@ class Term:
         while True:
             resume_at_s = None
             with suppress(NoAnswer):
-                async with open_connection(self._server, self._access, resp3=False, endless=True) as subscriber:
+                async with open_connection(self._server, self._access(), resp3=False, endless=True) as subscriber:
                     if not isinstance(await subscriber.ask("SSUBSCRIBE", barrier.DRAIN_CHANNEL), ErrorText):
                         await subscriber.hear()
                         resume_at_s = trio.current_time() + HOLD_S

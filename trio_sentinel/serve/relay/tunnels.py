@@ -22,6 +22,7 @@ from trio_sentinel.model.values import is_loopback
 from trio_sentinel.runtime.sockets.dialing import Dialing
 from trio_sentinel.runtime.sockets.reactor import Reactor
 from trio_sentinel.runtime.sockets.transport import CHUNK, HIGH_WATER, SocketTransport
+from trio_sentinel.serve.relay.eager_reactor import EagerReactor
 from trio_sentinel.serve.relay.metrics import Counters
 from trio_sentinel.wire import relay_probe
 
@@ -119,9 +120,17 @@ class Tunnel:
     # ------------------------------------------------------------ replies
 
     def _hold(self, data: bytes) -> None:
-        self._held += len(data)
+        """After a full chunk, it reads all that it has room for: a large reply then needs fewer barriers."""
+        counters, size = self._all.counters, len(data)
         self._all.hold(self, data)
-        self._flow()
+        if size == CHUNK and counters.buffered_bytes + TUNNEL_BYTES < TOTAL_BYTES and self._server is not None:
+            self._all.hold(self, rest := self._server.take(max(0, TUNNEL_BYTES - self._size - size)))
+            size += len(rest)
+        self._held += size
+        self._size += size
+        counters.buffered_bytes += size
+        if self._size >= TUNNEL_BYTES or counters.buffered_bytes > TOTAL_BYTES:
+            self._flow()
 
     def release(self, replies: bytes) -> None:
         """Send replies that a barrier has confirmed."""
@@ -168,7 +177,7 @@ class Tunnel:
 class Tunnels:
     """All clients of one relay."""
 
-    _reactor: Reactor
+    _reactor: EagerReactor
     _server_port: int
     counters: Counters
     answer_probe: Callable[[], bytes]
@@ -189,7 +198,6 @@ class Tunnels:
     """Replies for the barrier in flight; None if there is none."""
     _sent_at_s: float = 0.0
     _sweep_at_s: float = 0.0
-    _is_planned: bool = False
     _idle: trio.lowlevel.ParkingLot = Factory(trio.lowlevel.ParkingLot)
 
     def accept(self, client: Transport) -> Handler:
@@ -237,20 +245,16 @@ class Tunnels:
         self._begin_barrier()
 
     def hold(self, tunnel: Tunnel, data: bytes) -> None:
-        """Keep a reply for the next barrier, which is sent at the end of this turn at the earliest."""
+        """Keep a reply for the next barrier. That waits for the sockets that are ready, so that it covers more."""
+        if not self._held and self._covered is None:
+            self._reactor.when_idle(self._begin_planned)
         self._held.setdefault(tunnel, []).append(data)
-        if self._covered is None:
-            self._plan_barrier()
-
-    def _plan_barrier(self) -> None:
-        if not self._is_planned:
-            self._is_planned = True
-            self._reactor.defer(self._begin_planned)
 
     def _begin_planned(self) -> None:
-        self._is_planned = False
         if self._held and self._covered is None:
             self._begin_barrier()
+        elif self._covered is None:
+            self._idle.unpark_all()
 
     def _begin_barrier(self) -> None:
         assert self._send_barrier is not None
@@ -258,20 +262,18 @@ class Tunnels:
         self._send_barrier()
 
     def confirmed(self) -> None:
-        """The barrier in flight is confirmed. The next one leaves first, so that it travels while replies are sent."""
+        """The barrier in flight is confirmed."""
         assert self._covered is not None
         covered, self._covered = self._covered, None
         self.counters.note_barrier(self._reactor.stopwatch_s() - self._sent_at_s)
-        if self._held:
-            self._begin_barrier()
+        if self._held or self._idle:
+            self._reactor.when_idle(self._begin_planned)
         for tunnel, replies in covered.items():
             if tunnel in self._open:
                 tunnel.release(b"".join(replies))
         if not self._is_admitting:
             self._is_admitting = True
             self._resume()
-        if self._idle and self._covered is None:
-            self._idle.unpark_all()
 
     def disconnect(self) -> int:
         """The barrier connection has ended. Close all that depend on it, and return how many."""
