@@ -57,7 +57,7 @@ def switchover(made: Deployment, sentinel: str, to: int, **options) -> str | Non
     return answers[0].error
 
 
-@pytest.mark.parametrize("answer", [DENIED, SILENT, UNREACHABLE])
+@pytest.mark.parametrize("answer", [DENIED, SILENT, UNREACHABLE, OTHER])
 @pytest.mark.parametrize("seed", range(3))
 def test_a_master_with_an_unusable_relay_hands_over_once_and_loses_nothing(answer, seed) -> None:
     made = with_relays(USABLE, DENIED, seed=seed)
@@ -77,6 +77,16 @@ def test_the_sentinels_take_turns_even_if_a_probe_takes_longer_than_down_after(s
     made.advance(5.5)
     assert made.master_address() != made.servers[0]
     assert len(happened(made, e.FailoverStarted)) == 1
+
+
+@pytest.mark.parametrize(("as_replica", "most"), [(OTHER, 0), (USABLE, 3)])
+def test_a_fault_that_follows_the_master_moves_it_ever_more_rarely(as_replica, most) -> None:
+    made, counts = with_relays(*[as_replica] * 3), []
+    for _ in range(240):
+        set_relays(made, *(as_replica if one.master else SILENT for one in servers(made)))
+        made.advance(1)
+        counts.append(len(happened(made, e.PromotionSent)))
+    assert counts[-1] - counts[120] <= most
 
 
 def test_the_page_and_the_metrics_show_the_same_report() -> None:
@@ -117,8 +127,8 @@ def test_no_sentinel_acts_on_its_own_view(is_closed) -> None:
 
 
 def test_a_short_fault_an_older_relay_and_a_pause_cause_no_switchover() -> None:
-    made = with_relays()
-    for answer, seconds in ((DENIED, DOWN_AFTER_S - 2), (OTHER, 30)):
+    made = with_relays(OTHER)
+    for answer, seconds in ((OTHER, 30), (USABLE, 11), (DENIED, DOWN_AFTER_S - 2), (USABLE, 5)):
         set_relays(made, answer)
         made.advance(seconds)
     override(made, Pause())

@@ -206,7 +206,7 @@ class Relay(Struct, frozen=True, kw_only=True):
     has a ``tls-port``. Off by default."""
     ports: dict[str, int] = {}
     """Maps a master's name, or ``"*"`` for all other masters, to the relay's port on each of its servers. 0 means that
-    the master has no relay."""
+    its clients use no relay, so none is monitored."""
     addresses: dict[str, int] = {}
     """For members that share a host, or are behind NAT. Maps the ``host:port`` that the sentinel reports for a server
     to its relay's port, and that of another sentinel to its discovery port."""
@@ -226,6 +226,10 @@ class Relay(Struct, frozen=True, kw_only=True):
         """The relay's port on the servers of this master, or on one of them; None without a relay."""
         usual = self.ports.get(master, self.ports.get("*")) or None
         return usual if server is None else self._second_port(server, usual)
+
+    def is_off(self, master: str) -> bool:
+        """Whether its port is given as 0."""
+        return self.ports.get(master, self.ports.get("*")) == 0
 
     def discovery_port_of(self, peer: Address, own_port: int) -> int | None:
         """A sentinel whose first port is the same as ours has the same second one. For any other, a guess could lead

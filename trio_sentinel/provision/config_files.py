@@ -71,7 +71,8 @@ def sentinel_toml(deployment: Deployment, group: Group, host: str) -> str:
     }
     if group.has_discovery:
         tables["relay"] = {"sentinel_port": group.discovery_port}
-        tables["relay.ports"] = {one.name: one.relay_port for one in group.masters if one.advertises_relay}
+    unused = {one.name: 0 for one in group.masters if one.durable and one.relay == "standby"}  # so not monitored
+    tables["relay.ports"] = unused | {one.name: one.relay_port for one in group.masters if one.advertises_relay}
     if (notify := deployment.notify) is not None:
         webhook = {} if notify.webhook is None else {"webhook": notify.webhook, "secret_file": WEBHOOK_SECRET}
         tables["notify"] = {"events": notify.events, "urls": notify.urls, **webhook}

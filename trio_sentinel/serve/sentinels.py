@@ -14,6 +14,7 @@ from msgspec.structs import replace
 
 from trio_sentinel.client.access import PASSWORD_VARIABLES, Access
 from trio_sentinel.client.connection import FOUND_SERVER, WRONG_LOGIN, NoAnswer, at_once, denial, open_connection
+from trio_sentinel.errors import StartupError
 from trio_sentinel.follow import hub
 from trio_sentinel.follow.known import Known, Told
 from trio_sentinel.follow.rules import MAX_SENTINELS
@@ -34,6 +35,7 @@ from trio_sentinel.serve.rules import (
 )
 from trio_sentinel.wire import documents
 from trio_sentinel.wire.fields import (
+    READ_REPLICAS,
     Fields,
     address_of,
     fields_of,
@@ -132,18 +134,20 @@ class Sentinels:
 
     async def votes(self, master: Address) -> list[Vote]:
         """Ask the given sentinels and their peers which master they advertise. One with two addresses counts once.
-        Stops as soon as the answers settle that `master` may be accepted."""
+        Stops as soon as the answers settle that `master` may be accepted. Raises StartupError."""
         # The epoch comes before the address, so that an old address never has a new epoch.
         subcommands = ("MASTER", "GET-MASTER-ADDR-BY-NAME", "SENTINELS", "EXPLAIN")
         questions = [["SENTINEL", "MYID"], *(["SENTINEL", word, self.name] for word in subcommands)]
         found: dict[str, Vote] = {}
-        asked = set(self._places)
+        asked, discovery_ports = set(self._places), list[Address]()
 
         async def poll(sentinel: Address) -> None:
             answers = await self._ask(sentinel, *questions)
             if answers is None or (advertised := master_address(answers[2], answers[1])) is None:
                 return
             my_id, fields, peers = answers[0], fields_of(answers[1]), instances_of(answers[3])
+            if READ_REPLICAS in fields:  # this server would replicate from a relay, even from its own
+                discovery_ports.append(sentinel)
             vote = found[str(sentinel if isinstance(my_id, ErrorText) else my_id)] = Vote(
                 master=advertised,
                 config_epoch=number(fields, "config-epoch"),
@@ -164,6 +168,8 @@ class Sentinels:
         async with trio.open_nursery() as nursery:
             for sentinel in tuple(asked):
                 nursery.start_soon(poll, sentinel)
+        if discovery_ports:
+            raise StartupError(f"{discovery_ports[0]} is a discovery port. Give serve the sentinels' usual port")
         return [*found.values()]
 
     async def _replicas_known_to_others(self, sentinel: Address) -> dict[Address, Fields]:

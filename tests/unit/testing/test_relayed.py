@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+import subprocess
+import sys
 import threading
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
+from pathlib import Path
 
 import pytest
 import redis
@@ -88,3 +91,10 @@ def test_a_killed_member_closes_its_second_port_and_opens_it_again(local_deploym
         here.wait_master(other_than=old)
         here.restart(old)
         assert wait_until(lambda: client.get("kept"), "the new relay answers") == b"1"
+
+
+def test_serve_refuses_a_discovery_port(local_deployment: LocalDeployment, tmp_path: Path) -> None:
+    (conf := tmp_path / "server.conf").write_text(f"port 0\ndir {tmp_path}\n")
+    words = ["serve", local_deployment.name, "--sentinels", ",".join(map(str, local_deployment.sentinels))]
+    command = [sys.executable, "-m", "trio_sentinel", *words, "--", "true", str(conf)]
+    assert "is a discovery port" in subprocess.run(command, capture_output=True, text=True, check=False).stderr

@@ -95,13 +95,11 @@ def leave_unusable_relay(s: Situation, master: Master, start: Start) -> Iterator
     relay = s.server(master).relay
     if relay is None or not relay.is_failing or (to := relay_successor(s, master)) is None:
         return
-    its, attempted_at_ms = s.server(master, to).relay, s.observations.masters[master.name].attempted_at_ms
-    assert its is not None
-    ready_at_ms = max(
-        relay.since_ms + max(master.settings.down_after_ms, relays.FAILING_MS + RELAY_TURN_MS),  # all know their turn
-        its.since_ms + relays.FAILING_MS,  # all relays may be recovering, or the peers have yet to judge this one
-        max(master.changing_since_ms or 0, attempted_at_ms or 0) + TWICE_MS,
-    )
+    # By then, all have told whether they find it so, and therefore know their turn.
+    first_ms = relay.since_ms + max(master.settings.down_after_ms, relays.FAILING_MS + RELAY_TURN_MS)
+    last_ms = max(master.changing_since_ms or 0, s.observations.masters[master.name].attempted_at_ms or 0)
+    gap_ms = max(TWICE_MS, min(last_ms - first_ms, master.settings.failover_timeout_ms))  # each attempt pauses writes
+    ready_at_ms = max(first_ms, last_ms + gap_ms, relays.usable_at_ms(s, master, to))
     turn = sorted(relays.reporters(s, master, master.address)).index(s.state.my_id)
     if s.now_ms >= ready_at_ms + turn * RELAY_TURN_MS and not candidacy.is_led_elsewhere(s, master):
         origin = Origin(name=f"the sentinel {s.state.my_id[:8]}", reason="the master's relay is unusable")
@@ -114,7 +112,8 @@ def relay_successor(s: Situation, master: Master) -> Address | None:
     if not relays.is_unusable(s, master, master.address) or pause_of(s, master) is not None:
         return None
     ranking = ranking_for(s, master, Purpose.SWITCHOVER)
-    usable = (one for one in (ranking.best, *ranking.behind) if one is not None and relays.is_usable(s, master, one))
+    ranked = filter(None, (ranking.best, *ranking.behind))
+    usable = (one for one in ranked if relays.usable_at_ms(s, master, one) <= s.now_ms)
     linked = (one for one in usable if s.server(master, one).master_link_up)
     return next((one for one in linked if next(switchover_blockers(s, master, one), None) is None), None)
 

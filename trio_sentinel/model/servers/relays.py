@@ -9,20 +9,24 @@ from __future__ import annotations
 
 from typing import Final
 
-from trio_sentinel.model.observations import ServerObservation
+from trio_sentinel.model.observations import NEVER_MS, ServerObservation
 from trio_sentinel.model.reasons.reason import Code, Reason, because
 from trio_sentinel.model.servers import relay_note
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master
-from trio_sentinel.model.values import Address, RelayAnswer, RunId
+from trio_sentinel.model.values import Address, Millis, RelayAnswer, RunId
 
 FAILING_MS: Final = 2000
 """A relay fails once it has given no good answer for this long. One probe may take as long."""
+LONGEST_TRIAL_MS: Final = 600_000
 _CAUSES: Final = {RelayAnswer.DENIED: Code.RELAY_DENIED, RelayAnswer.SILENT: Code.RELAY_SILENT}
 
 
 def port_of(s: Situation, observed: ServerObservation) -> int | None:
-    """The port that clients are sent to, or else the one that ``serve`` reports. None without a relay."""
+    """The port that clients are sent to, or else the one that ``serve`` reports. None without a relay, or
+    if the settings say that clients use none."""
+    if s.state.extras.relay.is_off(observed.master):
+        return None
     reported = observed.address._replace(host=s.state.announced_host(observed.address.host))
     return s.state.extras.relay.port_of(observed.master, reported) or relay_note.port_in(observed.durability.settings)
 
@@ -50,10 +54,15 @@ def is_unusable(s: Situation, master: Master, address: Address) -> bool:
     return len(reporters(s, master, address)) >= master.settings.quorum
 
 
-def is_usable(s: Situation, master: Master, address: Address) -> bool:
-    """Whether it has passed this sentinel's last probe, and no quorum disagrees."""
+def usable_at_ms(s: Situation, master: Master, address: Address) -> Millis:
+    """From when on a replica's relay has been good for long enough to move the master there; NEVER_MS while it is not.
+
+    All relays may be recovering together, and the peers need time to judge this one. An overload follows the master
+    wherever it goes, so the trial grows with each relapse."""
     relay = s.server(master, address).relay
-    return relay is not None and relay.is_good and not is_unusable(s, master, address)
+    if relay is None or relay.answer is not RelayAnswer.USABLE or is_unusable(s, master, address):
+        return NEVER_MS
+    return relay.since_ms + min(FAILING_MS << 2 * relay.relapses, LONGEST_TRIAL_MS)
 
 
 def problem(s: Situation, master: Master, address: Address) -> Reason | None:

@@ -38,11 +38,16 @@ def answered(s: Situation, heard: i.RelayProbed) -> tuple[str, ...] | None:
         return None
     was_good, had_answer, was_failing = relay.is_good, relay.answer is not None, relay.is_failing
     relay.answer = heard.answer
+    if heard.answer is RelayAnswer.USABLE:
+        relay.answered_for = observed.run_id
+    elif heard.answer is RelayAnswer.OTHER and relay.answered_for == observed.run_id is not None:
+        relay.answer = RelayAnswer.UNREACHABLE  # it has no file descriptor left, or a proxy has accepted in its place
     if not relay.is_good and not _answers_itself(s, observed):
         relay.answer = None  # the fault may be the host's or the network's, for which other rules apply
     if relay.is_good != was_good or not had_answer:
         relay.since_ms = relay.asked_at_ms
     relay.is_failing = relay.answer is not None and not relay.is_good and s.now_ms - relay.since_ms >= relays.FAILING_MS
+    _count_relapses(s, observed, relay)
     period_ms = LEGACY_PERIOD_MS if relay.answer is RelayAnswer.OTHER else PERIOD_MS
     relay.due_ms = pace.aligned(s, observed.number, relay.asked_at_ms + period_ms, PERIOD_MS)
     s.due_sooner.append(observed)
@@ -50,6 +55,16 @@ def answered(s: Situation, heard: i.RelayProbed) -> tuple[str, ...] | None:
         return None
     s.due_sooner += s.observations.masters[observed.master].opinions.values()
     return observed.masters
+
+
+def _count_relapses(s: Situation, observed: ServerObservation, relay: RelayObservation) -> None:
+    if relay.is_good:
+        relay.relapses += relay.has_failed_as_master and not observed.is_configured_master
+        relay.has_failed_as_master = False
+        if s.now_ms - relay.since_ms > relays.LONGEST_TRIAL_MS:
+            relay.relapses = 0
+    elif relay.is_failing and observed.is_configured_master:
+        relay.has_failed_as_master = True
 
 
 def _answers_itself(s: Situation, observed: ServerObservation) -> bool:
