@@ -60,6 +60,9 @@ SCENARIOS = {
     "workers": Scenario(
         "workers.run", "as root: Celery and RQ workers under five faults, with the files of init", one_flavour=False
     ),
+    "libraries": Scenario(
+        "libraries.run", "as root: the manual's Sentinel clients for Python, Node.js and Go", one_flavour=False
+    ),
     "relay": Scenario("relay.run", "as root: clients without WAIT behind the relay, in switchovers and on dead hosts"),
     "relay-speed": Scenario("relay.speed", "as root: throughput, latency and memory of the relay"),
     "cluster": Scenario("cluster.run", "as root: the Helm chart in a real Kubernetes on this machine", False),

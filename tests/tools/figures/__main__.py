@@ -1,7 +1,7 @@
 """``make figures``: measure everything in docs/performance.md, and write its tables and those in the README.
 
-Run it as root on idle cores, which takes about three hours on two. It needs the same programs as the labs ``haproxy``
-and ``cluster``.
+Run it as root on idle cores, which takes about three hours on two. It needs the same programs as the labs ``haproxy``,
+``libraries`` and ``cluster``.
 """
 
 from __future__ import annotations
@@ -33,6 +33,7 @@ def sections(seed: int) -> dict[str, Callable[[], str]]:
         "durable-days": partial(programs.durable_days, seed),
         "relay": programs.relay,
         "relay-speed": programs.relay_speed,
+        "libraries": programs.libraries,
         "load-balancers": programs.load_balancers,
         "kubernetes": programs.kubernetes,
         "clients": benchmarks.python_clients,

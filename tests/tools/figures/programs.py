@@ -174,6 +174,11 @@ def relay_speed() -> str:
     return "\n".join(_table_in(_output("tests.lab relay-speed")))
 
 
+def libraries() -> str:
+    """The manual's Sentinel clients, through the relay."""
+    return "\n".join(_table_in(_output("tests.lab libraries")))
+
+
 def load_balancers() -> str:
     """Through HAProxy."""
     return "\n".join(_table_in(_output("tests.lab haproxy --rounds 10")))

@@ -1,0 +1,1 @@
+"""Client libraries that connect as the manual says, under faults of the durable set-up."""
