@@ -13,6 +13,7 @@ import redis
 from redis.backoff import NoBackoff
 from redis.retry import Retry
 
+from tests.lab.harness.connection import Conn
 from tests.lab.harness.lab import Flavour, Kind, Lab, Monitor, Sentinel
 from tests.lab.harness.servers import DEFAULT, FLAVOURS, DataServer
 from trio_sentinel.model.values import Position
@@ -23,10 +24,11 @@ pytestmark = [pytest.mark.real, pytest.mark.any_server]
 BOTH = pytest.mark.parametrize("flavour", FLAVOURS, ids=lambda flavour: flavour.value)
 
 
-def start(lab: Lab, servers, kinds=(Kind.OURS,) * 3) -> list[Sentinel]:
+def start(lab: Lab, servers, kinds=(Kind.OURS,) * 3, first_settings: str = "") -> list[Sentinel]:
     sentinels = [lab.sentinel(kind, Monitor(servers[0].port), start=False) for kind in kinds]
     for one in sentinels:
-        one.conf_path.with_name("sentinel.toml").write_text("[durable]\nmymaster = 1\n")
+        more = first_settings if one is sentinels[0] else ""
+        one.conf_path.with_name("sentinel.toml").write_text(f"[durable]\nmymaster = 1\n{more}")
     lab.start(*sentinels)
     lab.wait_acquainted(sentinels, replicas=2)
     return sentinels
@@ -228,3 +230,22 @@ def test_a_minority_sends_no_client_to_its_fenced_master(lab: Lab) -> None:
         one.cont()
     lab.wait_until(lambda: not error(), "the master accepts writes again")
     assert client.discover_master("mymaster") == ("127.0.0.1", master.port)
+
+
+@pytest.mark.long
+def test_the_discovery_port_of_a_minority_refuses_to_describe_its_fenced_master(lab: Lab) -> None:
+    """Only an error makes node-redis ask another sentinel."""
+    servers, second, relay = lab.trio_of_servers(), lab.ports.claim(), lab.ports.claim()
+    settings = f"[relay]\nsentinel_port = {second}\nports.mymaster = {relay}\n"
+    alone, *others = start(lab, servers, first_settings=settings)
+    lab.wait_until(lambda: "min-replicas-to-write 1" in servers[0].conf(), "the fence is saved")
+
+    def is_refused(port: int) -> bool:
+        with contextlib.closing(Conn(port, timeout_s=30)) as conn:
+            return str(conn.ask("SENTINEL", "MASTER", "mymaster")).startswith("IDONTKNOW")
+
+    assert not is_refused(second)
+    for one in (*others, *servers[1:]):
+        one.stop()
+    lab.wait_until(lambda: is_refused(second), "the description is withheld")
+    assert not is_refused(alone.port)

@@ -45,6 +45,16 @@ def _port(session: Session, master: Master) -> int:
     return port
 
 
+def _refuse_if_withheld(session: Session, master: Master) -> None:
+    model = session.context.model
+    if views.may_be_withheld(model.state, master):
+        session.known_answers.forget()
+        if views.is_withheld(model.state, model.observations, master):
+            raise CommandRefused(
+                WITHHELD, "This sentinel reaches no majority, and its master is fenced. Ask another one"
+            )
+
+
 def _description(session: Session, master: Master, now_ms: Millis) -> bytes:
     model, discovery = session.context.model, session.discovery
     view = views.view_of_master(model.state, model.observations, master, now_ms)
@@ -66,7 +76,10 @@ def masters(session: Session, argv: Argv) -> Reply:
 
 def master(session: Session, argv: Argv) -> Reply:
     """MASTER, PRIMARY."""
-    return _description(session, _master(session, argv), session.context.model.now_ms())
+    found = _master(session, argv)
+    if session.discovery is not None:  # node-redis asks another sentinel after an error, but not after the flag s_down
+        _refuse_if_withheld(session, found)
+    return _description(session, found, session.context.model.now_ms())
 
 
 def replicas(session: Session, argv: Argv) -> Reply:
@@ -97,12 +110,7 @@ def get_address(session: Session, argv: Argv) -> Reply:
     master = state.masters.get(decode(argv[2]))
     if master is None:
         return resp.null_array(session.proto)
-    if views.may_be_withheld(state, master):
-        session.known_answers.forget()
-        if views.is_withheld(state, model.observations, master):
-            raise CommandRefused(
-                WITHHELD, "This sentinel reaches no majority, and its master is fenced. Ask another one"
-            )
+    _refuse_if_withheld(session, master)
     return resp.bulks([state.announced_host(master.current_address.host), _port(session, master)])
 
 
