@@ -8,8 +8,10 @@ from attrs import evolve
 from trio_sentinel.model.observations import NEVER_MS
 from trio_sentinel.model.observe.history import durability
 from trio_sentinel.model.observe.probes import stranded_clients
+from trio_sentinel.model.peers import candidacy
 from trio_sentinel.model.servers.durable import completeness
 from trio_sentinel.serve import rules
+from trio_sentinel.sim.fast import relay
 from trio_sentinel.sim.fast.data import Dataset
 from trio_sentinel.sim.search.options import draw
 from trio_sentinel.sim.search.runs import run_options
@@ -18,8 +20,11 @@ pytestmark = pytest.mark.slow
 
 
 @pytest.fixture(autouse=True)
-def no_extra_polls(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Each message takes a random delay. These seeds reach their races only without the polls of a replaced master."""
+def same_messages(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Each message takes a random delay. These seeds reach their races only without the polls of a replaced master,
+    with clients that wait 2 s for a reply, and with a second election after a crash."""
+    monkeypatch.setattr(relay, "HOLD_MS", 2000)
+    monkeypatch.setattr(candidacy, "is_led_elsewhere", lambda s, master: False)
     monkeypatch.setattr(stranded_clients, "info_due_ms", lambda observed: NEVER_MS)
     monkeypatch.setattr(stranded_clients, "_refused_writes", lambda info: 0)
 

@@ -49,6 +49,7 @@ async def test_the_documented_task_tree_is_the_real_one(tmp_path: Path, mock_clo
             master.failover = Failover(epoch=1, mode=FailoverMode.AUTOMATIC, phase=voting, phase_since_ms=0)
             bridge.converse(fx.CheckPermissions(master.link()))
             bridge.converse(fx.ReadUsers(master.link()))
+            bridge.converse(fx.ProbeRelay(master.link(), master.address.port))
             bridge.converse(fx.Introduce(peer, address, replace(HELLO, master="orders")))
             bridge.converse(fx.PauseWriters(master.link(), 10, everybody=True))
             await wait_all_tasks_blocked()

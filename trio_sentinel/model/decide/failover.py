@@ -210,7 +210,7 @@ def _named(s: Situation, master: Master, to: Address, ranking: Ranking, *, rescu
     if to not in master.replicas or reason is not None:
         why = f"{to} is no longer a replica" if reason is None else f"{to}: {reason.text}"
         return abort(s, master, Abort.NO_GOOD_REPLICA, why)
-    others = {address: f"The operator chose {to}" for address in master.replicas if address != to}
+    others = {address: f"The request named {to}" for address in master.replicas if address != to}
     if rescue:  # there the sentinel itself has chosen the best one
         others = {address: reason.text for address, reason in ranking.behind.items()}
     refused = {address: reason.text for address, reason in ranking.refused.items()}

@@ -93,7 +93,7 @@ class Relay:
                 denial = await why_denied(self._server, self._access, is_logged_in=self._tunnels.is_admitting)
             if denial and denial != self._denial:
                 self._log(Level.WARNING, f"The relay is unusable: the server refuses its masteruser: {denial}")
-            self._denial, self._probed = denial, trio.Event()
+            self._denial, self._probed = self._denial if denial is None else denial, trio.Event()
             await trio.sleep(TEST_S)
 
     async def _renew_access(self) -> None:
