@@ -1385,3 +1385,8 @@ def test_a_failed_lookup_of_the_master_is_the_next_step_while_it_has_no_replicas
     made.advance(6)
     made._sentinel("s1").engine.observations.unresolvable.add(made.servers[0].host)
     assert "DNS" in report(made).next_step
+
+
+@pytest.mark.xfail(reason="not traced: the master loses one confirmed write of its own", raises=AssertionError)
+def test_a_run_that_loses_a_confirmed_write() -> None:
+    assert run_options(draw(830001, "durable")).broken is None
