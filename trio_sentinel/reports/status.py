@@ -18,7 +18,8 @@ from trio_sentinel.model.diagnosis import causes, explain, outage, zone_loss
 from trio_sentinel.model.diagnosis.causes import ON_PURPOSE, Diagnosis
 from trio_sentinel.model.diagnosis.members import ReplicaOutlook, master_named_by
 from trio_sentinel.model.diagnosis.steps import shown
-from trio_sentinel.model.observations import Observations, ServerObservation, reported_lag_bytes
+from trio_sentinel.model.observations import Observations, ServerObservation
+from trio_sentinel.model.observations import reported_lag_bytes as lag_bytes
 from trio_sentinel.model.reasons.reason import Code, Reason
 from trio_sentinel.model.servers import relays
 from trio_sentinel.model.servers.comparison import replicas as comparison
@@ -407,7 +408,7 @@ def _replica(
         link="up" if is_linked and is_heard else "down",
         lag_bytes=None
         if replica.s_down
-        else reported_lag_bytes(observations.servers.get((master.name, master.address)), observed),
+        else lag_bytes(observations.servers.get((master.name, master.address)), observed),
         priority=None if observed is None or observed.info_at_ms is None else observed.priority,
         zone=zone,
         promotable=not outlook.refused,

@@ -1,7 +1,7 @@
 """Whether clients could use each server's relay (docs/relay.md).
 
 Each sentinel probes the relays (``observe/probes/relays.py``), and tells its peers which ones fail. Decisions need a
-quorum, in both directions: one sentinel may be cut off from a good relay, and the one on a relay's own host reaches it
+quorum, in both directions: one sentinel may fail to reach a good relay, and the one on a relay's own host reaches it
 even if its port is closed to all others.
 """
 
@@ -41,12 +41,12 @@ def reporters(s: Situation, master: Master, address: Address) -> list[RunId]:
     """The sentinels that are up, and whose probes a server's relay fails."""
     if (relay := s.server(master, address).relay) is None:
         return []
-    found = [s.state.my_id] if relay.is_failing else []
+    found = []
     for run_id, peer in master.peers.items():
         told = s.opinion(master, run_id).members
         if told is not None and not peer.s_down and any(s.state.same_address(one, address) for one in told.bad_relays):
             found.append(run_id)
-    return found
+    return [s.state.my_id, *found] if relay.is_failing else found
 
 
 def is_unusable(s: Situation, master: Master, address: Address) -> bool:

@@ -55,7 +55,7 @@ class Quorum:
     host_after_s: float | None = None
 
     def verdict(self, contacts: Sequence[Contact]) -> str:
-        """Why the master must be given up; empty if it need not."""
+        """Why the term must end; empty if it need not."""
         if is_majority(len({one.id for one in contacts if one.names_another}), self.voters):
             return REPLACED
         supporters = {one.id or index for index, one in enumerate(contacts) if self._supports(one)}

@@ -32,7 +32,7 @@ TOTAL_BYTES: Final = 64 * 1024 * 1024
 """Above this many in all tunnels, each reads only one chunk at a time."""
 FIRST_BYTES_S: Final = 1.0
 SWEEP_S: Final = 1.0
-"""How often clients are looked for that have given up a request which is held back."""
+"""How often to look for clients that have disconnected while their request is held back."""
 
 
 class _Callbacks(NamedTuple):
