@@ -302,6 +302,7 @@ def test_doctor_tries_the_relay_and_names_what_is_missing(relayed: Relayed) -> N
         return [(one.level, one.code) for one in findings]
 
     assert found(relayed.master, relayed.replica) == [("ok", "relay"), ("warning", "no-relay")]
+    relayed.master.configure({"protected-mode": "no"})  # for Redis 7.0, only 127.0.0.1 is local
     with socket.create_connection((LOOPBACK, relayed.master.port), source_address=("127.0.0.2", 0)) as direct:
         for command, warnings in ((b"SET a 1", [("warning", "direct-writes")]), (b"WAIT 1 0", []), (b"GET a", [])):
             direct.sendall(command + b"\r\n")
