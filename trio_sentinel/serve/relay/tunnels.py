@@ -301,6 +301,7 @@ class Tunnels:
     async def drain(self) -> None:
         """Hold back requests until `end_drain`, and return once those that were forwarded have been answered. The
         server answers them before it answers a later barrier, unless they block."""
+        await trio.lowlevel.checkpoint_if_cancelled()  # a term that has ended would never call `end_drain`
         self._is_draining = self.holds_requests = True
         for _ in range(2):  # the first barrier may have been sent before the last request
             if self._covered is None and self._send_barrier is not None:
