@@ -110,7 +110,7 @@ def test_no_reply_is_delivered_unless_a_replica_confirms_it(relayed: Relayed, co
             expect_closed(conn)
             expect_closed(idle)
     assert (relayed.metric("unconfirmed_total"), relayed.metric("interruptions_total")) == (1, 1)
-    assert "too few replicas confirm writes" in relayed.master.output()
+    assert "slow to confirm writes" in relayed.master.output()
     relayed.lab.wait_until(relayed.answers, "it serves again")
 
 

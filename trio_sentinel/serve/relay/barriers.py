@@ -19,6 +19,7 @@ from trio_sentinel.wire.replies import ErrorReply, Reply, ReplyReader
 
 NOT_MASTER: Final = "the server is not the master"
 TOO_FEW: Final = "too few replicas confirm writes"
+SLOW: Final = "the server is busy, or its replicas are slow to confirm writes"
 SILENT: Final = "the server is not responding"
 LATE_S: Final = 0.5
 """A fence that is not closing stays open for a second. This time and the interval of the checks must fit into that."""
@@ -62,8 +63,10 @@ class Barriers:
         overdue_s = self._now_s() - LATE_S
         if self.error:
             return f"the server refuses the barrier: {self.error}"
-        if self._is_fence_closing or (self._begun_at_s is not None and self._begun_at_s < overdue_s):
+        if self._is_fence_closing:
             return TOO_FEW
+        if self._begun_at_s is not None and self._begun_at_s < overdue_s:
+            return SLOW
         return SILENT if self._checking_since_s is not None and self._checking_since_s < overdue_s else ""
 
     def _send(self, commands: bytes, replies: int, handler: Callable[..., None]) -> None:

@@ -46,7 +46,7 @@ class Relay:
         self._server, self._access, self._log = conf.here, plan.servers, log
         self._replacement = Replacement(plan.settings.name, conf, plan.settings.sentinels, plan.sentinels)
         self._reactor = EagerReactor()
-        self._tunnels = Tunnels(self._reactor, conf.here.port, self.counters, self._answer_probe)
+        self._tunnels = Tunnels(self._reactor, conf.here.port, self.counters, self._answer_probe, self._warn)
         self._reread, self._is_rereading = reread, False
         self._logged = self._denial = ""
         self._term: Term | None = None

@@ -17,7 +17,7 @@ from attrs import Factory, define
 from trio_util import AsyncBool, move_on_when
 
 from trio_sentinel.client.access import Access
-from trio_sentinel.client.connection import NoAnswer, open_connection
+from trio_sentinel.client.connection import FOUND_SERVER, NoAnswer, open_connection
 from trio_sentinel.interfaces import Handler, Transport
 from trio_sentinel.model.values import Address
 from trio_sentinel.runtime.sockets.dialing import Dialing
@@ -54,6 +54,7 @@ class Term:
     _dialing: Dialing | None = None
     _barriers: Barriers | None = None
     _is_late: AsyncBool = Factory(AsyncBool)
+    _is_draining: bool = False
     _scope: trio.CancelScope = Factory(trio.CancelScope)
 
     async def run(self) -> None:
@@ -109,9 +110,15 @@ class Term:
         if bool(why) != self._is_late.value:
             self._warn(f"The relay delays its clients: {why}" if why else "")
         self._is_late.value = bool(why)
-        self._tunnels.set_late(is_late=bool(why))
+        self._hold_or_forward()
         self._tunnels.counters.replicas = barriers.replicas
         barriers.check()
+
+    def _hold_or_forward(self) -> None:
+        """While barriers are late the fence may close, so a request would only get ``NOREPLICAS``. A task may still
+        run once after the term has ended, and the tunnels then belong to the next one."""
+        if not self.why:
+            self._tunnels.hold_requests(holds=self._is_late.value or self._is_draining)
 
     async def _end_when_replaced(self) -> None:
         """Clients ask the sentinels again only when their connection is closed."""
@@ -133,11 +140,14 @@ class Term:
         while True:
             resume_at_s = None
             with suppress(NoAnswer):
-                async with open_connection(self._server, self._access(), resp3=False, endless=True) as subscriber:
+                opening = open_connection(self._server, self._access(), resp3=False, endless=True, longest=FOUND_SERVER)
+                async with opening as subscriber:
                     if not isinstance(await subscriber.ask("SSUBSCRIBE", barrier.DRAIN_CHANNEL), ErrorText):
                         await subscriber.hear()
-                        resume_at_s = trio.current_time() + HOLD_S
+                        self._is_draining, resume_at_s = True, trio.current_time() + HOLD_S
+                        self._hold_or_forward()
                         with trio.move_on_at(resume_at_s):
-                            await self._tunnels.drain()
+                            await self._tunnels.wait_answered()
             await trio.sleep_until(resume_at_s or trio.current_time() + SUBSCRIBE_S)
-            self._tunnels.end_drain()
+            self._is_draining = False
+            self._hold_or_forward()

@@ -74,7 +74,11 @@ class Tunnel:
 
     def connect(self, reactor: Reactor, port: int) -> None:
         """Open the connection to the server."""
-        self._dialing = reactor.dial((self._client.local_host, port), self._connected, on_failed=self.close)
+        self._dialing = reactor.dial((self._client.local_host, port), self._connected, on_failed=self._not_connected)
+
+    def _not_connected(self, reason: str) -> None:
+        self._all.warn(f"The relay cannot connect a client to the server: {reason}")
+        self.close()
 
     def _connected(self, server: Transport) -> Handler:
         assert isinstance(server, SocketTransport)
@@ -181,10 +185,9 @@ class Tunnels:
     _server_port: int
     counters: Counters
     answer_probe: Callable[[], bytes]
+    warn: Callable[[str], None]
     holds_requests: bool = False
-    """Whether requests are held back: for a switchover, or while barriers are late."""
-    _is_draining: bool = False
-    _is_late: bool = False
+    """Whether requests are held back. The term decides that anew at each check."""
     waiting: dict[Tunnel, None] = Factory(dict)
     """Clients that are not connected to the server yet, the oldest first."""
     arrived: trio.lowlevel.ParkingLot = Factory(trio.lowlevel.ParkingLot)
@@ -282,39 +285,30 @@ class Tunnels:
         for tunnel in tunnels:
             tunnel.close()
         self._send_barrier = self._covered = None
-        self._is_admitting = self._is_draining = self._is_late = self.holds_requests = False
+        self._is_admitting = self.holds_requests = False
         return len(tunnels)
 
     # ------------------------------------------------------------ holding back requests
 
-    def set_late(self, *, is_late: bool) -> None:
-        """While barriers are late the fence may close, so a request would only get ``NOREPLICAS``."""
-        if not (is_late or self._is_late):
-            return
-        if not is_late or trio.current_time() >= self._sweep_at_s:
+    def hold_requests(self, *, holds: bool) -> None:
+        """Hold requests back, or forward them again."""
+        if self.holds_requests and (not holds or trio.current_time() >= self._sweep_at_s):
             self._sweep_at_s = trio.current_time() + SWEEP_S
             for tunnel in (*self._open, *self.waiting):
                 tunnel.close_if_abandoned()
-        self._is_late = is_late
-        self._resume()
+        if holds != self.holds_requests:
+            self.holds_requests = holds
+            self._resume()
 
-    async def drain(self) -> None:
-        """Hold back requests until `end_drain`, and return once those that were forwarded have been answered. The
-        server answers them before it answers a later barrier, unless they block."""
-        await trio.lowlevel.checkpoint_if_cancelled()  # a term that has ended would never call `end_drain`
-        self._is_draining = self.holds_requests = True
+    async def wait_answered(self) -> None:
+        """Return once the requests that were forwarded have been answered. The server answers them before it answers
+        a later barrier, unless they block."""
         for _ in range(2):  # the first barrier may have been sent before the last request
             if self._covered is None and self._send_barrier is not None:
                 self._begin_barrier()
             await self._idle.park()
 
-    def end_drain(self) -> None:
-        """The switchover has paused writes, or was aborted."""
-        self._is_draining = False
-        self._resume()
-
     def _resume(self) -> None:
-        self.holds_requests = self._is_draining or self._is_late
         if self._is_admitting and not self.holds_requests:
             for tunnel in tuple(self._open):
                 tunnel.resume()
