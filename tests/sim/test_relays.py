@@ -8,7 +8,7 @@ import re
 import pytest
 from rich.console import Console
 
-from tests.sim.test_durable import assert_recovers, deployment, happened, override, report, servers
+from tests.sim.test_durable import assert_recovers, cut, deployment, happened, override, report, servers
 from trio_sentinel.cli.screens.status import status_page
 from trio_sentinel.errors import CommandRefused
 from trio_sentinel.model import events as e
@@ -30,8 +30,10 @@ def set_relays(made: Deployment, *answers: RelayAnswer) -> None:
         server.relay_faults = {made._host(one): answer for one in made.sentinels}
 
 
-def with_relays(*answers: RelayAnswer, seed: int = 0, down_after_s: float = DOWN_AFTER_S) -> Deployment:
-    made = deployment(down_after_s=down_after_s, seed=seed, latency_ms=(1, 20))
+def with_relays(
+    *answers: RelayAnswer, seed: int = 0, down_after_s: float = DOWN_AFTER_S, latency_ms=(1, 20)
+) -> Deployment:
+    made = deployment(down_after_s=down_after_s, seed=seed, latency_ms=latency_ms)
     set_relays(made, *answers)
     for server in servers(made):
         server.template += f" {relay_note.note(9379)}"
@@ -164,4 +166,32 @@ def test_the_data_comes_before_the_relay_and_a_switchover_follows() -> None:
     made.thaw(made.servers[2])
     made.advance(40)
     assert [one.address for one in happened(made, e.PromotionSent)] == [*made.servers[1:]]
+    assert_recovers(made)
+
+
+@pytest.mark.parametrize("refuses_again", [False, True])
+def test_a_minority_disconnects_no_client_for_the_refusals_of_an_earlier_outage(refuses_again: bool) -> None:
+    """The relay holds requests back, so none is refused, and disconnecting it would drop the replies that it holds."""
+    made = with_relays()
+    master, *replicas = servers(made)
+    master.limits.fence_errors = 7
+    made.advance(11)
+    for peer in ("s2", "s3"):
+        made.kill(peer)
+    for replica in replicas:
+        cut(made, master.address.host, replica.address.host)
+    made.advance(20)
+    master.limits.fence_errors += refuses_again
+    made.advance(11)
+    observed = made._sentinel("s1").engine.observations.servers[made.name, master.address]
+    assert bool(observed.durability.clients_dropped_at_ms) is refuses_again
+
+
+def test_a_slow_network_neither_fails_a_good_relay_nor_keeps_a_bad_one() -> None:
+    made = with_relays(latency_ms=(250, 350))
+    made.advance(60)
+    assert not happened(made, e.FailoverStarted)
+    set_relays(made, SILENT)
+    made.advance(60)
+    assert len(happened(made, e.PromotionSent)) == 1
     assert_recovers(made)

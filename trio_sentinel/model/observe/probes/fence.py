@@ -89,15 +89,21 @@ def _may_be_replaced(s: Situation, master: Master, observed: ServerObservation, 
 def drop_writers(s: Situation, master: Master, observed: ServerObservation, effects: list[Effect]) -> None:
     """Disconnect the clients of a fenced master whenever it has refused another write, if that helps them: they ask a
     sentinel only when they connect, and they may hold the slots that replicas need. Readers stay for as long as no
-    client writes."""
+    client writes. So do the relay's clients, whose writes are held back and whose held replies would be lost."""
     if not (observed.is_configured_master and identity.is_ours(observed)):
         return
-    if views.is_withheld(s.state, s.observations, master) or _keeps_replicas_out(s, master, observed):
-        count = int(found[1]) if (found := _REFUSED.search(observed.info_text)) else 0
+    if fence.is_writable(s, master, observed):
+        observed.durability.refused_writes = _refused_writes(observed)  # those of an earlier outage do not count
+    elif views.is_withheld(s.state, s.observations, master) or _keeps_replicas_out(s, master, observed):
+        count = _refused_writes(observed)
         if count and count != observed.durability.refused_writes:
             effects.append(DropClients(observed.link))
             observed.durability.clients_dropped_at_ms = s.now_ms
         observed.durability.refused_writes = count
+
+
+def _refused_writes(observed: ServerObservation) -> int:
+    return int(found[1]) if (found := _REFUSED.search(observed.info_text)) else 0
 
 
 def _keeps_replicas_out(s: Situation, master: Master, observed: ServerObservation) -> bool:
