@@ -117,7 +117,7 @@ def _answer(my_id: Any, peers: Any, master: Any, address: Any, replicas: Any = N
         raise Refused("it is a data server, not a sentinel")
     run_id = my_id if isinstance(my_id, str) else ""
     if isinstance(master, ErrorText) and master.text.startswith(WITHHELD):
-        return Answer(run_id, None, withheld=master.text[:MAX_TEXT])
+        return Answer(run_id, None, peers=_peers(peers), withheld=master.text[:MAX_TEXT])
     if isinstance(master, ErrorText) or (named := master_address(address, master)) is None:
         return Answer(run_id, None)
     return Answer(

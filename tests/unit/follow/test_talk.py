@@ -42,6 +42,12 @@ def test_answers_and_switches_are_read_in_any_pieces() -> None:
     assert [heard for at in range(len(data)) for heard in talk.feed(data[at : at + 1])] == expected
 
 
+def test_a_sentinel_that_withholds_the_master_still_leads_to_its_peers() -> None:
+    peer, withheld = resp.fields([("ip", "10.0.0.2"), ("port", 29379), ("runid", "id2")], 3), resp.error("IDONTKNOW")
+    [heard] = talk_about("orders").feed(GREETED + resp.bulk("id1") + resp.array([peer]) + withheld + withheld)
+    assert heard == Answer("id1", None, peers={"id2": Address("10.0.0.2", 29379)}, withheld="IDONTKNOW")
+
+
 def test_replicas_are_told_to_who_asks_for_them() -> None:
     replica = resp.fields([("name", "x"), ("ip", "10.0.0.2"), ("port", 6379), ("runid", "")], 3)
     for reply, replicas, withheld in (
