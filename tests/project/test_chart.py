@@ -192,7 +192,8 @@ def test_a_new_release_that_uses_the_relay_has_the_discovery_port(values: str, h
     more = {one["name"]: one.get("value") for one in sentinel["env"]}.get(MORE_EXTRAS.decode(), "")
     text = named(documents, "ConfigMap")["data"]["sentinel.toml"] + more
     relay = load_extras(text.encode(), path="sentinel.toml").relay
-    assert (relay.sentinel_port, relay.port_of("mymaster")) == ((29379, 9379) if has_port else (None, None))
+    advertised = None if "available" in values else 9379  # relays are monitored only in durable mode
+    assert (relay.sentinel_port, relay.port_of("mymaster")) == ((29379, advertised) if has_port else (None, None))
 
 
 def test_the_discovery_port_restarts_no_server_and_changes_nothing_that_an_old_sentinel_reads() -> None:

@@ -61,7 +61,7 @@ that restarts during an upgrade reads the new ConfigMap.
 {{- with include "trio-sentinel.discoveryPort" . -}}
 [relay]
 sentinel_port = {{ . }}
-ports = { {{- quote $.Values.sentinel.masterSet }} = {{ include "trio-sentinel.relayPort" $ -}} }
+ports = { {{- quote $.Values.sentinel.masterSet }} = {{ include "trio-sentinel.usedRelayPort" $ | default 0 -}} }
 {{- end -}}
 {{- end -}}
 
