@@ -29,7 +29,8 @@ async def about_relays(master: str, servers: Sequence[Server], extras: ExtraSett
     ports = {one.address: relay_note.port_in(one.config) for one in servers if one.config is not None}
     if not extras.confirmations(master):
         return [finding("problem", master, because(Code.RELAY_NOT_DURABLE))] if any(ports.values()) else []
-    direct = await _about_direct_writers(servers, access, has_relay=any(ports.values()))
+    is_in_use = any(ports.values()) and not extras.relay.is_off(master)
+    direct = await _about_direct_writers(servers, access, has_relay=is_in_use)
     if not any(ports.values()):
         is_exposed = bool(ports) and not extras.detect.wait_for_fence
         return [finding("ok", master, because(Code.NO_FENCE_WAIT)), *direct] if is_exposed else direct

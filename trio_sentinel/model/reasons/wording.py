@@ -723,7 +723,7 @@ class Code(enum.Enum):
         "Clients on {hosts} write without the relay and without WAIT, so a failover can lose their writes",
         "Give them the sentinels' discovery port or HAProxy's write port, and restart them (docs/relay.md)")
     UNCONFIRMED_WRITES = ("direct-writes/no-relay",
-        "Clients on {hosts} write without WAIT, and there is no relay, so a failover can lose their writes",
+        "Clients on {hosts} write without WAIT, and no relay is enabled, so a failover can lose their writes",
         "Enable the relay (docs/relay.md), or follow each important write with WAIT")
     NO_FENCE_WAIT = ("no-fence-wait",
         "Failovers do not wait for the fence, and there is no relay: only writes confirmed by WAIT are safe from a "
