@@ -174,7 +174,7 @@ def test_a_minority_disconnects_no_client_for_the_refusals_of_an_earlier_outage(
     """The relay holds requests back, so none is refused, and disconnecting it would drop the replies that it holds."""
     made = with_relays()
     master, *replicas = servers(made)
-    master.limits.fence_errors = 7
+    master.limits.fence_errors = master.limits.readonly_errors = 7  # the latter makes the fake report its counters
     made.advance(11)
     for peer in ("s2", "s3"):
         made.kill(peer)
