@@ -3,12 +3,16 @@
 from contextlib import asynccontextmanager
 from types import SimpleNamespace
 
+import pytest
+import trio
+
 from trio_sentinel.serve.relay import term as terms
 from trio_sentinel.serve.relay.metrics import Counters
 from trio_sentinel.serve.relay.tunnels import Tunnels
 
 
-async def test_a_drain_that_begins_as_its_term_ends_holds_back_no_later_request(monkeypatch):
+@pytest.mark.parametrize("has_ended", [False, True])
+async def test_a_drain_holds_back_requests_only_in_its_own_term(monkeypatch, autojump_clock, has_ended):
     """A frozen ``serve`` wakes up to the announcement of a switchover and to the end of its term at the same time."""
     tunnels = Tunnels(None, 6379, Counters(), bytes, print)
     term = terms.Term(None, tunnels, None, lambda: None, None, print)
@@ -17,13 +21,14 @@ async def test_a_drain_that_begins_as_its_term_ends_holds_back_no_later_request(
         return words
 
     async def hear():
-        term._end("demoted")
+        if has_ended:
+            term._end("demoted")
 
     @asynccontextmanager
     async def open_connection(*place, **options):
         yield SimpleNamespace(ask=subscribe, hear=hear)
 
     monkeypatch.setattr(terms, "open_connection", open_connection)
-    with term._scope:
+    with term._scope, trio.move_on_after(terms.HOLD_S / 2):
         await term._drain_for_switchovers()
-    assert (term.why, tunnels.holds_requests) == ("demoted", False)
+    assert tunnels.holds_requests is not has_ended

@@ -116,7 +116,7 @@ class Relay:
         self._warn(f"The relay cannot accept clients: {reason}. Raise 'ulimit -n' to twice the number of clients")
 
     def _warn(self, text: str) -> None:
-        """A text is not repeated until there was another one, which may be empty."""
-        if text and text != self._logged:
+        """A text is not repeated until there was another one."""
+        if text != self._logged:
             self._log(Level.WARNING, text)
         self._logged = text

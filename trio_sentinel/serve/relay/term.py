@@ -108,7 +108,7 @@ class Term:
             self._end(why)  # no reply is held yet, and the next term reads the credentials again
             return
         if bool(why) != self._is_late.value:
-            self._warn(f"The relay delays its clients: {why}" if why else "")
+            self._warn(f"The relay delays its clients: {why}" if why else "The relay no longer delays its clients")
         self._is_late.value = bool(why)
         self._hold_or_forward()
         self._tunnels.counters.replicas = barriers.replicas
