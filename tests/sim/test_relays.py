@@ -9,6 +9,7 @@ import pytest
 from rich.console import Console
 
 from tests.sim.test_durable import assert_recovers, cut, deployment, happened, override, report, servers
+from trio_sentinel.cli.doctor.relays import probed_relays
 from trio_sentinel.cli.screens.status import status_page
 from trio_sentinel.errors import CommandRefused
 from trio_sentinel.model import events as e
@@ -170,10 +171,13 @@ def test_the_data_comes_before_the_relay_and_a_switchover_follows() -> None:
 
 
 @pytest.mark.parametrize("refuses_again", [False, True])
-def test_a_minority_disconnects_no_client_for_the_refusals_of_an_earlier_outage(refuses_again: bool) -> None:
+def test_a_minority_disconnects_no_client_for_the_refusals_of_an_earlier_outage(
+    monkeypatch, refuses_again: bool
+) -> None:
     """The relay holds requests back, so none is refused, and disconnecting it would drop the replies that it holds."""
     made = with_relays()
     master, *replicas = servers(made)
+    monkeypatch.setattr(type(master), "write", lambda _: None)  # no client's write reaches it
     master.limits.fence_errors = master.limits.readonly_errors = 7  # the latter makes the fake report its counters
     made.advance(11)
     for peer in ("s2", "s3"):
@@ -195,3 +199,40 @@ def test_a_slow_network_neither_fails_a_good_relay_nor_keeps_a_bad_one() -> None
     made.advance(60)
     assert len(happened(made, e.PromotionSent)) == 1
     assert_recovers(made)
+
+
+@pytest.mark.parametrize("who", ["server", "s1", "s2"])
+def test_a_missing_verdict_does_not_make_a_closed_relay_usable(who: str) -> None:
+    made = with_a_firewall(lambda sentinel, server: sentinel != server)
+    made.kill(target := made.servers[1] if who == "server" else who)
+    made.advance(20)
+    made.restart(target)
+    if who == "server":
+        made.advance(1.5)
+        assert report(made).replicas[0].relay.state == "unusable", "only a good answer ends a verdict"
+    made.advance(30)
+    assert not happened(made, e.FailoverStarted)
+
+
+def test_a_relay_is_not_blamed_for_its_silent_host() -> None:
+    made = with_relays(down_after_s=30)
+    for one in made.sentinels:
+        cut(made, made._host(one), made.servers[1].host)
+    made.advance(10)
+    assert [one.relay.state for one in report(made).replicas] == ["unknown", "ok"]
+
+
+def test_a_switchover_between_unusable_relays_warns_and_clears_no_verdict() -> None:
+    made, answers = with_relays(SILENT, SILENT, SILENT), []
+    made._sentinel("s1").ask(lambda n: i.SwitchoverAsked(n, made.name, None, 10_000, Origin()), answers.append)
+    made.advance_until(lambda: answers)
+    assert [one.code for one in answers[0].moved.warnings] == ["relay-unusable"]
+    made.advance(1)
+    assert {one.relay.state for one in (report(made), *report(made).replicas)} == {"unusable"}
+
+
+def test_doctor_reports_the_verdicts_of_the_sentinels() -> None:
+    found = probed_relays([report(with_relays(SILENT, DENIED, SILENT))] * 2)
+    assert [(one.level, one.code, one.about) for one in found] == [
+        ("problem", "relay-unusable", f"192.0.2.{number}:9379") for number in (1, 2, 3)
+    ]

@@ -362,6 +362,8 @@ class Moved(Struct, frozen=True, kw_only=True):
     """Whether the other replicas follow the new master already."""
     risks: tuple[Reason, ...] = ()
     """Why data may have been lost; only a forced switchover has any."""
+    warnings: tuple[Reason, ...] = ()
+    """What is wrong with the new master's relay."""
 
 
 class Answer(Struct, frozen=True):

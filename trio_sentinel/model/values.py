@@ -239,7 +239,9 @@ class Members(Struct, frozen=True):
     answering: tuple[Address, ...] = ()
     """Those of `servers` that have recently answered the sender."""
     bad_relays: tuple[Address, ...] = ()
-    """Those of `servers` whose relays fail the sender's probes."""
+    """Those of `servers` whose relays fail the sender's probes ..."""
+    good_relays: tuple[Address, ...] = ()
+    """... and whose relays have passed the last one. The sender has no verdict on the rest."""
 
 
 class RelayAnswer(enum.Enum):

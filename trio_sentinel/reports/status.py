@@ -43,7 +43,7 @@ class RelayReport(Struct, frozen=True, kw_only=True):
     port: int
     state: Literal["ok", "suspect", "unusable", "unknown"]
     """``unusable`` if a quorum of the sentinels cannot use it, and ``suspect`` if fewer cannot. ``unknown`` before its
-    first probe, and while its server is not responding."""
+    first probe, and if it has stopped answering together with its server."""
 
 
 class ReplicaReport(Struct, frozen=True, kw_only=True):

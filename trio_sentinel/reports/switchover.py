@@ -16,6 +16,7 @@ from trio_sentinel.model.observations import Observations
 from trio_sentinel.model.peers import reach
 from trio_sentinel.model.reasons.reason import Code, Reason, because, length, listed, noted
 from trio_sentinel.model.reasons.wording import Note
+from trio_sentinel.model.servers import relays
 from trio_sentinel.model.servers.comparison import replicas as comparison
 from trio_sentinel.model.servers.selection import Purpose, ranking_for
 from trio_sentinel.model.situation import Situation
@@ -42,7 +43,8 @@ class SwitchoverReport(Struct, frozen=True, kw_only=True):
     reasons: tuple[Reason, ...] = ()
     steps: tuple[str, ...] = ()
     warnings: tuple[Reason, ...] = ()
-    """In a plan: how the new master differs from the old one, and which servers could not replicate from it."""
+    """What is wrong with the new master's relay. In a plan also how the new master differs from the old one, and which
+    servers could not replicate from it."""
     risks: tuple[Reason, ...] = ()
     """Why a forced switchover may lose data. If empty, no acknowledged write is lost."""
 
@@ -57,6 +59,7 @@ def report_of_move(master: str, moved: Moved) -> SwitchoverReport:
         paused_ms=moved.paused_ms,
         took_ms=moved.took_ms,
         replicas_follow=moved.follow,
+        warnings=moved.warnings,
         risks=moved.risks,
     )
 
@@ -119,3 +122,4 @@ def _warnings(s: Situation, master: Master, target: Address) -> Iterator[Reason]
         if one.severity != "unsafe" and one.reason.code != Code.NEWER_VERSION.code:
             yield noted(one.reason, Note.AT, address=new)
     yield from comparison.not_compared(s, master)
+    yield from filter(None, [relays.problem(s, master, target)])

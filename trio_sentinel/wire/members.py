@@ -5,6 +5,7 @@ The message goes where hellos go. It has too many commas for one, so stock senti
 
 from __future__ import annotations
 
+from operator import attrgetter
 from typing import Annotated, Final
 
 import msgspec
@@ -27,14 +28,15 @@ class _Message(msgspec.Struct, omit_defaults=True):
     returning: list[_Server] = []
     answering: list[_Server] = []
     bad_relays: list[_Server] = []
+    good_relays: list[_Server] = []
+
+
+_lists: Final = attrgetter("servers", "superseded", "returning", "answering", "bad_relays", "good_relays")
 
 
 def message(members: Members) -> bytes:
     """The payload for PUBLISH."""
-    lists = (
-        [*map(str, servers)]
-        for servers in (members.servers, members.superseded, members.returning, members.answering, members.bad_relays)
-    )
+    lists = ([*map(str, servers)] for servers in _lists(members))
     return _MESSAGE + msgspec.json.encode(
         _Message(members.sender, encode(members.master), members.confirmations, *lists)
     )
@@ -48,8 +50,5 @@ def in_message(payload: bytes) -> Members | None:
         told = msgspec.json.decode(payload.removeprefix(_MESSAGE), type=_Message)
     except (msgspec.DecodeError, RecursionError, UnicodeDecodeError):
         return None
-    lists = (
-        tuple(filter(None, map(Address.read, texts)))
-        for texts in (told.servers, told.superseded, told.returning, told.answering, told.bad_relays)
-    )
+    lists = (tuple(filter(None, map(Address.read, texts))) for texts in _lists(told))
     return Members(RunId(told.sender), decode(told.master), told.confirmations, *lists)

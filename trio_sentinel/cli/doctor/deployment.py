@@ -16,7 +16,7 @@ from trio_sentinel.cli.check import Checked
 from trio_sentinel.cli.client.cluster import MAX_ASKED
 from trio_sentinel.cli.doctor.files import about_files
 from trio_sentinel.cli.doctor.inventory import about_inventory
-from trio_sentinel.cli.doctor.relays import about_relays
+from trio_sentinel.cli.doctor.relays import about_relays, probed_relays
 from trio_sentinel.cli.doctor.sentinels import (
     SILENT,
     about_itself,
@@ -140,7 +140,9 @@ async def _about_master(
         others.items(),
     )
     told = {one.about for one in found if one.code == Code.NO_FENCE.value}
-    unfenced = fence_problems(chain(own, *(reports for _, reports in asked)))
+    reports = [*chain(own, *(theirs for _, theirs in asked))]
+    found += probed_relays(reports)
+    unfenced = fence_problems(reports)
     found += [
         finding("problem", at, one) for one in unfenced if (at := one.fields.get("address", master.name)) not in told
     ]

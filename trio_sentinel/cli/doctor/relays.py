@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress
+from itertools import chain
 from pathlib import Path
-from typing import Final
+from typing import Final, Literal
 
 from trio_sentinel.cli.doctor.direct_writers import direct_writers
 from trio_sentinel.client.access import Access
@@ -16,6 +17,7 @@ from trio_sentinel.model.reasons.reason import Code, because, listed
 from trio_sentinel.model.servers import relay_note
 from trio_sentinel.model.settings import ExtraSettings
 from trio_sentinel.model.values import Address
+from trio_sentinel.reports.status import MasterReport
 from trio_sentinel.serve.machine import is_local, is_taken
 from trio_sentinel.wire import barrier
 from trio_sentinel.wire.replies import ErrorText
@@ -45,6 +47,17 @@ async def about_relays(master: str, servers: Sequence[Server], extras: ExtraSett
 
     found = await at_once(check, [one for one in servers if one.address in ports])
     return [*filter(None, found), *direct, *(why for one in ports for why in _about_local_ports(one))]
+
+
+def probed_relays(reports: Iterable[MasterReport]) -> list[Finding]:
+    """What the sentinels' probes have found. A relay can work from this host, and from no other."""
+    levels: dict[str, Literal["problem", "warning"]] = {
+        Code.RELAY_UNUSABLE.code: "problem",
+        Code.RELAY_SUSPECT.code: "warning",
+    }
+    reasons = (why for one in reports for why in chain(one.problems, *(replica.problems for replica in one.replicas)))
+    found = {why.fields["relay"]: why for why in reasons if why.code in levels}
+    return [finding(levels[why.code], relay, why) for relay, why in found.items()]
 
 
 async def _about_direct_writers(servers: Sequence[Server], access: Access, *, has_relay: bool) -> list[Finding]:

@@ -27,6 +27,8 @@ def _lines(report: SwitchoverReport) -> Iterator[RenderableType]:
                 yield page.reasons(report.risks, BAD, hints=False)
             else:
                 yield say(f"Writes were paused for {report.paused_ms} ms, and no acknowledged write was lost.")
+            if report.warnings:
+                yield page.reasons(report.warnings, BAD)
             if not report.replicas_follow:
                 yield say(f"Some replicas do not replicate from it yet: trio-sentinel status {name}")
         case "unchanged":

@@ -721,7 +721,8 @@ class Code(enum.Enum):
         "Set the kernel parameter net.ipv4.tcp_tw_reuse=1 on every server's host, or use connection pools")
     DIRECT_WRITES = ("direct-writes",
         "Clients on {hosts} write without the relay and without WAIT, so a failover can lose their writes",
-        "Give them the sentinels' discovery port or HAProxy's write port, and restart them (docs/relay.md)")
+        "Give them the sentinels' discovery port or HAProxy's write port, and restart them. An existing deployment "
+        "must first enable the discovery port, in an inventory with discovery = true (docs/relay.md)")
     UNCONFIRMED_WRITES = ("direct-writes/no-relay",
         "Clients on {hosts} write without WAIT, and no relay is enabled, so a failover can lose their writes",
         "Enable the relay (docs/relay.md), or follow each important write with WAIT")

@@ -14,6 +14,7 @@ from trio_sentinel.model.inputs import SwitchoverAsked
 from trio_sentinel.model.observations import NEVER_MS
 from trio_sentinel.model.peers import candidacy
 from trio_sentinel.model.reasons.reason import Reason, length
+from trio_sentinel.model.servers import relays
 from trio_sentinel.model.servers.comparison import replicas as comparison
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Switchover
@@ -166,8 +167,16 @@ class Switchovers:
         del self._moves[name]
         assert move.new is not None
         took_ms = (move.released_at_ms or self._s.now_ms) - move.began_ms
+        master = self._s.state.masters.get(name)
+        relay = None if master is None else relays.problem(self._s, master, master.current_address)
         moved = Moved(
-            old=move.old, new=move.new, paused_ms=move.paused_ms, took_ms=took_ms, follow=follow, risks=move.risks
+            old=move.old,
+            new=move.new,
+            paused_ms=move.paused_ms,
+            took_ms=took_ms,
+            follow=follow,
+            risks=move.risks,
+            warnings=() if relay is None else (relay,),
         )
         return Answer(move.asked.request, None, moved=moved)
 

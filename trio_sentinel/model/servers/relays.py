@@ -7,6 +7,7 @@ even if its port is closed to all others.
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from typing import Final
 
 from trio_sentinel.model.observations import NEVER_MS, ServerObservation
@@ -14,7 +15,7 @@ from trio_sentinel.model.reasons.reason import Code, Reason, because
 from trio_sentinel.model.servers import relay_note
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master
-from trio_sentinel.model.values import Address, Millis, RelayAnswer, RunId
+from trio_sentinel.model.values import Address, Members, Millis, RelayAnswer, RunId
 
 FAILING_MS: Final = 2000
 """A relay fails once it has given no good answer for this long. One probe may take as long."""
@@ -37,16 +38,25 @@ def failing(s: Situation, master: Master) -> tuple[Address, ...]:
     return tuple([one.address for one in servers if one.relay is not None and one.relay.is_failing])
 
 
+def passing(s: Situation, master: Master) -> tuple[Address, ...]:
+    """The servers whose relays pass them. A server without a connection is not probed."""
+    servers = (one for one in s.observations.masters[master.name].servers.values() if one.command.open)
+    return tuple([one.address for one in servers if one.relay is not None and one.relay.answer is RelayAnswer.USABLE])
+
+
 def reporters(s: Situation, master: Master, address: Address) -> list[RunId]:
     """The sentinels that are up, and whose probes a server's relay fails."""
     if (relay := s.server(master, address).relay) is None:
         return []
-    found = []
-    for run_id, peer in master.peers.items():
-        told = s.opinion(master, run_id).members
-        if told is not None and not peer.s_down and any(s.state.same_address(one, address) for one in told.bad_relays):
-            found.append(run_id)
+    found = _peers_naming(s, master, address, lambda told: told.bad_relays)
     return [s.state.my_id, *found] if relay.is_failing else found
+
+
+def _peers_naming(
+    s: Situation, master: Master, address: Address, among: Callable[[Members], tuple[Address, ...]]
+) -> list[RunId]:
+    up = ((run_id, s.opinion(master, run_id).members) for run_id, peer in master.peers.items() if not peer.s_down)
+    return [run_id for run_id, told in up if told and any(s.state.same_address(one, address) for one in among(told))]
 
 
 def is_unusable(s: Situation, master: Master, address: Address) -> bool:
@@ -62,6 +72,8 @@ def usable_at_ms(s: Situation, master: Master, address: Address) -> Millis:
     relay = s.server(master, address).relay
     if relay is None or relay.answer is not RelayAnswer.USABLE or is_unusable(s, master, address):
         return NEVER_MS
+    if 1 + len(_peers_naming(s, master, address, lambda told: told.good_relays)) < master.settings.quorum:
+        return NEVER_MS  # a peer that is down, or has just started, reports no fault either
     return relay.since_ms + min(FAILING_MS << 2 * relay.relapses, LONGEST_TRIAL_MS)
 
 
