@@ -170,9 +170,10 @@ def test_the_data_comes_before_the_relay_and_a_switchover_follows() -> None:
     assert_recovers(made)
 
 
+@pytest.mark.parametrize("restarts", [False, True])
 @pytest.mark.parametrize("refuses_again", [False, True])
 def test_a_minority_disconnects_no_client_for_the_refusals_of_an_earlier_outage(
-    monkeypatch, refuses_again: bool
+    monkeypatch, refuses_again, restarts
 ) -> None:
     """The relay holds requests back, so none is refused, and disconnecting it would drop the replies that it holds."""
     made = with_relays()
@@ -185,6 +186,10 @@ def test_a_minority_disconnects_no_client_for_the_refusals_of_an_earlier_outage(
     for replica in replicas:
         cut(made, master.address.host, replica.address.host)
     made.advance(20)
+    if restarts:
+        made.kill("s1")
+        made.restart("s1")
+    made.advance(10)
     master.limits.fence_errors += refuses_again
     made.advance(11)
     observed = made._sentinel("s1").engine.observations.servers[made.name, master.address]
@@ -201,16 +206,25 @@ def test_a_slow_network_neither_fails_a_good_relay_nor_keeps_a_bad_one() -> None
     assert_recovers(made)
 
 
-@pytest.mark.parametrize("who", ["server", "s1", "s2"])
+@pytest.mark.parametrize("who", ["s1", "s2"])
 def test_a_missing_verdict_does_not_make_a_closed_relay_usable(who: str) -> None:
     made = with_a_firewall(lambda sentinel, server: sentinel != server)
-    made.kill(target := made.servers[1] if who == "server" else who)
+    made.kill(who)
     made.advance(20)
-    made.restart(target)
-    if who == "server":
-        made.advance(1.5)
-        assert report(made).replicas[0].relay.state == "unusable", "only a good answer ends a verdict"
+    made.restart(who)
     made.advance(30)
+    assert not happened(made, e.FailoverStarted)
+
+
+def test_only_a_good_answer_ends_a_verdict() -> None:
+    made = with_a_firewall(lambda sentinel, server: sentinel != server)
+    for one in ("s1", "s3"):
+        cut(made, made._host(one), made.servers[1].host)
+    made.advance(8)
+    made.heal()
+    for _ in range(20):
+        made.advance(0.5)
+        assert report(made).replicas[0].relay.state == "unusable"
     assert not happened(made, e.FailoverStarted)
 
 
@@ -232,7 +246,21 @@ def test_a_switchover_between_unusable_relays_warns_and_clears_no_verdict() -> N
 
 
 def test_doctor_reports_the_verdicts_of_the_sentinels() -> None:
-    found = probed_relays([report(with_relays(SILENT, DENIED, SILENT))] * 2)
+    suspect = report(with_a_firewall(lambda sentinel, server: sentinel == 0))
+    found = probed_relays([report(with_relays(SILENT, DENIED, SILENT)), suspect])
     assert [(one.level, one.code, one.about) for one in found] == [
         ("problem", "relay-unusable", f"192.0.2.{number}:9379") for number in (1, 2, 3)
     ]
+
+
+def test_the_silence_of_the_master_does_not_count_against_its_relay() -> None:
+    made = with_relays(down_after_s=10)
+    set_relays(made, DENIED)
+    made.advance(4)
+    for one in made.sentinels:
+        cut(made, made._host(one), made.servers[0].host)
+    set_relays(made, USABLE)
+    made.advance(7)
+    made.heal()
+    made.advance(20)
+    assert not happened(made, e.FailoverStarted)

@@ -56,7 +56,8 @@ def probed_relays(reports: Iterable[MasterReport]) -> list[Finding]:
         Code.RELAY_SUSPECT.code: "warning",
     }
     reasons = (why for one in reports for why in chain(one.problems, *(replica.problems for replica in one.replicas)))
-    found = {why.fields["relay"]: why for why in reasons if why.code in levels}
+    worst_last = sorted(reasons, key=lambda why: why.code == Code.RELAY_UNUSABLE.code)
+    found = {why.fields["relay"]: why for why in worst_last if why.code in levels}
     return [finding(levels[why.code], relay, why) for relay, why in found.items()]
 
 

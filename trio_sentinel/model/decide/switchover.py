@@ -90,10 +90,10 @@ def evacuate(s: Situation, master: Master, start: Start) -> Iterator[Event]:
 
 
 def leave_unusable_relay(s: Situation, master: Master, start: Start) -> Iterator[Event]:
-    """Hand over a master whose relay has been unusable for `down-after-milliseconds`. The server works, so nothing is
-    lost. The sentinels that find it so take turns, because the first may be unable to lead."""
+    """Hand over a master whose relay has been unusable for `down-after-milliseconds`. The server has answered all that
+    time, so nothing is lost. The sentinels that find it so take turns, because the first may be unable to lead."""
     relay = s.server(master).relay
-    if relay is None or not relay.is_failing or (to := relay_successor(s, master)) is None:
+    if relay is None or not relay.is_failing or relay.answer is None or (to := relay_successor(s, master)) is None:
         return
     # By then, all have told whether they find it so, and therefore know their turn.
     first_ms = relay.since_ms + max(master.settings.down_after_ms, relays.FAILING_MS + RELAY_TURN_MS)

@@ -31,6 +31,8 @@ TUNNEL_BYTES: Final = HIGH_WATER - CHUNK
 TOTAL_BYTES: Final = 64 * 1024 * 1024
 """Above this many in all tunnels, each reads only one chunk at a time."""
 FIRST_BYTES_S: Final = 1.0
+WARN_S: Final = 60.0
+"""Without a local port or a file descriptor, every new client fails. That is logged this often."""
 SWEEP_S: Final = 1.0
 """How often to look for clients that have disconnected while their request is held back."""
 
@@ -77,7 +79,9 @@ class Tunnel:
         self._dialing = reactor.dial((self._client.local_host, port), self._connected, on_failed=self._not_connected)
 
     def _not_connected(self, reason: str) -> None:
-        self._all.warn(f"The relay cannot connect a client to the server: {reason}")
+        if self.accepted_at_s >= self._all.warn_at_s:
+            self._all.warn_at_s = self.accepted_at_s + WARN_S
+            self._all.warn(f"The relay cannot connect a client to the server: {reason}")
         self.close()
 
     def _connected(self, server: Transport) -> Handler:
@@ -186,6 +190,7 @@ class Tunnels:
     counters: Counters
     answer_probe: Callable[[], bytes]
     warn: Callable[[str], None]
+    warn_at_s: float = 0.0
     holds_requests: bool = False
     """Whether requests are held back. The term decides that anew at each check."""
     waiting: dict[Tunnel, None] = Factory(dict)

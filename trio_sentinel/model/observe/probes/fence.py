@@ -92,7 +92,8 @@ def drop_writers(s: Situation, master: Master, observed: ServerObservation, effe
     client writes. So do the relay's clients, whose writes are held back and whose held replies would be lost."""
     if not (observed.is_configured_master and identity.is_ours(observed)):
         return
-    if fence.is_writable(s, master, observed):
+    is_first = observed.durability.refused_writes is None and observed.info_at_ms is not None
+    if is_first or fence.is_writable(s, master, observed):
         observed.durability.refused_writes = _refused_writes(observed)  # those of an earlier outage do not count
     elif views.is_withheld(s.state, s.observations, master) or _keeps_replicas_out(s, master, observed):
         count = _refused_writes(observed)

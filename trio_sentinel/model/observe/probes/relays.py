@@ -42,11 +42,12 @@ def answered(s: Situation, heard: i.RelayProbed) -> tuple[str, ...] | None:
         relay.answered_for = observed.run_id
     elif heard.answer is RelayAnswer.OTHER and relay.answered_for == observed.run_id is not None:
         relay.answer = RelayAnswer.UNREACHABLE  # it has no file descriptor left, or a proxy has accepted in its place
-    if not (relay.is_good or was_failing or _answers_itself(s, observed)):
+    if not relay.is_good and not _answers_itself(s, observed):
         relay.answer = None  # the fault may be the host's or the network's, for which other rules apply
     if relay.is_good != was_good or not had_answer:
         relay.since_ms = relay.asked_at_ms
-    relay.is_failing = relay.answer is not None and not relay.is_good and s.now_ms - relay.since_ms >= relays.FAILING_MS
+    has_lasted = relay.answer is not None and s.now_ms - relay.since_ms >= relays.FAILING_MS
+    relay.is_failing = not relay.is_good and (was_failing or has_lasted)
     _count_relapses(s, observed, relay)
     period_ms = LEGACY_PERIOD_MS if relay.answer is RelayAnswer.OTHER else PERIOD_MS
     relay.due_ms = pace.aligned(s, observed.number, relay.asked_at_ms + period_ms, PERIOD_MS)
