@@ -264,3 +264,12 @@ def test_the_silence_of_the_master_does_not_count_against_its_relay() -> None:
     made.heal()
     made.advance(20)
     assert not happened(made, e.FailoverStarted)
+
+
+def test_no_switchover_begins_in_the_silence_of_a_frozen_master() -> None:
+    made = with_relays(down_after_s=10)
+    set_relays(made, SILENT)
+    made.advance(6.5)
+    made.freeze(made.servers[0])
+    made.advance(9)
+    assert not happened(made, e.FailoverStarted)
