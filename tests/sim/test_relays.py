@@ -92,6 +92,16 @@ def test_a_fault_that_follows_the_master_moves_it_ever_more_rarely(as_replica, m
     assert counts[-1] - counts[120] <= most
 
 
+def test_a_relay_that_has_served_as_master_is_no_worse_for_its_earlier_faults() -> None:
+    made = with_relays()
+    for _ in range(10):
+        old = made.master_address()
+        set_relays(made, *(SILENT if one == old else USABLE for one in made.servers))
+        assert made.advance_until(lambda old=old: made.master_address() != old) <= DOWN_AFTER_S + 2
+        set_relays(made, USABLE, USABLE, USABLE)
+        made.advance(6)
+
+
 def test_the_page_and_the_metrics_show_the_same_report() -> None:
     found = report(with_relays(USABLE, DENIED))
     text = b"".join(metrics._of_durable_mode([found])).decode()
@@ -269,7 +279,7 @@ def test_the_silence_of_the_master_does_not_count_against_its_relay() -> None:
 def test_no_switchover_begins_in_the_silence_of_a_frozen_master() -> None:
     made = with_relays(down_after_s=10)
     set_relays(made, SILENT)
-    made.advance(6.5)
+    made.advance(8)
     made.freeze(made.servers[0])
     made.advance(9)
     assert not happened(made, e.FailoverStarted)

@@ -131,7 +131,6 @@ def replicas_stall(site: Generated, master: Host) -> None:
 
 
 def frozen_serve(site: Generated, master: Host) -> None:
-    """More than six in a row are a fault that follows the master, from which the sentinels move ever more rarely."""
     with frozen([master.services["server"].pid]):
         wait_until(lambda: site.ask(master.address, SERVER_PORT, "ROLE")[0] == "slave", "it hands over", pause=0.5)
         time.sleep(STALL_S)  # the clients must move without its help

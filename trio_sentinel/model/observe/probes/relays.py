@@ -15,6 +15,8 @@ from trio_sentinel.model.values import Millis, RelayAnswer
 PERIOD_MS: Final = 1000
 LEGACY_PERIOD_MS: Final = 10_000
 """An older relay passes the probe on to its server, which may log an error for each."""
+PROVEN_PASSES: Final = 4
+"""A relay that passes this many probes as the master's has served its clients, so moving there was worth it."""
 
 
 def probe(s: Situation, observed: ServerObservation, effects: list[Effect]) -> Millis:
@@ -59,7 +61,10 @@ def answered(s: Situation, heard: i.RelayProbed) -> tuple[str, ...] | None:
 
 
 def _count_relapses(s: Situation, observed: ServerObservation, relay: RelayObservation) -> None:
-    if relay.is_good:
+    relay.passes_as_master = relay.passes_as_master + relay.is_good if observed.is_configured_master else 0
+    if relay.passes_as_master >= PROVEN_PASSES:
+        relay.relapses, relay.has_failed_as_master = 0, False
+    elif relay.is_good:
         relay.relapses += relay.has_failed_as_master and not observed.is_configured_master
         relay.has_failed_as_master = False
         if s.now_ms - relay.since_ms > relays.LONGEST_TRIAL_MS:
