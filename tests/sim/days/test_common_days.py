@@ -77,6 +77,7 @@ def known(seed, set_up, reason):
         known(1798764475, "available", "a late promotion on a slow disk displaces a master that has returned"),
         known(1798764097, "default", "a master at maxclients stays, although the client has lost its connection"),
         known(1798764315, "default", "property 35 demands a failover of a restarted cache, which the sentinels refuse"),
+        known(9101011, "default", "a split vote repeats the wait of 2 * failover-timeout for a replica far behind"),
     ],
 )
 def test_a_drawn_day_is_no_worse_than_with_stock(seed, set_up) -> None:
