@@ -94,16 +94,17 @@ class Entrance:
     _sockets: WeakSet[trio.socket.SocketType] = field(factory=WeakSet)
 
     def __attrs_post_init__(self) -> None:
-        # Bound, but never listening: connections are refused, and no other socket gets the port.
-        self._reserved = self._bind(0)
+        # Bound, but never listening: connections are refused, and no other socket gets the port. The wildcard
+        # reserves it on `host` too, where an outgoing connection could take it.
+        self._reserved = self._bind(0, "" if self.host else LOOPBACK)
         self.address = Address(LOOPBACK, self._reserved.getsockname()[1])
 
     @staticmethod
-    def _bind(port: int) -> socket.socket:
+    def _bind(port: int, host: str = LOOPBACK) -> socket.socket:
         sock = socket.socket()
         try:
             sock.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-            sock.bind((LOOPBACK, port))
+            sock.bind((host, port))
         except OSError:
             sock.close()
             raise

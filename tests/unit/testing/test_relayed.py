@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import socket
 import subprocess
 import sys
 import threading
@@ -16,6 +17,7 @@ import redis
 from tests.lab.harness.waiting import wait_until
 from trio_sentinel import OutcomeUnknown, WriteRefused, follow_master
 from trio_sentinel.testing import CLIENT, LocalDeployment
+from trio_sentinel.testing.network import Network
 
 pytestmark = [pytest.mark.real, pytest.mark.local_deployment(durable=1, relay=True)]
 
@@ -23,6 +25,13 @@ pytestmark = [pytest.mark.real, pytest.mark.local_deployment(durable=1, relay=Tr
 def test_a_relay_needs_durable_mode() -> None:
     with pytest.raises(ValueError, match="relay=True needs durable"):
         LocalDeployment(relay=True)
+
+
+def test_no_outgoing_connection_can_take_a_second_port(tmp_path: Path) -> None:
+    with Network().entrance("server", tmp_path) as entrance, socket.socket() as outgoing:
+        entrance.add_second("127.0.0.7")
+        with pytest.raises(OSError, match="in use"):
+            outgoing.bind(("127.0.0.7", entrance.second.address.port))
 
 
 def test_replicas_can_be_read_before_and_after_a_switchover(local_deployment: LocalDeployment) -> None:
