@@ -87,20 +87,20 @@ def _may_be_replaced(s: Situation, master: Master, observed: ServerObservation, 
 
 
 def drop_writers(s: Situation, master: Master, observed: ServerObservation, effects: list[Effect]) -> None:
-    """Disconnect the clients of a fenced master whenever it has refused another write, if that helps them: they ask a
-    sentinel only when they connect, and they may hold the slots that replicas need. Readers stay for as long as no
-    client writes. So do the relay's clients, whose writes are held back and whose held replies would be lost."""
-    if not (observed.is_configured_master and identity.is_ours(observed)):
+    """Disconnect the clients of a fenced master if that helps them.
+
+    They ask a sentinel only when they connect, so a minority disconnects them after each refused write. Until then
+    readers stay, and so do the relay's clients, whose held replies would be lost. If clients hold the slots that
+    replicas need, no refusal is awaited: the writers may be locked out too, or held back by the relay."""
+    if not (observed.is_configured_master and identity.is_ours(observed)) or observed.info_at_ms is None:
         return
-    is_first = observed.durability.refused_writes is None and observed.info_at_ms is not None
-    if is_first or fence.is_writable(s, master, observed):
-        observed.durability.refused_writes = _refused_writes(observed)  # those of an earlier outage do not count
-    elif views.is_withheld(s.state, s.observations, master) or _keeps_replicas_out(s, master, observed):
-        count = _refused_writes(observed)
-        if count and count != observed.durability.refused_writes:
-            effects.append(DropClients(observed.link))
-            observed.durability.clients_dropped_at_ms = s.now_ms
-        observed.durability.refused_writes = count
+    known, count = observed.durability, _refused_writes(observed)
+    if known.refused_writes is None or fence.is_writable(s, master, observed):
+        known.refused_writes = count  # those of an earlier outage do not count
+    is_misled = count not in (0, known.refused_writes) and views.is_withheld(s.state, s.observations, master)
+    if is_misled or _keeps_replicas_out(s, master, observed):
+        effects.append(DropClients(observed.link))
+        known.refused_writes, known.clients_dropped_at_ms = count, s.now_ms
 
 
 def _refused_writes(observed: ServerObservation) -> int:
@@ -111,6 +111,8 @@ def _keeps_replicas_out(s: Situation, master: Master, observed: ServerObservatio
     """Whether the fence stays closed because the master is at ``maxclients``, and has too few replicas connected."""
     recent, needed = observed.recent_refusals, s.confirmations(master)
     if recent is None or not recent.maxclients or len(observed.listed) >= needed or pause_of(s, master) is not None:
+        return False
+    if not fence.is_fence(observed.durability.settings) or not observed.durability.as_master:
         return False
     if s.now_ms < observed.durability.clients_dropped_at_ms + SLOTS_MS or not profile_of(observed).is_near_maxclients:
         return False
