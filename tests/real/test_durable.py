@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import json
+import select
 import signal
 import subprocess
 import sys
@@ -249,3 +250,16 @@ def test_the_discovery_port_of_a_minority_refuses_to_describe_its_fenced_master(
         one.stop()
     lab.wait_until(lambda: is_refused(second), "the description is withheld")
     assert not is_refused(alone.port)
+
+
+@pytest.mark.long
+def test_idle_clients_make_room_for_the_replicas_of_a_full_master(lab: Lab) -> None:
+    """No write is refused, as behind a relay that holds requests back."""
+    (master, *replicas), _ = fenced(lab, DEFAULT)
+    with contextlib.ExitStack() as stack:
+        admin, *idle = (stack.enter_context(contextlib.closing(Conn(master.port, timeout_s=30))) for _ in range(40))
+        assert {one.ask("PING") for one in idle} == {"PONG"}
+        assert admin.ask("CONFIG", "SET", "maxclients", 30) == "OK"
+        assert admin.ask("CLIENT", "KILL", "TYPE", "replica") == len(replicas)
+        lab.wait_until(lambda: select.select([one.sock for one in idle], [], [], 0)[0], "clients are disconnected")
+        confirm(lab, master, "there is room")

@@ -181,6 +181,25 @@ def test_stalled_replicas_keep_their_connections_to_a_full_master(dead_sentinel:
     assert first.accepts_writes
 
 
+def test_clients_are_disconnected_ever_more_rarely_while_that_lets_no_replica_in(monkeypatch) -> None:
+    made, kills = deployment(1), []
+    first = servers(made)[0]
+    monkeypatch.setattr(type(first), "kill_clients", lambda server, caller: kills.append(server))
+    counts = []
+    for _ in range(2):
+        first.limits.at_maxclients = True
+        first.dismiss_replicas()
+        for seconds in (40, 200, 120):
+            kills.clear()
+            made.advance(seconds)
+            counts.append(kills.count(first) / len(made.sentinels))
+        first.limits.at_maxclients = False
+        made.advance(15)
+        assert first.accepts_writes
+    assert counts[0] == counts[3] == 4
+    assert 1 <= counts[2] <= 2
+
+
 @both_modes
 def test_a_full_master_is_not_replaced_for_a_short_stall(durable: int) -> None:
     made = deployment(durable)

@@ -181,16 +181,17 @@ def _run_server_timer(s: Situation, observed: ServerObservation, effects: list[E
     if waits and observed.command.open:
         look_ms = min(look_ms, ping.send(s, observed, down_after_ms, effects))
     elif observed.command.open and observed.pending < links.PENDING_LIMIT:
+        is_durable = s.confirmations(master) > 0
         if observed.has_new_info:
             observed.has_new_info = False
             evidence.ask(s, master, observed, effects)
             if observed.replaced is not None:
                 stranded_clients.disconnect(s, master, observed, effects)
+            if is_durable:
+                fence.drop_writers(s, master, observed, effects)
         poll_ms = info.poll(s, master, observed, effects)
-        is_durable = s.confirmations(master) > 0
         if is_durable:
             fence.keep_closed(s, master, observed, effects)
-            fence.drop_writers(s, master, observed, effects)
             poll_ms = min(poll_ms, markers.read(s, master, observed, effects), relays.probe(s, observed, effects))
         if is_durable or s.state.extras.lifts_fence(master.name):
             poll_ms = min(poll_ms, fence.ask(s, observed, effects))

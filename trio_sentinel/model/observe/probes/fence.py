@@ -24,6 +24,8 @@ from trio_sentinel.model.values import LINK_STATE, Millis, is_ip
 NAMES: Final = tuple(fence.settings(0))
 SLOTS_MS: Final = 3000
 """Replicas try to connect once a second. If they have not taken a free slot after this time, clients have."""
+LONGEST_SLOTS_MS: Final = 60_000
+"""Something else may keep the replicas out, and then disconnecting only harms readers. The pause doubles up to this."""
 _REFUSED: Final = re.compile(rb"\nerrorstat_NOREPLICAS:count=([0-9]{1,19})")
 
 
@@ -87,7 +89,7 @@ def _may_be_replaced(s: Situation, master: Master, observed: ServerObservation, 
 
 
 def drop_writers(s: Situation, master: Master, observed: ServerObservation, effects: list[Effect]) -> None:
-    """Disconnect the clients of a fenced master if that helps them.
+    """Disconnect the clients of a fenced master if that helps them. It runs after each INFO.
 
     They ask a sentinel only when they connect, so a minority disconnects them after each refused write. Until then
     readers stay, and so do the relay's clients, whose held replies would be lost. If clients hold the slots that
@@ -98,7 +100,11 @@ def drop_writers(s: Situation, master: Master, observed: ServerObservation, effe
     if known.refused_writes is None or fence.is_writable(s, master, observed):
         known.refused_writes = count  # those of an earlier outage do not count
     is_misled = count not in (0, known.refused_writes) and views.is_withheld(s.state, s.observations, master)
-    if is_misled or _keeps_replicas_out(s, master, observed):
+    if len(observed.listed) >= s.confirmations(master):
+        known.slots_pause_ms = 0
+    if needs_slots := _keeps_replicas_out(s, master, observed):
+        known.slots_pause_ms = min(2 * known.slots_pause_ms or SLOTS_MS, LONGEST_SLOTS_MS)
+    if is_misled or needs_slots:
         effects.append(DropClients(observed.link))
         known.refused_writes, known.clients_dropped_at_ms = count, s.now_ms
 
@@ -112,9 +118,10 @@ def _keeps_replicas_out(s: Situation, master: Master, observed: ServerObservatio
     recent, needed = observed.recent_refusals, s.confirmations(master)
     if recent is None or not recent.maxclients or len(observed.listed) >= needed or pause_of(s, master) is not None:
         return False
-    if not fence.is_fence(observed.durability.settings) or not observed.durability.as_master:
+    known = observed.durability
+    if not (fence.is_fence(known.settings) and known.as_master and profile_of(observed).is_near_maxclients):
         return False
-    if s.now_ms < observed.durability.clients_dropped_at_ms + SLOTS_MS or not profile_of(observed).is_near_maxclients:
+    if s.now_ms < known.clients_dropped_at_ms + max(SLOTS_MS, known.slots_pause_ms):
         return False
     replicas = (s.server(master, one.address) for one in master.replicas.values() if not one.s_down)
     return (
