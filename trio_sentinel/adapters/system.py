@@ -333,3 +333,9 @@ def supervision_of(word: str, log: Log, environ: Mapping[str, str] = os.environ)
     elif word == "auto":
         kind = "upstart" if "UPSTART_JOB" in environ else "systemd" if "NOTIFY_SOCKET" in environ else None
     return Supervision(kind, log, environ)
+
+
+def keep_freed_memory(size: int) -> None:
+    """Make glibc reuse up to `size` freed bytes instead of returning them to the kernel. It keeps twice the size of the
+    largest block that it has unmapped (mallopt(3), "dynamic mmap threshold"). Other allocators ignore this."""
+    bytes(size // 2)

@@ -28,7 +28,7 @@ from tests.tools.figures.pages import rounded, table
 ROUTES = ("direct", "HAProxy", "relay", "HAProxy and relay")
 LEAST_SHARE, MOST_ADDED_MS = 0.4, 0.3
 VERDICT_RUNS = 9
-"""Of the two loads that have a limit."""
+"""Of the three loads that have a limit or a goal."""
 
 
 class Load(NamedTuple):
@@ -41,9 +41,10 @@ class Load(NamedTuple):
         return self.title.endswith("ms")
 
 
-ONE, FIFTY = (
+ONE, FIFTY, LARGE = (
     Load("`SET`, one client, ms", "-t set -c 1 -n 5000"),
     Load("`SET`, 50 clients, per second", "-t set -n 60000"),
+    Load("`GET` of 1 MB, 10 clients, per second", "-t get -c 10 -n 600"),
 )
 LOADS = (
     ONE,
@@ -54,7 +55,7 @@ LOADS = (
     Load("`SET` with TLS, 50 clients, per second", "-t set -n 40000", tls=True),
     Load("`SET`, a new connection each, per second", "-t set -n 3000 -k 0"),
     Load("`SET` of 1 MB, 10 clients, per second", "-t set -c 10 -n 300 -d 1000000"),
-    Load("`GET` of 1 MB, 10 clients, per second", "-t get -c 10 -n 600"),
+    LARGE,
     Load("`SET`, 5,000 clients, per second", "-t set -c 5000 -n 60000"),
 )
 
@@ -90,7 +91,7 @@ def run(options: argparse.Namespace) -> int:
         with open_lab(directory) as lab:
             site = _start(lab, options.servers, tls=tls)
             for load in (one for one in LOADS if one.tls is tls):
-                count = max(options.runs, VERDICT_RUNS if load in (ONE, FIFTY) else 0)
+                count = max(options.runs, VERDICT_RUNS if load in (ONE, FIFTY, LARGE) else 0)
                 runs = [{route: _measure(site, route, load) for route in ROUTES} for _ in range(count)]
                 found[load] = Measured(runs, _peak_mb(site.serve_pid))
     print(table(("", *ROUTES, "peak memory of `serve`, MB"), _rows(found)))

@@ -9,7 +9,7 @@ from typing import Final
 import trio
 
 from trio_sentinel.adapters.network import open_listeners
-from trio_sentinel.adapters.system import fit_descriptors
+from trio_sentinel.adapters.system import fit_descriptors, keep_freed_memory
 from trio_sentinel.client.access import Access, Unusable
 from trio_sentinel.interfaces import Log
 from trio_sentinel.model.values import Level
@@ -26,6 +26,8 @@ from trio_sentinel.wire.conf.directives import DEFAULT_BIND, Directives
 
 MAX_CLIENTS: Final = 10_000
 """The default of a server. Each needs two file descriptors."""
+SPARE_BYTES: Final = 8 * 1024 * 1024
+"""Without spare memory, page faults take a quarter of the relay's time for large replies."""
 PATIENCE_S: Final = 2.0
 """How long a new client waits for a master that has too few replicas, as just after a promotion."""
 AGAIN_S: Final = 0.05
@@ -42,6 +44,7 @@ class Relay:
         # Only on the server's own addresses: on any other, a tunnel could lead to another server than the barriers do.
         listeners = open_listeners(Directives(port=port, bind=conf.bind or DEFAULT_BIND))
         fit_descriptors(2 * MAX_CLIENTS)
+        keep_freed_memory(SPARE_BYTES)
         self.counters: Final = Counters()
         self._server, self._access, self._log = conf.here, plan.servers, log
         self._replacement = Replacement(plan.settings.name, conf, plan.settings.sentinels, plan.sentinels)

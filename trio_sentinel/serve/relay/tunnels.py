@@ -128,17 +128,17 @@ class Tunnel:
     # ------------------------------------------------------------ replies
 
     def _hold(self, data: bytes) -> None:
-        """After a full chunk, it reads all that it has room for: a large reply then needs fewer barriers."""
+        if self._keep(data) or len(data) == CHUNK:
+            self._fill()
+
+    def _keep(self, data: bytes) -> bool:
+        """Add replies to those that await a barrier. Returns whether a limit is reached."""
         counters, size = self._all.counters, len(data)
         self._all.hold(self, data)
-        if size == CHUNK and counters.buffered_bytes + TUNNEL_BYTES < TOTAL_BYTES and self._server is not None:
-            self._all.hold(self, rest := self._server.take(max(0, TUNNEL_BYTES - self._size - size)))
-            size += len(rest)
         self._held += size
         self._size += size
         counters.buffered_bytes += size
-        if self._size >= TUNNEL_BYTES or counters.buffered_bytes > TOTAL_BYTES:
-            self._flow()
+        return self._size >= TUNNEL_BYTES or counters.buffered_bytes > TOTAL_BYTES
 
     def release(self, replies: bytes) -> None:
         """Send replies that a barrier has confirmed."""
@@ -149,14 +149,22 @@ class Tunnel:
             self.close()
 
     def _flow(self) -> None:
-        """Read replies only while there is room for them."""
-        if self._server is None:
-            return
-        counters, size = self._all.counters, self._held + self._client.unsent
-        counters.buffered_bytes += size - self._size
-        self._size = size
-        is_full = size >= TUNNEL_BYTES or (size > 0 and counters.buffered_bytes > TOTAL_BYTES)
-        if is_full:
+        """The client's kernel has taken replies, which may make room for more."""
+        if self._server is not None:
+            size = self._held + self._client.unsent
+            self._all.counters.buffered_bytes += size - self._size
+            self._size = size
+            if self._server.paused:
+                self._fill()
+
+    def _fill(self) -> None:
+        """Read all that there is room for, and pause if none is left. A large reply then needs few barriers, and its
+        parts need no copy."""
+        assert self._server is not None
+        counters, room = self._all.counters, TUNNEL_BYTES - self._size
+        if 0 < room <= TOTAL_BYTES - counters.buffered_bytes and (data := self._server.take(room)):
+            self._keep(data)
+        if self._size >= TUNNEL_BYTES or (self._size > 0 and counters.buffered_bytes > TOTAL_BYTES):
             self._server.pause()
         elif self._server.paused:
             self._server.resume()
