@@ -15,9 +15,12 @@ from trio_sentinel.model.records.loss import FileStart, Loss
 from trio_sentinel.model.servers.data import file_starts
 from trio_sentinel.model.servers.durable import confirmers
 from trio_sentinel.model.values import Address
+from trio_sentinel.sim import Deployment
 from trio_sentinel.sim.days.day import draw_day
 from trio_sentinel.sim.days.side import Side
 from trio_sentinel.sim.fast.cluster import Cluster
+from trio_sentinel.sim.fast.crash_points import PlannedCrash
+from trio_sentinel.sim.fast.persistence import Persistence
 from trio_sentinel.sim.properties import loss_reports
 from trio_sentinel.sim.properties.broken import Broken
 from trio_sentinel.sim.search.faults.orders import OPERATOR
@@ -271,3 +274,42 @@ def test_a_rescue_is_reported_before_a_replica_attaches(leader_restarts: bool) -
     (loss,) = merged_history(cluster).data_losses
     assert (loss.server, loss.verdict) == (str(master.address), "unknown" if leader_restarts else "lost")
     assert loss.confirmed == "unknown" and loss.summary.startswith("writes lost: ")
+
+
+@pytest.mark.xfail(raises=AssertionError, reason="an older file that is longer counts as the same file with new writes")
+def test_a_replaced_master_that_returns_with_a_file_from_before_a_rewrite_has_lost_nothing() -> None:
+    cluster = running()
+    master = next(iter(cluster.servers.values()))
+    cluster.world.run_for(60_000)
+    backup = master.copy()
+    master.rewrite_aof()
+    cluster.world.run_for(11_000)
+    master.pause(5000)
+    cluster.world.run_for(200)
+    master.kill()
+    master.put_back(backup)
+    cluster.world.run_for(5000)
+    master.restart(cluster.new_id())
+    cluster.world.run_for(30_000)
+    assert "lost" not in {one.verdict for one in reports(cluster)}
+
+
+@pytest.mark.xfail(raises=AssertionError, reason="the position marker of a promotion counts as a client's write")
+def test_a_promotion_that_the_next_leader_undoes_has_lost_nothing() -> None:
+    """No replica was attached to the promoted server, so its fence has refused every write."""
+    made = Deployment(durable=2, replicas=4, sentinels=5)
+    master, *replicas = made.cluster.servers.values()
+    for server in (master, *replicas):
+        server.disk.mode = Persistence.AOF
+    made.start_writing(0.05)
+    made.advance(12)
+    made.kill(master.address)
+    made.advance(1)
+    for sentinel in made.cluster.sentinels.values():
+        sentinel.planned_crash = PlannedCrash("after WriteMarker", 1)
+    made.advance_until(lambda: not all(one.master for one in replicas))
+    for sentinel in made.cluster.sentinels.values():
+        sentinel.planned_crash = None
+    next(one for one in replicas if one.master is None).priority = 0
+    made.advance(60)
+    assert "lost" not in {one.verdict for one in reports(made.cluster)}
