@@ -15,7 +15,6 @@ from trio_sentinel.errors import CommandRefused
 from trio_sentinel.model import events as e
 from trio_sentinel.model import inputs as i
 from trio_sentinel.model.records.override_kinds import Pause
-from trio_sentinel.model.servers import relay_note
 from trio_sentinel.model.values import Origin, RelayAnswer
 from trio_sentinel.reports.cluster import ClusterReport
 from trio_sentinel.reports.status import OwnReport
@@ -37,7 +36,7 @@ def with_relays(
     made = deployment(down_after_s=down_after_s, seed=seed, latency_ms=latency_ms)
     set_relays(made, *answers)
     for server in servers(made):
-        server.template += f" {relay_note.note(9379)}"
+        server.template += " relay=9379"
     made.advance(15)
     return made
 

@@ -13,7 +13,7 @@ def test_it_is_reported_until_serve_withdraws_its_note() -> None:
     replica = servers(made)[1]
     made.kill(replica.address)
     made.restart(replica.address)
-    replica.template = f"{{title}} {NotRestored.REPLICA.note}"
+    replica.template = f"{{title}} unrestored={NotRestored.REPLICA.note}"
     made.advance(25)
     assert [one.code for one in report(made).problems] == ["not-restored"]
     override(made, Pause(master=made.name))

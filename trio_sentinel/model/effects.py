@@ -106,7 +106,7 @@ class CheckPermissions(Struct, frozen=True):
 
 
 class ReadSettings(Struct, frozen=True):
-    """Read ``fence.UNSAVED`` and ``originals.TITLE``, then CONFIG GET for each name. Each is answered by
+    """Read ``fence.UNSAVED`` and the process title, then CONFIG GET for each name. Each is answered by
     SettingHeard."""
 
     audible: ClassVar[bool] = False

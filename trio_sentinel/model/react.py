@@ -26,7 +26,8 @@ from trio_sentinel.model.effects import (
     SetFence,
     UnpauseWriters,
 )
-from trio_sentinel.model.servers import identity, relay_note, role_changes
+from trio_sentinel.model.records.title import Title
+from trio_sentinel.model.servers import identity, role_changes
 from trio_sentinel.model.servers.data import salvage
 from trio_sentinel.model.servers.durable import detach_address, fence, markers
 from trio_sentinel.model.situation import Situation
@@ -69,7 +70,7 @@ def _promotion_sent(s: Situation, event: e.PromotionSent) -> Iterator[Effect]:
 
 def _writers_paused(s: Situation, event: e.WritersPaused) -> Iterator[Effect]:
     master = _master(s, event)
-    has_relay = relay_note.port_in(s.server(master).durability.settings) is not None and not event.everybody
+    has_relay = Title.of(s.server(master).durability.settings).relay_port is not None and not event.everybody
     yield PauseWriters(master.link(), event.pause_ms, everybody=event.everybody, drains_relay=has_relay)
 
 

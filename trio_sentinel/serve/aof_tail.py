@@ -17,7 +17,8 @@ from typing import BinaryIO, Final, NamedTuple
 
 import trio
 
-from trio_sentinel.model.values import Position
+from trio_sentinel.model.records.title import Title
+from trio_sentinel.model.values import FileEnd, Position
 from trio_sentinel.serve.data_files import incremental_paths, is_whole, uses_aof
 from trio_sentinel.serve.server_conf import ServerConf
 from trio_sentinel.wire import marker
@@ -54,13 +55,13 @@ class _Truncated(Exception):
     """The file ends inside a command."""
 
 
-async def position_note(conf: ServerConf, *, saw_exit: bool = False) -> str:
-    """The note for the title of a server that is about to load its files; empty if their position is unknown. One
+async def position_note(conf: ServerConf, *, saw_exit: bool = False) -> FileEnd | None:
+    """The note for the title of a server that is about to load its files; None if their position is unknown. One
     without a file yet gets a note too, so that the sentinels know from the first day that its file will be read."""
     if (tail := await read_tail_in_time(conf)) is None:
-        return marker.title_note(None, 0) if conf.appendonly and not uses_aof(conf) else ""
-    whole = is_whole(conf, marker.title_note(*tail), saw_exit=saw_exit)
-    return marker.title_note(*tail, is_whole=whole, now_s=int(time.time()))
+        return FileEnd(None, 0) if conf.appendonly and not uses_aof(conf) else None
+    whole = is_whole(conf, Title(position=FileEnd(*tail)).render().strip(), saw_exit=saw_exit)
+    return FileEnd(*tail, is_whole=whole, noted_at_s=int(time.time()))
 
 
 async def read_tail_in_time(conf: ServerConf) -> Tail | None:

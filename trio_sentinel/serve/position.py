@@ -9,10 +9,12 @@ from __future__ import annotations
 from typing import Final
 
 import trio
+from msgspec.structs import replace
 
 from trio_sentinel.client.access import Access
 from trio_sentinel.client.connection import FOUND_SERVER, Connection, NoAnswer, open_connection
 from trio_sentinel.interfaces import Log
+from trio_sentinel.model.records.title import TITLE_SETTING, Title
 from trio_sentinel.model.servers.durable import detach_address
 from trio_sentinel.model.values import Address, Applied, Level
 from trio_sentinel.serve.aof_tail import read_tail_in_time
@@ -75,8 +77,8 @@ async def _report(server: Connection, conf: ServerConf, info: Fields) -> str:
     if tail is None or tail.marker is None:
         return ""
     applied = Applied(str(info.get("run_id")), number(info, "slave_repl_offset"), tail.marker, tail.size)
-    reply = await server.ask("CONFIG", "GET", marker.TITLE_SETTING)
+    reply = await server.ask("CONFIG", "GET", TITLE_SETTING)
     if not isinstance(reply, ErrorText):
-        title = marker.with_applied(str(fields_of(reply).get(marker.TITLE_SETTING, "")), applied)
-        reply = await server.ask("CONFIG", "SET", marker.TITLE_SETTING, title)
+        title = replace(Title.of(fields_of(reply)), applied=applied).render()
+        reply = await server.ask("CONFIG", "SET", TITLE_SETTING, title)
     return reply.text if isinstance(reply, ErrorText) else ""

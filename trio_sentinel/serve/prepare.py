@@ -11,12 +11,14 @@ from pathlib import Path
 from typing import Final
 
 import trio
+from msgspec.structs import replace
 
 from trio_sentinel.adapters.disk import SaveError, save_file
 from trio_sentinel.client.connection import NoAnswer
 from trio_sentinel.errors import StartupError
 from trio_sentinel.interfaces import Log
-from trio_sentinel.model.servers.data.restores import NOTE, NotRestored
+from trio_sentinel.model.records.title import TITLE_SETTING, Title
+from trio_sentinel.model.servers.data.restores import NotRestored
 from trio_sentinel.model.values import Address, Level
 from trio_sentinel.serve import compressed, data_files, duplicates
 from trio_sentinel.serve.data_files import BACKUP_FILE, IGNORED_FILE, SIGNAL_FILE, exists, path_of
@@ -25,7 +27,6 @@ from trio_sentinel.serve.rules import Standing
 from trio_sentinel.serve.sentinels import Sentinels
 from trio_sentinel.serve.server_conf import ServerConf
 from trio_sentinel.wire.fields import fields_of
-from trio_sentinel.wire.marker import TITLE_SETTING
 from trio_sentinel.wire.replies import ErrorText
 
 LOOK_S: Final = 2.0
@@ -94,7 +95,8 @@ async def withdraw_restore_note(sentinels: Sentinels, conf: ServerConf) -> None:
         with suppress(NoAnswer):
             title = fields_of(await sentinels.tell(conf.here, "CONFIG", "GET", TITLE_SETTING)).get(TITLE_SETTING)
             if title is not None:
-                await sentinels.tell(conf.here, "CONFIG", "SET", TITLE_SETTING, NOTE.sub("", str(title)))
+                title = replace(Title.parse(title), unrestored=None).render()
+                await sentinels.tell(conf.here, "CONFIG", "SET", TITLE_SETTING, title)
             return
 
 

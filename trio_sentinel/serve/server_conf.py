@@ -9,11 +9,11 @@ from typing import Final, NamedTuple
 
 from attrs import field, frozen
 
+from trio_sentinel.model.records.title import TITLE_SETTING, Title
 from trio_sentinel.model.servers.durable import detach_address
 from trio_sentinel.model.values import Address
 from trio_sentinel.wire.conf.directives import Directives
 from trio_sentinel.wire.lexer import Unbalanced, split_line
-from trio_sentinel.wire.marker import TITLE_SETTING, without_notes
 from trio_sentinel.wire.resp import decode, encode
 
 PORT: Final = 6379
@@ -170,19 +170,21 @@ def arguments(words: Sequence[str]) -> Sequence[str]:
     return words[(servers or [0])[0] + 1 :]
 
 
-def with_master(words: Sequence[str], master: Address | None, conf: ServerConf, note: str = "") -> list[str]:
+def with_master(
+    words: Sequence[str], master: Address | None, conf: ServerConf, notes: Title | None = None
+) -> list[str]:
     """The command that starts the server as a replica of `master`, or as a master if that is None. The last option
     overrides a ``replicaof`` line, which the server itself may have written. A master with such a line starts
-    detached: see ``promotion.py``. `note` replaces any earlier note in the process title."""
+    detached: see ``promotion.py``. `notes` replace those of the last process in the title."""
     reads_stdin = words[-1] == "-"
     more = []
     if master is None and conf.has_replicaof:
         master = DETACHED
     if master is not None:
         more += ["--replicaof", master.host, str(master.port)]
-    if note or without_notes(conf.title) != conf.title:
-        title = without_notes(conf.title) or TITLE
-        more += [f"--{TITLE_SETTING}", f"{title} {note}" if note else title]
+    kept, added = Title.parse(conf.title).for_next_process().render(), "" if notes is None else notes.render()
+    if added or kept != conf.title:
+        more += [f"--{TITLE_SETTING}", (kept or TITLE) + added]
     if conf.daemonize:
         more += ["--daemonize", "no"]
     return [*words[:-1], *more, "-"] if reads_stdin else [*words, *more]

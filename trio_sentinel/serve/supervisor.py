@@ -18,7 +18,7 @@ from trio_sentinel.client.connection import NoAnswer
 from trio_sentinel.errors import StartupError
 from trio_sentinel.follow.settings import Settings
 from trio_sentinel.interfaces import Log
-from trio_sentinel.model.servers import relay_note
+from trio_sentinel.model.records.title import Title
 from trio_sentinel.model.servers.data.restores import NotRestored
 from trio_sentinel.model.servers.durable import detach_address
 from trio_sentinel.model.settings import Salvage
@@ -57,7 +57,6 @@ from trio_sentinel.serve.sentinels import OWN_SERVER_S, Sentinels, open_sentinel
 from trio_sentinel.serve.server_conf import ServerConf, with_master
 from trio_sentinel.serve.start import find_master, wait_standing
 from trio_sentinel.serve.stop import Shutdown, end_drain, is_named, step_down
-from trio_sentinel.wire.marker import start_note
 from trio_sentinel.wire.replies import ErrorText
 
 STOPS: Final = (signal.SIGTERM, signal.SIGINT)
@@ -114,7 +113,7 @@ class Supervisor:
         return status
 
     async def _run(self, nursery: trio.Nursery) -> int:
-        configured, master, note = self._plan, None, ""
+        configured, master, notes = self._plan, None, Title()
         if is_dump_stale(configured.conf):
             text = "appendonly is off, but the dump lacks the last writes. Loading the append-only file once more"
             self._log(Level.NOTICE, text)
@@ -129,10 +128,12 @@ class Supervisor:
                 with self._preparing:
                     saw_exit, was_clean = was_stop_noted(plan.conf), was_stop_clean(plan.conf)
                     master = await self._prepare(sentinels)
-                    note = "" if master is None else await position_note(plan.conf, saw_exit=saw_exit)
-                    note = start_note(note, was_clean=was_clean, now_s=int(time.time()))
-                    note = f"{note} {self._not_restored.note}".strip() if self._not_restored else note
-                    note = f"{note} {relay_note.note(plan.relay_port)}".strip() if plan.relay_port else note
+                    notes = Title(
+                        position=None if master is None else await position_note(plan.conf, saw_exit=saw_exit),
+                        unrestored=self._not_restored.note if self._not_restored else None,
+                        relay_port=plan.relay_port or None,
+                    )
+                    notes = notes.with_clean_start(int(time.time())) if was_clean else notes
             except StartupError as error:
                 self._log(Level.WARNING, str(error))
                 return REFUSED
@@ -142,7 +143,7 @@ class Supervisor:
                 return 0
             self._log(Level.NOTICE, f"Starting the server as {_role(master)}")
             try:
-                self._server = server = await start_server(with_master(plan.words, master, plan.conf, note))
+                self._server = server = await start_server(with_master(plan.words, master, plan.conf, notes))
             except StartupError as error:
                 self._log(Level.WARNING, str(error))
                 return CANNOT_START

@@ -18,7 +18,7 @@ import trio
 from attrs import define
 
 from trio_sentinel.errors import StartupError
-from trio_sentinel.model.servers import relay_note
+from trio_sentinel.model.records.title import TITLE_SETTING, Title
 from trio_sentinel.model.values import Address
 from trio_sentinel.testing.network import LOOPBACK, Entrance
 from trio_sentinel.wire.server_commands import command
@@ -113,7 +113,8 @@ class Server:
             if version < 7:
                 raise StartupError(f"relay=True needs Redis 7 or Valkey, and {self.program[0]} is Redis {version}")
             # As under `serve`: without this note, a switchover would not wait for the relay's replies.
-            lines.append(f'proc-title-template "{{title}} {relay_note.note(relay.address.port)}"')
+            title = Title("{title}", relay_port=relay.address.port).render()
+            lines.append(f'{TITLE_SETTING} "{title}"')
         if master is not None:
             lines.append(f"replicaof {master.host} {master.port}")
         (self.directory / "server.conf").write_text("\n".join(lines) + "\n")

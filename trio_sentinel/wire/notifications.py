@@ -19,7 +19,7 @@ from trio_sentinel.model import events as e
 from trio_sentinel.model.reasons.reason import length
 from trio_sentinel.model.records.loss import written
 from trio_sentinel.model.records.override_kinds import LONG_PAUSE_MS, Pause
-from trio_sentinel.model.servers.durable import originals
+from trio_sentinel.model.records.title import TITLE_SETTING
 from trio_sentinel.model.servers.problems import disk_problem, host_problem
 from trio_sentinel.model.state import FailoverMode
 from trio_sentinel.model.values import Address, HostProblemKind, Kind, Level, Subject
@@ -302,7 +302,7 @@ def _failover_aborted(event: e.FailoverAborted) -> Notifications:
 def _fence_set(event: e.FenceSet) -> Notifications:
     if event.repeated:
         return ()
-    values = ", ".join(f"{name} {value}" for name, value in event.settings if name != originals.TITLE)
+    values = ", ".join(f"{name} {value}" for name, value in event.settings if name != TITLE_SETTING)
     text = f"{'Durable mode' if event.replicas else 'Durable mode is off'}: setting {values} on {event.subject}"
     return (log_line(NOTICE, f"{text}, and adding replicaof to its file" if event.restarts_detached else text),)
 

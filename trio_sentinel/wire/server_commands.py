@@ -40,6 +40,7 @@ from trio_sentinel.model.effects import (
     UnpauseWriters,
     WriteMarker,
 )
+from trio_sentinel.model.records.title import TITLE_SETTING
 from trio_sentinel.model.servers.durable.fence import REQUIRED
 from trio_sentinel.model.values import LINK_STATE, Address, Channel, Hello, RunId
 from trio_sentinel.wire import marker, members, notices, overrides, resp
@@ -245,7 +246,7 @@ def _saved(saves: bool) -> tuple[tuple[str, ...], ...]:
 
 def read_settings(effect: ReadSettings, renamed: Renamed | None) -> Order:
     """The command statistics, and CONFIG GET, one name at a time: servers before Redis 7 accept no more."""
-    names = (marker.TITLE_SETTING, *effect.names) if effect.with_title else effect.names
+    names = (TITLE_SETTING, *effect.names) if effect.with_title else effect.names
     asked: dict[tuple[str, ...], Awaited] = {("INFO", "commandstats"): Awaited.STATISTICS} if effect.with_title else {}
     for name in names:
         asked |= {("ROLE",): Awaited.ROLE} if name == LINK_STATE else {("CONFIG", "GET", name): Awaited.SETTING}
@@ -267,7 +268,7 @@ def set_fence(effect: SetFence, renamed: Renamed | None) -> Order:
 def read_marker(renamed: Renamed | None) -> Order:
     """Read the position marker, and what ``serve`` has noted about it. A detached server that refuses stale reads
     allows them for the length of one packet, which it executes without serving another client in between."""
-    reads = (("SELECT", str(marker.DATABASE)), ("GET", marker.KEY), ("CONFIG", "GET", marker.TITLE_SETTING))
+    reads = (("SELECT", str(marker.DATABASE)), ("GET", marker.KEY), ("CONFIG", "GET", TITLE_SETTING))
     lines = (("MULTI",), *reads, ("SELECT", "0"), ("EXEC",))
     expected = (Awaited.UNUSED,) * (len(lines) - 1) + (Awaited.MARKER,)
     allow, forbid = (("CONFIG", "SET", "replica-serve-stale-data", value) for value in ("yes", "no"))

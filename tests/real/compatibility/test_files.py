@@ -9,6 +9,7 @@ import pytest
 from trio_sentinel import ANY_PORT, Monitor, SentinelConfig, open_sentinel
 from trio_sentinel.adapters import journal_file
 from trio_sentinel.cli import main
+from trio_sentinel.model.records.title import Title
 from trio_sentinel.serve import aof_tail, data_files, server_conf
 
 STORED = sorted(Path(__file__).parent.glob("files-*"))
@@ -101,4 +102,8 @@ async def test_the_marker_and_the_files_of_serve_of_format_4(tmp_path: Path) -> 
     shutil.copytree(FORMAT_4 / "server", tmp_path, dirs_exist_ok=True)
     conf = server_conf.read(["redis-server", "--dir", str(tmp_path), "--appendonly", "yes"], lambda _: [])
     assert data_files.uses_aof(conf) and data_files.was_stop_noted(conf)
-    assert (await aof_tail.position_note(conf, saw_exit=True)).startswith("position=1:5439+30,whole ")
+    assert (
+        Title(position=await aof_tail.position_note(conf, saw_exit=True))
+        .render()
+        .startswith(" position=1:5439+30,whole ")
+    )

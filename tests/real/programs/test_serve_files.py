@@ -7,7 +7,7 @@ import pytest
 from tests.lab.harness.lab import Kind, Lab, Monitor
 from tests.lab.harness.served import served_servers
 from tests.lab.harness.servers import DEFAULT
-from trio_sentinel.wire.marker import TITLE_SETTING
+from trio_sentinel.model.records.title import TITLE_SETTING
 
 pytestmark = [pytest.mark.real, pytest.mark.any_server, pytest.mark.long]
 

@@ -11,6 +11,7 @@ from tests.lab.harness.lab import Flavour, Kind, Lab, Monitor
 from tests.lab.harness.served import ServedServer, served_servers
 from tests.lab.harness.servers import FLAVOURS
 from tests.unit.wire.test_replication_stream import stream
+from trio_sentinel.model.records.title import TITLE_SETTING
 from trio_sentinel.model.values import Applied, MarkerReading, Position
 from trio_sentinel.provision import permissions
 from trio_sentinel.wire import marker
@@ -33,7 +34,7 @@ def title_after_restart(lab: Lab, server: ServedServer) -> str:
     server.kill()
     server.spawn()
     lab.wait_until(lambda: server.info("persistence")["loading"] == 0, "it has loaded its files")
-    return server.client.config_get(marker.TITLE_SETTING)[marker.TITLE_SETTING]
+    return server.client.config_get(TITLE_SETTING)[TITLE_SETTING]
 
 
 @pytest.mark.long
@@ -48,7 +49,7 @@ def test_a_replica_reports_the_writes_after_the_marker_in_its_file(lab: Lab, fla
     server.ask("EVAL", "redis.call('INCR', 'a') redis.call('INCR', 'b')", "0")
     position = read_position(server.client)
     assert position is not None
-    note = marker.title_note(position, len(stream("SET a 1,INCR a,INCR b")))
+    note = f"position={position.epoch}:{position.offset}+{len(stream('SET a 1,INCR a,INCR b'))}"
 
     absent_master = Monitor(lab.ports.claim(), down_after_ms=60_000)
     server.follow([lab.sentinel(Kind.OURS, absent_master).port])
@@ -75,7 +76,7 @@ def served_replica(lab: Lab, flavour: Flavour, *lines: str) -> ServedServer:
 
 
 def notes(server: ServedServer) -> MarkerReading:
-    return marker.with_notes(None, server.client.config_get(marker.TITLE_SETTING)[marker.TITLE_SETTING])
+    return marker.with_notes(None, server.client.config_get(TITLE_SETTING)[TITLE_SETTING])
 
 
 def test_a_detached_server_reports_the_writes_that_it_has_applied(lab: Lab, flavour: Flavour) -> None:
@@ -106,7 +107,7 @@ def test_a_stop_is_clean_only_if_the_server_was_writing_its_file(
     server.terminate()
     server.spawn()
     lab.wait_until(lambda: server.info("persistence")["loading"] == 0, "it has loaded its files")
-    title = server.client.config_get(marker.TITLE_SETTING)[marker.TITLE_SETTING]
+    title = server.client.config_get(TITLE_SETTING)[TITLE_SETTING]
     assert (",whole" in title, "stopped=clean" in title) == (True, is_appending)
 
 

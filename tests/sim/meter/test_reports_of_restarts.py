@@ -12,6 +12,7 @@ from trio_sentinel.model import inputs as i
 from trio_sentinel.model.events import DataLossAssessed
 from trio_sentinel.model.observe.history import durability
 from trio_sentinel.model.records.loss import FileStart, Loss
+from trio_sentinel.model.records.title import Title
 from trio_sentinel.model.servers.data import file_starts
 from trio_sentinel.model.servers.durable import confirmers
 from trio_sentinel.model.values import Address
@@ -26,7 +27,6 @@ from trio_sentinel.sim.properties.broken import Broken
 from trio_sentinel.sim.search.faults.orders import OPERATOR
 from trio_sentinel.sim.search.options import draw
 from trio_sentinel.sim.search.runs import build
-from trio_sentinel.wire import marker
 
 each_start = pytest.mark.parametrize(("durable", "with_sentinels"), [(1, True), (1, False), (0, True), (0, False)])
 
@@ -174,7 +174,7 @@ def test_the_note_of_a_clean_stop_counts_for_one_start(started_at_s: int, is_cle
         entry=master.ledger.entries[-1],
         writer=master.address,
         has_only_file=True,
-        title=marker.start_note("", was_clean=True, now_s=1000),
+        title=Title(clean_start_s=1000).render(),
     )
     assert file_starts.is_clean(start) is is_clean
 

@@ -97,7 +97,7 @@ def eval_is_forbidden():
 @situation(Code.NOT_RESTORED, "master: The backup on 192.0.2.1:6379 was not restored, because failover was not paused")
 def a_restore_was_skipped():
     made = deployment()
-    title = f"{{title}} {NotRestored.UNPAUSED.note}"
+    title = f"{{title}} unrestored={NotRestored.UNPAUSED.note}"
     made._sentinel("s1").feed(i.SettingHeard(ServerLink(made.name, made.servers[0]), "proc-title-template", title))
     return made
 

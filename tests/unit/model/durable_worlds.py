@@ -17,9 +17,10 @@ from trio_sentinel.model import effects as fx
 from trio_sentinel.model import inputs as i
 from trio_sentinel.model.diagnosis.explain import situation_at
 from trio_sentinel.model.observations import NEVER_SYNCED_MS
+from trio_sentinel.model.records.title import Title
 from trio_sentinel.model.servers.durable import choice, detach_address, holders
 from trio_sentinel.model.settings import ExtraSettings
-from trio_sentinel.model.values import Address, Applied, Position, ServerLink
+from trio_sentinel.model.values import Address, Applied, FileEnd, Position, ServerLink
 from trio_sentinel.wire import marker
 
 WRITES, MARKED_AT, LAST_SECOND = 23, (0, 10, 20), 2
@@ -112,9 +113,9 @@ def marker_reading(world: World, number: int):
     tail_bytes, title = (one.has - one.marked_at) * WRITE_BYTES, "{title}"
     if world.is_served and one.fate is not Fate.RUNS:
         counted = (None, max(0, tail_bytes - WRITE_BYTES)) if one.is_rewritten else (position, tail_bytes)
-        title += " " + marker.title_note(*counted, is_whole=one.fate is not Fate.POWER, now_s=5)
+        title += Title(position=FileEnd(*counted, is_whole=one.fate is not Fate.POWER, noted_at_s=5)).render()
     elif world.is_served and not one.is_rewritten:
-        title = marker.with_applied(title, Applied(facts(number, 0)["run_id"], offset(one.has), position, tail_bytes))
+        title += Title(applied=Applied(facts(number, 0)["run_id"], offset(one.has), position, tail_bytes)).render()
     return marker.with_notes(None if one.is_evicted else position, title)
 
 

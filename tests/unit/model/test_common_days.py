@@ -9,8 +9,7 @@ from trio_sentinel.model import effects as fx
 from trio_sentinel.model import events as e
 from trio_sentinel.model import inputs as i
 from trio_sentinel.model.observe.probes import stranded_clients
-from trio_sentinel.model.servers import imports
-from trio_sentinel.model.servers.durable.originals import TITLE
+from trio_sentinel.model.records.title import TITLE_SETTING
 from trio_sentinel.model.values import LINK_STATE, SAVE_RULES
 from trio_sentinel.reports.status import is_importing, report_of_master
 
@@ -129,11 +128,13 @@ def test_a_master_that_has_nearly_loaded_is_waited_for_unless_its_load_hangs() -
 
 @pytest.mark.parametrize(
     ("state", "title", "is_replaced"),
-    [("connect", "", True), ("handshake", "", False), ("connect", imports.NOTE, False)],
+    [("connect", "", True), ("handshake", "", False), ("connect", " before-import=", False)],
 )
 def test_an_empty_master_without_a_link_imports_only_if_something_says_so(state, title, is_replaced) -> None:
     kit = in_use(0)
-    kit.hear(i.SettingHeard(kit.master.link(), TITLE, title), i.SettingHeard(kit.master.link(), LINK_STATE, state))
+    kit.hear(
+        i.SettingHeard(kit.master.link(), TITLE_SETTING, title), i.SettingHeard(kit.master.link(), LINK_STATE, state)
+    )
     assert redirect(kit, master_link_up=False, master_link_down_ms=-1000, replid="e" * 40, keys=0) == is_replaced
     assert is_importing(report(kit)) != is_replaced
 

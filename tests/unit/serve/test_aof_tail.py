@@ -8,7 +8,8 @@ from pathlib import Path
 import pytest
 
 from tests.unit.wire.test_replication_stream import stream
-from trio_sentinel.model.values import Position
+from trio_sentinel.model.records.title import Title
+from trio_sentinel.model.values import FileEnd, Position
 from trio_sentinel.serve import aof_tail
 from trio_sentinel.serve.aof_tail import MAX_UNMARKED_BYTES, Tail, position_note, read_tail
 from trio_sentinel.serve.server_conf import ServerConf
@@ -109,16 +110,16 @@ def test_nothing_is_reported_about_files_that_the_server_does_not_load(tmp_path:
 
 async def test_a_server_that_has_no_file_yet_gets_a_note_only_if_it_will_write_one(tmp_path: Path) -> None:
     paths = {"aof_dir": str(tmp_path / "appendonlydir"), "aof_file": str(tmp_path / "appendonly.aof")}
-    assert await position_note(ServerConf(appendonly=True, **paths)) == "position=base+0"
-    assert await position_note(ServerConf(appendonly=False, **paths)) == ""
+    assert await position_note(ServerConf(appendonly=True, **paths)) == FileEnd(None, 0)
+    assert await position_note(ServerConf(appendonly=False, **paths)) is None
 
 
 async def test_a_file_that_may_be_cut_is_whole_again_only_after_a_write(tmp_path: Path) -> None:
     conf = files(tmp_path, marked(FIRST))
-    assert (await position_note(conf, saw_exit=True)).split()[0] == "position=3:100+0,whole"
-    assert (await position_note(conf, saw_exit=False)).split()[0] == "position=3:100+0"
-    assert (await position_note(conf, saw_exit=True)).split()[0] == "position=3:100+0"
-    assert (await position_note(files(tmp_path, marked(FIRST) + WRITE), saw_exit=True)).split()[0].endswith(",whole")
+    assert Title(position=await position_note(conf, saw_exit=True)).render().split()[0] == "position=3:100+0,whole"
+    assert Title(position=await position_note(conf, saw_exit=False)).render().split()[0] == "position=3:100+0"
+    assert Title(position=await position_note(conf, saw_exit=True)).render().split()[0] == "position=3:100+0"
+    assert (await position_note(files(tmp_path, marked(FIRST) + WRITE), saw_exit=True)).is_whole
 
 
 def test_memory_is_bounded(tmp_path: Path) -> None:
@@ -138,6 +139,6 @@ def test_memory_is_bounded(tmp_path: Path) -> None:
 
 async def test_a_slow_count_does_not_delay_the_start(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     conf = files(tmp_path, marked(FIRST) + WRITE)
-    assert (await position_note(conf)).split()[0] == f"position=3:100+{len(WRITE)}"
+    assert Title(position=await position_note(conf)).render().split()[0] == f"position=3:100+{len(WRITE)}"
     monkeypatch.setattr(aof_tail, "TIMEOUT_S", 0)
-    assert await position_note(conf) == ""
+    assert await position_note(conf) is None

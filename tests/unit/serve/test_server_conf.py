@@ -7,9 +7,9 @@ from collections.abc import Sequence
 import pytest
 
 from trio_sentinel.cli.serve import serve
-from trio_sentinel.model.values import Address, Position
+from trio_sentinel.model.records.title import Title
+from trio_sentinel.model.values import Address
 from trio_sentinel.serve.server_conf import ServerConf, read, with_master
-from trio_sentinel.wire.marker import title_note
 
 MASTER = Address("10.0.0.1", 6379)
 
@@ -41,10 +41,10 @@ def test_the_last_word_wins_as_in_the_server() -> None:
         ("OLD", "", "{title} {listen-addr} {server-mode}"),
     ],
 )
-def test_the_position_note_replaces_an_earlier_one(saved: str, note: str, title: str | None) -> None:
-    conf = conf_of(saved and f'proc-title-template "{saved}"'.replace("OLD", title_note(Position(1, 2), 3)))
-    options = with_master(["redis-server"], MASTER, conf, note)[4:]
-    assert options == ([] if title is None else ["--proc-title-template", title])
+def test_the_notes_of_a_start_replace_earlier_ones(saved: str, note: str, title: str | None) -> None:
+    conf = conf_of(saved and f'proc-title-template "{saved}"'.replace("OLD", "position=1:2+3"))
+    options = with_master(["redis-server"], MASTER, conf, Title(relay_port=7) if note else Title())[4:]
+    assert options == ([] if title is None else ["--proc-title-template", title.replace("NEW", "relay=7")])
 
 
 def test_files_that_include_each_other_come_to_an_end() -> None:

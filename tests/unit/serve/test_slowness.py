@@ -21,6 +21,7 @@ from trio_sentinel.client.access import Access
 from trio_sentinel.follow import hub
 from trio_sentinel.follow.known import Known, Told
 from trio_sentinel.follow.start import settings_of
+from trio_sentinel.model.records.title import Title
 from trio_sentinel.model.settings import Salvage
 from trio_sentinel.serve import aof_tail
 from trio_sentinel.serve.handover import hand_over
@@ -198,7 +199,7 @@ async def test_the_position_is_read_from_a_slow_disk(
     monkeypatch.setattr(aof_tail, "incremental_paths", lambda conf: disk.block() or paths(conf))
 
     async def read() -> None:
-        assert (await aof_tail.position_note(conf)).split()[0] == "position=3:100+0"
+        assert Title(position=await aof_tail.position_note(conf)).render().split()[0] == "position=3:100+0"
 
     async with trio.open_nursery() as nursery:
         nursery.start_soon(read)

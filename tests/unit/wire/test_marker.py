@@ -6,10 +6,11 @@ import pytest
 from msgspec.structs import replace
 
 from trio_sentinel.model.records.ledger import Entry, Ledger, Process
+from trio_sentinel.model.records.title import TITLE_SETTING, Title
 from trio_sentinel.model.settings import MasterSettings
 from trio_sentinel.model.snapshot import MasterSnapshot
 from trio_sentinel.model.values import Address, Applied, FileEnd, MarkerReading, Position
-from trio_sentinel.wire import marker, readings
+from trio_sentinel.wire import readings
 from trio_sentinel.wire.conf import ledger
 from trio_sentinel.wire.replies import ErrorReply
 
@@ -24,21 +25,21 @@ APPLIED = Applied("c" * 8, 1500, Position(3, 1200, 9), 61)
     [
         (b"3 1200 17:5", "", MarkerReading(AT)),
         (b"3 1200 17:5", "position=3:900+61,whole", MarkerReading(AT, FileEnd(Position(3, 900), 61, is_whole=True))),
-        (b"3 1200 17:5", marker.title_note(None, 61, now_s=7), MarkerReading(AT, FileEnd(None, 61))),
+        (b"3 1200 17:5", "position=base+61", MarkerReading(AT, FileEnd(None, 61))),
         (
             None,
-            marker.title_note(APPLIED.marker, 0, now_s=7),
+            Title(position=FileEnd(APPLIED.marker, 0, noted_at_s=7)).render(),
             MarkerReading(None, FileEnd(APPLIED.marker, 0, False, 7)),
         ),
-        (None, marker.with_applied("", APPLIED), MarkerReading(applied=APPLIED)),
+        (None, Title(applied=APPLIED).render(), MarkerReading(applied=APPLIED)),
         (b"a value of an application", "", MarkerReading()),
         (ErrorReply(b"WRONGTYPE"), "", MarkerReading()),
     ],
 )
 def test_a_marker_is_read_with_the_notes_about_it(value, note: str, expected: MarkerReading) -> None:
     title = f"{{title}} {note.strip()}".strip()
-    assert readings.position_marker([b"OK", value, [marker.TITLE_SETTING.encode(), title.encode()], b"OK"]) == expected
-    assert marker.without_notes(title) == "{title}"
+    assert readings.position_marker([b"OK", value, [TITLE_SETTING.encode(), title.encode()], b"OK"]) == expected
+    assert Title.parse(title).for_next_process().render() == "{title}"
 
 
 @pytest.mark.parametrize(

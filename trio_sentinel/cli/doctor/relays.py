@@ -14,7 +14,7 @@ from trio_sentinel.client.access import Access
 from trio_sentinel.client.connection import FOUND_SERVER, NoAnswer, at_once, open_connection
 from trio_sentinel.model.diagnosis.preflight import Finding, Server, finding
 from trio_sentinel.model.reasons.reason import Code, because, listed
-from trio_sentinel.model.servers import relay_note
+from trio_sentinel.model.records.title import Title
 from trio_sentinel.model.settings import ExtraSettings
 from trio_sentinel.model.values import Address
 from trio_sentinel.reports.status import MasterReport
@@ -28,7 +28,7 @@ TIME_WAIT: Final = "06"
 
 async def about_relays(master: str, servers: Sequence[Server], extras: ExtraSettings, access: Access) -> list[Finding]:
     """Whether clients of the relay could use each server as their master, and would keep their writes."""
-    ports = {one.address: relay_note.port_in(one.config) for one in servers if one.config is not None}
+    ports = {one.address: Title.of(one.config).relay_port for one in servers if one.config is not None}
     if not extras.confirmations(master):
         return [finding("problem", master, because(Code.RELAY_NOT_DURABLE))] if any(ports.values()) else []
     is_in_use = any(ports.values()) and not extras.relay.is_off(master)

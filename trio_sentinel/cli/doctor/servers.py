@@ -27,6 +27,7 @@ from trio_sentinel.client.connection import (
 from trio_sentinel.model.diagnosis.preflight import NO_INFO, OUTPUT_BUFFER_LIMIT, Login, Server
 from trio_sentinel.model.reasons.reason import Code
 from trio_sentinel.model.records.profile import Profile, read_profile
+from trio_sentinel.model.records.title import TITLE_SETTING
 from trio_sentinel.model.settings import MasterSettings
 from trio_sentinel.model.values import Address, Hello, InfoReading
 from trio_sentinel.wire import marker, readings, resp
@@ -65,7 +66,7 @@ ASKED: Final = (
     "repl-diskless-sync",
     "repl-diskless-sync-delay",
     OUTPUT_BUFFER_LIMIT,
-    marker.TITLE_SETTING,
+    TITLE_SETTING,
 )
 SNAPSHOT_TIMES: Final = ("rdb_last_bgsave_time_sec", "rdb_current_bgsave_time_sec", "aof_last_rewrite_time_sec")
 HELLOS_S: Final = 2.5

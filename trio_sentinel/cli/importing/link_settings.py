@@ -7,13 +7,13 @@ The note also tells the sentinels that the master is a replica on purpose.
 
 from __future__ import annotations
 
-import re
 from collections.abc import Sequence
 from typing import Final
 from urllib.parse import parse_qsl, urlencode
 
-from trio_sentinel.model.servers.durable.originals import TITLE
-from trio_sentinel.model.servers.imports import NOTE
+from msgspec.structs import replace
+
+from trio_sentinel.model.records.title import TITLE_SETTING, Title
 from trio_sentinel.wire.fields import Fields
 
 SHARED: Final = ("masteruser", "masterauth", "tls-replication")
@@ -23,27 +23,27 @@ NOTED: Final[Sequence[str]] = (
     "tls-client-cert-file",
     "tls-client-key-file",
 )
-ALL: Final = (*SHARED, *NOTED, TITLE)
-_NOTE: Final = re.compile(NOTE + r"(\S*)")
+ALL: Final = (*SHARED, *NOTED, TITLE_SETTING)
 
 
 def are_changed(found: Fields) -> bool:
     """Whether a server with these settings has those of an import."""
-    return _NOTE.search(found.get(TITLE, "")) is not None
+    return Title.of(found).before_import is not None
 
 
 def restoring(found: Fields, shared: Fields) -> dict[str, str]:
     """What a server must set to have its own settings again."""
-    note = _NOTE.search(title := found.get(TITLE, ""))
-    noted = {} if note is None else dict(parse_qsl(note[1], keep_blank_values=True)) | {TITLE: _NOTE.sub("", title)}
-    return differences(found, {**shared, **noted})
+    if (title := Title.of(found)).before_import is None:
+        return differences(found, shared)
+    noted = dict(parse_qsl(title.before_import, keep_blank_values=True))
+    return differences(found, {**shared, **noted, TITLE_SETTING: replace(title, before_import=None).render()})
 
 
 def changing(found: Fields, shared: Fields, wanted: Fields) -> dict[str, str]:
     """What a server must set to have the `wanted` settings, in place of those of any earlier import."""
     own = {**found, **restoring(found, shared)}
     note = urlencode({name: own[name] for name in NOTED if name in wanted and name in own}, safe="/")
-    return differences(found, {**own, **wanted, TITLE: f"{own.get(TITLE, '')}{NOTE}{note}"})
+    return differences(found, {**own, **wanted, TITLE_SETTING: replace(Title.of(own), before_import=note).render()})
 
 
 def differences(found: Fields, wanted: Fields) -> dict[str, str]:

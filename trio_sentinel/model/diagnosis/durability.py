@@ -6,10 +6,11 @@ from collections.abc import Iterator
 
 from trio_sentinel.model.diagnosis.steps import shown
 from trio_sentinel.model.reasons.reason import Code, Reason, because, length, listed
+from trio_sentinel.model.records.title import TITLE_SETTING
 from trio_sentinel.model.servers import identity, relays
 from trio_sentinel.model.servers.comparison.replicas import profile_of
 from trio_sentinel.model.servers.data import file_starts
-from trio_sentinel.model.servers.durable import choice, fence, membership, originals
+from trio_sentinel.model.servers.durable import choice, fence, membership
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master
 from trio_sentinel.model.values import Address, RunId
@@ -53,7 +54,7 @@ def _of_positions(s: Situation, master: Master) -> Iterator[Reason]:
     if skipping := [shown(s.state, one.address) for one, its in servers.items() if its.skips_transactions(one.users)]:
         yield because(Code.SKIPS_TRANSACTIONS, servers=listed(skipping))
     profile, found = servers[s.server(master)], (one.durability.settings for one in servers)
-    titles = [one[originals.TITLE] for one in found if originals.TITLE in one]
+    titles = [one[TITLE_SETTING] for one in found if TITLE_SETTING in one]
     if file_starts.may_lose_marker(profile, servers.values(), titles):
         yield because(Code.EVICTS_MARKER, policy=profile.eviction_policy)
 

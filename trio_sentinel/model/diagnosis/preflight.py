@@ -14,11 +14,12 @@ from trio_sentinel.model.diagnosis import limits, zone_loss
 from trio_sentinel.model.reasons.reason import LOGIN, Code, Reason, because, hint_about, length, noted, size
 from trio_sentinel.model.reasons.wording import Note
 from trio_sentinel.model.records.profile import UNKNOWN, Profile, Users, Version
+from trio_sentinel.model.records.title import TITLE_SETTING
 from trio_sentinel.model.servers import zones
 from trio_sentinel.model.servers.comparison import rules
 from trio_sentinel.model.servers.data import file_starts
 from trio_sentinel.model.servers.data.positions import MAX_LAG_MS
-from trio_sentinel.model.servers.durable import detach_address, originals
+from trio_sentinel.model.servers.durable import detach_address
 from trio_sentinel.model.settings import ExtraSettings
 from trio_sentinel.model.snapshot import MasterSnapshot
 from trio_sentinel.model.values import Address, Hello, InfoReading, Role, RunId
@@ -328,7 +329,7 @@ def about_durable_mode(master: MasterSnapshot, servers: Sequence[Server], replic
                 yield finding("warning", server.address, reason)
     if skipping := [str(server.address) for server in reached if server.profile.skips_transactions(server.users)]:
         yield finding("problem", master.name, because(Code.SKIPS_TRANSACTIONS, servers=", ".join(skipping)))
-    titles = [one.config[originals.TITLE] for one in reached if one.config and originals.TITLE in one.config]
+    titles = [one.config[TITLE_SETTING] for one in reached if one.config and TITLE_SETTING in one.config]
     for profile in (server.profile for server in reached if server.is_master):
         if file_starts.may_lose_marker(profile, [one.profile for one in reached], titles):
             yield finding("warning", master.name, because(Code.EVICTS_MARKER, policy=profile.eviction_policy))

@@ -5,13 +5,11 @@ from __future__ import annotations
 from typing import Final
 
 from trio_sentinel.model.observations import NEVER_SYNCED_MS, ServerObservation
-from trio_sentinel.model.servers.durable.originals import TITLE
+from trio_sentinel.model.records.title import Title
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master
 from trio_sentinel.model.values import LINK_STATE, Address, Role
 
-NOTE: Final = " before-import="
-"""``import`` announces itself with this note in the master's process title."""
 FIRST_LINK_MS: Final = 300_000
 """An import may wait this long for its first snapshot to begin. The source may have to finish another first."""
 
@@ -66,4 +64,5 @@ def _is_intended(observed: ServerObservation) -> bool:
     source that prepares its snapshot, but ROLE does. If the server denies that, the copy is not interrupted."""
     settings = observed.durability.settings
     is_unreached = settings.get(LINK_STATE) in ("connect", "connecting")
-    return NOTE in settings.get(TITLE, "") or observed.syncing_at_ms >= observed.conf_changed_at_ms or not is_unreached
+    is_announced = Title.of(settings).before_import is not None
+    return is_announced or observed.syncing_at_ms >= observed.conf_changed_at_ms or not is_unreached

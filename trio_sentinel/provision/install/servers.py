@@ -11,7 +11,8 @@ from typing import Final
 
 from trio_sentinel.client.access import Access
 from trio_sentinel.client.connection import NoAnswer, open_connection
-from trio_sentinel.model.servers.durable import fence, originals
+from trio_sentinel.model.records.title import TITLE_SETTING
+from trio_sentinel.model.servers.durable import fence
 from trio_sentinel.model.values import Address
 from trio_sentinel.provision import manifest
 from trio_sentinel.provision.atomic import write_file
@@ -24,7 +25,7 @@ PACKAGED_UNITS: Final = ("valkey-server.service", "redis-server.service", "valke
 PACKAGED_PORT: Final = 6379
 HIDDEN: Final = ("/home/", "/root/", "/tmp/", "/var/tmp/")
 """The services cannot see these directories."""
-SET_BY_SENTINELS: Final = re.compile(rf"(?m)^(replicaof|{'|'.join(fence.settings(1))}|{originals.TITLE}) (.+)$")
+SET_BY_SENTINELS: Final = re.compile(rf"(?m)^(replicaof|{'|'.join(fence.settings(1))}|{TITLE_SETTING}) (.+)$")
 
 
 def find_program(chosen: str | None) -> str:

@@ -8,14 +8,17 @@ from collections.abc import Callable, Mapping
 from typing import Any
 
 from attrs import Factory, define, frozen
+from msgspec.structs import replace
 
 from trio_sentinel.model import effects as fx
 from trio_sentinel.model import inputs as i
+from trio_sentinel.model.records.title import TITLE_SETTING, Title
 from trio_sentinel.model.values import (
     LINK_STATE,
     SAVE_RULES,
     Address,
     Channel,
+    FileEnd,
     Hello,
     InfoReading,
     MarkerReading,
@@ -163,7 +166,7 @@ class FakeServer(Node):
             "min-replicas-to-write": str(self.min_replicas),
             "min-replicas-max-lag": str(self.max_lag_s),
             "repl-ping-replica-period": str(self.ping_ms // 1000),
-            marker.TITLE_SETTING: self.template,
+            TITLE_SETTING: self.template,
         }
 
     @property
@@ -181,7 +184,7 @@ class FakeServer(Node):
         if self.saved_settings is None:
             self.saved_settings = self.settings
         *numbers, self.template = {**self.settings, **changes}.values()
-        self.template = marker.without_notes(self.template)
+        self.template = Title.parse(self.template).for_next_process().render()
         self.min_replicas, self.max_lag_s, ping_s = map(int, numbers)
         self.ping_ms = 1000 * ping_s
 
@@ -237,9 +240,9 @@ class FakeServer(Node):
             self.network.send(connection, i.OrdersTried(link, refused), back=True)
         elif kind is fx.ReadSettings:
             assert isinstance(link, ServerLink)
-            settings = {**self.settings, marker.TITLE_SETTING: self.title.decode()}
+            settings = {**self.settings, TITLE_SETTING: self.title.decode()}
             settings |= {SAVE_RULES: self.save_rules, LINK_STATE: self.link_state}
-            for name in (*[marker.TITLE_SETTING] * item.with_title, *item.names) if self.obeys else ():
+            for name in (*[TITLE_SETTING] * item.with_title, *item.names) if self.obeys else ():
                 self.network.send(connection, i.SettingHeard(link, name, settings[name]), back=True)
         elif kind is fx.ReadMarker:
             self._read_marker(connection, item)
@@ -263,16 +266,17 @@ class FakeServer(Node):
     @property
     def title(self) -> bytes:
         """``proc-title-template``"""
-        position = ""
+        position = None
         if self.note is not None:
             start = None if self.note.is_rewritten else self.note.position
             now_s = self.started_at_ms // 1000
-            position = marker.title_note(start, self.note.tail_bytes or 0, is_whole=self.note.is_whole, now_s=now_s)
-        title = f"{self.template} {marker.start_note(position, was_clean=self.started_clean)}".strip()
+            position = FileEnd(start, self.note.tail_bytes or 0, is_whole=self.note.is_whole, noted_at_s=now_s)
+        title = replace(Title.parse(self.template), position=position)
+        title = title.with_clean_start(0) if self.started_clean else title
         is_detached = self.master is not None and not self.master.port
         if self.tail_is_counted and is_detached and self.world.now_ms - self.history[-1][0] >= COUNT_MS:
-            title = marker.with_applied(title, applied) if (applied := self.counted()) else title
-        return title.encode()
+            title = replace(title, applied=self.counted())
+        return title.render().encode()
 
     def _read_marker(self, connection: Connection, item: fx.ReadMarker) -> None:
         refused = not self.obeys or self.refuses_marker or self.refuses_transactions

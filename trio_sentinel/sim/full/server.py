@@ -12,6 +12,7 @@ from typing import Any, ClassVar, Final, TypeAlias
 
 from attrs import Factory, define
 
+from trio_sentinel.model.records.title import TITLE_SETTING
 from trio_sentinel.model.values import Address, Channel, Hello
 from trio_sentinel.sim.fast.limits import OUT_OF_MEMORY
 from trio_sentinel.sim.fast.network import RETRY_MS, TURNED_AWAY, Process
@@ -363,7 +364,7 @@ def _config(client: ClientConnection, argv: Argv) -> Reply:
         client.server.rewrite_config()
         return OK
     name = decode(argv[2]) if len(argv) > 2 else ""
-    if argv[1].lower() == b"get" and name == marker.TITLE_SETTING:
+    if argv[1].lower() == b"get" and name == TITLE_SETTING:
         return array([bulk(argv[2]), bulk(client.server.title)])
     if argv[1].lower() == b"get" and name == "save":
         return array([bulk(argv[2]), bulk(client.server.save_rules.encode())])

@@ -12,10 +12,11 @@ from trio_sentinel.model.majorities import is_majority
 from trio_sentinel.model.observations import NEVER_MS, ServerObservation, Stall
 from trio_sentinel.model.observe.support import support_of
 from trio_sentinel.model.peers import silence
+from trio_sentinel.model.records.title import TITLE_SETTING
 from trio_sentinel.model.servers import identity
 from trio_sentinel.model.servers.comparison.replicas import profile_of
 from trio_sentinel.model.servers.data import restores
-from trio_sentinel.model.servers.durable import fence, originals
+from trio_sentinel.model.servers.durable import fence
 from trio_sentinel.model.servers.overrides import pause_of
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master
@@ -137,7 +138,7 @@ def answered(s: Situation, heard: i.SettingHeard) -> tuple[str, ...] | None:
     if heard.has_waits:
         s.lineage(s.state.masters[heard.link.master]).uses_wait = True
     known, start = observed.durability, observed.file_start
-    if start is not None and start.title is None and (heard.error or heard.name == originals.TITLE):
+    if start is not None and start.title is None and (heard.error or heard.name == TITLE_SETTING):
         start.title = heard.value
     if heard.error:
         known.settings_error = heard.error

@@ -7,7 +7,6 @@ the server's process title whether the file is exactly as a clean shutdown left 
 
 from __future__ import annotations
 
-import re
 from collections.abc import Collection
 from typing import Final
 
@@ -15,17 +14,12 @@ from trio_sentinel.model.observations import ServerObservation
 from trio_sentinel.model.records.ledger import NO_REPLID
 from trio_sentinel.model.records.loss import FileStart, Loss
 from trio_sentinel.model.records.profile import Profile
+from trio_sentinel.model.records.title import Title
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master
 
-CLEAN_NOTE: Final = "stopped=clean,started="
-"""The time of the start follows. CONFIG REWRITE saves the title, so a later start without ``serve`` has it too."""
 LAUNCH_S: Final = 30
-"""A server starts within this time of that note."""
-_CLEAN: Final = re.compile(CLEAN_NOTE + "([0-9]{1,19})")
-_POSITION: Final = re.compile(r"position=([0-9]{1,19}):([0-9]+\+[0-9]+)")
-_WHOLE: Final = re.compile(r"position=\S+,whole")
-"""``serve`` has seen the server exit, so its host had power."""
+"""A server starts within this time of the notes that ``serve`` gives it."""
 TITLE_MS: Final = 3000
 """A report waits this long for a server's title."""
 
@@ -39,9 +33,9 @@ IN_FILES: Final = "nowhere, unless another server's file had them and was salvag
 
 def is_clean(start: FileStart | None) -> bool:
     """Whether a server is known to have started with all the data that it had."""
-    if start is None or start.was_cut or (noted := _CLEAN.search(start.title or "")) is None:
+    if start is None or start.was_cut or (noted_at_s := _notes(start).clean_start_s) is None:
         return False
-    return is_of_this_start(start, int(noted[1]))
+    return is_of_this_start(start, noted_at_s)
 
 
 def is_of_this_start(start: FileStart | None, noted_at_s: int) -> bool:
@@ -52,7 +46,8 @@ def is_of_this_start(start: FileStart | None, noted_at_s: int) -> bool:
 def may_lose_marker(master: Profile, profiles: Collection[Profile], titles: Collection[str]) -> bool:
     """Whether the master may evict the marker, and nothing would read it from the files. ``serve`` does, from Redis 7
     on, and leaves a note in the title of each replica."""
-    is_unserved = len(titles) > 1 and not any("position=" in title or CLEAN_NOTE in title for title in titles)
+    notes = map(Title.parse, titles)
+    is_unserved = len(titles) > 1 and all(one.position is None and one.clean_start_s is None for one in notes)
     has_files = any(one.appendonly for one in profiles)
     return master.evicts_new_keys and ((has_files and is_unserved) or any(one.has_one_aof for one in profiles))
 
@@ -74,7 +69,8 @@ def has_all_data(s: Situation, master: Master, observed: ServerObservation, star
 def may_be_cut(observed: ServerObservation, start: FileStart) -> Loss:
     """The report on the last master, after this server has become the master with a file that may lack writes."""
     own = start.writer == observed.address
-    has_crashed = own and _WHOLE.search(start.title or "") is not None and not start.was_cut
+    end = _notes(start).position
+    has_crashed = own and end is not None and end.is_whole and not start.was_cut
     return Loss(
         verdict="unknown",
         confirmed="unknown" if start.awaits_writer or has_crashed else "at-risk",
@@ -103,13 +99,22 @@ def of_salvage(s: Situation, master: Master, observed: ServerObservation) -> Los
 def _is_same_file(start: FileStart, other: FileStart | None) -> bool:
     if other is None or not (is_clean(start) and is_clean(other)):
         return False
-    mine, its = (_POSITION.findall(one.title or "") for one in (start, other))
-    return bool(mine) and mine == its
+    return _end(start) is not None and _end(start) == _end(other)
+
+
+def _notes(start: FileStart) -> Title:
+    return Title.parse(start.title or "")
+
+
+def _end(start: FileStart) -> tuple[int, int, int] | None:
+    """The epoch and offset of the file's last marker, and the bytes after it. Notes of every release have these."""
+    end = _notes(start).position
+    return None if end is None or end.marker is None else (end.marker.epoch, end.marker.offset, end.tail_bytes)
 
 
 def nothing_lost(start: FileStart) -> Loss:
     """A clean stop vouches only for the last process. This sentinel may have missed a power failure and a whole process
     since its newest entry, so the report names that entry only if the file ends in its epoch."""
-    entry, position = start.entry, _POSITION.search(start.title or "")
-    replid, epoch = (entry.replid, entry.epoch) if position and int(position[1]) == entry.epoch else (NO_REPLID, None)
+    entry, end = start.entry, _end(start)
+    replid, epoch = (entry.replid, entry.epoch) if end and end[0] == entry.epoch else (NO_REPLID, None)
     return Loss(verdict="none", confirmed="kept", replid=replid, epoch=epoch, exact=True, why=STOPPED_CLEANLY)

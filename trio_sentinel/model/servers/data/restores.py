@@ -3,13 +3,9 @@
 from __future__ import annotations
 
 import enum
-import re
-from typing import Final
 
 from trio_sentinel.model.observations import ServerObservation
-from trio_sentinel.model.servers.durable import originals
-
-NOTE: Final = re.compile(r" ?unrestored=([a-z]{1,16})")
+from trio_sentinel.model.records.title import Title
 
 
 class NotRestored(enum.Enum):
@@ -23,11 +19,11 @@ class NotRestored(enum.Enum):
 
     @property
     def note(self) -> str:
-        """For the title."""
-        return f"unrestored={self.name.lower()}"
+        """For `Title.unrestored`."""
+        return self.name.lower()
 
 
 def skipped(observed: ServerObservation) -> NotRestored | None:
     """What the server's title said when it was last read."""
-    found = NOTE.search(observed.durability.settings.get(originals.TITLE, ""))
-    return None if found is None else NotRestored.__members__.get(found[1].upper())
+    why = Title.of(observed.durability.settings).unrestored
+    return None if why is None else NotRestored.__members__.get(why.upper())

@@ -1,0 +1,62 @@
+"""The notes in a server's process title keep the bytes of 0.3.0, which other hosts may still run."""
+
+from __future__ import annotations
+
+from itertools import permutations
+
+import pytest
+from msgspec.structs import replace
+
+from trio_sentinel.model.records import title as module
+from trio_sentinel.model.records.title import NOTES, Title
+from trio_sentinel.model.values import Applied, FileEnd, Position
+
+RELEASED = [
+    (" position=3:900+61,whole since=17,noted=99", "position", FileEnd(Position(3, 900, 17), 61, True, 99)),
+    (" stopped=clean,started=0", "clean_start_s", 0),
+    (" unrestored=replica", "unrestored", "replica"),
+    (" relay=9379", "relay_port", 9379),
+    (" applied=0123abcd/1200/3:900:17+5", "applied", Applied("0123abcd", 1200, Position(3, 900, 17), 5)),
+    (" unfenced=0,10,10", "unfenced", ("0", "10", "10")),
+    (" before-import=tls-ca-cert-file=/a+b", "before_import", "tls-ca-cert-file=/a+b"),
+]
+OTHER_FORMS = [
+    (" position=3:900+0", "position", FileEnd(Position(3, 900), 0)),
+    (" position=base+7,whole", "position", FileEnd(None, 7, True)),
+    (" before-import=", "before_import", ""),
+]
+ALL = "".join(text for text, _, _ in RELEASED)
+
+
+@pytest.mark.parametrize("own", ["{title}", " {title}  é ", "{title} newer=1,2", "mail-relay=25 relay=5th position=x"])
+@pytest.mark.parametrize(("text", "field", "value"), RELEASED + OTHER_FORMS)
+def test_a_note_is_added_read_and_removed_without_touching_other_text(own: str, text: str, field: str, value) -> None:
+    assert replace(Title.parse(own), **{field: value}).render() == own + text
+    found = Title.parse(f"{own}{text} more")
+    assert found == Title(f"{own}{text} more", **{field: value})
+    assert found.render() == f"{own}{text} more"
+    assert replace(found, **{field: None}).render() == f"{own} more"
+
+
+def test_the_other_notes_keep_their_order() -> None:
+    for (first, _, _), (text, field, _), (last, _, _) in permutations(RELEASED, 3):
+        assert replace(Title.parse(f"x{first}{text}{last}"), **{field: None}).render() == f"x{first}{last}"
+
+
+def test_notes_that_are_added_together_have_the_released_order() -> None:
+    assert Title(**{field: value for _, field, value in RELEASED}).render() == ALL
+
+
+def test_only_the_operators_saved_settings_outlast_the_process() -> None:
+    kept = Title.parse(f"x{ALL} newer=1").for_next_process().render()
+    assert kept == "x unfenced=0,10,10 before-import=tls-ca-cert-file=/a+b newer=1"
+
+
+def test_a_file_that_was_cut_earlier_gets_no_note_of_a_clean_start() -> None:
+    ends = (None, FileEnd(None, 0, is_whole=True), FileEnd(None, 0))
+    assert [Title(position=end).with_clean_start(5).clean_start_s for end in ends] == [5, 5, None]
+
+
+def test_every_field_has_a_format_and_a_documented_writer() -> None:
+    assert {note.field for note in NOTES} == set(Title.__struct_fields__) - {"source"}
+    assert all(f"| ``{note.name}`` |" in module.__doc__ for note in NOTES)

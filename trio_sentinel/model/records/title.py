@@ -1,0 +1,144 @@
+"""The notes in a server's process title: the only free text that a server accepts at its start and reports later.
+
+| note | writer | written | removed |
+|---|---|---|---|
+| ``position`` | ``serve`` | at a start | at the next start |
+| ``stopped`` | ``serve`` | at a start | at the next start |
+| ``unrestored`` | ``serve`` | at a start | at the next start, or when the backup is deleted |
+| ``relay`` | ``serve`` | at a start | at the next start |
+| ``applied`` | ``serve`` | when the server is detached | at the next start |
+| ``unfenced`` | a sentinel | with the first fence | with the fence |
+| ``before-import`` | ``import`` | when the copy begins | when the import ends |
+
+CONFIG REWRITE saves the title, and only a ``serve`` that knows a note removes it. So a note that vouches for data names
+its process, by time or by run ID. A server has no compare-and-set for settings, so a writer reads the title immediately
+before it writes, and changes only its own notes.
+"""
+
+from __future__ import annotations
+
+import enum
+import re
+from collections.abc import Callable, Mapping
+from functools import lru_cache
+from typing import Any, Final, NamedTuple
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from trio_sentinel.model.values import Applied, FileEnd, Position
+
+TITLE_SETTING: Final = "proc-title-template"
+"""Servers before Redis 6.2 do not have it."""
+
+
+class Title(Struct, frozen=True):
+    """A title and its notes; None stands for an absent note. To change one, `parse`, ``replace`` and `render`."""
+
+    source: str = ""
+    """The text that was parsed. The operator's words and unknown notes are only here."""
+    position: FileEnd | None = None
+    clean_start_s: int | None = None
+    """When the server was started with files exactly as a clean shutdown left them, by its own clock."""
+    unrestored: str | None = None
+    """Why a backup was not restored (``restores.py``)."""
+    relay_port: int | None = None
+    applied: Applied | None = None
+    unfenced: tuple[str, ...] | None = None
+    """The operator's own values of the fence's settings."""
+    before_import: str | None = None
+    """The operator's own values of the settings that ``import`` has changed, as a URL query."""
+
+    @staticmethod
+    @lru_cache(maxsize=1024)  # the rules read each server's title whenever they run
+    def parse(text: str) -> Title:
+        """Any text is a title. A malformed note counts as the operator's text."""
+        matches = ((note, note.pattern.search(text)) for note in NOTES)
+        return Title(text, **{note.field: note.parse(*found.groups()) for note, found in matches if found})
+
+    @staticmethod
+    def of(settings: Mapping[str, str]) -> Title:
+        """The title among a server's settings; empty if it has not reported one."""
+        return Title.parse(settings.get(TITLE_SETTING, ""))
+
+    def render(self) -> str:
+        """The source, with each changed note removed and then appended after a space. All other bytes stay."""
+        text, before = self.source, Title.parse(self.source)
+        for note in NOTES:
+            if (value := getattr(self, note.field)) != getattr(before, note.field):
+                text = note.pattern.sub("", text) + ("" if value is None else f" {note.name}={note.render(value)}")
+        return text
+
+    def for_next_process(self) -> Title:
+        """Without the notes that end with the server's process."""
+        return replace(self, **{note.field: None for note in NOTES if note.lifetime is Lifetime.PROCESS})
+
+    def with_clean_start(self, now_s: int) -> Title:
+        """For a start after a clean shutdown. A file that was cut before that shutdown is still cut."""
+        return replace(self, clean_start_s=now_s) if self.position is None or self.position.is_whole else self
+
+
+class Lifetime(enum.Enum):
+    """Whether ``serve`` removes a note when it starts the server, or leaves that to the note's writer."""
+
+    PROCESS = enum.auto()
+    UNTIL_REMOVED = enum.auto()
+
+
+class Note(NamedTuple):
+    """How one field of `Title` is written, as ``NAME=VALUE``."""
+
+    name: str
+    field: str
+    lifetime: Lifetime
+    value: str
+    """A regular expression, whose groups are the arguments of `parse`."""
+    parse: Callable[..., Any]
+    render: Callable[[Any], str] = str
+
+    @property
+    def pattern(self) -> re.Pattern[str]:
+        """Matches only whole words, so that an operator's ``mail-relay=25`` is no note."""
+        return re.compile(rf"(?:^| ){self.name}={self.value}(?!\S)")
+
+
+_N: Final = "([0-9]{1,19})"
+_POSITION: Final = rf"(?:{_N}:{_N}|base)\+{_N}(,whole)?(?: since={_N},noted={_N})?"
+_APPLIED: Final = rf"([0-9a-f]{{1,40}})/{_N}/{_N}:{_N}:{_N}\+{_N}"
+_PROCESS_CHARS: Final = 8
+
+
+def _parse_position(
+    epoch: str | None, offset: str, tail_bytes: str, whole: str | None, since_s: str | None, noted_at_s: str | None
+) -> FileEnd:
+    marker = None if epoch is None else Position(int(epoch), int(offset), int(since_s or 0))
+    return FileEnd(marker, int(tail_bytes), whole is not None, None if noted_at_s is None else int(noted_at_s))
+
+
+def _render_position(end: FileEnd) -> str:
+    marker, tail_bytes, is_whole, noted_at_s = end
+    start = "base" if marker is None else f"{marker.epoch}:{marker.offset}"
+    times = "" if marker is None or noted_at_s is None else f" since={marker.since_s},noted={noted_at_s}"
+    return f"{start}+{tail_bytes}" + (",whole" if is_whole else "") + times
+
+
+def _parse_applied(process: str, *numbers: str) -> Applied:
+    offset, *marker, tail_bytes = map(int, numbers)
+    return Applied(process, offset, Position(*marker), tail_bytes)
+
+
+def _render_applied(applied: Applied) -> str:
+    process, offset, marker, tail_bytes = applied
+    return f"{process[:_PROCESS_CHARS]}/{offset}/{marker.epoch}:{marker.offset}:{marker.since_s}+{tail_bytes}"
+
+
+NOTES: Final = (
+    Note("position", "position", Lifetime.PROCESS, _POSITION, _parse_position, _render_position),
+    Note("stopped", "clean_start_s", Lifetime.PROCESS, f"clean,started={_N}", int, "clean,started={}".format),
+    Note("unrestored", "unrestored", Lifetime.PROCESS, "([a-z]{1,16})", str),
+    Note("relay", "relay_port", Lifetime.PROCESS, "([0-9]{1,5})", int),
+    Note("applied", "applied", Lifetime.PROCESS, _APPLIED, _parse_applied, _render_applied),
+    Note("unfenced", "unfenced", Lifetime.UNTIL_REMOVED, f"{_N},{_N},{_N}", lambda *values: values, ",".join),
+    Note("before-import", "before_import", Lifetime.UNTIL_REMOVED, r"(\S*)", str),
+)
+"""Notes that are added together appear in this order."""
