@@ -116,6 +116,20 @@ def test_the_operators_own_settings_return_with_the_default_mode(own: tuple[int,
     assert master(made).configured_master is None, "it restarts as the master"
 
 
+@pytest.mark.parametrize(("before", "after"), [(0, 1), (1, 0)])
+def test_a_change_of_the_fence_keeps_what_was_added_to_the_title_since_it_was_read(before: int, after: int) -> None:
+    made = Deployment(durable=before)
+    override(made, Pause(master=made.name), length_ms=40_000)
+    made.advance(1)
+    configure(made, "s1", "s2", "s3", durable={made.name: after})
+    made.advance(32.5)
+    for one in servers(made):
+        assert one.min_replicas == before
+        one.template += " before-import="
+    made.advance(3)
+    assert {(one.min_replicas, "before-import=" in one.template) for one in servers(made)} == {(after, True)}
+
+
 def test_the_position_marker_is_removed_with_the_fence() -> None:
     made = with_files()
     assert all(one.data.marker is not None for one in servers(made))

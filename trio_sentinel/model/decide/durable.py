@@ -30,6 +30,7 @@ from trio_sentinel.model.events import (
 )
 from trio_sentinel.model.observations import ServerObservation, lag_bytes
 from trio_sentinel.model.peers import candidacy, trust
+from trio_sentinel.model.records.title import TITLE_SETTING
 from trio_sentinel.model.servers import identity, role_changes
 from trio_sentinel.model.servers.data import restarts
 from trio_sentinel.model.servers.durable import choice, detach_address, fence, markers, membership, originals
@@ -258,13 +259,16 @@ def _keep_fence(s: Situation, master: Master) -> Iterator[Event]:
             continue
         if known.as_master and not (observed.is_configured_master and _is_settled(s, master)):
             continue
+        settings = originals.noting(known.settings) | fence.settings(replicas)
+        if _has_stale_title(s, observed, settings):
+            continue
         yield FenceSet(
             subject=s.state.subject_of_server(master, address),
             address=address,
             replicas=replicas,
             restarts_detached=_needs_safe_restart(s, master, observed),
             repeated=bool(known.settings_error),
-            settings=tuple((originals.noting(known.settings) | fence.settings(replicas)).items()),
+            settings=tuple(settings.items()),
         )
 
 
@@ -281,6 +285,8 @@ def _lift_fence(s: Situation, master: Master) -> Iterator[Event]:
         repeated = bool(known.settings_error)
         is_due = not (repeated and _was_set_within(s, observed, REFUSED_MS))
         own = originals.restoring(known.settings)
+        if _has_stale_title(s, observed, own):
+            continue
         if own and is_due and known.settings_are_current and identity.is_ours(observed):
             yield FenceSet(
                 subject=s.state.subject_of_server(master, address),
@@ -290,6 +296,11 @@ def _lift_fence(s: Situation, master: Master) -> Iterator[Event]:
                 repeated=repeated,
                 settings=tuple(own.items()),
             )
+
+
+def _has_stale_title(s: Situation, observed: ServerObservation, settings: dict[str, str]) -> bool:
+    """Whether these settings must wait for the next reading. The title has other writers, and is set as a whole."""
+    return TITLE_SETTING in settings and s.now_ms > observed.durability.settings_read_at_ms
 
 
 def _report_error(s: Situation, master: Master, observed: ServerObservation) -> Iterator[Event]:

@@ -16,13 +16,15 @@ from trio_sentinel.model.records.title import TITLE_SETTING
 from trio_sentinel.model.servers import identity
 from trio_sentinel.model.servers.comparison.replicas import profile_of
 from trio_sentinel.model.servers.data import restores
-from trio_sentinel.model.servers.durable import fence
+from trio_sentinel.model.servers.durable import fence, originals
 from trio_sentinel.model.servers.overrides import pause_of
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master
 from trio_sentinel.model.values import LINK_STATE, Millis, is_ip
 
 NAMES: Final = tuple(fence.settings(0))
+REREAD_MS: Final = 500
+"""The title is changed only right after it was read, so a pending change shortens the period of reading to this."""
 SLOTS_MS: Final = 3000
 """Replicas try to connect once a second. If they have not taken a free slot after this time, clients have."""
 LONGEST_SLOTS_MS: Final = 60_000
@@ -35,8 +37,10 @@ def ask(s: Situation, observed: ServerObservation, effects: list[Effect]) -> Mil
     known = observed.durability
     if not identity.is_ours(observed) or observed.loading:
         return NEVER_MS
-    asked_at_ms = known.settings_asked_at_ms
-    if asked_at_ms is None or s.now_ms >= asked_at_ms + s.state.timing.info_period_ms:
+    asked_at_ms, period_ms = known.settings_asked_at_ms, s.state.timing.info_period_ms
+    if _awaits_new_title(s, observed):
+        period_ms = min(period_ms, REREAD_MS)
+    if asked_at_ms is None or s.now_ms >= asked_at_ms + period_ms:
         known.settings_asked_at_ms = asked_at_ms = s.now_ms
         effects.append(ReadSettings(observed.link, NAMES))
         if (
@@ -45,7 +49,17 @@ def ask(s: Situation, observed: ServerObservation, effects: list[Effect]) -> Mil
             and known.good_replicas < s.state.extras.confirmations(observed.master)
         ):
             effects.append(ResolveName(host))  # the replicas need that name, and this sentinel's connection does not
-    return asked_at_ms + s.state.timing.info_period_ms
+    return asked_at_ms + period_ms
+
+
+def _awaits_new_title(s: Situation, observed: ServerObservation) -> bool:
+    """Whether the fence has yet to be set or lifted together with its note."""
+    known, master = observed.durability, s.state.masters[observed.master]
+    if known.settings_error or known.settings_read_at_ms < (known.settings_asked_at_ms or 0):
+        return False
+    if s.confirmations(master):
+        return not fence.is_set(s, master, observed) and TITLE_SETTING in originals.noting(known.settings)
+    return TITLE_SETTING in originals.restoring(known.settings)
 
 
 def ask_title(s: Situation, observed: ServerObservation, effects: list[Effect]) -> None:
@@ -148,7 +162,9 @@ def answered(s: Situation, heard: i.SettingHeard) -> tuple[str, ...] | None:
         return observed.masters
     if heard.name != NAMES[-1]:
         return None
-    known.settings_are_current = True
+    known.settings_are_current, known.settings_read_at_ms = True, s.now_ms
+    if _awaits_new_title(s, observed):
+        s.due_sooner.append(observed)
     if known.settings_set_at_ms is None:
         known.settings_error = ""  # it was about CONFIG GET
     return observed.masters

@@ -22,9 +22,9 @@ def noting(found: Mapping[str, str]) -> dict[str, str]:
     """The setting that notes the values which were `found` on a server. An existing note stays: the values next to it
     are those of a fence, perhaps with another W, or lifted during a pause."""
     title, own = Title.of(found), tuple(found.get(name, "") for name in DEFAULTS)
-    if TITLE_SETTING not in found or not all(map(str.isdecimal, own)):
+    if TITLE_SETTING not in found or title.unfenced or not all(map(str.isdecimal, own)):
         return {}
-    return {TITLE_SETTING: replace(title, unfenced=title.unfenced or own).render()}
+    return {TITLE_SETTING: replace(title, unfenced=own).render()}
 
 
 def restoring(found: Mapping[str, str]) -> dict[str, str]:
