@@ -108,7 +108,7 @@ class Operator:
     def _do(self, sentinel: SimSentinel, text: str, command: str, cause: str) -> bool:
         """Returns False if none of the step was possible."""
         work: dict[Step | Code, Callable[[str], bool]] = {
-            Step.START_HOST: self._start_host,
+            Step.START_HOST: lambda host: self._start_host(host) and self._wake(host),
             Step.START_SENTINELS: self._start_host,
             Step.START_SOMEHOW: self._start_server,
             Step.WAKE_SERVER: self._wake,

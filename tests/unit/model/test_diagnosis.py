@@ -178,7 +178,7 @@ def test_sentinels_that_reject_the_password_of_the_command_are_not_partitioned()
     assert master.diagnosis.cause.code == Code.PAUSED.code
 
 
-def test_a_host_that_has_stopped_refusing_connections_is_powered_on() -> None:
+def test_a_host_that_has_stopped_refusing_connections_may_be_off() -> None:
     cluster = build(draw(1, "init"))
     cluster.world.run_for(8000)
     server, asked = [*cluster.servers.values()][2], cluster.sentinels["10.0.0.1"]
@@ -188,3 +188,5 @@ def test_a_host_that_has_stopped_refusing_connections_is_powered_on() -> None:
     cluster.world.run_for(8000)
     (master,) = status(asked.engine.state, asked.engine.observations, asked.clock_ms()).masters
     assert master.diagnosis.step == Step.START_HOST.text.format(hosts="10.0.0.3")
+    # A frozen server completes no TLS handshake, so it looks the same if its sentinel is stopped.
+    assert "the server may hang" in master.diagnosis.step

@@ -975,7 +975,7 @@ class Step(enum.Enum):
     CHECK_NETWORK = ("If this lasts, check the network between this host and {address}",)
 
     # ---- Bringing back servers and sentinels
-    START_HOST = ("Power on {hosts}, or repair the network",)
+    START_HOST = ("Check {hosts}: the host may be off, the network may be down, or the server may hang",)
     START_SERVER = ("Start {servers}, and check the log if that fails. Run there", "systemctl start {service}")
     START_SOMEHOW = ("Start {servers}, and check the log if that fails",)
     WAKE_SERVER = ("Check the log, load, disk and firewall of {servers}: the host is up, so the server may hang",)
