@@ -276,7 +276,6 @@ def test_a_rescue_is_reported_before_a_replica_attaches(leader_restarts: bool) -
     assert loss.confirmed == "unknown" and loss.summary.startswith("writes lost: ")
 
 
-@pytest.mark.xfail(raises=AssertionError, reason="an older file that is longer counts as the same file with new writes")
 def test_a_replaced_master_that_returns_with_a_file_from_before_a_rewrite_has_lost_nothing() -> None:
     cluster = running()
     master = next(iter(cluster.servers.values()))
@@ -294,7 +293,6 @@ def test_a_replaced_master_that_returns_with_a_file_from_before_a_rewrite_has_lo
     assert "lost" not in {one.verdict for one in reports(cluster)}
 
 
-@pytest.mark.xfail(raises=AssertionError, reason="the position marker of a promotion counts as a client's write")
 def test_a_promotion_that_the_next_leader_undoes_has_lost_nothing() -> None:
     """No replica was attached to the promoted server, so its fence has refused every write."""
     made = Deployment(durable=2, replicas=4, sentinels=5)

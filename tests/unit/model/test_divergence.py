@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import pytest
+from msgspec.structs import replace
 
 from tests.unit.model.given import MASTER, NAME, P1, P2, R1, R2, Given, given, master_info, replica_info
 from trio_sentinel.model import events as e
@@ -304,3 +305,27 @@ def test_a_few_writes_after_a_promotion_by_hand_are_lost_if_the_master_was_idle(
     kit.info(R2, replica_info(repl_offset=FORK + 450, master_link_up=False, **fork))
     loss = after(kit, replica_info(run_id=SECOND, replid="A", repl_offset=FORK + 900, keys=9), server=R2)
     assert loss.verdict == verdict
+
+
+@pytest.mark.parametrize(
+    ("base_before", "base", "loaded_keys", "verdict"),
+    [(5000, 5000, 9, "lost"), (0, 88, 0, "lost"), (5000, 4000, 9, "unknown"), (5000, 88, 0, "unknown")],
+)
+def test_a_longer_file_proves_a_loss_only_with_the_same_base(
+    base_before: int, base: int, loaded_keys: int, verdict: str
+) -> None:
+    kit = replace_master(healthy(aof_bytes=6000, aof_base_bytes=base_before))
+    file = {"run_id": "f" * 40, "aof_bytes": 90_000, "aof_base_bytes": base, "loaded_keys": loaded_keys}
+    loss = after(kit, follower("C", 1, master_link_down_ms=-1000, **file), follower("B", 5000, **file))
+    assert (loss.verdict, loss.suspected) == (verdict, True)
+
+
+@pytest.mark.parametrize(
+    ("durable", "count", "verdict"), [(1, 1, "lost"), (1, 2, "possible"), (1, 3, "lost"), (0, 2, "lost")]
+)
+def test_only_the_changes_of_one_marker_prove_no_write(durable: int, count: int, verdict: str) -> None:
+    kit = replace_master(healthy(ExtraSettings(durable={NAME: durable}), aof_bytes=77, changes=(7, 0)))
+    kit.info(R2, follower("B", 5000, run_id=SECOND, replid2="A", replid2_until=FORK + 1))
+    kit.info(R1, replace(kit.servers[R1].info, replicas=(R2,), good_replicas=1, written_offset=5000))
+    changed = {"aof_bytes": 300, "changes": (7, count)}
+    assert after(kit, follower("A", FORK + 250, **changed), follower("B", 5000, **changed)).verdict == verdict

@@ -69,17 +69,18 @@ def note(s: Situation, master: Master, observed: ServerObservation, reading: Inf
         oldest = next(iter(forks))
         del forks[oldest]
         s.lineage(master).file_tails.pop(oldest, None)
+        s.lineage(master).proven_forks.pop(oldest, None)
     observed.data = data
     # Only the newest entry counts: after an interrupted import, an older one is the source's replication ID.
     is_of_master = (observed.is_configured_master and data.as_master) or replid == master.ledger.newest
-    if is_of_master and (reading.keys is None or reading.keys > _own_keys(s, master)):
+    if is_of_master and (reading.keys is None or reading.keys > int(is_marked(s, master))):
         s.lineage(master).keys_seen_at_ms = s.now_ms
 
 
-def _own_keys(s: Situation, master: Master) -> int:
-    """How many keys the sentinels have written themselves: the position marker, or none."""
-    is_marked = s.confirmations(master) and markers.are_needed(s, master)
-    return 1 if is_marked and not s.server(master).durability.marker_error else 0
+def is_marked(s: Situation, master: Master) -> bool:
+    """Whether the sentinels write a key themselves: the position marker."""
+    is_wanted = s.confirmations(master) > 0 and markers.are_needed(s, master)
+    return is_wanted and not s.server(master).durability.marker_error
 
 
 def _is_promoted(reading: InfoReading) -> bool:
@@ -127,6 +128,8 @@ def _unreported_fork(
         return None if recorded is None else Fork(*recorded, base)
     if (grown := positions.file_growth(before, data.aof_bytes)) is None or positions.is_rewritten(before, data):
         return None
+    if not positions.has_same_base(before, data):
+        s.lineage(master).proven_forks[replid] = Fork(*before.point, base)
     if observed.is_configured_master:
         s.lineage(master).file_tails[replid] = FileTail(before.point.offset, grown)
         if grown and not s.confirmations(master):  # hellos are in the stream, and not in the file

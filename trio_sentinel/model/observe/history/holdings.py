@@ -6,6 +6,7 @@ from typing import Final
 
 from trio_sentinel.model.inputs import SalvageEnded
 from trio_sentinel.model.observations import ServerObservation
+from trio_sentinel.model.observe.history import datasets
 from trio_sentinel.model.records.ledger import MAX_ENTRIES
 from trio_sentinel.model.records.loss import Holding, Mark, Rescue
 from trio_sentinel.model.servers import imports
@@ -16,6 +17,8 @@ from trio_sentinel.model.values import InfoReading, Role
 
 MAX_MARKS: Final = 6
 """The times of this many offsets are remembered for each replication ID."""
+MARKER_CHANGES: Final = 2
+"""The script that writes the position marker deletes the key and sets it."""
 UNSAVED_MS: Final = 2000
 """A process that is no older has not saved yet, so its count of changes covers its whole life."""
 
@@ -38,7 +41,7 @@ def note(s: Situation, master: Master, observed: ServerObservation, reading: Inf
     offset = data.point.offset
     if offset < held.offset:
         return  # it restarted from an older file, or has begun a full resynchronisation
-    _note_counters(held, offset, reading)
+    _note_counters(s, master, held, offset, reading)
     if offset > held.offset:
         held.offset, held.reached_at_ms, held.non_write_bytes = offset, s.now_ms, data.non_write_bytes
     held.had_keys = held.had_keys or not data.empty
@@ -125,9 +128,9 @@ def _mark(s: Situation, master: Master, replid: str, mark: Mark) -> None:
         del marks[next(iter(marks))]
 
 
-def _note_counters(held: Holding, offset: int, reading: InfoReading) -> None:
+def _note_counters(s: Situation, master: Master, held: Holding, offset: int, reading: InfoReading) -> None:
     """While a server's count of changes stays the same, it applies no write. A save resets that count. Expiry moves it
-    on a replica, and not on a master."""
+    on a replica, and not on a master. The position marker moves it too, but only once without a client's write."""
     before, changes = held.changes, reading.changes
     held.changes, held.removed_keys = changes, reading.removed_keys
     if changes is None or changes != before:
@@ -136,7 +139,8 @@ def _note_counters(held: Holding, offset: int, reading: InfoReading) -> None:
     if is_new and changes is not None and changes[1] == 0 and not held.offset:
         held.no_writes_after = max(0, reading.replid2_until - 1)
     if changes is not None and before is not None and changes[0] == before[0] and changes[1] > before[1]:
-        held.writes_after = held.offset
+        if changes[1] - before[1] != MARKER_CHANGES or not datasets.is_marked(s, master):
+            held.writes_after = held.offset
 
 
 def salvage_ended(s: Situation, heard: SalvageEnded) -> None:

@@ -13,7 +13,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from trio_sentinel.model.observations import ServerObservation
-from trio_sentinel.model.records.ledger import Point, ancestry
+from trio_sentinel.model.records.ledger import Fork, Point, ancestry
 from trio_sentinel.model.records.loss import Holding, Loss, Mark, Rescue, SalvageResult, Verdict
 from trio_sentinel.model.servers.data import file_starts, writes
 from trio_sentinel.model.situation import Situation
@@ -102,7 +102,11 @@ def is_lost_master(s: Situation, master: Master, observed: ServerObservation) ->
 def diverged_bytes(s: Situation, master: Master, kept: dict[str, int], points: list[Point]) -> int | None:
     """How much of the stream these datasets have beyond `kept`, the ancestry of the master's data. None if none of them
     has anything in common with it."""
-    forks, ends = s.lineage(master).forks, dict[str, int]()
+    return _bytes_beyond(s.lineage(master).forks, kept, points)
+
+
+def _bytes_beyond(forks: dict[str, Fork], kept: dict[str, int], points: list[Point]) -> int | None:
+    ends = dict[str, int]()
     for has in (ancestry(forks, point) for point in points):
         if not has.keys().isdisjoint(kept):
             ends |= {replid: max(end, ends.get(replid, 0)) for replid, end in has.items()}
@@ -140,6 +144,8 @@ class _Tail(Struct, frozen=True, kw_only=True):
     holdings: dict[str, Holding]
     size: int | None
     """The bytes beyond the timeline; None if no holding has anything in common with it."""
+    has_longer_file: bool
+    """Whether the length of its append-only file suggests more than `size`. It may also be an older file."""
     is_placed: bool
     """Whether each holding has something in common with the timeline."""
     is_estimated: bool
@@ -173,7 +179,8 @@ def loss_of(
     if _has_lost_everything(observed, tail):
         return _described(s, master, tail, "lost", RESTARTED_EMPTY, pending=pending)
     loss = _described(s, master, tail, _verdict(s, master, tail, kept), _why_inexact(tail, pending), pending=pending)
-    return replace(loss, suspected=loss.verdict == "lost" or pending or not _looks_clean(observed, tail, kept))
+    is_suspected = loss.verdict == "lost" or pending or tail.has_longer_file or not _looks_clean(observed, tail, kept)
+    return replace(loss, suspected=is_suspected)
 
 
 def _looks_clean(observed: ServerObservation, tail: _Tail, kept: dict[str, int]) -> bool:
@@ -199,15 +206,19 @@ def _measure(
     is_same_process = all(one.run_id == run_id for one in old.values())
     marks = s.lineage(master).marks.get(first, ()) if first in kept else ()
     ends = [one.reached_at_ms if replid in final else one.left_at_ms for replid, one in old.items()]
+    points = [Point(replid, one.offset) for replid, one in old.items()]
+    size = _bytes_beyond(s.lineage(master).forks | s.lineage(master).proven_forks, kept, points)
+    has_longer_file = size != diverged_bytes(s, master, kept, points)
     return _Tail(
         holdings=old,
-        size=diverged_bytes(s, master, kept, [Point(replid, one.offset) for replid, one in old.items()]),
+        size=size,
+        has_longer_file=has_longer_file,
         is_placed=is_placed,
         is_estimated=bool(estimated),
         is_from_replica_file=not s.lineage(master).file_tails.keys() >= estimated,
         has_restarted=not is_same_process or any(one.restarted for one in old.values()),
         is_same_process=is_same_process,
-        is_exact=is_placed and is_complete and not estimated,
+        is_exact=is_placed and is_complete and not (estimated or has_longer_file),
         mark=max((one for one in marks if one.offset <= kept[first]), default=None),
         until_ms=None if None in ends else max(filter(None, ends), default=None),
         salvage=salvage,
