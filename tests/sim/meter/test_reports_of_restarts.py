@@ -25,7 +25,7 @@ from trio_sentinel.sim.fast.persistence import Persistence
 from trio_sentinel.sim.properties import loss_reports
 from trio_sentinel.sim.properties.broken import Broken
 from trio_sentinel.sim.search.faults.orders import OPERATOR
-from trio_sentinel.sim.search.options import draw
+from trio_sentinel.sim.search.options import draw, with_appendfsync
 from trio_sentinel.sim.search.runs import build
 
 each_start = pytest.mark.parametrize(("durable", "with_sentinels"), [(1, True), (1, False), (0, True), (0, False)])
@@ -36,7 +36,7 @@ def reports(cluster: Cluster) -> list[Loss]:
 
 
 def running(seed: int = 1, **changes: int) -> Cluster:
-    cluster = build(evolve(draw(seed, "init"), lasting=0, **changes))
+    cluster = build(evolve(with_appendfsync(draw(seed, "init"), "everysec"), lasting=0, **changes))
     cluster.world.run_for(12_000)
     return cluster
 

@@ -18,6 +18,7 @@ from trio_sentinel.sim.fast.cluster import Cluster
 from trio_sentinel.sim.fast.world import World
 from trio_sentinel.sim.properties import durable
 from trio_sentinel.sim.properties.broken import Broken
+from trio_sentinel.sim.search.durability import judge_writes
 
 NAME: Final = "mymaster"
 SENTINEL: Final = "10.0.1."
@@ -170,7 +171,7 @@ def attempt(start: bytes, fates: Fates) -> Trial:
         if took_ms is not None and cluster.extras.durable:
             cluster.world.run_for(max((steps.DELAYS_MS.get(fate, 0) for fate in fates.values()), default=0))
             took_ms = None if _await_master(cluster) is None else took_ms
-            durable.end(cluster)
+            judge_writes(cluster, recovered=True)
         if took_ms is None and not _is_possible(cluster):
             took_ms = 0
         elif took_ms is None:

@@ -29,7 +29,7 @@ from trio_sentinel.sim.search.faults.context import Faults
 from trio_sentinel.sim.search.faults.injector import FAULT_ACTIONS
 from trio_sentinel.sim.search.full_runs import draw_full
 from trio_sentinel.sim.search.loss_totals import LossTotals
-from trio_sentinel.sim.search.options import HOST_FAULTS, draw, draw_without_serve, parse
+from trio_sentinel.sim.search.options import APPENDFSYNC, HOST_FAULTS, draw, draw_without_serve, parse
 from trio_sentinel.sim.search.report import NO_MASTER, Report, fill
 from trio_sentinel.sim.search.runs import build, run_options
 
@@ -56,14 +56,15 @@ def test_the_settings_are_those_that_init_writes() -> None:
     assert OPTIONS.crash_after_ms == 1000 * CRASH_AFTER_S
     server = dict(re.findall(r"(?m)^([a-z-]+) (.*)$", config_files.server_conf(master, "10.0.0.1", Mock(Vault))))
     assert (server["appendonly"], OPTIONS.persistence) == ("yes", ("aof",))
-    assert (server.get("appendfsync", "everysec"), OPTIONS.dump_ms) == ("everysec", 1000)
+    assert OPTIONS.dump_ms == APPENDFSYNC[server.get("appendfsync", "everysec")]
     assert OPTIONS.sync_delay_ms == 1000 * int(server.get("repl-diskless-sync-delay", 5))
     assert OPTIONS.repl_timeout_ms == 1000 * int(server.get("repl-timeout", 60))
 
 
-def test_the_available_set_up_differs_only_in_durable_mode_and_its_days_have_the_same_settings() -> None:
+def test_the_available_set_up_differs_only_in_durability_and_its_days_have_the_same_settings() -> None:
     options, of_day = draw(1, "available"), day_of(1, "available").options_of("available")
-    assert options == evolve(draw(1, "init"), profile="available", durable=0)
+    assert options == evolve(draw(1, "init"), profile="available", durable=0, dump_ms=1000)
+    assert of_day.dump_ms == 1000
     for name in ("is_recommended", "durable", "crash_after_ms", "persistence", "sync_delay_ms", "failover_timeout_ms"):
         assert getattr(of_day, name) == getattr(options, name)
     assert run_options(options).broken is None
@@ -123,7 +124,9 @@ def strike(cluster: Cluster, fault: str, count: int, monkeypatch: pytest.MonkeyP
     assert FAULT_ACTIONS[fault](faults)
 
 
-def test_a_power_failure_stops_both_processes_and_cuts_the_files(cluster: Cluster, monkeypatch) -> None:
+def test_a_power_failure_stops_both_processes_and_cuts_the_files(monkeypatch) -> None:
+    cluster = build(evolve(OPTIONS, dump_ms=1000))
+    cluster.world.run_for(6550)
     strike(cluster, "power failure", 3, monkeypatch)
     cluster.world.run_for(10_000)
     assert not any(one.up or one.host_up for one in (*cluster.servers.values(), *cluster.sentinels.values()))
@@ -158,7 +161,6 @@ def test_an_overwritten_write_is_a_finding_even_after_a_power_failure(cluster: C
         write = master.write()
         cluster.world.run_for(10)
         cluster.network.meter.acknowledged(write)
-    cluster.coverage[hosts.POWER_FAILURE] += 1
     master.kill(with_host=True)
     lagging.obey_replicaof(None)
     complete.obey_replicaof(lagging.address)

@@ -13,7 +13,8 @@ from trio_sentinel.model.servers.durable import completeness
 from trio_sentinel.serve import rules
 from trio_sentinel.sim.fast import relay
 from trio_sentinel.sim.fast.data import Dataset
-from trio_sentinel.sim.search.options import draw
+from trio_sentinel.sim.search.durability import was_reachable
+from trio_sentinel.sim.search.options import Options, draw, with_appendfsync
 from trio_sentinel.sim.search.runs import run_options
 
 pytestmark = pytest.mark.slow
@@ -29,9 +30,13 @@ def same_messages(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(stranded_clients, "_refused_writes", lambda info: 0)
 
 
+def everysec(seed: int) -> Options:
+    return with_appendfsync(draw(seed, "relay"), "everysec")
+
+
 def broken_by_brief_partitions(seed: int) -> str | None:
     times = {"pause_ms": 6000, "faults_ms": 30_000, "quiet_ms": 0, "stable_ms": 2000}
-    return run_options(evolve(draw(seed, "relay"), weights=(("brief partition", 1),), **times)).broken
+    return run_options(evolve(everysec(seed), weights=(("brief partition", 1),), **times)).broken
 
 
 @pytest.mark.parametrize(("seed", "found"), [(7, "property 48"), (8, "property 46")])
@@ -48,7 +53,7 @@ def test_replicas_do_not_return_to_a_replaced_master_that_still_lists_them(
 def test_a_replica_that_restarts_during_a_failover_does_not_return_to_the_old_master(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    options = draw(7101082, "relay")
+    options = everysec(7101082)
     assert run_options(options).broken is None
     monkeypatch.setattr(rules, "may_be_replaced", lambda votes: False)
     assert (run_options(options).broken or "").startswith("property 46")
@@ -56,7 +61,7 @@ def test_a_replica_that_restarts_during_a_failover_does_not_return_to_the_old_ma
 
 def test_a_replaced_master_gets_no_marker_of_the_new_epoch() -> None:
     """In this run it still accepts writes after the promotion, and a power failure leaves only files to compare."""
-    assert run_options(draw(7101693, "relay")).broken is None
+    assert run_options(everysec(7101693)).broken is None
 
 
 @pytest.mark.parametrize("seed", [7201171, 7501458])
@@ -64,15 +69,17 @@ def test_a_replica_that_has_just_resynchronised_outranks_the_masters_cut_file(
     seed: int, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """The master loses power just after, or just before, its stream has entered the ledger."""
-    options = draw(seed, "relay")
-    assert run_options(options).broken is None
+    options = everysec(seed)
+    report = run_options(options)
+    assert report.broken is None
+    assert not any(map(was_reachable, report.overwritten))
     monkeypatch.setattr(completeness, "_has_kept_up", lambda s, master, observed, _: observed.durability.intact)
-    assert (run_options(options).broken or "").startswith("property 46")
+    assert any(map(was_reachable, run_options(options).overwritten))
 
 
 def test_a_drained_replica_may_be_promoted_if_the_only_other_one_is_of_an_older_branch() -> None:
     """The old master has the higher write number here, which the check of property 41 must not count."""
-    assert run_options(draw(7101997, "relay")).broken is None
+    assert run_options(everysec(7101997)).broken is None
     older = Dataset.empty(1)._replace(offset=5)
     newer = older.forked(2)
     assert older.contains(newer)

@@ -14,8 +14,7 @@ from trio_sentinel.sim.fast.world import World
 from trio_sentinel.sim.properties import durable
 from trio_sentinel.sim.properties.broken import Broken
 from trio_sentinel.sim.search import runs
-from trio_sentinel.sim.search.durability import overwritten, was_reachable
-from trio_sentinel.sim.search.faults.hosts import POWER_FAILURE
+from trio_sentinel.sim.search.durability import BY_OPERATOR, excuse, overwritten
 from trio_sentinel.sim.search.faults.injector import FaultInjector
 from trio_sentinel.sim.search.options import Options, draw
 from trio_sentinel.sim.search.recovery import accepts_writes, what_is_wrong
@@ -114,8 +113,8 @@ def _is_possible(cluster: Cluster, operator: Operator) -> bool:
 
 
 def _judge_writes(cluster: Cluster, options: Options, operator: Operator, shift: Shift) -> None:
-    """All hosts come back, so that their data can be compared. As without an operator, a power failure may lose a
-    confirmed write that no reachable server has; after a rescue that is no excuse."""
+    """All hosts come back, so that their data can be compared. The excuses of property 46 apply, but a rescue
+    must have announced its loss."""
     repair_everything(cluster, options)
     for _ in range(LIMIT_MS // 1000):
         cluster.world.run_for(1000)
@@ -127,5 +126,5 @@ def _judge_writes(cluster: Cluster, options: Options, operator: Operator, shift:
         rescues = [announced for at_ms, announced in operator.rescues if 0 <= loss.verdict.at_ms - at_ms <= RISK_MS]
         if rescues and all(rescues):
             shift.announced += loss.confirmed
-        elif rescues or was_reachable(loss) or not cluster.coverage[POWER_FAILURE]:
+        elif rescues or any(excuse(cluster, loss.name, one) in (None, BY_OPERATOR) for one in loss.exposures):
             shift.findings.append(f"unannounced loss: {loss.confirmed} confirmed, {loss.text()}")

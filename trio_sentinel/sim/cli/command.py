@@ -25,7 +25,7 @@ from trio_sentinel.sim.cli.plans import DEFAULT_LATENCY_MS, DEFAULT_RUNS, try_de
 from trio_sentinel.sim.cli.screen import open_screen
 from trio_sentinel.sim.cli.seeds import DEFAULT_SECONDS, compare_seeds, search_seeds, show_both_runs, show_run
 from trio_sentinel.sim.days.day import SET_UPS
-from trio_sentinel.sim.search.options import PROFILES
+from trio_sentinel.sim.search.options import APPENDFSYNC, PROFILES
 from trio_sentinel.sim.search.soaks import FAST_SIMULATION, full_simulation
 
 NAME = "trio-sentinel simulate"
@@ -51,6 +51,8 @@ def _run(args: argparse.Namespace) -> int:
             simulation = full_simulation() if args.full else FAST_SIMULATION
             if args.profile is not None:
                 simulation = simulation.with_profile(args.profile)
+            if args.appendfsync is not None:
+                simulation = simulation.with_appendfsync(args.appendfsync)
             if args.against_stock:
                 return (compare_seeds if args.seed is None else show_both_runs)(simulation, args, screen)
             if args.replay is not None:
@@ -107,6 +109,8 @@ def _parsed(argv: Sequence[str]) -> argparse.Namespace:
     for option, profiles in (("full", ("serve", *of_init)), ("against_stock", of_init)):
         if args.profile in profiles and option in given:
             parser.error(f"argument {_option(option)}: not allowed with --profile {args.profile}")
+    if "appendfsync" in given and args.profile not in ("init", "relay") and "durable" not in (args.paired_days or ()):
+        parser.error("argument --appendfsync: requires --profile init, --profile relay or --paired-days durable")
     if {"runs", "seeds"} <= given:
         parser.error("argument --runs: not allowed with --seeds")
     if args.zones is not None and not args.zones.isdecimal():
@@ -175,6 +179,12 @@ def _add_search(group: argparse._ArgumentGroup) -> None:
         help="faults of all kinds, server faults in quick succession, the same under serve, either in durable mode, "
         "host faults in the durable set-up, those behind the relay with host_after and without the wait for the fence, "
         "or host faults in the available set-up (default: each seed picks mixed, servers or init); also with --seed",
+    )
+    add(
+        "--appendfsync",
+        choices=tuple(APPENDFSYNC),
+        help="the servers' setting in the profiles init and relay, and on durable paired days (default: always); "
+        "also with --seed",
     )
     add(
         "--against-stock",

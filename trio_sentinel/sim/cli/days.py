@@ -57,7 +57,7 @@ def show_day(args: argparse.Namespace, screen: Screen) -> int:
     """Show both sides of one day in each set-up. Returns the exit status."""
     status = 0
     for set_up in dict.fromkeys(args.paired_days):
-        day = day_of(args.seed, set_up)
+        day = day_of(args.seed, set_up, args.appendfsync)
         stock = play_stock(day, set_up)
         ours = play_ours(day, set_up, stock)
         screen.title(f"Day {args.seed}")
@@ -121,7 +121,7 @@ def search_days(args: argparse.Namespace, screen: Screen) -> int:
     screen.note(f"Simulating each day from seed {first} with Redis Sentinel and with trio-sentinel.")
     days = failed = status = 0
     try:
-        judging = partial(judge_seed, tuple(verdicts))
+        judging = partial(judge_seed, tuple(verdicts), appendfsync=args.appendfsync)
         for found in in_parallel(judging, seeds, args.jobs, seconds=time_limit_s(args, number)):
             days, failed = days + 1, failed + any(map(_has_failed, found))
             for verdict in found:
@@ -145,7 +145,8 @@ def search_days(args: argparse.Namespace, screen: Screen) -> int:
         _show_classes("Other slower days", [one for one in its if one.is_slower and not one.is_finding], screen)
     screen.say("")
     screen.note("To see both sides of a day:")
-    screen.say("    trio-sentinel simulate --paired-days SETUP --seed SEED")
+    setting = "" if args.appendfsync is None else f" --appendfsync {args.appendfsync}"
+    screen.say(f"    trio-sentinel simulate --paired-days SETUP{setting} --seed SEED")
     screen.verdict(not failed, f"{f'a finding on {failed:,} of' if failed else 'no finding on'} {counted(days, 'day')}")
     return status or (FOUND if failed else 0)
 

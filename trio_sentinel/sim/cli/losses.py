@@ -49,15 +49,19 @@ def show_losses(by_profile: Mapping[str, LossTotals], screen: Screen, whose: str
         length_ms, seed = totals.longest_split_brain
         if length_ms:
             _line(screen, f"longest split brain that clients could reach: {length_ms / 1000:.1f} s (seed {seed})")
-        if profile in ("init", "relay"):
+        if profile in ("durable", "init", "relay"):
             _show_durability(totals, screen)
 
 
 def _show_durability(totals: LossTotals, screen: Screen) -> None:
     screen.title("Durability and availability")
     for what, seeds in (
+        (
+            "confirmed writes lost, with or without an excuse",
+            [*{*totals.overwritten_seeds, *totals.overwritten_later_seeds}],
+        ),
         ("confirmed writes overwritten while a reachable server had them", totals.overwritten_seeds),
-        ("confirmed writes lost that only dead or unreachable servers had", totals.overwritten_later_seeds),
+        ("confirmed writes lost that no reachable server had", totals.overwritten_later_seeds),
         ("an operator is needed although all servers are back", totals.operator_seeds),
     ):
         _share_line(screen, what, seeds, totals.runs)

@@ -159,7 +159,8 @@ def _command(args: argparse.Namespace) -> str:
 
 
 def _seed_command(args: argparse.Namespace) -> str:
-    return _command(args) + ("" if args.profile is None else f" --profile {args.profile}")
+    chosen = {"profile": args.profile, "appendfsync": args.appendfsync}
+    return _command(args) + "".join(f" --{name} {value}" for name, value in chosen.items() if value is not None)
 
 
 def _show_shorter_runs(simulation: Simulation, totals: Totals, args: argparse.Namespace, screen: Screen) -> None:

@@ -10,6 +10,7 @@ from attrs import evolve
 
 from trio_sentinel.sim.days.day import Day, Fault, Kind, Role, SetUp, between, draw_day
 from trio_sentinel.sim.fast.hardware import Hardware
+from trio_sentinel.sim.search.options import APPENDFSYNC
 
 SHARE: Final = 1 / 3
 """How many seeds have such a day."""
@@ -18,10 +19,13 @@ DATA_BYTES, FSYNC_MS = (1e6, 2e9), (1, 30)
 UNNOTICED_MS, REBOOT_MS = (30_000, 400_000), (15_000, 120_000)
 
 
-def day_of(seed: int, set_up: SetUp) -> Day:
+def day_of(seed: int, set_up: SetUp, appendfsync: str | None = None) -> Day:
     """The day of a seed. Durable mode has no common days, because it needs three servers and append-only files."""
     day, rng = draw_day(seed), random.Random(f"common day {seed}")
-    return (_made_common(day, rng) if rng.random() < SHARE and set_up != "durable" else day).under(set_up)
+    day = (_made_common(day, rng) if rng.random() < SHARE and set_up != "durable" else day).under(set_up)
+    if set_up == "durable" and appendfsync is not None:
+        return evolve(day, options=evolve(day.options, dump_ms=APPENDFSYNC[appendfsync]))
+    return day
 
 
 def _made_common(day: Day, rng: random.Random) -> Day:

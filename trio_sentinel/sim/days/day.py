@@ -107,7 +107,7 @@ class Day:
         """With the servers' settings of a set-up. Those of ``init`` apply to both sides."""
         if set_up not in ("available", "durable"):
             return self
-        init = draw(self.options.seed, "init")
+        init = draw(self.options.seed, "init" if set_up == "durable" else "available")
         options = evolve(
             self.options, persistence=init.persistence, dump_ms=init.dump_ms, sync_delay_ms=init.sync_delay_ms
         )

@@ -107,10 +107,10 @@ class Verdict:
         return self.stock_ms - self.ours_ms > MARGIN_MS
 
 
-def judge_seed(set_ups: Sequence[SetUp], seed: int) -> list[Verdict]:
+def judge_seed(set_ups: Sequence[SetUp], seed: int, appendfsync: str | None = None) -> list[Verdict]:
     """The verdict for each set-up."""
     with without_collector():
-        return [judge_day(day_of(seed, set_up), set_up) for set_up in set_ups]
+        return [judge_day(day_of(seed, set_up, appendfsync), set_up) for set_up in set_ups]
 
 
 def judge_day(day: Day, set_up: SetUp) -> Verdict:

@@ -292,6 +292,8 @@ class Cluster:
         """Count the failovers of healthy masters."""
         if self.network.meter is not None:
             kind = Origin.SERVE if (sentinel, master.name) in self._asked_by_serve else PROMOTIONS[mode]
+            if master.failover is not None and master.failover.order is not None and master.failover.order.rescue:
+                kind = Origin.RESCUE
             self.network.meter.failover_begins(master.name, kind, master.address)
         if mode is not FailoverMode.AUTOMATIC or self.network.cut or self.network.slow or self.network.hanging:
             return

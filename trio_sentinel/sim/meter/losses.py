@@ -15,6 +15,7 @@ from attrs import frozen
 
 from trio_sentinel.deprecated import OldFields
 from trio_sentinel.model.values import Address
+from trio_sentinel.sim.meter.exposure import Exposure, exposure
 from trio_sentinel.sim.meter.records import Accepted, Moment, Origin, Overwrite, Record, ServerState, Tenure
 
 CAME_BACK = "came back later"
@@ -67,7 +68,9 @@ class Loss(OldFields):
     verdict: Verdict | None = None
     """The class of the loss and its cause. The simulator always sets it."""
     confirmed: int = 0
-    """How many of them WAIT had confirmed, although a server kept them until it was overwritten, or to the end."""
+    """How many of them WAIT had confirmed."""
+    exposures: tuple[Exposure, ...] = ()
+    """For each of those, what had happened to its copies."""
     only_in_files: int = 0
     """How many of those were lost in a choice between servers that had all restarted from append-only files."""
     salvaged: int = 0
@@ -114,7 +117,8 @@ def losses(record: Record, final_master: Address, final: Tenure) -> Iterator[Los
         groups.setdefault((write.tenure, classify(record, write, final)), []).append(write)
     for (tenure, verdict), lost in groups.items():
         first_ms, last_ms = lost[0].at_ms, lost[-1].at_ms
-        confirmed = [servers for one in lost if one.confirmed and (servers := _keepers(record, one))]
+        confirmed = {one: _keepers(record, one) for one in lost if one.confirmed}
+        kept = filter(None, confirmed.values())
         winner = _winner(record, verdict)
         overwritten = [one for one in lost if _was_overwritten(record, one)]
         yield Loss(
@@ -127,10 +131,21 @@ def losses(record: Record, final_master: Address, final: Tenure) -> Iterator[Los
             missed_by=final_master,
             verdict=verdict,
             confirmed=len(confirmed),
-            only_in_files=sum(not any(one.has_position for one in (*servers, *winner)) for servers in confirmed),
+            exposures=tuple(
+                exposure(record, one, verdict.at_ms, by_operator=_is_accepted(one, final), is_kept=bool(keepers))
+                for one, keepers in confirmed.items()
+            ),
+            only_in_files=sum(not any(one.has_position for one in (*servers, *winner)) for servers in kept),
             salvaged=sum(one.salvaged for one in overwritten),
             not_salvaged=sum(not one.salvaged for one in overwritten),
         )
+
+
+def _is_accepted(write: Accepted, final: Tenure) -> bool:
+    """Whether an operator chose the first master that went on without a write."""
+    later = (one for one in _lacking(write, final) if one.rank > write.tenure.rank or one.began.at_ms >= write.at_ms)
+    first = next(later, None)
+    return first is not None and first.origin in (Origin.RESCUE, Origin.REPLICAOF, Origin.RESTORE)
 
 
 def _was_overwritten(record: Record, write: Accepted) -> bool:
@@ -151,7 +166,7 @@ def _winner(record: Record, verdict: Verdict) -> list[ServerState]:
 def _keepers(record: Record, write: Accepted) -> list[ServerState]:
     """The servers that had a write, and did not lose it by a restart of their own."""
     overwritten = (record.moments[one.position - 1].servers[one.address] for one in record.overwrites)
-    return [server for server in (*overwritten, *record.moments[-1].servers.values()) if server.has(write)]
+    return [server for server in (*overwritten, *record.moments[-1].servers.values()) if server.keeps(write)]
 
 
 def classify(record: Record, write: Accepted, final: Tenure) -> Verdict:

@@ -49,6 +49,8 @@ class Meter:
         self._in_office: dict[str, list[Server]] = {name: list(reversed(servers[name])) for name in servers}
         """The servers in the order in which they last accepted a write or were promoted by a sentinel."""
         self._last_changed_by: dict[Server, Change] = {}
+        self._caught_up_life = {server: server.life for server in self._record_of}
+        """The last process of each server that has synchronised, or that a sentinel has promoted."""
         self._restored: set[Server] = set()
         self._unreachable_at_ms: dict[Server, int] = {}
         self._replaced_since_ms: dict[Server, int] = {}
@@ -86,7 +88,7 @@ class Meter:
     def confirmed(self, write: Any) -> None:
         """As many replicas have a write as its client waits for."""
         if (entry := self._unconfirmed.pop(id(write), None)) is not None:
-            entry.confirmed = True
+            entry.confirmed, entry.confirmed_at_ms = True, self._truth.now_ms
 
     def salvaged(self, server: Server, has: Callable[[Any], bool]) -> None:
         """A salvage of `server` is on disk. `has` returns whether it contains a write."""
@@ -120,6 +122,7 @@ class Meter:
         elif change in (Change.COMMAND, Change.REPLICAOF):
             self._last_changed_by[server] = change
         elif change is Change.SYNC:
+            self._caught_up_life[server] = server.life
             self._tenures[server] = self._source_of(server)
         self._look(record, commanded=server if change is Change.COMMAND else None)
 
@@ -211,6 +214,7 @@ class Meter:
             "refused commands": not server.obeys and not server.loading,
             JUST_BACK: is_just_back and not server.loading,
         }
+        writes = _bits(record, server.has)
         return ServerState(
             address=server.address,
             life=server.life,
@@ -219,7 +223,11 @@ class Meter:
             reachable=reachable,
             serves=server.obeys and not server.loading,
             has_position=server.has_position,
-            writes=sum(1 << entry.number for entry in record.writes if server.has(entry.write)),
+            host_up=server.host_up,
+            awaits_rewrite=server.rewrites_aof,
+            has_restarted=server.life != self._caught_up_life[server],
+            writes=writes,
+            kept=writes if server.up else _bits(record, server.has_on_disk),
             remarks=tuple(remark for remark, holds in remarks.items() if holds),
         )
 
@@ -234,6 +242,7 @@ class Meter:
         kind, replaced = self._failovers.get(record.name, (Origin.FAILOVER, None))
         if kind in (Origin.FAILOVER, Origin.SERVE):
             record.promotions.append(Promotion(before=record.moments[-2], promoted=server.address, replaced=replaced))
+        self._caught_up_life[server] = server.life
         self._begin_tenure(server, kind)
         self._takes_office(server)
 
@@ -266,3 +275,7 @@ class Meter:
         order = self._in_office[self._record_of[server].name]
         order.remove(server)
         order.append(server)
+
+
+def _bits(record: Record, has: Callable[[Any], bool]) -> int:
+    return sum(1 << entry.number for entry in record.writes if has(entry.write))

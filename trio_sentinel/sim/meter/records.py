@@ -20,6 +20,7 @@ class Origin(enum.Enum):
     FAILOVER = "a failover"
     SERVE = "a failover that serve requested"
     FORCED = "an operator's forced failover"
+    RESCUE = "an operator's rescue"
     SWITCHOVER = "an operator's switchover"
     REPLICAOF = "an operator's REPLICAOF NO ONE"
     RESTART = "a restarted master"
@@ -29,7 +30,7 @@ class Origin(enum.Enum):
     @property
     def is_promotion(self) -> bool:
         """Whether a command made it the master."""
-        return self in (Origin.FAILOVER, Origin.SERVE, Origin.FORCED, Origin.SWITCHOVER, Origin.REPLICAOF)
+        return self not in (Origin.FIRST, Origin.RESTART, Origin.RESTORE, Origin.FOREIGN)
 
 
 @frozen(kw_only=True)
@@ -44,14 +45,25 @@ class ServerState:
     serves: bool = True
     """Whether it has finished loading, and accepts commands."""
     has_position: bool = True
+    host_up: bool
+    awaits_rewrite: bool
+    """Whether its append-only file still has the data from before a full resynchronisation."""
+    has_restarted: bool
+    """Whether it has neither synchronised nor been promoted since a restart."""
     writes: int
-    """A bit for each write that it has, by `Accepted.number`."""
+    """A bit for each write that it has, by `Accepted.number`. While it is down: those that it had last."""
+    kept: int
+    """The same, but while it is down: those in its file."""
     remarks: tuple[str, ...]
     """What may have kept sentinels from using it."""
 
     def has(self, write: Accepted) -> bool:
         """Whether it had `write`."""
         return bool(self.writes >> write.number & 1)
+
+    def keeps(self, write: Accepted) -> bool:
+        """Whether `write` was in its memory or, while it was down, in its file."""
+        return bool(self.kept >> write.number & 1)
 
 
 @frozen
@@ -107,6 +119,7 @@ class Accepted:
     acknowledged: bool = False
     confirmed: bool = False
     """Whether WAIT can have returned for it."""
+    confirmed_at_ms: int = 0
     salvaged: bool = False
 
 

@@ -18,6 +18,7 @@ class Server(Protocol):
     address: Address
     master: Address | None
     up: bool
+    host_up: bool
     life: int
     priority: int
 
@@ -44,6 +45,13 @@ class Server(Protocol):
     @property
     def has_position(self) -> bool:
         """False after a start from an append-only file, until it has synchronised or has replicas."""
+
+    @property
+    def rewrites_aof(self) -> bool:
+        """Whether it is rewriting its append-only file after a full resynchronisation."""
+
+    def has_on_disk(self, write: Any) -> bool:
+        """Whether it would have `write` after a restart."""
 
     def has(self, write: Any) -> bool:
         """Whether its data contains `write`."""

@@ -1,20 +1,17 @@
-"""Durable mode: no confirmed write is lost (property 46), and two masters never accept writes concurrently (47)."""
+"""Durable mode: two masters never accept writes concurrently (property 47), and when a failover may wait."""
 
 from __future__ import annotations
 
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Final
 
-from trio_sentinel.sim.properties.broken import abstain, require
+from trio_sentinel.sim.properties.broken import require
 
 if TYPE_CHECKING:
     from trio_sentinel.sim.fast.cluster import Cluster, FakeServer, SimSentinel
 
 LOOK_EVERY_MS: Final = 100
 CAUGHT_UP_MS: Final = 2500
-AOF_LIMIT: Final = "without serve, a choice between append-only files loses the writes since the last marker"
-MARKER_MS: Final = 2000
-"""The stated bound of that loss (docs/durability.md)."""
 
 
 def begin(cluster: Cluster) -> None:
@@ -60,18 +57,3 @@ def _is_intact(server: FakeServer) -> bool:
     """Whether it has had a link since its start, for long enough that sentinels can know that it has caught up."""
     stopped_at_ms = server.world.now_ms if server.link_up else server.link_lost_at_ms
     return not server.never_linked and (server.life == 1 or stopped_at_ms - server.linked_at_ms > CAUGHT_UP_MS)
-
-
-def end(cluster: Cluster) -> None:
-    """Judge the writes of a run that has recovered."""
-    meter = cluster.network.meter
-    if cluster.extras.durable and meter is not None:
-        lost = [loss for loss in meter.losses() if loss.confirmed and cluster.extras.confirmations(loss.name)]
-        bounded = [
-            one for one in lost if one.only_in_files == one.confirmed and one.last_ms - one.first_ms <= MARKER_MS
-        ]
-        if bounded:
-            cluster.coverage[AOF_LIMIT] += 1
-            abstain(46, AOF_LIMIT)
-        lost = [loss for loss in lost if loss not in bounded]
-        require(not lost, 46, "; ".join(f"{loss.confirmed} confirmed, {loss.text()}" for loss in lost))

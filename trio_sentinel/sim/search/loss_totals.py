@@ -35,7 +35,7 @@ class LossTotals:
     overwritten_seeds: list[int] = Factory(list)
     """The seeds in which a confirmed write was discarded while a reachable server had it ..."""
     overwritten_later_seeds: list[int] = Factory(list)
-    """... and those in which only dead or unreachable servers had one."""
+    """... and those in which no reachable server had one."""
     operator_seeds: list[int] = Factory(list)
     """The seeds that needed an operator after the repair."""
     salvaged: int = 0

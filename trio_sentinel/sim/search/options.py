@@ -58,6 +58,8 @@ PERSISTENCE = (
     (("none", "rdb", "aof"), 3000),
 )
 """The choices for `Options.persistence` and `Options.dump_ms`."""
+APPENDFSYNC = {"always": 0, "everysec": 1000}
+"""`Options.dump_ms` for each setting of an append-only file."""
 LATER_FAULTS = {
     "lossy link": 0.2,
     "hanging attempts": 0.08,
@@ -288,10 +290,15 @@ def draw(seed: int, profile: Profile | None = None) -> Options:
     if profile == "relay":
         return _with_relay(_as_init_sets_up(seed))
     if profile == "available":
-        return evolve(_as_init_sets_up(seed), profile=profile, durable=0)
+        return evolve(_as_init_sets_up(seed), profile=profile, durable=0, dump_ms=APPENDFSYNC["everysec"])
     if profile == "serve":
         return evolve(draw_without_serve(seed, "servers"), profile=profile, serve=True, members=(), cutover_ms=0)
     return draw_without_serve(seed, profile)
+
+
+def with_appendfsync(options: Options, appendfsync: str) -> Options:
+    """The same run with this setting, if it has the durable set-up."""
+    return evolve(options, dump_ms=APPENDFSYNC[appendfsync]) if options.serve and options.durable else options
 
 
 def draw_without_serve(seed: int, profile: Profile | None = None) -> Options:
@@ -382,7 +389,7 @@ def _as_init_sets_up(seed: int) -> Options:
         failover_timeout_ms=60_000,
         crash_after_ms=250,
         persistence=("aof",),
-        dump_ms=1000,
+        dump_ms=APPENDFSYNC["always"],
         sync_delay_ms=1000,
         repl_timeout_ms=60_000,
         resync_ms=rng.choice(((5, 50), (50, 300), (500, 3000))),

@@ -69,7 +69,7 @@ class Report(OldFields):
     downtime_ms: int = 0
     """The sum of all such times of at least a second."""
     overwritten: list[Loss] = Factory(list)
-    """Those of `losses` with confirmed writes that a server had kept."""
+    """Those of `losses` with confirmed writes."""
     false_failovers: int = 0
     failovers: int = 0
     event_log: list[RecordedEvent] = Factory(list)

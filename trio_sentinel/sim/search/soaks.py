@@ -15,7 +15,7 @@ from attrs import Factory, define, evolve, frozen
 
 from trio_sentinel.deprecated import OldFields
 from trio_sentinel.sim.search.loss_totals import LossTotals
-from trio_sentinel.sim.search.options import Options, Profile, draw
+from trio_sentinel.sim.search.options import Options, Profile, draw, with_appendfsync
 from trio_sentinel.sim.search.pool import in_parallel
 from trio_sentinel.sim.search.report import Report, past_findings
 from trio_sentinel.sim.search.runs import Run, run_catching, run_options
@@ -171,6 +171,14 @@ class Simulation:
     def with_profile(self, profile: Profile) -> Simulation:
         """The same simulation, in which every seed has this profile."""
         return evolve(self, draw=partial(self.draw, profile=profile), sure=())  # type: ignore[call-arg]
+
+    def with_appendfsync(self, appendfsync: str) -> Simulation:
+        """The same simulation, in which the durable set-up has this setting."""
+        return evolve(self, draw=partial(_draw_with_appendfsync, self.draw, appendfsync))
+
+
+def _draw_with_appendfsync(draw: Callable[[int], Options], appendfsync: str, seed: int) -> Options:
+    return with_appendfsync(draw(seed), appendfsync)
 
 
 FAST_SIMULATION = Simulation(draw, run_options, COVERAGE_GOALS, COVERAGE_GOALS)

@@ -1,0 +1,45 @@
+"""What had happened to the copies of a confirmed write when it was discarded. Property 46 judges by that."""
+
+from __future__ import annotations
+
+from itertools import pairwise
+
+from attrs import frozen
+
+from trio_sentinel.sim.meter.records import Accepted, Record
+
+
+@frozen(kw_only=True)
+class Exposure:
+    """The facts about one lost write."""
+
+    by_operator: bool
+    """Whether a rescue, a manual REPLICAOF or a restore discarded it."""
+    is_destroyed: bool
+    """Whether a disk with it was wiped or replaced by an old copy, and no other server kept it."""
+    power_failed_after_ms: int | None
+    """The time from its confirmation to the first power failure of a server that had it."""
+    awaited_rewrite: bool
+    """Whether such a server lost power before it had rewritten its file after a full resynchronisation."""
+    restarted: int
+    """How many servers had restarted, and had not caught up again."""
+
+
+def exposure(record: Record, write: Accepted, discarded_at_ms: int, *, by_operator: bool, is_kept: bool) -> Exposure:
+    """Later faults do not count: they cannot have caused the loss."""
+    moments = [one for one in record.moments if write.at_ms <= one.at_ms <= discarded_at_ms]
+    changes = [
+        (later.at_ms, before, later.servers[address])
+        for earlier, later in pairwise(moments)
+        for address, before in earlier.servers.items()
+        if before.keeps(write)
+    ]
+    failures = [(at_ms, before) for at_ms, before, after in changes if before.up and not after.host_up]
+    last = [one for one in moments if one.at_ms == discarded_at_ms]
+    return Exposure(
+        by_operator=by_operator,
+        is_destroyed=not is_kept and any(not before.up and not after.keeps(write) for _, before, after in changes),
+        power_failed_after_ms=failures[0][0] - write.confirmed_at_ms if failures else None,
+        awaited_rewrite=any(before.awaits_rewrite for _, before in failures),
+        restarted=max((sum(server.has_restarted for server in one.servers.values()) for one in last), default=0),
+    )
