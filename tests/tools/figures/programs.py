@@ -22,7 +22,7 @@ DEFAULT_MODE: Final = {
 }
 INIT: Final = {
     "runs that overwrote confirmed writes which a reachable server had": f"reachable server had them{_RUNS_THAT}",
-    "runs that lost confirmed writes which only dead or unreachable servers had": f"servers had{_RUNS_THAT}",
+    "runs that lost confirmed writes which no reachable server had": f"no reachable server had{_RUNS_THAT}",
     "runs that needed an operator although all servers were back": f"all servers are back{_RUNS_THAT}",
     "lost writes, including unconfirmed ones": r"all lost writes: ([\d,]+ of [\d,]+)",
     "lost writes that a resynchronisation overwrote": r"resync overwrote: (.* not salvaged)",

@@ -23,7 +23,14 @@ from trio_sentinel.sim.cli.arguments import (
 from trio_sentinel.sim.cli.days import search_days, show_day
 from trio_sentinel.sim.cli.plans import DEFAULT_LATENCY_MS, DEFAULT_RUNS, try_deployment
 from trio_sentinel.sim.cli.screen import open_screen
-from trio_sentinel.sim.cli.seeds import DEFAULT_SECONDS, compare_seeds, search_seeds, show_both_runs, show_run
+from trio_sentinel.sim.cli.seeds import (
+    DEFAULT_SECONDS,
+    compare_seeds,
+    search_as_json,
+    search_seeds,
+    show_both_runs,
+    show_run,
+)
 from trio_sentinel.sim.days.day import SET_UPS
 from trio_sentinel.sim.search.options import APPENDFSYNC, PROFILES
 from trio_sentinel.sim.search.soaks import FAST_SIMULATION, full_simulation
@@ -43,7 +50,7 @@ def main(argv: Sequence[str] | None = None) -> int:
 
 def _run(args: argparse.Namespace) -> int:
     try:
-        with open_screen(plain=args.plain) as screen:
+        with open_screen(plain=args.plain or args.json) as screen:
             if args.config is not None:
                 return try_deployment(args, screen)
             if args.paired_days is not None:
@@ -59,7 +66,7 @@ def _run(args: argparse.Namespace) -> int:
                 return show_run(simulation, replayed(args.replay), args, screen)
             if args.seed is not None:
                 return show_run(simulation, simulation.draw(args.seed), args, screen)
-            return search_seeds(simulation, args, screen)
+            return search_as_json(simulation, args) if args.json else search_seeds(simulation, args, screen)
     except ConfigError as error:
         print(f"{NAME}: {args.config}: {error}", file=sys.stderr)
     except (StartupError, ValueError) as error:
@@ -79,7 +86,7 @@ ONLY_WITH: dict[str, tuple[str, ...]] = {
 }
 NOT_WITH: dict[str, tuple[str, ...]] = {
     **dict.fromkeys(("seconds", "runs", "seeds", "first"), ("seed", "replay")),
-    **dict.fromkeys(("no_shrink", "coverage"), MODES),
+    **dict.fromkeys(("no_shrink", "coverage", "json"), MODES),
     **dict.fromkeys(("profile", "against_stock", "paired_days"), ("config", "replay")),
     "full": ("config",),
 }
@@ -105,6 +112,9 @@ def _parsed(argv: Sequence[str]) -> argparse.Namespace:
     for option in ("full", "coverage", "profile", "against_stock", "no_shrink"):
         if {"paired_days", option} <= given:
             parser.error(f"argument --paired-days: not allowed with {_option(option)}")
+    for option in ("coverage", "against_stock", "paired_days"):
+        if {"json", option} <= given:
+            parser.error(f"argument --json: not allowed with {_option(option)}")
     of_init = ("init", "relay", "available")
     for option, profiles in (("full", ("serve", *of_init)), ("against_stock", of_init)):
         if args.profile in profiles and option in given:
@@ -148,7 +158,8 @@ networks fail. Nothing real is started or changed, and hours pass in seconds.
     parser.add_argument(
         "--full",
         action="store_true",
-        help="simulate whole daemons, with connections and files: slower, but closer to reality",
+        help="simulate whole daemons, with connections and files: slower, but closer to reality; needs the extra "
+        "trio-sentinel[simulate]",
     )
     _add_search(parser.add_argument_group("search for bugs (without --seed, --replay and --config)"))
     _add_run(parser.add_argument_group("show one run"))
@@ -200,6 +211,7 @@ def _add_search(group: argparse._ArgumentGroup) -> None:
         "trio-sentinel, and compare downtime and data loss; SETUP is default, serve, available or durable; "
         "also with --seed",
     )
+    add("--json", action="store_true", help="print the failed seeds and the number of excused runs as JSON")
     add("--no-shrink", action="store_true", help="do not shrink a failing run to a shorter one")
     add(
         "--coverage",

@@ -9,6 +9,7 @@ from trio_sentinel.sim.meter.losses import LossClass
 from trio_sentinel.sim.meter.promotions import Flaw
 from trio_sentinel.sim.search.against_stock import Comparison
 from trio_sentinel.sim.search.loss_totals import LossTotals
+from trio_sentinel.sim.search.options import DURABLE_PROFILES
 from trio_sentinel.terminal import counted, wrapped
 
 MOST_SEEDS = 40
@@ -49,7 +50,7 @@ def show_losses(by_profile: Mapping[str, LossTotals], screen: Screen, whose: str
         length_ms, seed = totals.longest_split_brain
         if length_ms:
             _line(screen, f"longest split brain that clients could reach: {length_ms / 1000:.1f} s (seed {seed})")
-        if profile in ("durable", "init", "relay"):
+        if profile in DURABLE_PROFILES:
             _show_durability(totals, screen)
 
 

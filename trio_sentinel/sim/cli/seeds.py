@@ -10,11 +10,12 @@ from collections.abc import Iterable, Sequence
 from functools import partial
 
 from trio_sentinel.sim.cli.arguments import INTERRUPTED, ctrl_c_from_trio
+from trio_sentinel.sim.cli.excuses import as_json, show_excuses
 from trio_sentinel.sim.cli.losses import show_comparison, show_losses
 from trio_sentinel.sim.cli.screen import Screen
 from trio_sentinel.sim.cli.timelines import timeline
 from trio_sentinel.sim.search.against_stock import Comparison, pair, run_pair
-from trio_sentinel.sim.search.options import Options
+from trio_sentinel.sim.search.options import DURABLE_PROFILES, Options
 from trio_sentinel.sim.search.pool import in_parallel
 from trio_sentinel.sim.search.report import Report, exemptions, past_findings
 from trio_sentinel.sim.search.runs import run_catching
@@ -103,13 +104,26 @@ def search_seeds(simulation: Simulation, args: argparse.Namespace, screen: Scree
     if args.coverage:
         _show_judgements(totals, screen)
     if totals.runs:
-        show_losses(totals.losses, screen)
+        if args.profile is not None or args.coverage:
+            show_losses(totals.losses, screen)
+            show_excuses(totals, screen)
         show_totals(totals, screen, missed)
     elif not interrupted:
         screen.warn("time limit reached before any run finished: increase --seconds")
     if interrupted:
         return INTERRUPTED
     return FOUND if totals.findings or missed else 0
+
+
+def search_as_json(simulation: Simulation, args: argparse.Namespace) -> int:
+    """Like `search_seeds`, but print only the result, also after an interrupt."""
+    seeds, _, number = chosen_seeds(args)
+    totals, limit_s = Totals(), time_limit_s(args, number)
+    try:
+        soak(seeds, simulation=simulation, jobs=args.jobs, seconds=limit_s, on_report=lambda *_: None, totals=totals)
+    finally:
+        print(as_json(totals))
+    return FOUND if totals.findings else 0
 
 
 def compare_seeds(simulation: Simulation, args: argparse.Namespace, screen: Screen) -> int:
@@ -192,11 +206,16 @@ def _show_judgements(totals: Totals, screen: Screen) -> None:
             screen.say(f"  {times:>38,}  {why}")
 
 
+def _durable_runs(totals: Totals) -> Iterable[tuple[str, str]]:
+    if runs := sum(its.runs for profile, its in totals.losses.items() if profile in DURABLE_PROFILES):
+        yield "in durable mode", f"{len(totals.confirmed_loss_seeds):,} of {counted(runs, 'run')} lost confirmed writes"
+
+
 def show_totals(totals: Totals, screen: Screen, missed: Sequence[str] = ()) -> None:
     """Show the sum of all runs, and whether every property held. `missed` are states that had to be reached."""
     faults = sum(times for name, times in totals.coverage.items() if name.startswith("fault "))
     cpu = f" ({totals.virtual_ms / 1000 / totals.cpu_s:,.0f} virtual s per CPU s)" if totals.cpu_s else ""
-    healthy = f", {totals.false_failovers:,} of a healthy master" if totals.false_failovers else ""
+    healthy = f", {totals.false_failovers:,} of a master that was still running" if totals.false_failovers else ""
     screen.title("Result")
     screen.facts(
         [
@@ -205,8 +224,16 @@ def show_totals(totals: Totals, screen: Screen, missed: Sequence[str] = ()) -> N
             ("faults", f"{faults:,}"),
             ("failovers", f"{totals.failovers:,}{healthy}"),
             ("writes", f"{totals.acknowledged:,} acknowledged, {totals.lost:,} lost"),
+            *_durable_runs(totals),
             ("longest downtime", totals.without_writes),
         ]
+    )
+    screen.say("")
+    screen.note(
+        "These runs have a fault every few seconds, so the figures do not predict production. A run fails if it "
+        "violates a property: a guarantee such as one leader per election, or recovery once the faults end. Outside "
+        "durable mode, replication is asynchronous, so lost writes violate none. Nor does replacing a running master "
+        "that faults hid from the sentinels. --coverage shows every loss and every excused check."
     )
     not_recovered = exemptions(totals.coverage)
     if not_recovered:
@@ -216,6 +243,8 @@ def show_totals(totals: Totals, screen: Screen, missed: Sequence[str] = ()) -> N
             screen.say(f"  {runs:>6,}  {reason}")
     every = counted(totals.runs, "run")
     if totals.findings:
+        screen.say("")
+        screen.note(f"Failed seeds: {' '.join(map(str, sorted(one.options.seed for one in totals.findings)))}")
         screen.verdict(False, f"a property was violated in {len(totals.findings):,} of {every}")
     elif missed:
         screen.verdict(False, f"required states not reached in {every}: {', '.join(missed)}")

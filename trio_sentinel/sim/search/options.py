@@ -18,6 +18,7 @@ from trio_sentinel.sim.search.faults.injector import FAULT_ACTIONS
 
 Profile: TypeAlias = Literal["mixed", "servers", "serve", "durable", "init", "relay", "available"]
 PROFILES: tuple[Profile, ...] = get_args(Profile)
+DURABLE_PROFILES: tuple[Profile, ...] = ("durable", "init", "relay")
 SERVERS_SHARE = 1 / 3
 """How many of the runs have the profile "servers"."""
 INIT_SHARE = 0.1

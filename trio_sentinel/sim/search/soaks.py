@@ -9,11 +9,13 @@ from collections import Counter
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
 from functools import partial
+from importlib.util import find_spec
 from typing import TypeAlias
 
 from attrs import Factory, define, evolve, frozen
 
 from trio_sentinel.deprecated import OldFields
+from trio_sentinel.errors import StartupError
 from trio_sentinel.sim.search.loss_totals import LossTotals
 from trio_sentinel.sim.search.options import Options, Profile, draw, with_appendfsync
 from trio_sentinel.sim.search.pool import in_parallel
@@ -108,6 +110,10 @@ class Totals(OldFields):
     """How often each property was judged."""
     abstained: Counter[tuple[str, str]] = Factory(Counter)
     """How often a check abstained, by property and reason."""
+    excused: Counter[str] = Factory(Counter)
+    """In how many runs a check abstained, by reason."""
+    confirmed_loss_seeds: list[int] = Factory(list)
+    """The runs in durable mode that lost confirmed writes, with or without an excuse."""
 
     def add(self, report: Report) -> None:
         """Add one report."""
@@ -127,6 +133,9 @@ class Totals(OldFields):
             self.judged[str(number)] += times
         for (number, why), times in report.judgements.abstained.items():
             self.abstained[str(number), why] += times
+        self.excused.update(sorted({why for _, why in report.judgements.abstained}))
+        if report.options.durable and report.overwritten:
+            self.confirmed_loss_seeds.append(report.options.seed)
         if report.broken is not None:
             self.findings.append(report)
 
@@ -185,7 +194,9 @@ FAST_SIMULATION = Simulation(draw, run_options, COVERAGE_GOALS, COVERAGE_GOALS)
 
 
 def full_simulation() -> Simulation:
-    """The simulation of whole daemons. It imports Trio."""
+    """The simulation of whole daemons. It imports Trio. Raises StartupError without the extra ``simulate``."""
+    if find_spec("hiredis") is None:
+        raise StartupError("the full simulation needs the hiredis package: pip install 'trio-sentinel[simulate]'")
     from trio_sentinel.sim.search import full_runs
 
     return Simulation(
