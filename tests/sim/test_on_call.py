@@ -80,3 +80,23 @@ def test_a_rescue_must_announce_its_loss(monkeypatch) -> None:
 def test_without_the_fallback_a_lost_host_leaves_no_master(monkeypatch) -> None:
     monkeypatch.setattr(Step.ELSE_RESCUE, "command", "")
     assert with_the_last_copy_lost(monkeypatch).findings[0].startswith("no master")
+
+
+@pytest.mark.slow
+@pytest.mark.xfail(
+    strict=True, reason="the step for a sentinel that cannot save has no fallback for a host that is off"
+)
+def test_a_disk_that_is_beyond_repair_does_not_hide_a_host_that_can_be_started(monkeypatch) -> None:
+    options = evolve(options_of(1), faults_ms=1000, write_ms=2000)
+    cluster = Cluster(World(options.seed), options.latency_ms)
+
+    def begin(_) -> None:
+        off, unable, _ = cluster.sentinels.values()
+        unable.disk_fails = True
+        next(iter(cluster.servers.values())).kill(with_host=True)
+        off.crash(with_host=True)
+        off.host_up = False
+        cluster.world.run_for(20_000)
+
+    monkeypatch.setattr(FaultInjector, "begin", begin)
+    assert work(options, cluster, lost=["10.0.0.2"]).findings == []
