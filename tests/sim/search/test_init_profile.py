@@ -171,12 +171,11 @@ def test_an_overwritten_write_is_a_finding_even_after_a_power_failure(cluster: C
     assert "while a reachable server had them: 1 run (100.0%)" in summary(report, capsys)
 
 
-def test_a_run_without_a_master_needs_an_operator_and_loses_nothing(monkeypatch, capsys) -> None:
+def test_a_run_without_a_master_is_a_finding_and_loses_nothing(monkeypatch, capsys) -> None:
     monkeypatch.setattr(serve, "next_step", lambda *_, **__: AwaitMajority(agreeing=0, needed=2))
     monkeypatch.setattr(hosts, "_chosen", lambda faults: [*faults.cluster.servers.values()])
-    monkeypatch.setattr("trio_sentinel.sim.search.recovery.STUCK_MS", 3000)
+    monkeypatch.setattr("trio_sentinel.sim.search.recovery.recovery_limit_ms", lambda _: 3000)
     report = run_options(evolve(OPTIONS, weights=(("power failure", 1),), pause_ms=300, faults_ms=2000, quiet_ms=0))
-    assert (report.broken, report.overwritten) == (None, [])
-    assert report.exemption.endswith(NO_MASTER)
+    assert (report.broken, report.overwritten) == (f"property 35: {NO_MASTER}", [])
     assert report.downtime_ms > 3000
     assert "although all servers are back: 1 run (100.0%)" in summary(report, capsys)

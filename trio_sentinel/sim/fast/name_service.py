@@ -28,6 +28,8 @@ class Names:
     """Host name -> the wrong address that is answered now."""
     shared: dict[str, tuple[str, ...]] = Factory(dict)
     """Host name -> all the addresses that are answered now, its own among them, each time in another order."""
+    misdirected: set[str] = Factory(set)
+    """Names that have ever been answered with the address of another host."""
     failing: set[str] = Factory(set)
     """Names for which there is no answer."""
     delay_ms: tuple[int, int] = SOON_MS
@@ -47,6 +49,8 @@ class Names:
     def answers(self, host: str) -> tuple[str, ...]:
         if host in self.failing or host not in self.addresses:
             return ()
+        if host in self.wrong or host in self.shared:
+            self.misdirected.add(host)
         if host in self.wrong or host not in self.shared:
             return (self.wrong.get(host, self.addresses[host]),)
         first, *others = self.shared[host]

@@ -364,11 +364,6 @@ class SimSentinel:
         self.answers[self.requests] = on_answer
         self.feed(make(self.requests))
 
-    def cut_off_ms(self, master: str, address: Address) -> int:
-        """For how long a replica had been disconnected from its master, according to its last INFO."""
-        observed = self.engine.observations.servers.get((master, address))
-        return 0 if observed is None else observed.master_link_down_ms
-
     def _plan_timer(self) -> None:
         self.timer_at_ms = max(self.world_ms(self.engine.next_due_ms()), self.world.now_ms + 1)
         self.world.at(self.timer_at_ms, self._run_timer, self.life, self.timer_at_ms)

@@ -13,13 +13,12 @@ from typing import TYPE_CHECKING, Any
 from trio_sentinel.model import effects as fx
 from trio_sentinel.model import inputs as i
 from trio_sentinel.model.snapshot import Snapshot
-from trio_sentinel.model.values import Address, ServerLink
+from trio_sentinel.model.values import Address
 from trio_sentinel.sim.fast.crash_points import SAVE_BEGINS, SAVE_DONE, SAVE_HALF
 from trio_sentinel.sim.fast.network import Connection
 from trio_sentinel.sim.fast.sentinel import EFFECT_HANDLERS, SimSentinel
 from trio_sentinel.sim.fast.world import WorldRandom
 from trio_sentinel.sim.stock.engine import StockEngine
-from trio_sentinel.sim.stock.links import server_view_of
 from trio_sentinel.sim.stock.state import Flavour
 
 if TYPE_CHECKING:
@@ -73,11 +72,6 @@ class StockSentinel(SimSentinel):
         if type(item) is i.HelloHeard and item.hello.run_id == self.engine.state.my_id and not self.frozen:
             item = i.PubSubHeard(connection.link)  # type: ignore[arg-type]
         super().hear(connection, item)
-
-    def cut_off_ms(self, master: str, address: Address) -> int:
-        """For how long a replica had been disconnected from its master, according to its last INFO."""
-        view = server_view_of(self.stock_engine, ServerLink(master, address))
-        return 0 if view is None else view.link_down_ms
 
     def _hold_output(self, until_ms: int) -> None:
         """Stock writes to its sockets only when it is back in its event loop."""

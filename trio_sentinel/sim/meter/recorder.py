@@ -51,6 +51,7 @@ class Meter:
         self._last_changed_by: dict[Server, Change] = {}
         self._caught_up_life = {server: server.life for server in self._record_of}
         """The last process of each server that has synchronised, or that a sentinel has promoted."""
+        self._unappointed: set[Server] = set()
         self._restored: set[Server] = set()
         self._unreachable_at_ms: dict[Server, int] = {}
         self._replaced_since_ms: dict[Server, int] = {}
@@ -159,6 +160,15 @@ class Meter:
             its = [one for one in its if one.tenure.began.servers[server].life in previous]
         return [one for one in its if classify(record, one, self._tenures[final]).at_ms <= by_ms]
 
+    def only_on(self, server: Server, other: Server) -> list[Accepted]:
+        """The writes that `other` lacks, and that `server` has in its memory or, while it is down, in its file."""
+        record, keeps = self._record_of.get(server), server.has if server.up else server.has_on_disk
+        return [] if record is None else [one for one in record.writes if keeps(one.write) and not other.has(one.write)]
+
+    def is_unappointed(self, server: Server) -> bool:
+        """Whether a server was a replica, and is a master that no sentinel has promoted."""
+        return server.master is None and server in self._unappointed
+
     def losses(self) -> list[Loss]:
         """The acknowledged writes that the final masters lack, if the run ends now."""
         found: list[Loss] = []
@@ -182,6 +192,8 @@ class Meter:
             before, now = last.servers[server.address], moment.servers[server.address]
             if not now.up:
                 continue
+            if now.is_master and not before.is_master:
+                self._unappointed.add(server)
             if now.life != before.life:
                 if now.is_master:
                     self._begin_tenure(server, Origin.RESTORE if server in self._restored else Origin.RESTART)
@@ -243,6 +255,7 @@ class Meter:
         if kind in (Origin.FAILOVER, Origin.SERVE):
             record.promotions.append(Promotion(before=record.moments[-2], promoted=server.address, replaced=replaced))
         self._caught_up_life[server] = server.life
+        self._unappointed.discard(server)
         self._begin_tenure(server, kind)
         self._takes_office(server)
 

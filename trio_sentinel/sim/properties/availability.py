@@ -15,7 +15,8 @@ from trio_sentinel.model.events import MasterMonitored
 from trio_sentinel.model.values import Address
 from trio_sentinel.sim.properties import durable
 from trio_sentinel.sim.properties.broken import SHARED_ID, abstain, require
-from trio_sentinel.sim.properties.failovers import CUT_OFF_MS
+from trio_sentinel.sim.properties.failovers import CUT_OFF_MS, FAR_BEHIND_MS
+from trio_sentinel.sim.properties.records import kept_line
 from trio_sentinel.sim.properties.standing import is_drained, is_paused
 
 if TYPE_CHECKING:
@@ -26,7 +27,8 @@ REPLACED_MS: Final = 30_000
 """How long there may be no master, besides `down-after-milliseconds`."""
 DATA_WAIT_MS: Final = 20_000
 """How much longer that may take while a server that cannot be promoted may have the newest data."""
-FAR_BEHIND_MS, ROUNDING_MS = 10_000, 1000
+ROUNDING_MS: Final = 1000
+MIGRATING: Final = "the master replicates from a server that the sentinels' files do not list"
 SLOW_SAVE_MS: Final = 1000
 """A sentinel whose saves take longer, apart from their fsyncs, does not count as one that works."""
 FAILOVER_FSYNCS: Final = 40
@@ -73,7 +75,7 @@ class Availability:
         """Why no master is promised, whoever reaches whom."""
         cluster = self.cluster
         reasons = {
-            "the master replicates from an outside service": cluster.is_migrating(name),
+            MIGRATING: may_be_migrating(cluster, name),
             "an operator has paused failover": any(is_paused(one, name) for one in working),
             "some sentinels are stock": cluster.has_stock,
             SHARED_ID: bool(cluster.checker.history.duplicate_ids),
@@ -153,7 +155,6 @@ class Availability:
             and (server.data.keys > 0 or not any(one.data.keys for one in self.cluster.servers.values()))
             and not any(is_drained(one.engine.state, address, one.clock_ms()) for one in deciding)
             and all(_knows(one, name, address) for one in deciding)
-            and all(one.cut_off_ms(name, address) <= CUT_OFF_MS for one in deciding)
             and not any(is_stale(one, name, server) for one in deciding)
             and self._reach(deciding, server)
             and not self._is_unknown(name, deciding, server)
@@ -189,7 +190,35 @@ class Availability:
             return False
         cut_off = [one for one in deciding if not self.cluster.network.connects(one.address.host, server.address.host)]
         needed = min(one.engine.state.masters[name].votes_needed for one in deciding)
-        return server.condition.is_alive and len(cut_off) < needed
+        return (
+            server.condition.is_alive and len(cut_off) < needed and not self._is_fenced_in_vain(name, deciding, server)
+        )
+
+    def _is_fenced_in_vain(self, name: str, deciding: list[SimSentinel], master: FakeServer) -> bool:
+        """Whether a durable master refuses writes, although enough servers could replicate from it and none is
+        synchronising."""
+        cluster, needed = self.cluster, self.cluster.extras.confirmations(name)
+        if not needed or not master.writable or master.accepts_deletions or master.limits.is_full(cluster.world.now_ms):
+            return False
+        others = [cluster.servers[one] for one in self.usable(name, deciding) if one != master.address]
+        able = [one for one in others if cluster.network.is_clear(one.address.host, master.address.host)]
+        idle = [one for one in able if not (one.syncing or one.has_wrong_password)]
+        return len(idle) >= needed and self._reach(deciding, master)
+
+
+def may_be_migrating(cluster: Cluster, name: str) -> bool:
+    """Whether the master replicates from an outside service. To a sentinel that got a new file after the master had
+    become a replica, a member that this file does not list is one, too. Enough of those prevent a quorum."""
+
+    def is_new(sentinel: SimSentinel) -> bool:
+        line = kept_line(sentinel, name)
+        server = None if line is None else cluster.servers.get(line.address)
+        if line is None or server is None or server.master is None or not server.master.port or not server.runs:
+            return False
+        return not (line.config_epoch or line.ledger.entries or server.master in (line.address, *line.replicas))
+
+    new = sum(map(is_new, cluster.sentinels.values()))
+    return cluster.is_migrating(name) or (new > 0 and len(cluster.sentinels) - new < cluster.settings[name].quorum)
 
 
 def _missed_ms(sentinel: SimSentinel, name: str, replica: FakeServer) -> int:

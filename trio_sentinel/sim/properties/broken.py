@@ -13,7 +13,8 @@ from attrs import Factory, define
 T = TypeVar("T")
 
 SHARED_ID = "two processes have had the same id"
-"""A reason to abstain that many checks have."""
+MISDIRECTED = "a name has resolved to another server"
+"""Reasons to abstain that several checks have."""
 
 
 class Broken(AssertionError):
@@ -92,8 +93,8 @@ def abstain(number: int | str, why: str) -> None:
 
 
 def require_unless(exemption: str | None, fact: bool, number: int | str, what: str) -> None:
-    """Judge a property, or abstain if there is an `exemption`."""
-    if exemption is None:
+    """Judge a property, or abstain if it does not hold and there is an `exemption`."""
+    if fact or exemption is None:
         require(fact, number, what)
     else:
         abstain(number, exemption)

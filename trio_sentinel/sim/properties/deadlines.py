@@ -16,7 +16,7 @@ from trio_sentinel.model import events as e
 from trio_sentinel.model.observations import PeerObservation, ServerObservation
 from trio_sentinel.model.state import Master, Reconf, ReconfiguringReplicas, SendingPromotion
 from trio_sentinel.model.values import Address
-from trio_sentinel.sim.properties.broken import abstain, require
+from trio_sentinel.sim.properties.broken import MISDIRECTED, abstain, require
 from trio_sentinel.sim.properties.detection import down_reports
 
 if TYPE_CHECKING:
@@ -117,8 +117,8 @@ class Deadlines:
         """Masters with a replica that died during its synchronisation. The others wait until it is marked as down."""
         for master in sentinel.engine.state.masters.values():
             dead = self._dead_in_synchronisation(master)
-            if dead and self.cluster.network.names.addresses:
-                abstain("next replica", "the dead server's name may resolve to another server")
+            if any(one.host in self.cluster.network.names.misdirected for one in dead):
+                abstain("next replica", MISDIRECTED)
             elif dead and self._has_room(sentinel, master, len(dead)):
                 yield Wait(
                     key=(master.name, master.failover_epoch, dead),

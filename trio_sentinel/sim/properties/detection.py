@@ -8,7 +8,7 @@ from trio_sentinel.model import events as e
 from trio_sentinel.model.servers.host_silence import PROBE_MS
 from trio_sentinel.model.state import Master, SentinelState
 from trio_sentinel.model.values import Address, PeerLink, Role, is_ip
-from trio_sentinel.sim.properties.broken import abstain, require
+from trio_sentinel.sim.properties.broken import MISDIRECTED, abstain, require, require_unless
 from trio_sentinel.sim.properties.failovers import INFO_MS
 from trio_sentinel.sim.properties.records import History, ReplayedSentinel, Rules
 
@@ -31,24 +31,25 @@ def _went_down(history: History, sentinel: SimSentinel, replayed: ReplayedSentin
             is_enough = silent_ms >= (history.cluster.extras.detect.host_after_ms or 0) > 0
             require(is_enough, 49, f"{sentinel.name} marks {master.name} as down after {silent_ms} ms of missed probes")
             return
-        if _is_misdirected(sentinel, master.address) or _is_elsewhere(sentinel, master):
-            abstain(26, "the name of the master has resolved to another server")
-            return
-        # Without `why`, the sentinel claims silence, and no state of the master excuses a wrong claim.
-        if event.why and (why := _answers_in_vain(history, sentinel, master)) is not None:
-            abstain(26, why)
-            return
-    elif (
-        event.address is not None and event.run_id is None and _may_be_foreign(history, sentinel, master, event.address)
-    ):
-        abstain(26, "the replica looks like a server of another deployment")
-        return
     link = PeerLink(event.run_id) if event.run_id is not None else master.link(event.address)
     heard_ms = sentinel.pongs.get(link)
     if heard_ms is not None:
         silent_ms = sentinel.clock_ms() - heard_ms
         late = silent_ms >= master.settings.down_after_ms
-        require(late, 26, f"{sentinel.name} marks {event.subject} as down {silent_ms} ms after a PONG")
+        why = None if late else _down_despite_pong(history, sentinel, master, event)
+        require_unless(why, late, 26, f"{sentinel.name} marks {event.subject} as down {silent_ms} ms after a PONG")
+
+
+def _down_despite_pong(history: History, sentinel: SimSentinel, master: Master, event: e.WentDown) -> str | None:
+    if event.run_id is not None:
+        return None
+    if event.address is not None and event.address != master.address:
+        is_foreign = _may_be_foreign(history, sentinel, master, event.address)
+        return "the server at a replica's address has other data or another master" if is_foreign else None
+    if _is_misdirected(sentinel, master.address) or _is_elsewhere(sentinel, master):
+        return MISDIRECTED
+    # Without `why`, the sentinel claims silence, and no state of the master excuses a wrong claim.
+    return _answers_in_vain(history, sentinel, master) if event.why else None
 
 
 def _answers_in_vain(history: History, sentinel: SimSentinel, master: Master) -> str | None:
@@ -57,17 +58,19 @@ def _answers_in_vain(history: History, sentinel: SimSentinel, master: Master) ->
     cluster = history.cluster
     place = sentinel.place_of(master.address)
     server = cluster.servers.get(place)
-    if master.role is Role.REPLICA:
+    if (shown := sentinel.following.get(master.link())) is not None and shown.whom[0] is Role.REPLICA:
         return "the master reports that it is a replica"
     if cluster.extras.confirmations(master.name) and _was_unsettled(history, master):
         return "in durable mode, a server has not replicated from the master"
-    if master.rebooting_since_ms is not None or (server is not None and server.life > 1) or place in cluster.tenants:
+    if (server is not None and server.life > 1) or place in cluster.tenants:
         return "the master is another process, and may have lost data"
+    if master.address.host in cluster.network.names.misdirected:
+        return MISDIRECTED
     if master.link(master.address) in sentinel.loading:
         return "the master is loading"
     if sentinel.engine.observations.servers[master.name, master.address].foreign_reason:
         if history.duplicate_ids or _looks_foreign(history, sentinel, master):
-            return "the master looks like that of another deployment"
+            return "an unknown sentinel monitors the master, or a known one under another name"
     return None
 
 
@@ -77,10 +80,18 @@ def _is_misdirected(sentinel: SimSentinel, address: Address) -> bool:
 
 
 def _may_be_foreign(history: History, sentinel: SimSentinel, master: Master, replica: Address) -> bool:
-    """The observations alone do not show it: a switch that follows from the same input resets them."""
-    observed = sentinel.engine.observations.servers.get((master.name, replica))
-    is_foreign = _is_misdirected(sentinel, replica) or replica in history.cluster.tenants
-    return is_foreign or (observed is not None and bool(observed.foreign_reason))
+    """Whether the sentinel reports a server as foreign that is anything but a replica with the master's replication
+    ID. A switch that follows from the same input has reset that report."""
+    cluster, shown = history.cluster, sentinel.following.get(master.link(replica))
+    if _is_misdirected(sentinel, replica) or replica in cluster.tenants:
+        return True
+    observed, live = sentinel.engine.observations.servers.get((master.name, replica)), sentinel.master(master.name)
+    if live is not None and live.address == master.address and not (observed and observed.foreign_reason):
+        return False
+    server, leader = cluster.servers.get(replica), cluster.servers.get(master.address)
+    if server is None or leader is None or cluster.network.names.misdirected & {replica.host, master.address.host}:
+        return True
+    return server.replid != leader.replid or (shown is not None and shown.whom != (Role.REPLICA, *master.address))
 
 
 def _was_unsettled(history: History, master: Master) -> bool:
@@ -114,7 +125,7 @@ def _is_gone(history: History, sentinel: SimSentinel, master: Master) -> None:
     """Property 43. Its clock may be two percent too fast."""
     cluster = history.cluster
     if cluster.network.names.wrong:
-        abstain(43, "a name resolves to the wrong server")  # refusals are counted for each server, not for each name
+        abstain(43, MISDIRECTED)  # refusals are counted for each server, not for each name
         return
     least_ms = (cluster.extras.detect.crash_after_ms or 0) * 49 // 50
     refusals = cluster.network.refusals.get((sentinel.address.host, sentinel.place_of(master.address)))
@@ -141,7 +152,7 @@ def _is_linked(history: History, sentinel: SimSentinel, master: Master, replica:
 def _is_elsewhere(sentinel: SimSentinel, master: Master) -> bool:
     """Whether the name of the master has led to another server since its last good answer. The PONGs of that server
     do not count."""
-    if is_ip(master.address.host):
+    if master.address.host not in sentinel.network.names.misdirected:
         return False
     observed, now_ms = sentinel.engine.observations.servers[master.name, master.address], sentinel.clock_ms()
     return (

@@ -34,8 +34,6 @@ def why_no_failover(cluster: Cluster, name: str, deciding: Sequence[SimSentinel]
     replicas = cluster.extras.confirmations(name)
     if not replicas:
         return None
-    if cluster.is_recommended:
-        return "the time without writes is measured instead"
     servers = [cluster.servers[address] for address, home in cluster.master_names.items() if home == name]
     listed = {address for one in deciding for address in one.engine.state.masters[name].replicas}
     clear = [
@@ -46,11 +44,35 @@ def why_no_failover(cluster: Cluster, name: str, deciding: Sequence[SimSentinel]
     ]
     if not listed <= cluster.servers.keys():
         return "a replica that the master has listed does not exist"
-    if len(clear) < len(servers) and len(servers) - sum(map(_is_intact, clear)) > replicas:
-        return "confirmed writes may be only on servers that are unreachable or have restarted"
+    if len(servers) - len(clear) > replicas:
+        return "more than W servers are unreachable"
+    is_doubtful = len(clear) < len(servers) and len(servers) - sum(map(_is_intact, clear)) > replicas
+    if is_doubtful and not any(_is_flushed_master(cluster, name, one) for one in clear):
+        return "a missing server may have the only copy of a write, because others have restarted"
+    if all(one.life > 1 and one.never_linked and one.aof_bytes is None for one in servers) and _is_unsaved(
+        cluster, name
+    ):
+        return "all servers restarted from dumps during a failover"
     if all(server.priority == 0 for server in clear if server.master is not None):
         return "no replica may be promoted"
     return None
+
+
+def _is_unsaved(cluster: Cluster, name: str) -> bool:
+    """Whether no sentinel has switched to the server that was promoted last."""
+    meter, named = cluster.network.meter, {one.address for one in cluster.watching(name).values()}
+    return meter is not None and meter.final_master(name).address not in named
+
+
+def _is_flushed_master(cluster: Cluster, name: str, server: FakeServer) -> bool:
+    """Whether every confirmed write has gone through the flushed file of this server, which is not destroyed."""
+    meter = cluster.network.meter
+    if meter is None or not (server.tail_is_counted and server.aof_bytes is not None) or server.disk.period_ms:
+        return False
+    is_named = all(one.current_address == server.address for one in cluster.watching(name).values())
+    others = (cluster.servers[address] for address, home in cluster.master_names.items() if home == name)
+    is_complete = not any(write.confirmed for other in others for write in meter.only_on(other, server))
+    return is_named and meter.final_master(name) is server and server.data.marker is not None and is_complete
 
 
 def _is_intact(server: FakeServer) -> bool:

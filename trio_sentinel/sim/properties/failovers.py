@@ -18,7 +18,7 @@ from trio_sentinel.model.state import (
     UpdatingConfig,
 )
 from trio_sentinel.model.values import MAX_EPOCH, Address, Role
-from trio_sentinel.sim.properties.broken import SHARED_ID, abstain, require, required
+from trio_sentinel.sim.properties.broken import SHARED_ID, abstain, require, require_unless, required
 from trio_sentinel.sim.properties.records import History, ReplayedSentinel, Rules, kept_line
 
 if TYPE_CHECKING:
@@ -26,6 +26,9 @@ if TYPE_CHECKING:
 
 CUT_OFF_MS: Final = 300_000
 """A replica that had no link to its master for longer than this when that died may not be promoted by itself."""
+FAR_BEHIND_MS: Final = 10_000
+"""A restarted replica that has missed no more than this is never stale."""
+BY_OPERATOR: Final = "an operator chose the replica, or forced the failover"
 SEEN_MS: Final = 1000
 """A server that became a master less than this ago may have been promoted by the newest leader."""
 CHAINED_MS: Final = 8000
@@ -47,19 +50,38 @@ def _replica_selected(
     require(leads, 13, f"{sentinel.name} selects a replica without being the leader")
     require(not replica.s_down, 16, f"{sentinel.name} selected a replica that is down")
     if running is not None and running.order is not None and running.order.to is not None:
-        abstain(16, "an operator chose the replica")
+        abstain(16, BY_OPERATOR)
         return  # an operator has named it, and it gets the rest of the data before it is promoted
     observed = sentinel.engine.observations.servers.get((master.name, event.address))
     if observed is not None:
         rescued = running is not None and running.order is not None and running.order.rescue
         require(observed.priority != 0 or rescued, 16, f"{sentinel.name} selected a replica of priority 0")
-        limit_ms = 10 * master.settings.down_after_ms
-        if master.s_down and master.s_down_since_ms is not None:
-            limit_ms += sentinel.clock_ms() - master.s_down_since_ms
-        linked = observed.master_link_down_ms <= max(limit_ms, CUT_OFF_MS)
-        old = history.cluster.servers.get(master.address)
-        may_have_less = old is not None and (old.life > 1 if old.up else old.disk.file is None)
-        require(linked or may_have_less, 16, f"{sentinel.name} selected a replica that was disconnected for too long")
+    if not history.cluster.extras.confirmations(master.name):  # durable mode has no such limit, but property 46
+        missed_ms = _missed_ms(history, sentinel, master, event.address)
+        limit_ms = min(max(9 * master.settings.down_after_ms, FAR_BEHIND_MS), CUT_OFF_MS) + INFO_MS
+        is_forced = running is not None and running.mode is not FailoverMode.AUTOMATIC and master.s_down
+        text = f"{sentinel.name} selected a stale replica, which has missed the writes of {missed_ms} ms"
+        require_unless(BY_OPERATOR if is_forced else None, missed_ms <= limit_ms, 16, text)
+
+
+def _missed_ms(history: History, sentinel: SimSentinel, master: Master, address: Address) -> int:
+    """For how long the master has served without a replica while this sentinel could count that (docs/data.md). The
+    limit protects the master's data, so only writes that the master still has count."""
+    cluster, pong_ms = history.cluster, sentinel.pongs.get(master.link())
+    old, replica, meter = cluster.servers.get(master.address), cluster.servers.get(address), cluster.network.meter
+    if old is None or replica is None or meter is None or pong_ms is None:
+        return 0
+    if old.life > 1 and not old.data.contains(replica.data):
+        return 0
+    own = (one for one in cluster.event_log if one.who == sentinel.name)
+    began_ms = max(
+        one.at_ms
+        for one in own
+        if isinstance(one.event, e.MasterMonitored | e.MasterReset | e.MasterSwitched)
+        if one.event.subject.master == master.name
+    )
+    since_ms, until_ms = max(began_ms, replica.current_at_ms), sentinel.world_ms(pong_ms)
+    return 1000 * len({one.at_ms // 1000 for one in meter.only_on(old, replica) if since_ms <= one.at_ms <= until_ms})
 
 
 def _promotion_sent(

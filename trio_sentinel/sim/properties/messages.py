@@ -29,15 +29,17 @@ def restarted(history: History, sentinel: SimSentinel, my_id: RunId) -> None:
     _require_configurations(sentinel, identity)
     for (name, epoch), ballots in history.ballots.items():
         if my_id in ballots:
-            _require_vote(sentinel, name, epoch, history.kept_as.get((name, epoch, my_id), []))
+            _require_vote(sentinel, identity, name, epoch, history.kept_as.get((name, epoch, my_id), []))
 
 
-def _require_vote(sentinel: SimSentinel, name: str, epoch: Epoch, kept_as: list[str]) -> None:
+def _require_vote(
+    sentinel: SimSentinel, identity: IdentityHistory, name: str, epoch: Epoch, kept_as: list[str]
+) -> None:
     """Property 4. A vote may be missing when its master was removed."""
     lines = [kept_line(sentinel, place) for place in {name, *kept_as}]
     kept = any(line is not None and line.leader_epoch >= epoch for line in lines)
     require_unless(
-        REMOVED if None in lines else None,
+        REMOVED if None in lines and identity.removed else None,
         kept,
         4,
         f"{sentinel.name} restarted without its vote in epoch {epoch} of {name}",
@@ -59,6 +61,12 @@ def _require_configurations(sentinel: SimSentinel, identity: IdentityHistory) ->
 
 def _removed(history: History, sentinel: SimSentinel, replayed: ReplayedSentinel, event: e.MasterRemoved) -> None:
     history.identities[replayed.my_id].removed.add(event.subject.master)
+
+
+def _require_removed(history: History, sentinel: SimSentinel, replayed: ReplayedSentinel, number: int) -> None:
+    """A message is about a master that the sentinel's file lacks."""
+    why = REMOVED if history.identities[replayed.my_id].removed else history.shared_id(replayed.my_id)
+    require_unless(why, False, number, f"{sentinel.name} sends a message about a master that it has not saved")
 
 
 def _hello(history: History, sentinel: SimSentinel, replayed: ReplayedSentinel, effect: fx.SayHello) -> None:
@@ -94,7 +102,7 @@ def _hello(history: History, sentinel: SimSentinel, replayed: ReplayedSentinel, 
         same = known.config_epoch == hello.config_epoch and (known.address == address or followed)
         require(later or same, 15, f"{sentinel.name} sends {address} in epoch {hello.config_epoch} before saving it")
     else:
-        abstain(15, REMOVED)
+        _require_removed(history, sentinel, replayed, 15)
     _published(history, sentinel, identity, hello.master, hello.config_epoch, address)
 
 
@@ -131,7 +139,7 @@ def _ask(history: History, sentinel: SimSentinel, replayed: ReplayedSentinel, ef
     if known is not None:
         require(known.leader_epoch >= effect.epoch, 4, f"{sentinel.name} asks for votes before its own is saved")
     else:
-        abstain(4, REMOVED)
+        _require_removed(history, sentinel, replayed, 4)
     if replayed.my_id not in history.duplicate_ids:
         identity = history.identities[replayed.my_id]
         identity.current_epoch = max(identity.current_epoch, effect.epoch)
@@ -167,7 +175,7 @@ def opinion_sent(
         under = [line.name for line in known if line.leader_epoch >= answer.leader_epoch]
         history.kept_as[asked.master, answer.leader_epoch, replayed.my_id] = under
     else:
-        abstain(4, REMOVED)
+        _require_removed(history, sentinel, replayed, 4)
     history.note_vote(sentinel, asked.master, answer.leader_epoch, replayed.my_id, answer.leader)
     if asked.candidate is not None and answer.leader not in (asked.candidate, replayed.my_id):
         history.cluster.coverage["two candidates in one epoch"] += asked.epoch == answer.leader_epoch

@@ -69,8 +69,8 @@ class Orders:
                 pass
 
     def _is_needed(self, leader: SimSentinel, event: e.ReplicaSelected) -> bool:
-        """Whether durable mode has no other replica with as much data that it could promote. It is unknown whether
-        the missing end of a stream has writes."""
+        """Whether durable mode has no other replica with the whole stream that it could promote. No sentinel can know
+        whether the missing end of a stream has writes, or only markers and PINGs."""
         cluster, name = self.cluster, event.subject.master
         chosen, state = cluster.servers.get(event.address), leader.engine.state
         if chosen is None or not cluster.extras.confirmations(name):
@@ -79,6 +79,7 @@ class Orders:
         return not any(
             one is not None
             and (one.runs and one.obeys and one.priority != 0 and one.data.contains(chosen.data))
+            and one.data.markers >= chosen.data.markers
             and (one.replid != chosen.replid or one.stream.offset >= chosen.stream.offset)
             and cluster.network.is_clear(leader.address.host, one.address.host)
             and not is_drained(state, one.address, leader.clock_ms())

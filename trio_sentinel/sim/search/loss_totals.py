@@ -9,7 +9,7 @@ from attrs import Factory, define
 from trio_sentinel.sim.meter.losses import CAME_BACK, LossClass
 from trio_sentinel.sim.meter.promotions import Flaw
 from trio_sentinel.sim.search.durability import was_reachable
-from trio_sentinel.sim.search.report import NEEDS_OPERATOR, Report
+from trio_sentinel.sim.search.report import NEEDS_OPERATOR, NO_MASTER, Report
 
 
 @define(eq=False)
@@ -59,7 +59,8 @@ class LossTotals:
             self.overwritten_seeds.append(seed)
         if not all(map(was_reachable, report.overwritten)):
             self.overwritten_later_seeds.append(seed)
-        if report.recovery_ms is None and (report.exemption or "").startswith(NEEDS_OPERATOR):
+        is_excused = (report.exemption or "").startswith(NEEDS_OPERATOR)
+        if report.recovery_ms is None and (is_excused or report.coverage[NO_MASTER]):
             self.operator_seeds.append(seed)
         causes: Counter[str] = Counter()
         for loss in report.losses:
