@@ -25,8 +25,8 @@ if TYPE_CHECKING:
 ABOUT: Final = """\
 Check a configuration, then connect to its servers and sentinels as a sentinel
 would: passwords, permissions, masterauth, persistence, connectivity, how
-each replica differs from its master, and how long a save takes. Changes nothing
-on the servers."""
+each replica differs from its master, and how long a save and an fsync take.
+Changes nothing on the servers."""
 EPILOG: Final = """\
 --DIRECTIVE VALUE after FILE is read like a line at its end, as by check.
 Exit status: 0 no findings; 1 warnings; 2 problems that can make a failover
@@ -34,7 +34,7 @@ fail; 3 the file cannot be read.
 """
 SLOW_SAVE_MS: Final = 100
 SERVER_PASSWORD: Final = "TRIO_SENTINEL_SERVER_PASSWORD"
-SKIPPED: Final = (Code.NO_CONFIG_GET.code, Code.NOT_COMPARED.code)
+SKIPPED: Final = (Code.NO_CONFIG_GET.code, Code.NOT_COMPARED.code, Code.DISK_NOT_MEASURED.code)
 
 
 def make_parser() -> access.Parser:

@@ -14,6 +14,7 @@ from trio_sentinel.adapters.lookup import asking_until
 from trio_sentinel.adapters.tls import make_contexts
 from trio_sentinel.cli.check import Checked
 from trio_sentinel.cli.client.cluster import MAX_ASKED
+from trio_sentinel.cli.doctor.disks import about_disks
 from trio_sentinel.cli.doctor.files import about_files
 from trio_sentinel.cli.doctor.inventory import about_inventory
 from trio_sentinel.cli.doctor.relays import about_relays, probed_relays
@@ -130,6 +131,7 @@ async def _about_master(
     found += await about_files(master.name, known, durable=durable > 0)
     found += await about_inventory(Path(checked.path).parent, master.name, known, login)
     found += preflight.about_durable_mode(master, known, durable) if durable else ()
+    found += await about_disks(master.name, known) if durable else ()
     found += await about_relays(master.name, known, checked.extras, login)
     found += preflight.about_ids(master, snapshot.my_id, hellos, running=bool(answer))  # also if it does not let us in
     others = _peers(master, snapshot.my_id, hellos)

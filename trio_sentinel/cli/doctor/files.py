@@ -36,14 +36,14 @@ def _about_file(master: str, server: Server, durable: bool) -> Iterator[Reason]:
     if not _runs_under_serve(server.process_id) and (twice := at_risk(path, read_files)):
         yield because(Code.DECLARED_TWICE, file=path, lines=listed([str(one) for one in twice]))
     is_fenced = durable and server.is_master and (server.config or {}).get(REQUIRED, "0") != "0"
-    if is_fenced and _is_visible(server) and not server_conf.read(["redis-server", path], read_files).has_replicaof:
+    if is_fenced and is_visible(server) and not server_conf.read(["redis-server", path], read_files).has_replicaof:
         yield because(Code.NO_REPLICAOF, file=path, master=master)
 
 
 def _about_program(server: Server) -> Iterator[Reason]:
     """A package upgrade replaces the file. Other upgrades point a link at a new one."""
     with suppress(OSError):
-        if _is_visible(server):
+        if is_visible(server):
             path, installed = deleted_program(server.process_id), Path(server.executable)
             if path is None and installed.exists() and not installed.samefile(f"/proc/{server.process_id}/exe"):
                 path = server.executable
@@ -55,7 +55,7 @@ def _is_path(text: str) -> bool:
     return text.startswith("/") and text.isprintable()
 
 
-def _is_visible(server: Server) -> bool:
+def is_visible(server: Server) -> bool:
     """Whether its process ID means the same here. In a container it does not, and neither do its paths."""
     with suppress(OSError):
         title = Path(f"/proc/{server.process_id}/cmdline").read_bytes().decode(errors="replace")

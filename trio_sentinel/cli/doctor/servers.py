@@ -63,6 +63,7 @@ ASKED: Final = (
     "min-slaves-to-write",
     "save",
     "appendonly",
+    "appendfsync",
     "repl-diskless-sync",
     "repl-diskless-sync-delay",
     OUTPUT_BUFFER_LIMIT,
@@ -111,6 +112,7 @@ async def ask_server(
         executable=facts.get("executable", ""),
         process_id=number(facts, "process_id"),
         snapshot_s=max(0, *(number(facts, name) for name in SNAPSHOT_TIMES)),
+        delayed_fsyncs=number(facts, "aof_delayed_fsync"),
     )
     return server if reader is None else await _read_as(reader, server, settings)
 

@@ -60,6 +60,8 @@ class Server:
     process_id: int = 0
     snapshot_s: int = 0
     """How long its latest snapshots took, for a replica, a dump or an append-only file."""
+    delayed_fsyncs: int = 0
+    """How often an fsync took more than 2 s, with ``appendfsync everysec``."""
 
     @property
     def is_master(self) -> bool:

@@ -31,6 +31,9 @@ _COPIED: Final = (
     "A sentinel.conf was copied after its first start. Stop one sentinel, remove its sentinel myid line, and restart "
     "it")
 _GIVE_PASSWORD: Final = "Pass it with --password-file FILE or in {variable}. For an ACL user, add --user NAME"
+_FSYNC_COST: Final = (
+    "An fsync takes {ms} ms on its disk. With appendfsync always, a confirmed write takes about {write_ms} ms plus the "
+    "network, and longer under load: up to {rate} writes a second for each connection without pipelining")
 _SAVE_TIME: Final = "Saving the state takes {ms} ms, which is added to each vote"
 _MAKE_WRITABLE: Final = (
     "Make its configuration file and that directory writable, and allow CONFIG REWRITE. Mount the directory, not the "
@@ -757,6 +760,24 @@ class Code(enum.Enum):
     SLOW_SAVE = ("slow-save",
         _SAVE_TIME,
         "Put the file on a faster disk, or keep the state there: --state-dir DIR")
+    FSYNC = ("fsync", _FSYNC_COST, "")
+    FSYNC_UNUSED = ("fsync/unused", f"It does not flush each write. {_FSYNC_COST}", "")
+    FSYNC_UNSUITED = ("fsync/unsuited",
+        f"It does not flush each write, and its disk is too slow for that. {_FSYNC_COST}", "")
+    SLOW_FSYNC = ("slow-fsync",
+        f"Its disk is too slow to flush each write. {_FSYNC_COST}",
+        "Use a faster disk, or set appendfsync to everysec, with which a power failure can lose confirmed writes")
+    FSYNC_HANGS = ("slow-fsync/hangs",
+        "A test of its disk with fsync did not finish in {seconds} s", "Check the disk and its load")
+    FSYNC_STALLS = ("slow-fsync/stalls",
+        "It reports fsyncs of more than 2 s (aof_delayed_fsync is {count}), so a power failure can lose more than the "
+        "last second. With appendfsync always, they would block the server",
+        "Check the disk and its load, then clear the count with CONFIG RESETSTAT")
+    DISK_NOT_MEASURED = ("disk-not-measured",
+        "Its disk was not measured: {error}", "Run doctor as root, or as the server's user")
+    NO_LOCAL_DISK = ("disk-not-measured/remote",
+        "No disk was measured, because the servers run on other hosts or in other containers",
+        "To predict the cost of appendfsync always, run doctor next to a server")
 
     # ---- Why a command cannot reach a sentinel
     TIMEOUT = ("timeout",
