@@ -31,7 +31,7 @@ from tests.lab.harness.waiting import Wrong, check, wait_until
 from trio_sentinel.provision import manifest, units
 
 NAME = "orders"
-WRITE_PORT = 7379
+WRITE_PORT, RELAY_PORT = 7379, 9379
 RESTART_S = 1.0
 TRIO_SENTINEL = (sys.executable, "-m", "trio_sentinel")
 UNITS = {"sentinel": units.SENTINEL_UNIT, "server": units.SERVER_UNIT, "haproxy": units.HAPROXY_UNIT}

@@ -59,7 +59,7 @@ class Site:
     def info(self, host: Host) -> dict[str, str]:
         return info_fields(self.ask(host, SERVER_PORT, "INFO"))
 
-    def wait_settled(self) -> Host:
+    def wait_settled(self, seconds: float = SETTLE_S) -> Host:
         """Until the sentinels agree, and both replicas are in sync and have written their files. The master's host."""
 
         def settled() -> Host:
@@ -75,7 +75,7 @@ class Site:
                 check((view := self._view(host)) == (master.address, "master", "2", "2"), f"{host}: {view}")
             return master
 
-        return wait_until(settled, "the deployment has settled", seconds=SETTLE_S, pause=1)
+        return wait_until(settled, "the deployment has settled", seconds=seconds, pause=1)
 
     def _view(self, host: Host) -> tuple[str, ...]:
         view = fields_of(self.ask(host, SENTINEL_PORT, "SENTINEL", "MASTER", NAME))
@@ -118,6 +118,13 @@ def _use_stock_sentinel(host: Host, flavour: Flavour) -> None:
     host.services["sentinel"].argv = host.machine.command("setsid", flavour.binary, str(conf), "--sentinel")
 
 
+def preload(host: Host) -> Path:
+    """Where to put a dump, so that the host starts with it as its append-only file."""
+    (files := host.data / "appendonlydir").mkdir()
+    (files / "appendonly.aof.manifest").write_text("file appendonly.aof.1.base.rdb seq 1 type b\n")
+    return files / "appendonly.aof.1.base.rdb"
+
+
 @contextmanager
 def open_site(directory: Path, flavour: Flavour, setup: str, dump: Path) -> Iterator[Site]:
     """The first host starts as the master, with `dump` as its append-only file. Only the durable set-up has an
@@ -125,9 +132,7 @@ def open_site(directory: Path, flavour: Flavour, setup: str, dump: Path) -> Iter
     directory.mkdir()
     with open_generated(directory, flavour, f'setup = "{AVAILABLE if setup in UNSERVED else setup}"') as deployment:
         site, first = Site(deployment, setup, ssl.create_default_context(cafile=deployment.ca)), deployment.hosts[0]
-        (files := first.data / "appendonlydir").mkdir()
-        shutil.copyfile(dump, files / "appendonly.aof.1.base.rdb")
-        (files / "appendonly.aof.manifest").write_text("file appendonly.aof.1.base.rdb seq 1 type b\n")
+        shutil.copyfile(dump, preload(first))
         for host in site.hosts:
             del host.services["haproxy"]
             if setup in UNSERVED:

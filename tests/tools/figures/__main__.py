@@ -33,6 +33,7 @@ def sections(seed: int) -> dict[str, Callable[[], str]]:
         "durable-days": partial(programs.durable_days, seed),
         "relay": programs.relay,
         "relay-speed": programs.relay_speed,
+        "flushing": programs.flushing,
         "libraries": programs.libraries,
         "load-balancers": programs.load_balancers,
         "kubernetes": programs.kubernetes,

@@ -174,6 +174,11 @@ def relay_speed() -> str:
     return "\n".join(_table_in(_output("tests.lab relay-speed")))
 
 
+def flushing() -> str:
+    """Both values of ``appendfsync``, on disks of several speeds."""
+    return "\n".join(_table_in(_output("tests.lab flushing")))
+
+
 def libraries() -> str:
     """The manual's Sentinel clients, through the relay."""
     return "\n".join(_table_in(_output("tests.lab libraries")))

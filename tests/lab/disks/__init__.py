@@ -1,0 +1,1 @@
+"""Slow disks and power failures under the durable set-up of ``init``."""
