@@ -24,6 +24,7 @@ OLD: Final = "auth.password=old"
 BOTH: Final = f"{OLD},auth.additionalPassword=new"
 DURABLE: Final = f"{OLD},setup=durable"
 FIVE: Final = f"{OLD},replicas=5,setup=durable"
+ALWAYS: Final = f"{DURABLE},durability.appendfsync=always"
 TLS: Final = "tls.enabled=true,tls.existingSecret=certificates"
 
 
@@ -47,7 +48,7 @@ def cluster(values: str, *, ready: int = 3, updated: int = 3, master: int | None
     return found | {"Pod": {f"shop-server-{number}": is_ready for number in range(ready)}}
 
 
-def upgrade(objects: dict[str, Any], values: str, directory: Path) -> tuple[int, str]:
+def upgrade(objects: dict[str, Any], values: str, directory: Path, *, is_new: bool = False) -> tuple[int, str]:
     shutil.copytree(CHART, chart := directory / "chart")
     for path in chart.glob("templates/*"):
         path.write_text(LOOKUP.sub(r'include "fake" (list \1 \2) | fromJson', path.read_text()))
@@ -55,7 +56,8 @@ def upgrade(objects: dict[str, Any], values: str, directory: Path) -> tuple[int,
     # "helm template" does not print the notes.
     notes = 'notes: {{ include (print .Template.BasePath "/NOTES.txt") . | toJson }}'
     (chart / "templates" / "notes.yaml").write_text(notes)
-    status, output = helm("template", "shop", str(chart), "--is-upgrade", "--namespace", "default", "--set", values)
+    mode = f"--is-upgrade={not is_new}"
+    status, output = helm("template", "shop", str(chart), mode, "--namespace", "default", "--set", values)
     return status, " ".join(output.split())
 
 
@@ -91,6 +93,7 @@ def upgrade(objects: dict[str, Any], values: str, directory: Path) -> tuple[int,
         (OLD, {}, f"{OLD},persistence.enabled=false", "cannot be changed in place"),
         (DURABLE, {}, f"{DURABLE},relay.enabled=false", "Move its clients to port 26379 first"),
         (DURABLE, {}, f"{DURABLE},relay.enabled=false,relay.discovery=false", None),
+        (DURABLE, {}, f"{ALWAYS},configuration=no-appendfsync-on-rewrite yes", "configuration overrides"),
     ],
 )
 def test_an_upgrade_is_safe_or_refused(
@@ -119,6 +122,32 @@ def test_an_upgrade_changes_the_sentinels_ports_only_on_request_and_says_what_re
     status, output = upgrade(cluster(before), after, tmp_path)
     assert status == 0 and note in output, output
     assert ("port: 29379" in output, "sentinel_port" in output) == (has_port, has_port)
+
+
+@pytest.mark.parametrize(
+    ("before", "after", "flushes"),
+    [
+        ("an empty cluster", DURABLE, True),
+        ("an empty cluster", f"{DURABLE},durability.appendfsync=everysec", False),
+        ("an empty cluster", f"{DURABLE},persistence.enabled=false", False),
+        ("an empty cluster", f"{OLD},setup=available", False),
+        ("no cluster", DURABLE, False),
+        ("no cluster", ALWAYS, True),
+        (DURABLE, DURABLE, False),
+        (DURABLE, ALWAYS, True),
+        (ALWAYS, DURABLE, True),
+        (ALWAYS, f"{DURABLE},durability.appendfsync=everysec", False),
+        (f"{DURABLE},configuration=appendfsync always", DURABLE, False),
+    ],
+)
+def test_only_a_release_that_is_known_to_be_new_flushes_by_default(
+    before: str, after: str, flushes: bool, tmp_path: Path
+) -> None:
+    new: dict[str, Any] = {"no cluster": {}, "an empty cluster": {"StatefulSet": {"": {"items": []}}}}
+    status, output = upgrade(new[before] if before in new else cluster(before), after, tmp_path, is_new=before in new)
+    assert status == 0, output
+    assert ("appendfsync always no-appendfsync-on-rewrite no" in output) is flushes
+    assert ("survive a power failure" in output) is flushes
 
 
 def test_an_upgrade_keeps_the_generated_password(tmp_path: Path) -> None:

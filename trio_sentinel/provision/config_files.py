@@ -12,7 +12,7 @@ from trio_sentinel import haproxy
 from trio_sentinel.client import profile
 from trio_sentinel.model.settings import Detect
 from trio_sentinel.model.values import Address, is_ip
-from trio_sentinel.provision import permissions, sizing
+from trio_sentinel.provision import flushing, permissions, sizing
 from trio_sentinel.provision.deployment import Deployment, Group, Master
 from trio_sentinel.provision.manifest import CA_FILE, CERT_FILE, ETC, KEY_FILE, SENTINEL_STATE, SERVER_STATE, server_acl
 from trio_sentinel.provision.permissions import GROUP_USERS, HAPROXY, OPERATOR, REPLICATION, SENTINEL, user_line
@@ -94,6 +94,7 @@ def server_conf(master: Master, host: str, vault: Vault) -> str:
         f"masteruser {REPLICATION}",
         f"masterauth {vault.secret(master, REPLICATION).current}",
         "appendonly yes",
+        *flushing.lines_for(master),
         *sizing.defaults_for(master.server_config),
     ]
     if master.server_config:

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from typing import Final, Literal, TypeAlias
 
-from attrs import frozen
+from attrs import evolve, frozen
 
 from trio_sentinel.errors import SentinelError
 from trio_sentinel.model.majorities import majority
@@ -16,6 +16,7 @@ from trio_sentinel.wire.conf.extras import Notify
 Setup: TypeAlias = Literal["available", "durable"]
 RelayMode: TypeAlias = Literal["enabled", "standby", "disabled"]
 """On standby the relay listens, but HAProxy does not use it."""
+AppendFsync: TypeAlias = Literal["always", "everysec"]
 CRASH_AFTER_S: Final = 0.25
 DETECT: Final = Detect(crash_after=CRASH_AFTER_S)
 
@@ -49,6 +50,8 @@ class Master:
     readiness_port: int | None = None
     discovery: bool | None = None
     """Whether its applications use the sentinels' discovery port. None as for `relay`."""
+    appendfsync: AppendFsync | None = None
+    """It applies only in the durable set-up. None if neither the inventory nor ``flushing.py`` has chosen."""
 
     @property
     def advertises_relay(self) -> bool:
@@ -123,3 +126,8 @@ class Deployment:
     def masters(self) -> list[Master]:
         """Those of all groups."""
         return [master for group in self.groups for master in group.masters]
+
+    def with_masters(self, change: Callable[[Group, Master], Master]) -> Deployment:
+        """A copy in which `change` has replaced each master."""
+        groups = (evolve(group, masters=tuple(change(group, one) for one in group.masters)) for group in self.groups)
+        return evolve(self, groups=tuple(groups))

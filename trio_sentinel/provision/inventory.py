@@ -19,6 +19,7 @@ from trio_sentinel.provision import permissions, sizing
 from trio_sentinel.provision.deployment import (
     CRASH_AFTER_S,
     DETECT,
+    AppendFsync,
     Deployment,
     Group,
     Master,
@@ -72,6 +73,7 @@ class MasterEntry(Struct, kw_only=True):
     discovery: bool | None = None
     readiness_port: Port | None = None
     durable: Annotated[int, Meta(ge=0)] | None = None
+    appendfsync: AppendFsync | None = None
     down_after_ms: Annotated[int, Meta(ge=1000, le=3_600_000)] = 5000
     server_config: tuple[str, ...] = ()
     users: dict[str, str] = {}
@@ -289,6 +291,7 @@ def _master(name: str, entry: MasterEntry, hosts: Sequence[str]) -> Master:
         down_after_ms=entry.down_after_ms,
         server_config=entry.server_config,
         users={permissions.APP: permissions.APP_ON_SERVERS, **entry.users},
+        appendfsync=entry.appendfsync,
         relay=entry.relay,
         discovery=entry.discovery,
         relay_port=entry.relay_port or entry.port + RELAY_PORT_OFFSET,

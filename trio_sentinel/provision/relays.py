@@ -15,13 +15,10 @@ from trio_sentinel.provision.vault import MasterRecord
 
 def settled(deployment: Deployment, known: Mapping[str, MasterRecord]) -> Deployment:
     """`deployment` with a mode for each relay. `known` has the masters of the last run. Raises Refused."""
-    groups = tuple(
-        evolve(group, masters=tuple(_settled(group, one, known.get(one.name)) for one in group.masters))
-        for group in deployment.groups
-    )
-    for group in groups:
+    deployment = deployment.with_masters(lambda group, master: _settled(group, master, known.get(master.name)))
+    for group in deployment.groups:
         refuse_port_clashes(group)
-    return evolve(deployment, groups=groups)
+    return deployment
 
 
 def _settled(group: Group, master: Master, was: MasterRecord | None) -> Master:

@@ -30,10 +30,15 @@ def memory_bytes(text: str) -> int | None:
         return None
 
 
+def directives_in(configuration: Iterable[str]) -> dict[bytes, str]:
+    """The last value of each, in lower case."""
+    split = (split_line(line.lower().encode()) for line in configuration)
+    return {words[0]: b" ".join(words[1:]).decode(errors="replace") for words in split if words}
+
+
 def defaults_for(configuration: Iterable[str]) -> list[str]:
     """The lines to put before the user's own `configuration`, for a server that has an append-only file by default."""
-    split = (split_line(line.lower().encode()) for line in configuration)
-    given = {words[0]: b" ".join(words[1:]).decode(errors="replace") for words in split if words}
+    given = directives_in(configuration)
     lines = replication_settings(memory_bytes(given.get(b"maxmemory", "")))
     # An included file may turn the append-only file off, and then the dump at a stop is all that there is.
     if given.keys().isdisjoint((b"save", b"include")) and given.get(b"appendonly", "yes") == "yes":

@@ -10,7 +10,7 @@ from typing import Final
 
 from trio_sentinel.model.reasons.wording import Caution
 from trio_sentinel.model.values import Address
-from trio_sentinel.provision import config_files, manifest, release, urls, vault
+from trio_sentinel.provision import config_files, flushing, manifest, release, urls, vault
 from trio_sentinel.provision.contents import CA_CERTIFICATE, PASSWORDS, host_folder
 from trio_sentinel.provision.deployment import Group, Master, Setup
 from trio_sentinel.provision.inventory import confirmations_for
@@ -45,6 +45,11 @@ RELAY: Final = (
     "The relay holds each reply until replicas have confirmed it. The cost: a round trip to a replica for "
     "each request, including reads, and about half the throughput."
 )
+FLUSHING: Final = (
+    "Confirmed writes to {names} also survive a power failure of all hosts. The cost: each waits for two fsyncs or "
+    'more, which doctor measures. For speed instead, set appendfsync = "everysec" in the inventory.'
+)
+NO_FLUSHING: Final = "A power failure can lose the last confirmed writes to {names}."
 HOST_DETECTION: Final = (
     "A master whose host is silent is replaced after {seconds:g} s. The cost: a network outage of that length causes a "
     "failover too."
@@ -140,6 +145,8 @@ def _changes(plan: Plan, changed: Sequence[str]) -> Iterator[tuple[str, str]]:
         yield f"set-up of {master.name}", _setup(master)
         if master.runs_relay:
             yield f"relay of {master.name}", f"{master.relay}, on port {master.relay_port}"
+        if master.durable:
+            yield f"flushing of {master.name}", _flushing(master)
     for name in sorted(plan.before.masters.keys() - plan.vault.masters.keys()):
         yield (
             f"master {name}",
@@ -161,6 +168,13 @@ def _setup(master: Master) -> str:
     return text
 
 
+def _flushing(master: Master) -> str:
+    if flushing.flushes(master):
+        return "on: confirmed writes survive a power failure, and wait for two fsyncs or more"
+    advice = "" if master.appendfsync else '. To prevent that, set appendfsync = "always"; doctor predicts the cost'
+    return f"off: a power failure can lose the last confirmed writes{advice}"
+
+
 def _suggest_choice(screen: Screen, plan: Plan) -> None:
     detect = plan.deployment.detect
     if detect.host_after is not None and detect.wait_for_fence and any(one.durable for one in plan.deployment.masters):
@@ -180,6 +194,10 @@ def _costs(plan: Plan) -> Iterator[tuple[str, str]]:
         yield f"{setup} set-up", SETUPS[setup]
     if any(master.relay == "enabled" for master in plan.deployment.masters):
         yield "relay", RELAY
+    durable = [master for master in plan.deployment.masters if master.durable]
+    for title, text, flushes in (("flushing", FLUSHING, True), ("no flushing", NO_FLUSHING, False)):
+        if names := [master.name for master in durable if flushing.flushes(master) is flushes]:
+            yield title, text.format(names=", ".join(names))
     yield "salvage", SALVAGE
     yield "crash detection", CRASH_DETECTION.format(seconds=plan.deployment.detect.crash_after or 0)
     if (host_after := plan.deployment.detect.host_after) is not None:

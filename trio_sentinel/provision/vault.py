@@ -21,7 +21,7 @@ from msgspec import Struct, field
 
 from trio_sentinel.provision import certificates
 from trio_sentinel.provision.certificates import KeyPair
-from trio_sentinel.provision.deployment import Deployment, Group, Master, Refused, RelayMode
+from trio_sentinel.provision.deployment import AppendFsync, Deployment, Group, Master, Refused, RelayMode
 from trio_sentinel.provision.permissions import AUTHORITY, GROUP_USERS, PEERS, REPLICATION
 
 FORMAT: Final = 1
@@ -85,6 +85,7 @@ class MasterRecord(Struct, kw_only=True):
     discovery_port: int | None = None
     """Set if its applications were given that port."""
     advertises_relay: bool = False
+    appendfsync: AppendFsync | None = None
 
 
 class Vault(Struct, kw_only=True):
@@ -148,6 +149,7 @@ def update(
                 relay_port=master.relay_port,
                 discovery_port=group.discovery_port if master.discovery else None,
                 advertises_relay=master.advertises_relay,
+                appendfsync=master.appendfsync,
             )
 
 

@@ -15,7 +15,7 @@ from attrs import frozen
 
 from trio_sentinel.files import read_small
 from trio_sentinel.model.values import is_ip
-from trio_sentinel.provision import contents, relays, vault
+from trio_sentinel.provision import contents, flushing, relays, vault
 from trio_sentinel.provision.atomic import write_file
 from trio_sentinel.provision.deployment import Deployment, Refused, Setup
 from trio_sentinel.provision.inventory import (
@@ -96,7 +96,8 @@ def make_plan(
         raise Refused(f"There are no secrets in {folder} yet. Run this in the directory where you first ran init")
     if before is not None:
         vault.refuse_moves(before, deployment)
-    deployment = relays.settled(deployment, {} if before is None else before.masters)
+    known = {} if before is None else before.masters
+    deployment = flushing.settled(relays.settled(deployment, known), known)
     after = _read_vault(folder) or vault.new_vault(now)
     vault.update(after, deployment, now, rotate=rotate, retire=retire, renew=renew)
     files = contents.render(deployment, after)

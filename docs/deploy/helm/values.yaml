@@ -33,6 +33,11 @@ durability:
   # W, the number of replicas that must confirm a write in durable mode. Clients send WAIT with this number.
   # By default it is 2 with "setup: durable" and five servers or more, and otherwise 1.
   confirmations: null
+  # always: confirmed writes survive a power failure of all nodes, and each waits for two fsyncs or more.
+  # everysec: faster, but a power failure can lose the last confirmed writes.
+  # By default "helm install" chooses always in durable mode, and "helm upgrade" keeps what is installed.
+  # Argo CD and "helm template" cannot see that, and use everysec unless you set this.
+  appendfsync: null
 
 relay:
   # The master's Service holds each reply until W replicas have confirmed it, so clients need no WAIT (docs/relay.md).

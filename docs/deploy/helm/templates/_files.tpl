@@ -15,6 +15,7 @@ protected-mode no
 {{- if .Values.persistence.enabled }}
 appendonly yes
 {{- end }}
+{{- include "trio-sentinel.flushSettings" . }}
 {{- include "trio-sentinel.sizedSettings" . }}
 {{ trim .Values.configuration }}
 {{- end -}}

@@ -26,6 +26,15 @@
 {{- if and $w (gt (add $w 2) (int $values.replicas)) }}
   {{- fail (printf "\n\nWith durability.confirmations=%d, writes would stop whenever a server restarts.\nLower it, or set replicas to %d or more." $w (add $w 2)) }}
 {{- end }}
+{{- with $values.durability.appendfsync }}
+  {{- if and (eq . "always") (not $values.persistence.enabled) }}
+    {{- fail "\n\ndurability.appendfsync=always needs persistence.enabled.\nRemove one of the two values." }}
+  {{- end }}
+  {{- $overriding := include "trio-sentinel.directive" (list $values.configuration "appendfsync") | default . }}
+  {{- if or (ne $overriding .) (and (eq . "always") (not (include "trio-sentinel.flushes" $))) }}
+    {{- fail (printf "\n\nThe value configuration overrides durability.appendfsync=%s.\nRemove appendonly, appendfsync and no-appendfsync-on-rewrite from it." .) }}
+  {{- end }}
+{{- end }}
 {{- $relayPort := include "trio-sentinel.relayPort" . | int }}
 {{- if and (eq (toString $values.relay.enabled) "true") (not (include "trio-sentinel.usedRelayPort" .)) }}
   {{- fail "\n\nrelay.enabled=true needs durable mode.\nSet setup=durable, or remove that value." }}
