@@ -67,23 +67,24 @@ class Route:
 class Writers:
     """Each adds numbers to one set, as fast as it gets replies, and reconnects when its connection is closed."""
 
-    def __init__(self, route: Route, key: str) -> None:
+    def __init__(self, route: Route, key: str, *, clients: int = CLIENTS, pause_s: float = 0.002) -> None:
+        self._pause_s = pause_s
         self.acknowledged: dict[int, float] = {}
         self.unanswered: set[int] = set()
         self.errors: list[str] = []
         self._route, self._key, self._numbers, self._over = route, key, itertools.count(), threading.Event()
         self._last: int | None = None
-        self._threads = [threading.Thread(target=self._run, daemon=True) for _ in range(CLIENTS)]
+        self._threads = [threading.Thread(target=self._run, daemon=True) for _ in range(clients)]
         for thread in self._threads:
             thread.start()
 
     def _run(self) -> None:
-        while not self._over.wait(0.02):
+        while not self._over.wait(10 * self._pause_s):
             with suppress(OSError), closing(self._route.connect()) as conn:
                 self._write(conn)
 
     def _write(self, conn: Conn) -> None:
-        while not self._over.wait(0.002):
+        while not self._over.wait(self._pause_s):
             self.unanswered.add(number := next(self._numbers))
             reply = conn.ask("SADD", self._key, number)
             self.unanswered.remove(number)
@@ -94,9 +95,9 @@ class Writers:
             if number % 10 == 0 and self._last is not None and conn.ask("SISMEMBER", self._key, self._last) == 0:
                 self.errors.append("a stale read")
 
-    def wait_writing(self) -> None:
+    def wait_writing(self, more: int = 100) -> None:
         count = len(self.acknowledged)
-        wait_until(lambda: len(self.acknowledged) > count + 100, "the clients write", seconds=60)
+        wait_until(lambda: len(self.acknowledged) > count + more, "the clients write", seconds=60)
 
     def longest_gap_s(self, since_s: float) -> float:
         times = sorted([since_s, *(at for at in self.acknowledged.copy().values() if at > since_s)])
