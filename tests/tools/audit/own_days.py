@@ -18,7 +18,7 @@ from trio_sentinel.sim.days.day import Fault, Kind, Role
 from trio_sentinel.sim.days.faults import ACTIONS
 from trio_sentinel.sim.fast.hardware import Hardware
 
-MASTER, REPLICA, REPLICAS, ALL = Role
+MASTER, REPLICA, REPLICAS, ALL = Role.MASTER, Role.REPLICA, Role.REPLICAS, Role.ALL
 DEATH = fault(Kind.DEATH, MASTER, 1)
 
 

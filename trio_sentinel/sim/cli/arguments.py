@@ -8,7 +8,7 @@ import math
 import os
 import sys
 from argparse import ArgumentTypeError
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 
 import msgspec
 
@@ -97,11 +97,16 @@ def replayed(text: str) -> Options:
         msgspec.convert(json.loads(text), Options)
     except msgspec.ValidationError as error:
         raise ValueError(f"invalid run options: {error}") from error
-    for name, fits in _LIMITS.items():
-        value = getattr(options, name)
-        if not fits(value):
-            raise ValueError(f"invalid run options: {name} cannot be {json.dumps(value)}")
+    require_limits(options, _LIMITS, "invalid run options: ")
     return options
+
+
+def require_limits(options: Options, names: Iterable[str], prefix: str) -> None:
+    """Raises ValueError, with `prefix` before the name, if no run can have one of these options."""
+    for name in names:
+        value = getattr(options, name)
+        if name in _LIMITS and not _LIMITS[name](value):
+            raise ValueError(f"{prefix}{name} cannot be {json.dumps(value)}")
 
 
 def _is_span(ends: tuple[int, int]) -> bool:

@@ -22,6 +22,7 @@ from trio_sentinel.sim.cli.arguments import (
 )
 from trio_sentinel.sim.cli.days import search_days, show_day
 from trio_sentinel.sim.cli.plans import DEFAULT_LATENCY_MS, DEFAULT_RUNS, try_deployment
+from trio_sentinel.sim.cli.schedules import DEFAULT_VARIANTS, play_schedule, save_schedule
 from trio_sentinel.sim.cli.screen import open_screen
 from trio_sentinel.sim.cli.seeds import (
     DEFAULT_SECONDS,
@@ -53,6 +54,10 @@ def _run(args: argparse.Namespace) -> int:
         with open_screen(plain=args.plain or args.json) as screen:
             if args.config is not None:
                 return try_deployment(args, screen)
+            if args.schedule is not None:
+                return play_schedule(args, screen)
+            if args.save is not None:
+                return save_schedule(args, screen)
             if args.paired_days is not None:
                 return (search_days if args.seed is None else show_day)(args, screen)
             simulation = full_simulation() if args.full else FAST_SIMULATION
@@ -76,19 +81,21 @@ def _run(args: argparse.Namespace) -> int:
 
 # ---------------------------------------------------------------- arguments
 
-MODES = ("config", "seed", "replay")
+MODES = ("config", "seed", "replay", "schedule")
 """Arguments that choose something other than a search. One of them may be given."""
 ONLY_WITH: dict[str, tuple[str, ...]] = {
     **dict.fromkeys(
         ("master", "replicas", "sentinels", "zones", "latency", "zone_latency", "min_replicas"), ("config",)
     ),
-    **dict.fromkeys(("last", "details"), ("seed", "replay")),
+    **dict.fromkeys(("last", "details"), ("seed", "replay", "schedule")),
+    "save": ("seed", "replay"),
+    "variants": ("schedule",),
 }
 NOT_WITH: dict[str, tuple[str, ...]] = {
-    **dict.fromkeys(("seconds", "runs", "seeds", "first"), ("seed", "replay")),
+    **dict.fromkeys(("seconds", "runs", "seeds", "first"), ("seed", "replay", "schedule")),
     **dict.fromkeys(("no_shrink", "coverage", "json"), MODES),
-    **dict.fromkeys(("profile", "against_stock", "paired_days"), ("config", "replay")),
-    "full": ("config",),
+    **dict.fromkeys(("profile", "against_stock", "paired_days"), ("config", "replay", "schedule")),
+    "full": ("config", "schedule"),
 }
 
 
@@ -115,6 +122,11 @@ def _parsed(argv: Sequence[str]) -> argparse.Namespace:
     for option in ("coverage", "against_stock", "paired_days"):
         if {"json", option} <= given:
             parser.error(f"argument --json: not allowed with {_option(option)}")
+    for option in ("full", "against_stock", "last", "details"):
+        if {"save", option} <= given:
+            parser.error(f"argument --save: not allowed with {_option(option)}")
+    if "save" in given and len(set(args.paired_days or ())) > 1:
+        parser.error("argument --save: give --paired-days only one set-up")
     of_init = ("init", "relay", "available")
     for option, profiles in (("full", ("serve", *of_init)), ("against_stock", of_init)):
         if args.profile in profiles and option in given:
@@ -161,7 +173,7 @@ networks fail. Nothing real is started or changed, and hours pass in seconds.
         help="simulate whole daemons, with connections and files: slower, but closer to reality; needs the extra "
         "trio-sentinel[simulate]",
     )
-    _add_search(parser.add_argument_group("search for bugs (without --seed, --replay and --config)"))
+    _add_search(parser.add_argument_group("search for bugs (without --seed, --replay, --schedule and --config)"))
     _add_run(parser.add_argument_group("show one run"))
     _add_deployment(parser.add_argument_group("simulate your own deployment"))
     return parser
@@ -225,6 +237,16 @@ def _add_run(group: argparse._ArgumentGroup) -> None:
     add = group.add_argument
     add("--seed", type=whole, metavar="SEED", help="show the run for this seed")
     add("--replay", metavar="OPTIONS", help="replay the run with these options, as printed for a bug")
+    add("--save", metavar="FILE", help="with --seed or --replay: write the faults to a new schedule file, and play it")
+    add("--schedule", metavar="FILE", help="play this schedule of faults with several sets of random numbers")
+    add(
+        "--variants",
+        type=span,
+        metavar="A..B",
+        help="the sets of random numbers for --schedule (default: {}..{}); a single one shows its events".format(
+            *DEFAULT_VARIANTS
+        ),
+    )
     add("--last", type=count, metavar="N", help="show the last N events only")
     add("--details", action="store_true", help="show every event with all its fields")
 

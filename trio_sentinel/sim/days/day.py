@@ -25,6 +25,8 @@ class Role(enum.Enum):
     REPLICA = "a replica"
     REPLICAS = "all replicas"
     ALL = "all hosts"
+    SENTINEL = "a lone sentinel"
+    """A host without a server."""
 
 
 class Kind(enum.Enum):
@@ -44,6 +46,7 @@ class Kind(enum.Enum):
     STOP = "stopped server"
     BROKEN_LINK = "broken replication"
     FAILOVER = "manual failover"
+    REWRITE = "rewrite"
 
 
 @frozen(kw_only=True)
@@ -66,6 +69,19 @@ class Fault:
     """Of a disk that becomes slow."""
     replica: int = 0
     """Which one `Role.REPLICA` means."""
+    sentinel: int = 0
+    """Which one `Role.SENTINEL` means."""
+    only: Literal["server", "sentinel"] | None = None
+    """The one process of the host that it hits."""
+    drops: Literal["incoming", "outgoing"] | None = None
+    """Of a partition in one direction."""
+    loading_ms: int = 0
+    """How long the server loads at least when it restarts ..."""
+    loses_writes: int = 0
+    """... how many writes its file has lost by then ..."""
+    loses_files: bool = False
+    loses_replicaof: bool = False
+    """... and whether its data files, or that line of its configuration, are gone."""
 
     @property
     def name(self) -> str:
@@ -79,6 +95,9 @@ class Fault:
         fsync = f", {self.fsync_ms} ms for an fsync" if self.fsync_ms else ""
         length = "" if self.length_ms is None else f", for {self.length_ms / 1000:.1f} s"
         how = ", with the sentinel" * self.with_sentinel + ", silently" * self.is_silent
+        how += f", only the {self.only}" * bool(self.only) + f", only {self.drops} packets" * bool(self.drops)
+        how += f", losing {self.loses_writes} of its writes" * bool(self.loses_writes)
+        how += ", losing its files" * self.loses_files + ", losing its replicaof line" * self.loses_replicaof
         return f"{self.name}{how}{fsync}{length}"
 
 
@@ -100,6 +119,13 @@ class Day:
     """Otherwise a server starts without any file, not even that of its last full resynchronisation."""
     follows_only_events: bool = False
     """Whether the application is a `PooledClient`."""
+    has_second_client: bool = False
+    """Whether the client of the profiles writes too: every `Options.write_ms`, through the relay if there is one."""
+    is_new: bool = False
+    """Whether the servers start together with the sentinels, and not a minute earlier."""
+    is_exact: bool = False
+    """Whether faults keep their times. They then wait for no master, `Fault.replica` also counts the hosts that are
+    off, and hosts boot without a random delay."""
     variant: int = 0
     """Each variant has other random numbers for the network, the sentinels and the run IDs."""
 
@@ -157,7 +183,7 @@ SLOW_FSYNC_MS: Final = (300, 5000)
 PAUSE_MS: Final = (1000, 20_000)
 """Between two faults that do not hit together."""
 TOGETHER_SHARE: Final = 0.25
-_M, _R, _RS, _ALL = Role
+_M, _R, _RS, _ALL = Role.MASTER, Role.REPLICA, Role.REPLICAS, Role.ALL
 TARGETS: Final = {
     Kind.CRASH: (_M, _M, _M, _R, _RS, _ALL),
     Kind.REBOOT: (_M, _M, _R, _ALL),

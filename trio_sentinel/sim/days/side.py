@@ -23,7 +23,7 @@ from trio_sentinel.sim.meter.truth import is_reachable
 from trio_sentinel.sim.properties import durable, loss_reports
 from trio_sentinel.sim.search.durability import judge_writes
 from trio_sentinel.sim.search.report import OUTAGE_MS, Report, checking, fill, found
-from trio_sentinel.sim.search.runs import WARM_UP_MS, add_sentinels, add_servers
+from trio_sentinel.sim.search.runs import CLIENTS, WARM_UP_MS, add_sentinels, add_servers
 from trio_sentinel.sim.search.server_setup import set_up_servers
 
 MORNING_MS, MORNING_WRITE_MS = 60_000, 2000
@@ -147,13 +147,15 @@ class Side:
         master = cluster.servers[masters[NAME]]
         if self.day.expiring_keys:
             master.set_expiring_keys(self.day.expiring_keys, MORNING_MS, spread_ms=self.day.patience_ms)
-        for _ in range(MORNING_MS // MORNING_WRITE_MS):
+        for _ in range(0 if self.day.is_new else MORNING_MS // MORNING_WRITE_MS):
             self.client.write(master)
             world.run_for(MORNING_WRITE_MS)
         add_sentinels(cluster, self.options, masters)
         cluster.add_meter()
         cluster.subscribers.append(self._hear)
         self.client.begin()
+        if self.day.has_second_client:
+            cluster.add_writer(NAME, self.options.write_ms, f"{CLIENTS}.2")
         world.run_for(2 * WARM_UP_MS)
         if self.set_up is not None:
             durable.begin(cluster)

@@ -126,9 +126,14 @@ def judge_day(day: Day, set_up: SetUp) -> Verdict:
     for variant in range(1, VARIANTS):
         if harms:
             again = play(variant)
-            harms &= again.harms | (LOSSES if again.harms & LOSSES else frozenset())
+            harms = repeated(harms, again.harms)
             broken = broken or (again.broken and f"in variant {variant}: {again.broken}")
     return evolve(verdict, repeated=harms, broken=broken)
+
+
+def repeated(harms: frozenset[Harm], again: frozenset[Harm]) -> frozenset[Harm]:
+    """Those of `harms` that another variant has too."""
+    return harms & (again | (LOSSES if again & LOSSES else frozenset()))
 
 
 def play_stock(day: Day, set_up: SetUp) -> Outcome:

@@ -179,7 +179,12 @@ class Node:
     @property
     def is_stopping(self) -> bool:
         """Whether it is saving its data for a shutdown, and will answer nothing more."""
-        return self.up and self._stopping_life == self.life
+        return self.up and self.saves_at_exit
+
+    @property
+    def saves_at_exit(self) -> bool:
+        """Whether its last process has begun a clean shutdown."""
+        return self._stopping_life == self.life
 
     @property
     def rewrites_aof(self) -> bool:

@@ -55,6 +55,7 @@ class ServedServer(FakeServer):
     tail_is_counted: bool = True
     is_waiting: bool = False
     """Whether ``serve`` runs, and has not started the server yet."""
+    is_stepping_down: bool = False
     _turn: int = 0
     """Changes with each start and exit, which cancels the steps that were planned."""
     _since_s: float | None = None
@@ -166,6 +167,7 @@ class ServedServer(FakeServer):
     def step_down(self, then: Callable[[], None]) -> None:
         """SIGTERM to ``serve``: a master switches over, and a replica is drained. Calls `then` when the server may be
         shut down, unless it has crashed or restarted by then."""
+        self.is_stepping_down = True
         views = self._views()
         if self.runs and views and views[0][1].current_address != self.address:
             self._drain(views[0][0])
@@ -211,7 +213,7 @@ class ServedServer(FakeServer):
             sentinel.ask(lambda n: i.StandingOrderEndAsked(request=n, what=what, origin=SERVE, wall_ms=wall_ms))
 
     def _next_turn(self) -> None:
-        self._turn, self._since_s = self._turn + 1, None
+        self._turn, self._since_s, self.is_stepping_down = self._turn + 1, None, False
 
     def _later(self, delay_ms: int, action: Callable[[], None]) -> None:
         turn = self._turn
