@@ -372,6 +372,27 @@ def test_somebody_may_fill_a_server_of_his_own_that_was_started_from_a_copy_of_o
     assert orders(kit, R1) == []
 
 
+@pytest.mark.parametrize(
+    ("first", "second", "is_ours"),
+    [
+        pytest.param({}, {}, True, id="its own dump"),
+        pytest.param({}, {"replid2": "7" * 40}, False, id="another dump"),
+        pytest.param({}, {"uptime_ms": HOUR_MS}, False, id="a copy that ran elsewhere"),
+        pytest.param({}, {"replicas": (THEIR_REPLICA,)}, False, id="it has foreign replicas"),
+        pytest.param({"replicas": (THEIR_REPLICA,)}, {}, False, id="it had foreign replicas"),
+        pytest.param({"replid2": None, "keys": 0}, {}, False, id="it began empty"),
+    ],
+)
+def test_a_server_that_restarts_twice_as_a_master_is_ours_only_by_an_unbroken_chain(first, second, is_ours) -> None:
+    kit = healthy()
+    once = {"run_id": "5" * 40, "replid": NEW, "replid2": OURS, "keys": 5, "uptime_ms": 1000} | first
+    replaced(kit, R1, master_info(**once | {"replicas": ()}))
+    kit.info(R1, master_info(**once))
+    twice = {"run_id": "6" * 40, "replid": OTHERS, "replid2": NEW, "keys": 5, "uptime_ms": 1000} | second
+    replaced(kit, R1, master_info(**twice))
+    assert (fx.Repoint in orders(kit, R1)) == is_ours
+
+
 def test_no_hello_is_said_at_the_address_of_the_master_before_it_is_known_who_is_there() -> None:
     kit = healthy()
     kit.lose(MASTER)

@@ -23,6 +23,7 @@ from trio_sentinel.model.inputs import HelloHeard
 from trio_sentinel.model.majorities import is_majority
 from trio_sentinel.model.observations import Claim, Lineage, ServerObservation
 from trio_sentinel.model.reasons.reason import length
+from trio_sentinel.model.records.ledger import ancestry
 from trio_sentinel.model.servers import imports
 from trio_sentinel.model.servers.data import positions
 from trio_sentinel.model.servers.durable import detach_address
@@ -181,7 +182,7 @@ def _why_no_replica_of_ours(
         )
     if reading.keys == 0:
         return ""
-    if _restarted_in_place(s, master, observed, reading):
+    if _restarted_in_place(s, master, observed, reading) or _continues_own_dump(s, master, observed, reading):
         return ""
     replica = master.replicas.get(observed.address)
     was_master = observed.was_master or (replica is not None and replica.was_master)
@@ -207,6 +208,16 @@ def _restarted_in_place(s: Situation, master: Master, observed: ServerObservatio
         return True
     unbounded = before.aof_rewriting or (grown is not None and observed.disconnect_point is None and master.s_down)
     return unbounded and started_at_ms - before.at_ms <= s.state.timing.info_period_ms + MARGIN_MS
+
+
+def _continues_own_dump(s: Situation, master: Master, observed: ServerObservation, reading: InfoReading) -> bool:
+    """Whether a member has restarted from its own dump, which descends from our data. INFO names only the parent of a
+    replication ID, and each start as a master adds a generation, so the recorded forks must supply the others."""
+    if observed.data is None or observed.foreign_reason or _ran_before(s, observed, reading):
+        return False
+    lineage = s.lineage(master)
+    had = ancestry(lineage.forks, observed.data.point).keys()
+    return reading.replid2 in had and not had.isdisjoint((*lineage.histories, *master.ledger.replids))
 
 
 def _leader(reading: InfoReading) -> Address:
