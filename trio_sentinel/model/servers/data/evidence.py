@@ -49,6 +49,8 @@ def _has_the_only_new_writes(s: Situation, master: Master, observed: ServerObser
     assert mine is not None and its is not None and restart is not None
     if not its.as_master or not (lost.at_most if its.is_promoted else lost.at_least):
         return False
+    if (held := at_master.holdings.get(mine.point.replid)) is not None and held.writes_after is not None:
+        return False  # without a backlog, writes move only its count of changes, and not its offset
     unseen_ms = 0 if restart.had is None else max(0, (at_master.command.lost_at_ms or 0) - restart.had.at_ms)
     length_ms = mine.at_ms - restart.serves_since_ms + unseen_ms + s.state.timing.publish_period_ms
     return not _writes(s, master, at_master, observed, length_ms).at_least
