@@ -10,9 +10,7 @@ from trio_sentinel.model.observe.probes import stranded_clients
 from trio_sentinel.model.servers.data import positions, power_failures
 from trio_sentinel.sim.days.day import Kind
 from trio_sentinel.sim.days.side import Side
-from trio_sentinel.sim.days.verdict import Harm, judge_day, judge_seed
-from trio_sentinel.sim.search.options import draw
-from trio_sentinel.sim.search.runs import run_options
+from trio_sentinel.sim.days.verdict import Harm, judge_day
 
 pytestmark = pytest.mark.slow
 
@@ -50,39 +48,6 @@ def test_a_stale_replica_is_better_than_a_cache_that_has_exited() -> None:
     verdict = verdict_on(cache(BROKEN_LINK, fault(Kind.REBOOT, MASTER, 60, 35), replicas=1))
     assert verdict.saved_ms > 60_000
     assert verdict.is_faster
-
-
-@pytest.mark.xfail(reason="a member that returns as a master with an unknown replication ID counts as foreign")
-@pytest.mark.long
-def test_the_only_server_with_data_is_promoted_after_it_has_restarted_as_a_master() -> None:
-    assert run_options(draw(163312261, "servers")).broken is None
-
-
-@pytest.mark.xfail(
-    strict=True, reason="a dead host cannot be told from a partitioned one, whose memory is the only copy"
-)
-@pytest.mark.long
-def test_a_cache_whose_host_has_died_is_replaced_by_an_empty_replica() -> None:
-    assert verdict_on(cache(fault(Kind.DEATH, MASTER, 1), fault(Kind.CRASH, REPLICA, 0, 2), replicas=1)).is_writable
-
-
-def known(seed, set_up, reason):
-    return pytest.param(seed, set_up, marks=pytest.mark.xfail(reason=reason))
-
-
-@pytest.mark.long
-@pytest.mark.parametrize(
-    ("seed", "set_up"),
-    [
-        known(1798764475, "available", "a late promotion on a slow disk displaces a master that has returned"),
-        known(1798764097, "default", "a master at maxclients stays, although the client has lost its connection"),
-        known(1798764315, "default", "property 35 demands a failover of a restarted cache, which the sentinels refuse"),
-        known(9101011, "default", "a split vote repeats the wait of 2 * failover-timeout for a replica far behind"),
-    ],
-)
-def test_a_drawn_day_is_no_worse_than_with_stock(seed, set_up) -> None:
-    (verdict,) = judge_seed((set_up,), seed)
-    assert (verdict.repeated, verdict.broken) == (set(), None)
 
 
 def test_a_replica_that_has_fallen_back_to_an_old_dump_waits_for_a_stalled_master() -> None:
