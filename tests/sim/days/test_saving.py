@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 from attrs import evolve
 
-from trio_sentinel.sim.cli import command
+from trio_sentinel.sim.cli import command, schedules
 from trio_sentinel.sim.days.common import day_of
 from trio_sentinel.sim.days.day import SET_UPS, Kind, Role
 from trio_sentinel.sim.days.recording import RECORDED, Recorder, record
@@ -101,6 +101,15 @@ def test_saving_names_the_faults_that_it_leaves_out(simulate) -> None:
     _, text = simulate("--save day.toml --replay " + options.text.replace(" ", r"\u0020"))
     assert "left out info lag" in text
     assert parse(Path("day.toml").read_bytes()) == saved
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("source", ["--profile init", "--paired-days durable"])
+def test_a_seed_is_saved_with_its_appendfsync(simulate, source, monkeypatch) -> None:
+    monkeypatch.setattr(schedules, "DEFAULT_VARIANTS", (0, 0))
+    simulate(f"{source} --seed 1 --appendfsync everysec --save day.toml")
+    saved = parse(Path("day.toml").read_bytes())
+    assert (saved.set_up, saved.day.options.dump_ms) == ("durable", 1000)
 
 
 @pytest.mark.slow

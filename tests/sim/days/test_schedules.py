@@ -53,11 +53,12 @@ def test_a_limit_costs_availability_and_breaks_no_property(name: str) -> None:
 
 
 def partitioned_instead(faults: tuple[Fault, ...]) -> tuple[Fault, ...]:
-    return tuple(evolve(one, kind=Kind.PARTITION) if one.kind is Kind.DEATH else one for one in faults)
+    """It heals after the second attempt of Redis Sentinel."""
+    return tuple(evolve(one, kind=Kind.PARTITION, length_ms=420_000) if one.kind is Kind.DEATH else one for one in faults)
 
 
 def partitioned_during_the_reboot(faults: tuple[Fault, ...]) -> tuple[Fault, ...]:
-    return evolve(faults[0], role=Role.REPLICAS), Fault(kind=Kind.PARTITION, role=Role.MASTER)
+    return evolve(faults[0], role=Role.REPLICAS), Fault(kind=Kind.PARTITION, role=Role.MASTER, length_ms=180_000)
 
 
 def client_stays_connected(faults: tuple[Fault, ...]) -> tuple[Fault, ...]:

@@ -19,7 +19,7 @@ from trio_sentinel.sim.days.playback import Played, failures, in_words, play
 from trio_sentinel.sim.days.recording import record
 from trio_sentinel.sim.days.saved import OPTIONS, SavedDay, as_text, parse
 from trio_sentinel.sim.days.verdict import Harm, length_ms
-from trio_sentinel.sim.search.options import draw
+from trio_sentinel.sim.search.options import draw, with_appendfsync
 from trio_sentinel.sim.search.runs import run_catching, run_options
 from trio_sentinel.terminal import counted
 from trio_sentinel.wire.toml_files import Invalid
@@ -59,7 +59,9 @@ def _of_day(args: argparse.Namespace) -> tuple[SavedDay, str | None, list[str]]:
 
 
 def _of_profile(args: argparse.Namespace) -> tuple[SavedDay, str | None, list[str]]:
-    options = draw(args.seed, args.profile, args.appendfsync) if args.replay is None else replayed(args.replay)
+    options = draw(args.seed, args.profile) if args.replay is None else replayed(args.replay)
+    if args.appendfsync is not None:
+        options = with_appendfsync(options, args.appendfsync)
     saved, left_out = record(options)
     return saved, run_catching(run_options, options).broken, left_out
 
