@@ -54,7 +54,9 @@ def test_a_limit_costs_availability_and_breaks_no_property(name: str) -> None:
 
 def partitioned_instead(faults: tuple[Fault, ...]) -> tuple[Fault, ...]:
     """It heals after the second attempt of Redis Sentinel."""
-    return tuple(evolve(one, kind=Kind.PARTITION, length_ms=420_000) if one.kind is Kind.DEATH else one for one in faults)
+    return tuple(
+        evolve(one, kind=Kind.PARTITION, length_ms=420_000) if one.kind is Kind.DEATH else one for one in faults
+    )
 
 
 def partitioned_during_the_reboot(faults: tuple[Fault, ...]) -> tuple[Fault, ...]:

@@ -102,7 +102,7 @@ def parse(content: bytes) -> SavedDay:
     """The day in a file. Raises Invalid."""
     table = parse_toml(content, example='kind = "crash"')
     as_struct(table, _file_shape())
-    head = {name: table.pop(name) for name in ("set_up", "requires") if name in table}
+    head: dict[str, Any] = {name: table.pop(name) for name in ("set_up", "requires") if name in table}
     table["options"] = msgspec.to_builtins(PLAIN) | table.get("options", {})
     try:
         saved = msgspec.convert({**head, "day": {"hardware": {}, **table}}, SavedDay)
