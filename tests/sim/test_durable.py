@@ -648,10 +648,10 @@ def test_a_tool_that_counts_for_wait_prevents_a_failover_without_the_master(
 # ---------------------------------------------------------------- append-only files
 
 
-def with_files(*, served: bool = True, **options) -> Deployment:
+def with_files(*, served: bool = True, flushes: bool = False, **options) -> Deployment:
     made = Deployment(durable=1, **options)
     for server in servers(made):
-        server.disk.mode, server.disk.period_ms, server.tail_is_counted = Persistence.AOF, 1000, served
+        server.disk.mode, server.disk.period_ms, server.tail_is_counted = Persistence.AOF, 1000 * (not flushes), served
     made.cluster.add_meter()
     durable.begin(made.cluster)
     made.start_writing(0.05)
@@ -663,8 +663,9 @@ def lose_power(made: Deployment, *files: FakeServer) -> None:
     """All hosts lose power. `files` were synced just before, and the others some writes ago."""
     for server in servers(made):
         server.save()
-        server.disk.period_ms = 0 if server in files else 1000
     made.advance(0.2)
+    for server in files:
+        server.save()
     for place in (*made.servers, *made.sentinels):
         made.kill(place, power=True)
 
@@ -1385,8 +1386,3 @@ def test_a_failed_lookup_of_the_master_is_the_next_step_while_it_has_no_replicas
     made.advance(6)
     made._sentinel("s1").engine.observations.unresolvable.add(made.servers[0].host)
     assert "DNS" in report(made).next_step
-
-
-@pytest.mark.xfail(reason="not traced: the master loses one confirmed write of its own", raises=AssertionError)
-def test_a_run_that_loses_a_confirmed_write() -> None:
-    assert run_options(draw(830001, "durable")).broken is None

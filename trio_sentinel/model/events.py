@@ -639,6 +639,8 @@ class MasterReinstated(Struct, frozen=True, kw_only=True):
     epoch: Epoch
     retry_at_ms: Millis
     """When this sentinel may start another election if the master is still down."""
+    doubt: str | None = None
+    """Durable mode: empty if the choice is proven, or else the most that it can lose. None for a rescue."""
 
 
 class ServerAttached(Struct, frozen=True, kw_only=True):
@@ -698,6 +700,8 @@ class ReplicaSelected(Struct, frozen=True, kw_only=True):
     preferred: Address | None = None
     """A replica with a better priority but less data. A switchover to it follows once it has caught up."""
     at_ms: Millis
+    doubt: str | None = None
+    """Durable mode: empty if the choice is proven, or else the most that it can lose. None for a rescue."""
 
 
 class WritersPaused(Struct, frozen=True, kw_only=True):

@@ -301,6 +301,21 @@ class Applied(NamedTuple):
     marker: Position
     tail_bytes: int
 
+    def is_about(self, run_id: str | None, offset: int) -> bool:
+        """Whether the note is for exactly this data."""
+        return self.offset == offset and (run_id or "").startswith(self.process)
+
+
+class Flushing(NamedTuple):
+    """What ``serve`` knows of a server with ``appendfsync always``."""
+
+    started_at_s: int
+    """By the server's clock."""
+    is_on: bool = False
+    """Whether it flushes each write before it acknowledges it."""
+    is_file_complete: bool = False
+    """Whether the file that it started from had every write that it had acknowledged."""
+
 
 class MarkerReading(NamedTuple):
     """What a server reports about its position. Notes may be out of date, because CONFIG REWRITE saves them."""
@@ -308,6 +323,9 @@ class MarkerReading(NamedTuple):
     key: Position | None = None
     at_start: FileEnd | None = None
     applied: Applied | None = None
+    carried: Marker | None = None
+    """The end of the file before its last rewrite."""
+    flushing: Flushing | None = None
 
 
 SAVE_RULES, LINK_STATE = "save", "link state"

@@ -127,6 +127,8 @@ class MasterReport(Struct, frozen=True, kw_only=True):
     config_epoch: int = 0
     durable: int = 0
     """The confirmations per write in durable mode; otherwise 0."""
+    promise: str | None = None
+    """What confirmed writes survive: ``flushed``, ``last-seconds`` or ``memory`` (durability.md)."""
     failover: FailoverReport
     replicas: tuple[ReplicaReport, ...] = ()
     sentinels: tuple[SentinelReport, ...] = ()
@@ -316,6 +318,7 @@ def report_of_master(
         leader_epoch=master.leader_epoch,
         host_after_ms=state.extras.detect.host_after_ms,
         durable=state.extras.confirmations(master.name),
+        promise=outlook.promise,
         failover=FailoverReport(
             possible=not outlook.reasons,
             reasons=outlook.reasons,

@@ -64,12 +64,12 @@ async def position_note(conf: ServerConf, *, saw_exit: bool = False) -> FileEnd 
     return FileEnd(*tail, is_whole=whole, noted_at_s=int(time.time()))
 
 
-async def read_tail_in_time(conf: ServerConf) -> Tail | None:
+async def read_tail_in_time(conf: ServerConf, paths: Sequence[Path] = ()) -> Tail | None:
     """`read_tail` in a thread, within `TIMEOUT_S`."""
-    return await trio.to_thread.run_sync(_read_tail_in_time, conf, abandon_on_cancel=True)
+    return await trio.to_thread.run_sync(_read_tail_in_time, conf, paths, abandon_on_cancel=True)
 
 
-def _read_tail_in_time(conf: ServerConf) -> Tail | None:
+def _read_tail_in_time(conf: ServerConf, paths: Sequence[Path]) -> Tail | None:
     deadline = time.thread_time() + TIMEOUT_S
 
     def checkpoint() -> None:
@@ -77,13 +77,15 @@ def _read_tail_in_time(conf: ServerConf) -> Tail | None:
         if time.thread_time() >= deadline:
             raise TimeoutError  # an OSError, so `read_tail` returns None
 
-    return read_tail(conf, checkpoint)
+    return read_tail(conf, checkpoint, paths)
 
 
-def read_tail(conf: ServerConf, checkpoint: Callable[[], None] = lambda: None) -> Tail | None:
-    """None on any doubt. `checkpoint` may raise to end the work."""
+def read_tail(
+    conf: ServerConf, checkpoint: Callable[[], None] = lambda: None, paths: Sequence[Path] = ()
+) -> Tail | None:
+    """None on any doubt. `checkpoint` may raise to end the work. `paths` replace the incremental files."""
     with suppress(OSError, _Damaged):
-        paths, index = incremental_paths(conf), None
+        paths, index = paths or incremental_paths(conf), None
         for index, start in islice(_candidates(paths, checkpoint), MAX_CANDIDATES):
             with suppress(_Damaged):
                 return _count(paths[index:], start, checkpoint)

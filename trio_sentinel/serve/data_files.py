@@ -92,10 +92,24 @@ def checkpoints_file(conf: ServerConf) -> Path:
     return Path(f"{conf.aof_file}.offsets")
 
 
+def flushed_file(conf: ServerConf) -> Path:
+    """See ``flushing.py``."""
+    return Path(f"{conf.aof_file}.flushed")
+
+
+def carried_files(conf: ServerConf) -> tuple[Path, Path]:
+    """The link and the count of ``rewrites.py``."""
+    return Path(f"{conf.aof_file}.current"), Path(f"{conf.aof_file}.carried")
+
+
+def resync_file(conf: ServerConf) -> Path:
+    """The server appends to this file between a full resynchronisation and the end of its rewrite."""
+    return Path(conf.aof_dir, f"temp-{Path(conf.aof_file).name}.incr")
+
+
 def awaits_rewrite(conf: ServerConf) -> bool:
-    """Whether the append-only files still have the data from before a full resynchronisation. The server appends to a
-    temporary file meanwhile."""
-    return os.path.exists(Path(conf.aof_dir, f"temp-{Path(conf.aof_file).name}.incr"))  # noqa: PTH110 - as above
+    """Whether the append-only files still have the data from before a full resynchronisation."""
+    return os.path.exists(resync_file(conf))  # noqa: PTH110 - as above
 
 
 def name_of(conf: ServerConf, path: Path) -> str:
@@ -359,7 +373,8 @@ def _move_aside(conf: ServerConf, paths: Iterable[Path]) -> Path | None:
     present = [path for path in paths if path.exists()]
     if not present:
         return None
-    checkpoints_file(conf).unlink(missing_ok=True)  # the next files get the same names
+    for record in (checkpoints_file(conf), flushed_file(conf), *carried_files(conf)):
+        record.unlink(missing_ok=True)  # the next files get the same names
     prefix = time.strftime("replaced-%Y%m%d-%H%M%S-", time.gmtime())
     aside = Path(mkdtemp(prefix=prefix, dir=path_of(conf, BACKUP_FILE).parent))
     for path in present:

@@ -18,6 +18,7 @@ from trio_sentinel.model.records.title import TITLE_SETTING, Title
 from trio_sentinel.model.servers.durable import detach_address
 from trio_sentinel.model.values import Address, Applied, Level
 from trio_sentinel.serve.aof_tail import read_tail_in_time
+from trio_sentinel.serve.checkpoints import is_writing_first_file
 from trio_sentinel.serve.data_files import awaits_rewrite
 from trio_sentinel.serve.server_conf import ServerConf
 from trio_sentinel.wire import marker
@@ -37,7 +38,7 @@ async def report_positions(conf: ServerConf, access: Access, log: Log) -> None:
     while True:
         try:
             async with open_connection(conf.here, access, resp3=False, endless=True, longest=FOUND_SERVER) as server:
-                if (info := await _wait_written(server)) is not None:
+                if (info := await _wait_written(server, conf)) is not None:
                     pause_s = AGAIN_S
                     if (refusal := await _report(server, conf, info)) not in ("", logged):
                         log(Level.WARNING, f"{CANNOT_REPORT}: {refusal}. Grant its user {marker.SERVE_NEEDS}")
@@ -51,11 +52,11 @@ async def report_positions(conf: ServerConf, access: Access, log: Log) -> None:
         pause_s = min(2 * pause_s, MOST_PAUSE_S)
 
 
-async def _wait_written(server: Connection) -> Fields | None:
+async def _wait_written(server: Connection, conf: ServerConf) -> Fields | None:
     """The server's INFO; of a detached one, as soon as its file has all its writes. None if it is refused."""
     while isinstance(reply := await server.ask("INFO"), str):
         info = info_fields(reply)
-        if not (_is_detached(info) and number(info, "aof_buffer_length")):
+        if not (_is_detached(info) and (number(info, "aof_buffer_length") or is_writing_first_file(conf, info))):
             return info
         await trio.sleep(AGAIN_S)
     return None

@@ -20,6 +20,13 @@ PORT: Final = 6379
 EVERYWHERE: Final = ("", "*", "::*", "0.0.0.0", "::")
 DETACHED: Final = detach_address.mark(0)
 """What a master with a ``replicaof`` line replicates from until it is promoted. No election has this epoch."""
+FLUSHING: Final = {
+    "appendonly": "yes",
+    "appendfsync": "always",
+    "no-appendfsync-on-rewrite": "no",
+    "repl-diskless-sync": "yes",  # or a replica may replace its file by a snapshot from before its last writes
+}
+"""With these settings, a server's file has all that it has acknowledged. The last two are defaults."""
 TITLE: Final = "{title} {listen-addr} {server-mode}"
 
 MAX_INCLUDED: Final = 200
@@ -89,6 +96,8 @@ class ServerConf:
     """Empty for standard output."""
     dump: str = "./dump.rdb"
     appendonly: bool = False
+    flushes: bool = False
+    """Whether it has the settings of `FLUSHING`."""
     saves_dumps: bool = True
     """False with ``save ""``."""
     skips_last_dump: bool = False
@@ -137,6 +146,7 @@ def read(words: Sequence[str], files: Reader) -> ServerConf:
 
     tls = {name: values[name] for name in CLIENT_TLS if values.get(name)}
     tls |= {name: path(value) for name, value in tls.items() if name.endswith(("-file", "-dir"))}
+    flushing = {"appendonly": "no", "appendfsync": "everysec", **values}
     return ServerConf(
         file=file,
         declared_elsewhere=frozenset(loader.declared_elsewhere),
@@ -155,6 +165,7 @@ def read(words: Sequence[str], files: Reader) -> ServerConf:
         daemonize=is_on("daemonize"),
         dump=path(values.get("dbfilename", "dump.rdb")),
         appendonly=is_on("appendonly"),
+        flushes=all(flushing.get(name, its).lower() == its for name, its in FLUSHING.items()),
         saves_dumps=values.get("save") != "",
         skips_last_dump="nosave" in values.get("shutdown-on-sigterm", "").lower().split(),
         aof_dir=path(values.get("appenddirname", "appendonlydir")),

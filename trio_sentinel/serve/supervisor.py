@@ -34,6 +34,7 @@ from trio_sentinel.serve.data_files import (
     was_stop_clean,
     was_stop_noted,
 )
+from trio_sentinel.serve.flushing import flushing_note, watch_flushing
 from trio_sentinel.serve.machine import (
     CANNOT_START,
     ended_with,
@@ -52,6 +53,7 @@ from trio_sentinel.serve.prepare import (
     withdraw_restore_note,
 )
 from trio_sentinel.serve.promotion import become_master
+from trio_sentinel.serve.rewrites import carried_count, follow_rewrites
 from trio_sentinel.serve.salvage import keep_files
 from trio_sentinel.serve.sentinels import OWN_SERVER_S, Sentinels, open_sentinels
 from trio_sentinel.serve.server_conf import ServerConf, with_master
@@ -128,8 +130,11 @@ class Supervisor:
                 with self._preparing:
                     saw_exit, was_clean = was_stop_noted(plan.conf), was_stop_clean(plan.conf)
                     master = await self._prepare(sentinels)
+                    position = None if master is None else await position_note(plan.conf, saw_exit=saw_exit)
                     notes = Title(
-                        position=None if master is None else await position_note(plan.conf, saw_exit=saw_exit),
+                        position=position,
+                        carried=await carried_count(plan.conf) if position and position.marker is None else None,
+                        flushing=flushing_note(plan.conf, int(time.time())),
                         unrestored=self._not_restored.note if self._not_restored else None,
                         relay_port=plan.relay_port or None,
                     )
@@ -154,6 +159,8 @@ class Supervisor:
             elif plan.conf.appendonly and plan.conf.here.port:
                 own = replace(plan.servers, timeout_s=OWN_SERVER_S)
                 nursery.start_soon(report_positions, plan.conf, own, self._log)
+                nursery.start_soon(watch_flushing, plan.conf, own, int(time.time()))
+                nursery.start_soon(follow_rewrites, plan.conf)
                 if plan.salvage is not None:
                     nursery.start_soon(record_checkpoints, plan.conf, own)
             async with move_on_when(wait_any, server.wait, self._stop.wait):

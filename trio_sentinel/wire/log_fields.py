@@ -96,7 +96,11 @@ def _failover_aborted(event: e.FailoverAborted) -> dict[str, Any]:
 
 def _replica_selected(event: e.ReplicaSelected) -> dict[str, Any]:
     not_chosen = {str(address): reason for address, reason in event.not_chosen}
-    return _about(event, not_chosen=not_chosen or None, lag_bytes=event.lag_bytes)
+    return _about(event, not_chosen=not_chosen or None, lag_bytes=event.lag_bytes, **_certainty(event.doubt))
+
+
+def _certainty(doubt: str | None) -> dict[str, Any]:
+    return {} if doubt is None else {"choice": "guessed" if doubt else "proven", "at_most": doubt or None}
 
 
 def _data_loss(event: e.DataLossAssessed) -> dict[str, Any]:
@@ -157,7 +161,7 @@ FIELDS: Final[dict[type[e.Event], Callable[[Any], dict[str, Any]]]] = {
     e.RoleReported: lambda event: _about(event, reported_role=_ROLES[event.role]),
     e.ReplicaConverted: _about,
     e.ServerDetached: _about,
-    e.MasterReinstated: _about,
+    e.MasterReinstated: lambda event: _about(event, **_certainty(event.doubt)),
     e.ServerAttached: _about,
     e.CopyOrdered: _about,
     e.FenceSet: _about,

@@ -55,4 +55,4 @@ def parse(value: bytes) -> Position | None:
 def with_notes(key: Position | None, title: str) -> MarkerReading:
     """The value of the key, with the notes in the server's title."""
     notes = Title.parse(title)
-    return MarkerReading(key, notes.position, notes.applied)
+    return MarkerReading(key, notes.position, notes.applied, notes.carried, notes.flushing)

@@ -293,6 +293,17 @@ def _failover_started(event: e.FailoverStarted) -> Notifications:
     return (log_line(NOTICE, f"Executing user requested FAILOVER of '{event.subject.name}'"), *_who(event), told)
 
 
+def _chosen(*rows: tuple[Level, str]) -> _Row:
+    def tell(event: e.ReplicaSelected | e.MasterReinstated) -> Notifications:
+        told, start = _about_subject(*rows)(event), f"Durable mode: the choice of {event.subject} is"
+        if event.doubt:
+            return *told, log_line(WARNING, f"{start} guessed. It can lack at most {event.doubt}")
+        proven = log_line(NOTICE, f"{start} proven. No other server has a confirmed write that it lacks")
+        return told if event.doubt is None else (*told, proven)
+
+    return tell
+
+
 def _failover_aborted(event: e.FailoverAborted) -> Notifications:
     if event.reason is e.Abort.BY_OPERATOR:  # redis-sentinel has no channel for it: RESET and REMOVE have their own
         return (log_line(WARNING, f"Failover of '{event.subject.name}' aborted by SENTINEL RESET or REMOVE"),)
@@ -390,10 +401,10 @@ TABLE: Final[dict[type[e.Event], _Row]] = {
     e.LeaderElected: _about_subject((WARNING, "+elected-leader")),
     e.SelectionBegun: _about_subject((WARNING, "+failover-state-select-slave")),
     e.FailoverAborted: _failover_aborted,
-    e.ReplicaSelected: _about_subject((WARNING, "+selected-slave"), (NOTICE, "+failover-state-send-slaveof-noone")),
+    e.ReplicaSelected: _chosen((WARNING, "+selected-slave"), (NOTICE, "+failover-state-send-slaveof-noone")),
     e.ServerDetached: _about_subject((NOTICE, "+detach")),
     e.PositionsFrozen: _not_published,
-    e.MasterReinstated: _about_subject((WARNING, "+reinstate-master")),
+    e.MasterReinstated: _chosen((WARNING, "+reinstate-master")),
     e.CopyOrdered: _about_subject((NOTICE, "+attach")),
     e.ServerAttached: _about_subject((NOTICE, "+attach")),
     e.FenceSet: _fence_set,

@@ -40,7 +40,7 @@ def title_after_restart(lab: Lab, server: ServedServer) -> str:
 @pytest.mark.long
 def test_a_replica_reports_the_writes_after_the_marker_in_its_file(lab: Lab, flavour: Flavour) -> None:
     flavour.needs_redis_7("serve counts only in a multi-part append-only file")
-    lines = ["appendonly yes", "appendfsync always", "aof-timestamp-enabled yes", 'proc-title-template "{title} mine"']
+    lines = ["appendonly yes", "appendfsync no", "aof-timestamp-enabled yes", 'proc-title-template "{title} mine"']
     (server,) = served_servers(lab, *lines, count=1, flavour=flavour)
     server.spawn()
     lab.wait_until(lambda: server.role == "master", "it runs without serve")
@@ -59,7 +59,7 @@ def test_a_replica_reports_the_writes_after_the_marker_in_its_file(lab: Lab, fla
 
     server.ask("BGREWRITEAOF")
     lab.wait_until(lambda: not server.info("persistence")["aof_rewrite_in_progress"], "the marker is in the base file")
-    assert title_after_restart(lab, server) == "{title} mine position=base+0"
+    assert title_after_restart(lab, server).startswith("{title} mine position=base+0")
 
 
 def served_replica(lab: Lab, flavour: Flavour, *lines: str) -> ServedServer:

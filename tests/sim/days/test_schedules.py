@@ -15,9 +15,6 @@ pytestmark = pytest.mark.slow
 FOLDER = Path(__file__).with_name("schedules")
 VARIANTS = range(3)
 KNOWN_BUGS = {
-    "older-file-beside-the-master": "a file of an older epoch blocks the choice, even beside the master's own",
-    "marker-without-backlog": "a marker is assumed to add to the offset of a master without a backlog",
-    "master-behind-a-firewall": "a master that only its own sentinel reaches is reinstated",
     "limits/restarted-cache": "property 35 counts on the emptiness of a dead master, which no sentinel knows",
 }
 
@@ -39,11 +36,11 @@ def test_a_schedule_holds(name: str) -> None:
     assert not any(one.outcome.faults_left for one in played)
 
 
-@pytest.mark.parametrize("name", ["rewritten-files", "only-copy-returns-late"])
-def test_without_flushing_it_loses_confirmed_writes(name: str) -> None:
+@pytest.mark.parametrize(("name", "loses"), [("rewritten-files", False), ("only-copy-returns-late", True)])
+def test_without_flushing_only_a_missing_copy_is_lost(name: str, loses: bool) -> None:
     saved = load(name)
     saved = evolve(saved, day=evolve(saved.day, options=evolve(saved.day.options, dump_ms=1000)))
-    assert any((play(saved, variant).failure or "").endswith(" lost") for variant in VARIANTS)
+    assert any((play(saved, variant).failure or "").endswith(" lost") for variant in VARIANTS) == loses
 
 
 @pytest.mark.long

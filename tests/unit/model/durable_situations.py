@@ -16,6 +16,7 @@ from tests.sim.test_durable import (
     with_a_tool,
     with_files,
 )
+from tests.sim.test_flushing import with_replicas_that_lack_files, with_rewritten_replicas
 from tests.sim.test_relays import with_a_firewall, with_relays
 from trio_sentinel.model import inputs as i
 from trio_sentinel.model.reasons.reason import Code
@@ -144,6 +145,17 @@ def serve_cannot_report_a_position():
     made.advance_until(lambda: detach_address.mark(1) == servers(made)[2].master)
     made.advance(1)
     return made
+
+
+situation(
+    Code.AWAITS_REWRITE,
+    "failover: New writes might reach no disk until the append-only files of 192.0.2.2:6379, 192.0.2.3:6379 are "
+    "rewritten",
+)(with_replicas_that_lack_files)
+situation(
+    Code.UNCOMPARED_FILES,
+    "failover: A rewrite hides which append-only file has the last confirmed writes, so 192.0.2.1:6379 must answer too",
+)(with_rewritten_replicas)
 
 
 @situation(

@@ -17,16 +17,18 @@ from trio_sentinel.model import effects as fx
 from trio_sentinel.model import inputs as i
 from trio_sentinel.model.diagnosis.explain import situation_at
 from trio_sentinel.model.observations import NEVER_SYNCED_MS
-from trio_sentinel.model.records.title import Title
+from trio_sentinel.model.records.title import TITLE_SETTING, Title
 from trio_sentinel.model.servers.durable import choice, detach_address, holders
 from trio_sentinel.model.settings import ExtraSettings
-from trio_sentinel.model.values import Address, Applied, FileEnd, Position, ServerLink
+from trio_sentinel.model.values import Address, Applied, FileEnd, Flushing, Position, ServerLink
 from trio_sentinel.wire import marker
 
-WRITES, MARKED_AT, LAST_SECOND = 23, (0, 10, 20), 2
+WRITES, MARKED_AT, LAST_SECOND = 23, (0, 3, 10, 20), 2
 """The master's writes, those after which it has a marker, and how many a file can lack."""
 WRITE_BYTES, WAIT_BYTES, MARKER_BYTES = 30, 37, 180
-REPLID = "1" * 40
+REPLID, OLD_REPLID = "1" * 40, "2" * 40
+FORK, UNCONFIRMED = 3, 40
+"""After how many writes a preceding failover happens, and how many the old master accepts in vain."""
 
 
 class Fate(enum.IntEnum):
@@ -52,14 +54,23 @@ class One(NamedTuple):
     is_evicted: bool = False
     has_resynchronised: bool = False
     """It runs, but it has restarted and copied the master since that was last heard."""
+    has_diverged: bool = False
+    """It was the master before the preceding failover, and went on writing."""
+    is_outdated: bool = False
+    """It stopped before it had stored a full resynchronisation, so its file is from long before."""
 
     @property
     def answers(self) -> bool:
         return self.fate > Fate.GONE
 
     @property
+    def is_back(self) -> bool | None:
+        """Whether the master was heard after its restart. None: it was running then, without a link."""
+        return self.answers and (self.has_resynchronised or (self.fate is not Fate.RUNS and self.had < FORK) or None)
+
+    @property
     def has(self) -> int:
-        return self.had - LAST_SECOND * (self.fate in (Fate.POWER, Fate.DELAYED))
+        return 5 if self.is_outdated else self.had - LAST_SECOND * (self.fate in (Fate.POWER, Fate.DELAYED))
 
     @property
     def marked_at(self) -> int:
@@ -71,6 +82,9 @@ class World(NamedTuple):
     is_served: bool
     servers: tuple[One, ...]
     """The master is the first."""
+    after_failover: bool = False
+    flushes: bool = False
+    """Then a power failure is like `Fate.CRASH`."""
 
     @property
     def confirmed(self) -> int:
@@ -80,6 +94,7 @@ class World(NamedTuple):
 class Outcome(NamedTuple):
     chosen: One | None
     has_waited: bool
+    is_proven: bool = False
 
 
 def address(number: int) -> Address:
@@ -109,20 +124,43 @@ def restarted_info(number: int, writes: int, source: Address):
 def marker_reading(world: World, number: int):
     """The key, and the title as `serve` writes it."""
     one = world.servers[number]
-    position = Position(0, offset(one.marked_at, MARKED_AT.index(one.marked_at)), 5)
+    epoch = (1 + (one.marked_at >= FORK)) * world.after_failover
+    position = Position(
+        epoch, offset(one.marked_at + UNCONFIRMED * one.has_diverged, MARKED_AT.index(one.marked_at)), 5
+    )
     tail_bytes, title = (one.has - one.marked_at) * WRITE_BYTES, "{title}"
     if world.is_served and one.fate is not Fate.RUNS:
         counted = (None, max(0, tail_bytes - WRITE_BYTES)) if one.is_rewritten else (position, tail_bytes)
         title += Title(position=FileEnd(*counted, is_whole=one.fate is not Fate.POWER, noted_at_s=5)).render()
     elif world.is_served and not one.is_rewritten:
         title += Title(applied=Applied(facts(number, 0)["run_id"], offset(one.has), position, tail_bytes)).render()
+    title += Title(flushing=Flushing(5, True, not one.is_outdated)).render() * world.flushes
     return marker.with_notes(None if one.is_evicted else position, title)
 
 
-def healthy_day(w: int, replicas: tuple[tuple[int, bool, bool], ...]):
+def fail_over(kit, numbers) -> dict:
+    """The first replica was the master in epoch 1. Returns what INFO shows of the fork in epoch 2."""
+    old, others = address(1), [0, *numbers[1:]]
+    linked = {"replid": OLD_REPLID, "master_link_up": True, "master_link_down_ms": 0}
+    for number in others:
+        kit.servers.setdefault(address(number), Server()).info = replace(running_info(number, 1, old), **linked)
+    listed = tuple(map(address, others))
+    kit.servers[old] = Server(
+        info=master_info(replid=OLD_REPLID, written_offset=offset(1), replicas=listed, **facts(1, 1))
+    )
+    kit.hello(epoch=1, config_epoch=1, master=old)
+    kit.wait(11_000)
+    fork = {"replid2": OLD_REPLID, "replid2_until": offset(FORK, 1) + 1}
+    kit.servers[MASTER].info = master_info(replid=REPLID, written_offset=offset(FORK), **fork, **facts(0, FORK))
+    kit.hello(epoch=2, config_epoch=2, master=MASTER)
+    return fork
+
+
+def healthy_day(w: int, replicas: tuple[tuple[int, bool, bool], ...], after_failover: bool = False):
     """An engine that has watched the healthy day. `replicas`: their writes, and whether they were superseded and are
     back. Its last INFO of each server is older than the last writes."""
     kit, numbers = given(replicas=0, extras=ExtraSettings(durable={NAME: w})), range(1, len(replicas) + 1)
+    fork = fail_over(kit, numbers) if after_failover else {}
 
     def run(writes: int, listed, unsynced=()) -> None:
         kit.servers[MASTER].info = master_info(
@@ -131,6 +169,7 @@ def healthy_day(w: int, replicas: tuple[tuple[int, bool, bool], ...]):
             replicas=tuple(map(address, listed)),
             unsynced=tuple(map(address, unsynced)),
             good_replicas=len(listed) - len(unsynced),
+            **fork,
             **facts(0, writes),
         )
         for number in set(listed) - set(unsynced):
@@ -139,19 +178,26 @@ def healthy_day(w: int, replicas: tuple[tuple[int, bool, bool], ...]):
 
     staying = [number for number, (_, is_superseded, _) in zip(numbers, replicas, strict=True) if not is_superseded]
     back = [number for number in numbers if number not in staying and replicas[number - 1][2]]
-    run(1, numbers)
+    if not after_failover:
+        run(1, numbers)
     for number in set(numbers) - set(staying):
         kit.lose(address(number))
     run(5, staying)
     for number in back:
         kit.servers[address(number)] = Server(info=restarted_info(number, replicas[number - 1][0], MASTER))
+    for number in (number for number in set(numbers) - set(staying) if replicas[number - 1][2] is None):
+        unlinked = replace(running_info(number, 1), master_link_up=False, master_link_down_ms=11_000)
+        kit.servers[address(number)] = Server(info=replace(unlinked, replid=OLD_REPLID))
     run(6, staying + back, back)
+    assert [one.epoch for one in kit.master.ledger.entries][-2:] == ([1, 2] if after_failover else [0])
     return kit
 
 
 @cache
-def before_the_fault(w: int, replicas: tuple[tuple[int, bool, bool], ...], is_master_gone: bool) -> tuple[bytes, int]:
-    kit = healthy_day(w, replicas)
+def before_the_fault(
+    w: int, replicas: tuple[tuple[int, bool, bool], ...], is_master_gone: bool, after_failover: bool
+) -> tuple[bytes, int]:
+    kit = healthy_day(w, replicas, after_failover)
     if is_master_gone:
         kit.kill_master()
         for number in (number for number, (_, is_superseded, _) in enumerate(replicas, 1) if not is_superseded):
@@ -163,10 +209,10 @@ def before_the_fault(w: int, replicas: tuple[tuple[int, bool, bool], ...], is_ma
 def outcome(world: World) -> Outcome:
     """Every server that answers is detached, and reports its INFO and its marker."""
     replicas = tuple(
-        (int(one.is_superseded), one.is_superseded, one.is_superseded and one.answers) for one in world.servers[1:]
+        (int(one.is_superseded), one.is_superseded, one.is_superseded and one.is_back) for one in world.servers[1:]
     )
-    saved, now_ms = before_the_fault(world.w, replicas, world.servers[0].fate is Fate.GONE)
-    engine, source = pickle.loads(saved), detach_address.mark(1)
+    saved, now_ms = before_the_fault(world.w, replicas, world.servers[0].fate is Fate.GONE, world.after_failover)
+    engine, source = pickle.loads(saved), detach_address.mark(3)
     answering = {address(number): number for number, one in enumerate(world.servers) if one.answers}
     inputs = deque()
     for place, number in answering.items():
@@ -174,6 +220,13 @@ def outcome(world: World) -> Outcome:
         info = (running_info if one.fate is Fate.RUNS else restarted_info)(number, one.has, source)
         if one.has_resynchronised:
             info = replace(info, **facts(number, one.has, life=1))
+        if one.has_diverged:
+            stream = {"replid": OLD_REPLID, "repl_offset": offset(UNCONFIRMED)} if one.fate is Fate.RUNS else {}
+            info = replace(info, aof_bytes=offset(UNCONFIRMED), **stream)
+        if world.flushes:
+            inputs.append(
+                i.SettingHeard(ServerLink(NAME, place), TITLE_SETTING, Title(flushing=Flushing(5, True)).render())
+            )
         inputs.append(i.InfoHeard(ServerLink(NAME, place), info, b""))
     while inputs:
         for effect in engine.feed(inputs.popleft(), now_ms).effects:
@@ -182,8 +235,8 @@ def outcome(world: World) -> Outcome:
     s, master = situation_at(engine.state, engine.observations, now_ms), engine.state.masters[NAME]
     found = choice.choose(s, master, answering)
     if found.refusal is None or found.refusal.code != "awaits-data":
-        return Outcome(found.address and world.servers[answering[found.address]], has_waited=False)
+        return Outcome(found.address and world.servers[answering[found.address]], False, found.doubt == "")
     with mock.patch.object(holders, "POWER_FAILURE_MS", -(10**6)), mock.patch.object(choice.markers, "MEASURE_MS", 0):
         found = choice.choose(s, master, answering)
     assert found.address is not None, f"an announced wait does not end: {world}"
-    return Outcome(world.servers[answering[found.address]], has_waited=True)
+    return Outcome(world.servers[answering[found.address]], True, found.doubt == "")

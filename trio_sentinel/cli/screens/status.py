@@ -29,6 +29,11 @@ from trio_sentinel.reports.losses import is_alarming
 from trio_sentinel.reports.status import MasterReport, ReplicaReport, SentinelReport, is_importing
 from trio_sentinel.terminal import counted
 
+PROMISES: Final = {
+    "flushed": "They survive failovers, and a power failure of all hosts.",
+    "last-seconds": "They survive failovers. A power failure can lose the last seconds: not every server flushes.",
+    "memory": "They can be lost if more than {w} of the servers restart: some lack serve or an append-only file.",
+}
 SHOWN_WHOLE: Final = 10
 """Up to this many masters are shown with all their servers."""
 LISTED: Final = 30
@@ -205,6 +210,8 @@ def _master(report: ClusterReport, master: MasterReport) -> Iterator[RenderableT
     if master.durable:
         relay = "" if master.relay is None else f" or by the relay on port {master.relay.port}"
         yield Text(f"  Durable mode is on, for writes confirmed by WAIT {master.durable}{relay}.", style=QUIET)
+        if promise := PROMISES.get(master.promise or ""):
+            yield Text(f"  {promise.format(w=master.durable)}", style=QUIET)
     if _severity(report, master) != GOOD and not (master.diagnosis and master.diagnosis.minority):
         yield Text(f"  More: {_explain(report, master)}", style=QUIET)
     if master.zone_risks and master.state == "ok":

@@ -176,13 +176,14 @@ def _promotion(s: Situation, master: Master, running: Failover, found: choice.Ch
     if chosen == master.address:
         subject = s.state.subject_of_master(master)
         retry_at_ms = s.now_ms + s.limit_ms(master, REINSTATED_MS)
-        return MasterReinstated(subject=subject, epoch=running.epoch, retry_at_ms=retry_at_ms)
+        return MasterReinstated(subject=subject, epoch=running.epoch, retry_at_ms=retry_at_ms, doubt=found.doubt)
     return ReplicaSelected(
         subject=s.state.subject_of_replica(master, chosen),
         address=chosen,
         not_chosen=tuple((address, reason.text) for address, reason in found.not_chosen.items()),
         lag_bytes=lag_bytes(s.server(master), s.server(master, chosen)),
         preferred=found.preferred,
+        doubt=found.doubt,
         at_ms=s.now_ms,
     )
 

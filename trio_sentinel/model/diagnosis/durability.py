@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from typing import Literal, TypeAlias
 
 from trio_sentinel.model.diagnosis.steps import shown
 from trio_sentinel.model.reasons.reason import Code, Reason, because, length, listed
-from trio_sentinel.model.records.title import TITLE_SETTING
+from trio_sentinel.model.records.title import TITLE_SETTING, Title
 from trio_sentinel.model.servers import identity, relays
 from trio_sentinel.model.servers.comparison.replicas import profile_of
-from trio_sentinel.model.servers.data import file_starts
+from trio_sentinel.model.servers.data import file_starts, flushing
 from trio_sentinel.model.servers.durable import choice, fence, membership
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master
@@ -21,6 +22,23 @@ def refusal(s: Situation, master: Master) -> Reason | None:
     only their number is judged."""
     found = choice.expected(s, master, master_lost=not master.s_down).refusal
     return found if found is not None and (master.s_down or found.code == Code.MISSING_REPLICA.code) else None
+
+
+Promise: TypeAlias = Literal["flushed", "last-seconds", "memory"]
+
+
+def promise(s: Situation, master: Master) -> Promise | None:
+    """What confirmed writes survive (docs/durability.md), by the weakest server that has reported. None if none has, or
+    without durable mode. The first master gets no note of its position, so that is asked only of the others."""
+    servers = [s.server(master, one) for one in membership.members(master)] if s.confirmations(master) else []
+    if not (known := [one for one in servers if one.data is not None and one.durability.settings]):
+        return None
+    if all(map(flushing.is_on, known)):
+        return "flushed"
+    has_files = all(one.data is not None and one.data.aof_bytes is not None for one in known)
+    unread = sum(Title.of(one.durability.settings).position is None for one in known)
+    is_served = unread <= 1 and unread < len(known) and not any(profile_of(one).has_one_aof for one in known)
+    return "last-seconds" if has_files and is_served else "memory"
 
 
 def problems(s: Situation, master: Master) -> Iterator[Reason]:

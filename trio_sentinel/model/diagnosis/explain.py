@@ -52,6 +52,7 @@ class Outlook(Struct, frozen=True, kw_only=True):
     """What is left out of the comparison of the replicas with the master."""
     reaches_majority: bool = True
     """If not, no hint and no step changes a server."""
+    promise: durability.Promise | None = None
 
 
 class _NoDice:
@@ -93,6 +94,7 @@ def outlook(state: SentinelState, observations: Observations, master: Master, no
         replicas={one.address: of_replica(s, master, one, ranking, leaving) for one in master.replicas.values()},
         sentinels={run_id: tuple(of_peer(s, master, peer, quorum, leaving)) for run_id, peer in master.peers.items()},
         not_compared=tuple(comparison.not_compared(s, master)),
+        promise=durability.promise(s, master),
     )
     return found if advice.reaches_majority(s, master) else _without_majority(s, master, found)
 

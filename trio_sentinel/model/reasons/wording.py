@@ -237,6 +237,9 @@ class Code(enum.Enum):
     AWAITS_LOAD = ("awaits-data/loading",
         "Confirmed writes of the last second may be only on {servers}. The failover waits until loading has finished",
         "No action is needed")
+    AWAITS_REWRITE = ("awaits-data/rewrite",
+        "New writes might reach no disk until the append-only files of {servers} are rewritten",
+        "Wait for the rewrites. If they do not end, check the servers' logs and their free disk space")
     RECENT_ATTEMPT = ("recent-attempt",
         "The last attempt was {ago} ago, and another one would fail now. It is retried in {left}, or as soon as it can "
         "succeed",
@@ -466,6 +469,9 @@ class Code(enum.Enum):
         "Bring the missing servers back, and let restarted ones catch up")
     HOLDERS_AWAY = ("missing-replica/outage",
         "A failover could lose confirmed writes, which may be only on servers that are unavailable: {servers}")
+    UNCOMPARED_FILES = ("missing-replica/files",
+        "A rewrite hides which append-only file has the last confirmed writes, so {servers} must answer too",
+        "Bring the missing servers back. To risk the last 2 s of writes instead: trio-sentinel rescue {master}")
     UNFENCED_REPLICA = ("missing-replica/fence",
         "An unreachable master could still confirm writes with {servers}, so only a crashed master can be replaced",
         "Start or reconnect them. Remove one that is permanently lost: trio-sentinel forget {master} ADDRESS")
@@ -1169,6 +1175,9 @@ class Phrase(_Words):
     """Words that fill a field of a row above."""
 
     THE_MASTER = "The master"
+    BYTES_OF_WRITES = "{size} of writes"
+    SINCE_MARKER = "the writes since the last position marker"
+    LAST_SECOND = "the last second on {servers}"
     THE_SERVER = "The server at {address}"
     THIS_MACHINE = "this machine"
     NONE = "none"

@@ -100,6 +100,8 @@ class FileStart(Struct, eq=False, kw_only=True):
     """The ledger's newest entry then, and the master."""
     has_only_file: bool
     """Whether it has not replicated since, and has not been reported as the master."""
+    has_rejoined: bool = False
+    """Whether it has replicated the stream of `entry` again."""
     was_cut: bool = False
     """Whether the process before it had only a file that may have been cut."""
     is_asked: bool = False

@@ -6,6 +6,8 @@
 | ``stopped`` | ``serve`` | at a start | at the next start |
 | ``unrestored`` | ``serve`` | at a start | at the next start, or when the backup is deleted |
 | ``relay`` | ``serve`` | at a start | at the next start |
+| ``carried`` | ``serve`` | at a start | at the next start |
+| ``flushes`` | ``serve`` | at a start, and when the settings change | at the next start |
 | ``applied`` | ``serve`` | when the server is detached | at the next start |
 | ``unfenced`` | a sentinel | with the first fence | with the fence |
 | ``before-import`` | ``import`` | when the copy begins | when the import ends |
@@ -26,7 +28,7 @@ from typing import Any, Final, NamedTuple
 from msgspec import Struct
 from msgspec.structs import replace
 
-from trio_sentinel.model.values import Applied, FileEnd, Position
+from trio_sentinel.model.values import Applied, FileEnd, Flushing, Marker, Position
 
 TITLE_SETTING: Final = "proc-title-template"
 """Servers before Redis 6.2 do not have it."""
@@ -43,6 +45,9 @@ class Title(Struct, frozen=True):
     unrestored: str | None = None
     """Why a backup was not restored (``restores.py``)."""
     relay_port: int | None = None
+    carried: Marker | None = None
+    """The end of the file before a rewrite moved its last marker into the base file."""
+    flushing: Flushing | None = None
     applied: Applied | None = None
     unfenced: tuple[str, ...] | None = None
     """The operator's own values of the fence's settings."""
@@ -105,6 +110,7 @@ class Note(NamedTuple):
 _N: Final = "([0-9]{1,19})"
 _POSITION: Final = rf"(?:{_N}:{_N}|base)\+{_N}(,whole)?(?: since={_N},noted={_N})?"
 _APPLIED: Final = rf"([0-9a-f]{{1,40}})/{_N}/{_N}:{_N}:{_N}\+{_N}"
+_FLUSHING: Final = f"([01]),complete=([01]),started={_N}"
 _PROCESS_CHARS: Final = 8
 
 
@@ -132,11 +138,30 @@ def _render_applied(applied: Applied) -> str:
     return f"{process[:_PROCESS_CHARS]}/{offset}/{marker.epoch}:{marker.offset}:{marker.since_s}+{tail_bytes}"
 
 
+def _parse_carried(*numbers: str) -> Marker:
+    *marker, tail_bytes = map(int, numbers)
+    return Marker(Position(*marker), tail_bytes)
+
+
+def _render_carried(end: Marker) -> str:
+    return "{}:{}:{}+{}".format(*end.position, end.tail_bytes)
+
+
+def _parse_flushing(is_on: str, is_file_complete: str, started_at_s: str) -> Flushing:
+    return Flushing(int(started_at_s), is_on == "1", is_file_complete == "1")
+
+
+def _render_flushing(note: Flushing) -> str:
+    return f"{note.is_on:d},complete={note.is_file_complete:d},started={note.started_at_s}"
+
+
 NOTES: Final = (
     Note("position", "position", Lifetime.PROCESS, _POSITION, _parse_position, _render_position),
     Note("stopped", "clean_start_s", Lifetime.PROCESS, f"clean,started={_N}", int, "clean,started={}".format),
     Note("unrestored", "unrestored", Lifetime.PROCESS, "([a-z]{1,16})", str),
     Note("relay", "relay_port", Lifetime.PROCESS, "([0-9]{1,5})", int),
+    Note("carried", "carried", Lifetime.PROCESS, rf"{_N}:{_N}:{_N}\+{_N}", _parse_carried, _render_carried),
+    Note("flushes", "flushing", Lifetime.PROCESS, _FLUSHING, _parse_flushing, _render_flushing),
     Note("applied", "applied", Lifetime.PROCESS, _APPLIED, _parse_applied, _render_applied),
     Note("unfenced", "unfenced", Lifetime.UNTIL_REMOVED, f"{_N},{_N},{_N}", lambda *values: values, ",".join),
     Note("before-import", "before_import", Lifetime.UNTIL_REMOVED, r"(\S*)", str),

@@ -150,6 +150,10 @@ class Node:
     """Whether ``serve`` starts it, and counts the writes after the marker in its append-only file."""
     note: Marker | None = None
     """What ``serve`` has found out about the file that this process has started with."""
+    carried: Marker | None = None
+    started_flushed: bool = False
+    """More of what ``serve`` has found out (``serve/rewrites.py``, ``serve/flushing.py``)."""
+    _is_file_outdated: bool = False
     _current_at_ms: int = 0
     _saw_exit: bool = False
     _cut_at: Marker | None = None
@@ -157,6 +161,7 @@ class Node:
     _rewrite: Rewrite = Factory(Rewrite)
     _first_rewrite: Rewrite | None = None
     """The rewrite after a full copy, while it runs. Until its end, the append-only file has the data from before."""
+    _rewritten_at_ms: int = 0
     _unsaved_changes: int = 0
     _stopping_life: int = -1
     _dumped_at_ms: int = Factory(lambda self: self.world.now_ms, takes_self=True)
@@ -364,7 +369,8 @@ class Node:
         self.thread.block(self._hardware_for(self.data).fork_ms)
         drawn_ms = self.world.random.randint(*replica.resync_ms) // LOADING_SHARE
         hardware = replica._hardware_for(self.data)
-        sending_ms = self.sync_delay_ms + LOADING_SHARE * drawn_ms + hardware.transfer_ms
+        forks_in_ms = self._rewritten_at_ms - self.world.now_ms if self.rewrites_aof else 0  # one child at a time
+        sending_ms = max(self.sync_delay_ms, forks_in_ms) + LOADING_SHARE * drawn_ms + hardware.transfer_ms
         loading_ms = drawn_ms + replica._storing_ms + hardware.load_ms
         return Start(self.data, stream.replid, stream.offset, full=True, sending_ms=sending_ms, loading_ms=loading_ms)
 
@@ -511,7 +517,7 @@ class Node:
         self.stream.resync(start.replid, start.repl_offset, full=start.full)
         if start.full:
             self.loaded_keys, self.expired_at_load = start.data.all_keys, 0
-            self.rewrite_aof()
+            self._rewrite = Rewrite(self.data, self.stream.offset)
         for feed in self.feeds.values():
             feed.send(Progress(start.data, start.repl_offset))
         if start.full and (self.disk.mode is not Persistence.AOF or self.load is None):
@@ -594,12 +600,16 @@ class Node:
 
     def rewrite_aof(self) -> None:
         """BGREWRITEAOF"""
-        self._rewrite = Rewrite(self.data, self.stream.offset)
+        data, carried = self.data, self._rewrite.carried
+        if data.marker is not None and self._rewrite.data.markers < data.markers:
+            carried = Marker(data.marker, (data.offset - data.marked_at) * WRITE_BYTES)
+        self._rewrite = Rewrite(data, self.stream.offset, carried)
 
     def _begin_first_rewrite(self) -> None:
         """Valkey 9.1 needs no child process: the copy becomes the base of the file."""
-        self._first_rewrite = self._rewrite
+        self._first_rewrite, self._is_file_outdated = self._rewrite, True
         length_ms = 0 if self.valkey else self._hardware_for(self.data).aof_rewrite_ms
+        self._rewritten_at_ms = self.world.now_ms + length_ms
         if length_ms:
             self.world.after(length_ms, self._end_first_rewrite, self._rewrite)
         else:
@@ -607,7 +617,7 @@ class Node:
 
     def _end_first_rewrite(self, rewrite: Rewrite) -> None:
         if rewrite is self._first_rewrite:
-            self._first_rewrite = None
+            self._first_rewrite, self._is_file_outdated = None, False
             self.save()
             self.thread.block(MANIFEST_FSYNCS * self.hardware.fsync_ms)
 
@@ -654,6 +664,7 @@ class Node:
         """Replace the data file and the configuration of a server that does not run by those of a backup."""
         self.configured_master = copy.master
         self.disk.put(copy.dump)
+        self._is_file_outdated = True
         self._earlier.clear()
 
     def _begin_load(self, length_ms: int, reported: Stream, *, at_start: bool) -> None:
@@ -683,6 +694,8 @@ class Node:
         self.world.after(CRON_MS, self.cron, life)
         if not self.responds:
             return
+        if self._can_save and (self.master is None or self.link_up):
+            self._is_file_outdated = False
         if self.disk.is_due(self.world.now_ms):
             self._save_in_background()
         if self.master is not None:
@@ -744,6 +757,8 @@ class Node:
         """Start again with the role in its configuration file and the data in its data file. `empty`: that file is
         lost. `unsaved`: the file was saved that many writes before the end, or fewer if the process had no more.
         It loads for `loading_ms`, or for as long as its `hardware` needs if that is longer."""
+        self._is_file_outdated |= empty or unsaved > 0
+        self.started_flushed = self.disk.flushes and not self._is_file_outdated
         if empty:
             self.disk.file = None
         elif unsaved:
@@ -782,6 +797,7 @@ class Node:
             self._cut_at = self._cut_at if self._saw_exit else found
             self.note = found._replace(is_whole=found != self._cut_at)
         self._rewrite = Rewrite() if file is None else file.rewrite
+        self.carried = self._rewrite.carried if self.note is not None and self.note.is_rewritten else None
         self.loaded_keys = self.expired_at_load = self.expired_keys = self._unsaved_changes = 0
         if file is None:
             self.data = Dataset.empty(self._new_branch())

@@ -7,6 +7,7 @@ from typing import Final, NamedTuple
 
 from attrs import define
 
+from trio_sentinel.model.values import Marker
 from trio_sentinel.sim.fast.data import Dataset
 
 FSYNC_MS: Final = 1000
@@ -28,6 +29,8 @@ class Rewrite(NamedTuple):
     data: Dataset = Dataset.empty(0)
     start_offset: int = 0
     """The replication offset at that moment, which Redis 8 keeps in the manifest."""
+    carried: Marker | None = None
+    """The end of the file before, if its marker was not in the base (``serve/rewrites.py``)."""
 
 
 class Dump(NamedTuple):
@@ -68,6 +71,11 @@ class Disk:
     def _store(self, dump: Dump) -> None:
         """An append-only file has no replication position."""
         self.file = dump._replace(position=None) if self.mode is Persistence.AOF else dump
+
+    @property
+    def flushes(self) -> bool:
+        """``appendfsync always``. Its cost is not simulated."""
+        return self.mode is Persistence.AOF and not self.period_ms
 
     def is_due(self, now_ms: int) -> bool:
         """Whether it is time for the next dump or fsync."""

@@ -19,6 +19,7 @@ from trio_sentinel.model.values import (
     Address,
     Channel,
     FileEnd,
+    Flushing,
     Hello,
     InfoReading,
     MarkerReading,
@@ -266,12 +267,14 @@ class FakeServer(Node):
     @property
     def title(self) -> bytes:
         """``proc-title-template``"""
-        position = None
+        position = FileEnd(None, 0) if self.tail_is_counted and self.disk.mode is Persistence.AOF else None
         if self.note is not None:
             start = None if self.note.is_rewritten else self.note.position
             now_s = self.started_at_ms // 1000
             position = FileEnd(start, self.note.tail_bytes or 0, is_whole=self.note.is_whole, noted_at_s=now_s)
-        title = replace(Title.parse(self.template), position=position)
+        title = replace(Title.parse(self.template), position=position, carried=self.carried)
+        if self.tail_is_counted and self.disk.flushes:
+            title = replace(title, flushing=Flushing(self.started_at_ms // 1000, True, self.started_flushed))
         title = title.with_clean_start(0) if self.started_clean else title
         is_detached = self.master is not None and not self.master.port
         if self.tail_is_counted and is_detached and self.world.now_ms - self.history[-1][0] >= COUNT_MS:

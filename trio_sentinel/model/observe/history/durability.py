@@ -6,6 +6,7 @@ from typing import Final
 
 from trio_sentinel.model.observations import NEVER_SYNCED_MS, Contact, ServerObservation, Stall
 from trio_sentinel.model.records.ledger import MAX_ENTRIES, NO_END, NOTHING, Point
+from trio_sentinel.model.servers.data import flushing
 from trio_sentinel.model.servers.data.positions import is_in_backlog
 from trio_sentinel.model.servers.durable import detach_address, membership
 from trio_sentinel.model.servers.durable.fence import FENCE_MS, MAX_LAG_S, OVERDUE_MS, ROUNDING_MS, SILENCE_MS
@@ -53,7 +54,9 @@ def note_intact(s: Situation, master: Master, observed: ServerObservation) -> No
         known.intact = True
         _note_catch_up_points(s, master, observed, data.point)
     elif not (known.intact or data.as_master or observed.master_link_down_ms == NEVER_SYNCED_MS):
-        known.intact = not known.has_restarted or has_reached(s, master, observed, known.catch_up_point)
+        # Flushing includes diskless replication, in which no replica joins a snapshot that was begun earlier.
+        has_caught_up = flushing.is_on(observed) or has_reached(s, master, observed, known.catch_up_point)
+        known.intact = not known.has_restarted or has_caught_up
 
 
 def _note_catch_up_points(s: Situation, master: Master, source: ServerObservation, point: Point) -> None:

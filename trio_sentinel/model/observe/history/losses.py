@@ -59,8 +59,8 @@ def _close_file_start(s: Situation, master: Master, observed: ServerObservation,
         del from_files[next(iter(from_files))]
     if is_complete:
         return file_starts.nothing_lost(start)
-    start.awaits_writer = start.writer != observed.address and file_starts.is_clean(start)
-    return file_starts.may_be_cut(observed, start)
+    start.awaits_writer = start.writer != observed.address and file_starts.is_complete(start)
+    return file_starts.may_be_cut(s, master, observed, start)
 
 
 def _of_server(s: Situation, master: Master, observed: ServerObservation, newest: str) -> Iterator[Loss]:

@@ -2,19 +2,14 @@
 
 from __future__ import annotations
 
-import re
-from typing import Final
-
 from trio_sentinel.model.observations import Dataset, Restart, ServerObservation
 from trio_sentinel.model.records.loss import FileStart
 from trio_sentinel.model.servers.data import divergence
-from trio_sentinel.model.servers.data.file_starts import is_clean
+from trio_sentinel.model.servers.data.file_starts import is_complete, started_at_s
 from trio_sentinel.model.servers.data.ranking import WAIT_MS
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master
 from trio_sentinel.model.values import InfoReading, Millis
-
-_CLOCK: Final = re.compile(rb"\nserver_time_usec:([0-9]{1,13})[0-9]{6}\r")
 
 
 def note_file_start(s: Situation, master: Master, observed: ServerObservation, reading: InfoReading) -> None:
@@ -25,6 +20,7 @@ def note_file_start(s: Situation, master: Master, observed: ServerObservation, r
     if _is_new_process(master, data, before):
         start = observed.file_start = _begin(s, master, observed, reading, start)
     if start is not None and not data.as_master:
+        start.has_rejoined |= start.entry.replid in (reading.replid, reading.replid2)
         start.has_only_file &= not (reading.master_link_up or reading.replid in master.ledger.replids)
         if start.has_only_file and not (master.failover or _may_be_promoted_file(s.server(master))):
             start.writer = master.address  # this sentinel may learn late who the master was
@@ -60,15 +56,14 @@ def _begin(
     has_only_file = not has_replicated and (not data.as_master or (has_no_parent and is_writer))
     if not has_only_file and observed.earlier_data is None:
         return None
-    clock = _CLOCK.search(observed.info_text)
     return FileStart(
         seen_at_ms=s.now_ms,
-        started_at_s=None if clock is None else int(clock[1]) - (reading.uptime_ms or 0) // 1000,
+        started_at_s=started_at_s(observed.info_text),
         replid=None if data.as_master else reading.replid,
         entry=entry,
         writer=master.address,
         has_only_file=has_only_file,
-        was_cut=last is not None and last.has_only_file and last.title is not None and not is_clean(last),
+        was_cut=last is not None and last.has_only_file and last.title is not None and not is_complete(last),
     )
 
 

@@ -8,6 +8,7 @@ from trio_sentinel.model import inputs as i
 from trio_sentinel.model.effects import Effect, ReadMarker, WriteMarker
 from trio_sentinel.model.observations import NEVER_MS, ServerObservation
 from trio_sentinel.model.servers import identity
+from trio_sentinel.model.servers.data import flushing
 from trio_sentinel.model.servers.durable import detach_address, fence, markers, membership
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master
@@ -16,6 +17,8 @@ from trio_sentinel.model.values import Millis
 REFUSED_MS: Final = 30_000
 """A master that has refused the marker gets the next one after this time."""
 AGAIN_MS: Final = 100
+LATE_AGAIN_MS: Final = 1000
+"""With flushing, the choice waits for a count however long a rewrite delays that."""
 
 
 def write(s: Situation, master: Master, observed: ServerObservation, effects: list[Effect]) -> None:
@@ -48,9 +51,12 @@ def read(s: Situation, master: Master, observed: ServerObservation, effects: lis
     is_newly_detached = known.marker_detached_at_ms is None and detach_address.is_detached(observed)
     if known.marker_read_at == observed.point and not is_newly_detached:
         has_file = any(markers.is_from_file(master, s.server(master, one)) for one in membership.members(master))
-        if not has_file or markers.measured_until_ms(s, master, observed) <= known.marker_heard_at_ms:
+        is_wanted = has_file or flushing.may_lack_file(observed)
+        until_ms = markers.measured_until_ms(s, master, observed) if is_wanted else 0
+        is_late = until_ms <= known.marker_heard_at_ms
+        if not until_ms or (is_late and not flushing.is_on(observed)):
             return NEVER_MS
-        if s.now_ms < (again_at_ms := known.marker_heard_at_ms + AGAIN_MS):
+        if s.now_ms < (again_at_ms := known.marker_heard_at_ms + (LATE_AGAIN_MS if is_late else AGAIN_MS)):
             return again_at_ms
     if observed.point is not None:
         known.marker_asked_at = observed.point

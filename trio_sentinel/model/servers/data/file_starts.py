@@ -2,13 +2,16 @@
 (docs/loss-reports.md).
 
 Such a file has no replication offset, so nothing can be measured. What is known comes from ``serve``, which notes in
-the server's process title whether the file is exactly as a clean shutdown left it, and at which position it ends.
+the server's process title whether the file is flushed or as a clean shutdown left it, and at which position it ends.
 """
 
 from __future__ import annotations
 
+import re
 from collections.abc import Collection
 from typing import Final
+
+from msgspec.structs import replace
 
 from trio_sentinel.model.observations import ServerObservation
 from trio_sentinel.model.records.ledger import NO_REPLID
@@ -20,10 +23,13 @@ from trio_sentinel.model.state import Master
 
 LAUNCH_S: Final = 30
 """A server starts within this time of the notes that ``serve`` gives it."""
+_CLOCK: Final = re.compile(rb"\nserver_time_usec:([0-9]{1,13})[0-9]{6}\r\nuptime_in_seconds:(-?[0-9]{1,13})\r")
 TITLE_MS: Final = 3000
 """A report waits this long for a server's title."""
 
 STOPPED_CLEANLY: Final = "it was stopped cleanly"
+FLUSHED: Final = "it had flushed every write before acknowledging it"
+OF_A_FLUSHED_REPLICA: Final = "a replica was promoted with its flushed file. It lacks what it had not received"
 MAY_BE_CUT: Final = "the master has only its append-only file, and no clean shutdown is known, as after a power failure"
 CRASHED: Final = "the master crashed. Its append-only file has all writes, unless a slow fsync had delayed some"
 OF_A_REPLICA: Final = "a replica was promoted with only its append-only file. If it was lagging, more is missing"
@@ -32,10 +38,23 @@ IN_FILES: Final = "nowhere, unless another server's file had them and was salvag
 
 
 def is_clean(start: FileStart | None) -> bool:
-    """Whether a server is known to have started with all the data that it had."""
+    """Whether a server is known to have started with the files of a clean shutdown."""
     if start is None or start.was_cut or (noted_at_s := _notes(start).clean_start_s) is None:
         return False
     return is_of_this_start(start, noted_at_s)
+
+
+def is_complete(start: FileStart | None) -> bool:
+    """Whether a server is known to have started with all the data that it had acknowledged."""
+    note = None if start is None else _notes(start).flushing
+    return is_clean(start) or (
+        note is not None and note.is_file_complete and is_of_this_start(start, note.started_at_s)
+    )
+
+
+def started_at_s(info: bytes) -> int | None:
+    """When a server was started, by its own clock."""
+    return None if (found := _CLOCK.search(info)) is None else int(found[1]) - int(found[2])
 
 
 def is_of_this_start(start: FileStart | None, noted_at_s: int) -> bool:
@@ -61,14 +80,18 @@ def awaits_title(s: Situation, observed: ServerObservation) -> bool:
 def has_all_data(s: Situation, master: Master, observed: ServerObservation, start: FileStart) -> bool:
     """Whether the file that this server started from is known to have everything that the last master had."""
     if start.writer == observed.address:
-        return is_clean(start)
+        return is_complete(start)
     writer = s.observations.masters[master.name].servers.get(start.writer)
     return writer is not None and _is_same_file(start, writer.file_start)
 
 
-def may_be_cut(observed: ServerObservation, start: FileStart) -> Loss:
+def may_be_cut(s: Situation, master: Master, observed: ServerObservation, start: FileStart) -> Loss:
     """The report on the last master, after this server has become the master with a file that may lack writes."""
     own = start.writer == observed.address
+    if is_complete(start) and not is_clean(start):
+        is_kept = _covers_a_witness(s, master, start)
+        loss = Loss(verdict="unknown", replid=start.entry.replid, epoch=start.entry.epoch, where=IN_FILES)
+        return replace(loss, confirmed="kept" if is_kept else "unknown", why=OF_A_FLUSHED_REPLICA)
     end = _notes(start).position
     has_crashed = own and end is not None and end.is_whole and not start.was_cut
     return Loss(
@@ -80,6 +103,16 @@ def may_be_cut(observed: ServerObservation, start: FileStart) -> Loss:
         suspected=has_crashed or start.was_cut or not (own and observed.had_exited),
         where=IN_FILES,
     )
+
+
+def _covers_a_witness(s: Situation, master: Master, start: FileStart) -> bool:
+    """Whether all but W servers have come back with complete files that are no longer than this one. That rests on
+    their notes alone, so it holds after a rescue too."""
+    servers, end = s.observations.masters[master.name].servers.values(), _end(start)
+    starts = (one.file_start for one in servers if one.command.open and one.file_start is not None)
+    ends = (_end(one) for one in starts if is_complete(one) and not one.has_rejoined and one.entry == start.entry)
+    covered = sum(its is not None and end is not None and its <= end for its in ends)
+    return not master.ledger.readers and 0 < s.confirmations(master) >= len(servers) - covered
 
 
 def is_awaited_writer(start: FileStart, returned: ServerObservation) -> bool:
@@ -97,7 +130,7 @@ def of_salvage(s: Situation, master: Master, observed: ServerObservation) -> Los
 
 
 def _is_same_file(start: FileStart, other: FileStart | None) -> bool:
-    if other is None or not (is_clean(start) and is_clean(other)):
+    if other is None or not (is_complete(start) and is_complete(other)):
         return False
     return _end(start) is not None and _end(start) == _end(other)
 
@@ -117,4 +150,5 @@ def nothing_lost(start: FileStart) -> Loss:
     since its newest entry, so the report names that entry only if the file ends in its epoch."""
     entry, end = start.entry, _end(start)
     replid, epoch = (entry.replid, entry.epoch) if end and end[0] == entry.epoch else (NO_REPLID, None)
-    return Loss(verdict="none", confirmed="kept", replid=replid, epoch=epoch, exact=True, why=STOPPED_CLEANLY)
+    why = STOPPED_CLEANLY if is_clean(start) else FLUSHED
+    return Loss(verdict="none", confirmed="kept", replid=replid, epoch=epoch, exact=True, why=why)

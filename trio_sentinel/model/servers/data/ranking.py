@@ -16,13 +16,13 @@ from typing import NamedTuple
 from msgspec import Struct
 
 from trio_sentinel.model.observations import NEVER_SYNCED_MS, ServerObservation
-from trio_sentinel.model.reasons.reason import Code, Reason, because, length, with_error
+from trio_sentinel.model.reasons.reason import Code, Reason, because, length, listed, with_error
 from trio_sentinel.model.records.ledger import NO_END, NO_REPLID, Point, Position, Timeline
 from trio_sentinel.model.records.override_kinds import Drain
 from trio_sentinel.model.servers import identity, overrides, relays, role_changes, zones
 from trio_sentinel.model.servers.comparison import replicas as comparison
 from trio_sentinel.model.servers.comparison.rules import LAG_BYTES
-from trio_sentinel.model.servers.data import evidence, positions, power_failures
+from trio_sentinel.model.servers.data import evidence, flushing, positions, power_failures
 from trio_sentinel.model.servers.problems import denied_commands, refusal
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master, Replica
@@ -292,6 +292,8 @@ def rank(
     strands = comparison.stranded_counts(s, master)
     for replica in master.replicas.values():
         reason = disqualified(s, master, replica, ordered=ordered, down=down, rescue=rescue, into=into)
+        if moved and reason is None and (rewriting := flushing.without_a_disk(s, master, replica.address)):
+            reason = because(Code.AWAITS_REWRITE, servers=listed([*map(str, rewriting)]))
         if reason is not None:
             refused[replica.address] = reason
         else:

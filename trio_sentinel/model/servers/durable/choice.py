@@ -14,15 +14,26 @@ from collections.abc import Collection, Mapping, Sequence
 from typing import Final
 
 from msgspec import Struct
+from msgspec.structs import replace
 
-from trio_sentinel.model.reasons.reason import Code, Reason, because, length, listed
+from trio_sentinel.model.reasons.reason import Code, Reason, because, length, listed, size
+from trio_sentinel.model.reasons.wording import Phrase
 from trio_sentinel.model.servers import host_silence, identity, zones
-from trio_sentinel.model.servers.data import positions, restarts
+from trio_sentinel.model.servers.data import flushing, positions, restarts
 from trio_sentinel.model.servers.data.ranking import Ranking, rank
-from trio_sentinel.model.servers.durable import completeness, fence, holders, markers, membership, rule
+from trio_sentinel.model.servers.durable import (
+    completeness,
+    copies,
+    detach_address,
+    fence,
+    holders,
+    markers,
+    membership,
+    rule,
+)
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master
-from trio_sentinel.model.values import Address
+from trio_sentinel.model.values import Address, Millis
 
 SILENT_MS: Final = 1000
 """A server that leaves a PING unanswered for longer is not expected to accept a command."""
@@ -41,6 +52,8 @@ class Choice(Struct, frozen=True):
     """The order of the replicas, where that alone has decided (``servers/selection.py``)."""
     forgettable: tuple[Address, ...] = ()
     """The replicas whose removal would end the refusal, and lose no write."""
+    doubt: str | None = None
+    """Empty if it is proven that no other server has a confirmed write that this one lacks. Else what it can lack."""
 
 
 def reachable(s: Situation, master: Master) -> list[Address]:
@@ -79,7 +92,7 @@ def choose(s: Situation, master: Master, detached: Collection[Address]) -> Choic
         return _unfenced(s, master, away)
 
     # 3. Whoever is promoted overwrites the others, so it must have the confirmed writes of all of them.
-    complete, measured, measured_until_ms = completeness.compare(s, master, detached, known)
+    complete, rivals, at_most_bytes = copies.compare(s, master, detached, known)
     if not complete:
         return Choice(None, because(Code.DIVERGED, servers=_listed(detached), master=master.name))
     assert set(complete) <= set(detached), "an attached server can still confirm writes"
@@ -88,14 +101,35 @@ def choose(s: Situation, master: Master, detached: Collection[Address]) -> Choic
         return best
     assert (best.source or best.address) in complete
 
-    # 4. A short wait can save the last second: a missing holder may have it, or a server that is being measured.
+    # 4. With flushing, nothing is guessed that a missing server could settle. Only detached servers are counted.
+    missing = [one for one, its in known.items() if its is rule.Holder.MISSING]
+    are_counted = all(detach_address.is_detached(s.server(master, one)) for one in detached)
+    if rivals and missing and are_counted and flushing.is_in_use(s, master):
+        return Choice(None, because(Code.UNCOMPARED_FILES, servers=_listed(missing), master=master.name))
+
+    # 5. A short wait can save the last second: a missing holder may have it, or a server that is being measured.
     left_ms = holders.awaited_until_ms(s, master, known) - s.now_ms
     if not rule.may_choose(counted, replicas, waited=left_ms <= 0):
         return Choice(None, holders.awaited(s, master, known, left_ms))
-    if measured:
-        left = length(measured_until_ms - s.now_ms)
+    if measured := _measured(s, master, rivals):
+        left = length(max(measured.values()) - s.now_ms)
         return Choice(None, because(Code.AWAITS_POSITION, servers=_listed(measured), left=left))
-    return best
+
+    # 6. With flushing, each new write must reach a disk.
+    if are_counted and (rewriting := flushing.without_a_disk(s, master, best.address)):
+        return Choice(None, because(Code.AWAITS_REWRITE, servers=_listed(rewriting)))
+    doubts = [Phrase.BYTES_OF_WRITES(size=size(at_most_bytes)) if at_most_bytes else Phrase.SINCE_MARKER()] * bool(
+        rivals
+    )
+    doubts += [Phrase.LAST_SECOND(servers=_listed(missing))] * (not rule.may_choose(counted, replicas, waited=False))
+    return replace(best, doubt=", and ".join(doubts))
+
+
+def _measured(s: Situation, master: Master, rivals: Sequence[completeness.Copy]) -> dict[Address, Millis]:
+    """Until when running servers may be counted. That can decide only against a file with writes after its marker."""
+    until_ms = {one.address: markers.measured_until_ms(s, master, s.server(master, one.address)) for one in rivals}
+    can_decide = any(one.is_file and one.range and one.range.low[-1] > 0 for one in rivals)
+    return {one: at_ms for one, at_ms in until_ms.items() if can_decide and at_ms > s.now_ms}
 
 
 def _unfenced(s: Situation, master: Master, away: list[Address]) -> Choice:
@@ -116,6 +150,7 @@ def _best(s: Situation, master: Master, detached: Collection[Address], complete:
     ranking = rank(s, master, down=True)
     drained = [one for one, why in ranking.refused.items() if why.code == Code.DRAINED.code]
     ranked = [*filter(None, [ranking.best]), *ranking.behind, *(one for one in drained if _is_eligible(s, master, one))]
+    ranked.sort(key=lambda one: flushing.may_lack_file(s.server(master, one)))
     best = next((one for one in ranked if one in complete), None)
     if master.address in complete and (best is None or _is_master_better(s, master, best)):
         return Choice(master.address)
@@ -145,7 +180,9 @@ def _is_eligible(s: Situation, master: Master, replica: Address) -> bool:
 
 def _is_master_better(s: Situation, master: Master, replica: Address) -> bool:
     """Whether a complete master stays: it has more than a complete replica, or as much, and the replica's data is no
-    easier to continue from."""
+    easier to continue from. The replicas may not reach it if most sentinels do not."""
+    if membership.is_better_reached(s, master, replica):
+        return False
     if markers.is_from_file(master, s.server(master, replica)):
         return True
     observed, timeline = s.server(master), positions.timeline_of(s, master)
@@ -156,7 +193,7 @@ def _is_master_better(s: Situation, master: Master, replica: Address) -> bool:
 def most_advanced(s: Situation, master: Master, replica: Address | None) -> Address | None:
     """For a rescue, which waits for no missing server. `replica` is the best one by the usual ranking."""
     answering = reachable(s, master)
-    complete = completeness.compare(s, master, answering, holders.conditions(s, master, answering)).complete
+    complete = copies.compare(s, master, answering, holders.conditions(s, master, answering)).complete
     if complete and replica not in complete:
         return complete[0]
     observed, timeline = s.server(master), positions.timeline_of(s, master)

@@ -9,6 +9,7 @@ from trio_sentinel.model.observations import ServerObservation
 from trio_sentinel.model.reasons.reason import Code, Reason, because, length, listed, noted
 from trio_sentinel.model.reasons.wording import Note
 from trio_sentinel.model.servers import identity
+from trio_sentinel.model.servers.data import flushing
 from trio_sentinel.model.servers.data.ranking import REJECTED_MS
 from trio_sentinel.model.servers.durable import markers, membership, rule
 from trio_sentinel.model.servers.durable.rule import Holder
@@ -22,8 +23,8 @@ POWER_FAILURE_MS: Final = 10_000
 
 def conditions(s: Situation, master: Master, detached: Collection[Address]) -> dict[Address, Holder]:
     """What is known of each server that may have a confirmed write which the others lack."""
-    away = (one for one in membership.returning(s, master) if one not in detached)
-    holders = [*membership.all_holders(s, master), *(one for one in away if not _loads_snapshot(s.server(master, one)))]
+    unseen = (one for one in master.replicas if _may_have_confirmed_unseen(s, master, one, detached))
+    holders = [*membership.all_holders(s, master), *unseen]
     found = {one: _condition(s, master, one, detached) for one in holders}
     replicas = s.confirmations(master)
     if rule.need_superseded(counted(found, replicas), replicas):
@@ -31,8 +32,15 @@ def conditions(s: Situation, master: Master, detached: Collection[Address]) -> d
     return found
 
 
-def _loads_snapshot(observed: ServerObservation) -> bool:
-    return identity.may_be_ours(observed) and observed.loading and observed.syncing
+def _may_have_confirmed_unseen(s: Situation, master: Master, address: Address, detached: Collection[Address]) -> bool:
+    """A superseded replica can reconnect after the master's last INFO. Without flushing, that second is at risk anyway,
+    so only one that was on its way back counts. One that answers is compared, but its file may lack what it had."""
+    observed = s.server(master, address)
+    is_strict = address in master.ledger.superseded and flushing.is_in_use(s, master)
+    if address in detached:
+        return is_strict and markers.is_from_file(master, observed) and observed.durability.catch_up_point is None
+    loads_snapshot = identity.may_be_ours(observed) and observed.loading and observed.syncing
+    return (is_strict or address in membership.returning(s, master)) and not loads_snapshot
 
 
 def _condition(s: Situation, master: Master, address: Address, detached: Collection[Address]) -> Holder:
@@ -41,8 +49,15 @@ def _condition(s: Situation, master: Master, address: Address, detached: Collect
     observed = s.server(master, address)
     if observed.durability.intact:
         return Holder.INTACT
-    is_marked_file = markers.is_from_file(master, observed) and markers.is_current(s, master, observed)
-    return Holder.FROM_FILE if is_marked_file else Holder.DAMAGED
+    if not (markers.is_from_file(master, observed) and markers.is_read(observed)):
+        return Holder.DAMAGED
+    # A file from an earlier epoch may be an old copy. That does not matter once others have passed it, or next to the
+    # master's own file, through which every confirmed write has gone.
+    sources = (s.server(master, one) for one in (address, master.address) if one in detached)
+    is_current = address in master.ledger.superseded or any(markers.is_current(s, master, one) for one in sources)
+    if flushing.has_flushed_file(observed) and (is_current or address in dict(master.ledger.out_of_sync)):
+        return Holder.INTACT
+    return Holder.FROM_FILE if is_current and not flushing.is_on(observed) else Holder.DAMAGED
 
 
 def counted(holders: Mapping[Address, Holder], replicas: int) -> list[Holder]:

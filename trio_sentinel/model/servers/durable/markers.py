@@ -20,7 +20,7 @@ from trio_sentinel.model.state import Master
 from trio_sentinel.model.values import Address, Epoch, Marker, MarkerReading, Millis, Position
 
 MARKER_BYTES: Final = 137
-"""A marker's own transaction adds at least this much to the stream."""
+"""A marker's own transaction adds at least this much to the stream of a master that has a backlog."""
 MEASURE_MS: Final = 3000
 """How long ``serve`` gets for the count of a running server. A slow fsync keeps writes from its file for up to 2 s."""
 
@@ -35,6 +35,10 @@ class Range(NamedTuple):
     @property
     def is_bounded(self) -> bool:
         return self.high[-1] != NO_END
+
+    @property
+    def bytes(self) -> int | None:
+        return self.high[-1] - self.low[-1] if self.is_bounded and self.low[:-1] == self.high[:-1] else None
 
 
 UNKNOWN: Final = Range((NOTHING,), (NO_END,))
@@ -110,7 +114,8 @@ def _at_start(observed: ServerObservation, reading: MarkerReading) -> Marker | N
     if end is None:
         return key and Marker(key)
     if end.marker is None:  # it is in the base file, so the key has it
-        return key and Marker(key, end.tail_bytes, is_whole=end.is_whole, is_rewritten=True)
+        before = reading.carried.tail_bytes if reading.carried and reading.carried.position == key else None
+        return key and Marker(key, (before or 0) + end.tail_bytes, is_whole=end.is_whole, is_rewritten=True)
     if key is not None and key[:2] == end.marker[:2]:
         return Marker(key, end.tail_bytes, is_whole=end.is_whole)
     if key is not None and key[:2] > end.marker[:2]:  # CONFIG REWRITE has saved the note of an earlier start
@@ -123,9 +128,7 @@ def _at_start(observed: ServerObservation, reading: MarkerReading) -> Marker | N
 def _applied(observed: ServerObservation, reading: MarkerReading) -> Marker | None:
     """The count for exactly the data that a running server has now."""
     applied, data = reading.applied, observed.data
-    if applied is None or data is None:
-        return None
-    if applied.offset != data.point.offset or not (data.run_id or "").startswith(applied.process):
+    if applied is None or data is None or not applied.is_about(data.run_id, data.point.offset):
         return None
     # After a full resynchronisation, the file has the old data until its rewrite ends.
     is_own_file = not data.aof_rewriting if reading.key is None else reading.key == applied.marker
@@ -164,7 +167,7 @@ def _range(master: Master, observed: ServerObservation, marker: Marker) -> Range
         most = least
     elif not is_from_file(master, observed) and observed.point is not None:
         # Its offset also counts hellos, PINGs and WAIT, so any part of this may be writes.
-        streamed = observed.point.offset - marker.position.offset - MARKER_BYTES
+        streamed = observed.point.offset - marker.position.offset
         most = streamed if streamed >= 0 else NO_END
     assert least <= most
     return Range((*marker.position.rank, least), (*marker.position.rank, most))

@@ -13,7 +13,7 @@ from collections.abc import Collection
 class Holder(enum.Enum):
     """What is known of one holder."""
 
-    INTACT = "it answers, and has every write that it may have confirmed"
+    INTACT = "it answers, and has every write that it may have confirmed, in memory or in a flushed file"
     FROM_FILE = "it has restarted from a marked append-only file, which may lack its last second"
     DAMAGED = "it answers, and may have lost any amount of data"
     MISSING = "it does not answer"

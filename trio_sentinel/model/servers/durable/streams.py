@@ -4,20 +4,21 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from trio_sentinel.model.observations import ServerObservation
 from trio_sentinel.model.records.ledger import NO_END, NOTHING, Point, ancestry
 from trio_sentinel.model.servers.data import positions
+from trio_sentinel.model.servers.durable import membership
 from trio_sentinel.model.situation import Situation
 from trio_sentinel.model.state import Master
 from trio_sentinel.model.values import Address
 
 
-def covering(
-    s: Situation, master: Master, candidates: list[ServerObservation], holders: list[ServerObservation], unknown: int
-) -> list[Address]:
-    """The candidates that lack nothing which the holders have, and which may have been confirmed."""
+def covering(s: Situation, master: Master, addresses: list[Address], unknown: int) -> list[Address]:
+    """The servers that lack no confirmed write of the others. `unknown` confirmations can have come from elsewhere."""
+    candidates = [s.server(master, one) for one in addresses]
+    intact = [one for one in candidates if one.durability.intact and not membership.is_blank(s, master, one)]
+    holders = intact if unknown <= s.confirmations(master) else [one for one in candidates if one.keys != 0]
     forks = s.lineage(master).forks
-    has = {one: ancestry(forks, one.point) for one in (*candidates, *holders) if one.point is not None}
+    has = {one: ancestry(forks, one.point) for one in candidates if one.point is not None}
     held = [has[one] for one in holders]
     return [one.address for one in candidates if not any(_lacks(s, master, has[one], held, unknown))]
 

@@ -1,0 +1,84 @@
+"""What ``serve`` vouches for when a real server with ``appendfsync always`` is killed and started again."""
+
+from __future__ import annotations
+
+import shutil
+from pathlib import Path
+
+import pytest
+
+from tests.lab.harness.served import served_servers
+from tests.lab.harness.servers import FLAVOURS
+from tests.real.programs.test_serve_position import notes, read_position, served_replica, title_after_restart
+from tests.unit.wire.test_replication_stream import stream
+from trio_sentinel.model.servers.data.file_starts import LAUNCH_S, started_at_s
+from trio_sentinel.model.values import Marker
+
+pytestmark = [pytest.mark.real, pytest.mark.any_server, pytest.mark.parametrize("flavour", FLAVOURS)]
+
+
+def folder(server) -> Path:
+    return Path(server.client.config_get("dir")["dir"])
+
+
+def file(server, suffix: str) -> Path:
+    return folder(server) / f"{server.client.config_get('appendfilename')['appendfilename']}.{suffix}"
+
+
+@pytest.fixture
+def server(lab, flavour):
+    server = served_replica(lab, flavour)
+    assert notes(server).flushing[1:] == (True, False), "it ran without serve"
+    server.ask("REPLICAOF", "NO", "ONE")
+    lab.wait_until(file(server, "flushed").exists, "serve has seen it flush")
+    return server
+
+
+def restarts_complete(lab, server) -> bool:
+    title_after_restart(lab, server)
+    return notes(server).flushing.is_file_complete
+
+
+def test_a_file_is_complete_until_it_is_replaced_by_a_copy(lab, server) -> None:
+    assert restarts_complete(lab, server)
+    assert restarts_complete(lab, server)
+    info = "".join(f"\n{name}:{value}\r" for name, value in server.info("server").items())
+    assert abs(started_at_s(info.encode()) - notes(server).flushing.started_at_s) <= LAUNCH_S
+    files = folder(server) / server.client.config_get("appenddirname")["appenddirname"]
+    shutil.copytree(files.rename(files.with_name("original")), files)
+    assert not restarts_complete(lab, server)
+
+
+@pytest.mark.parametrize(
+    ("name", "weak", "strong"), [("appendfsync", "everysec", "always"), ("no-appendfsync-on-rewrite", "yes", "no")]
+)
+def test_a_weaker_setting_at_run_time_ends_the_evidence(lab, server, name, weak, strong) -> None:
+    server.ask("CONFIG", "SET", name, weak)
+    lab.wait_until(lambda: not notes(server).flushing.is_on, "serve has noticed")
+    server.ask("REPLICAOF", "127.0.0.9", "0")
+    server.ask("CONFIG", "SET", name, strong)
+    assert not restarts_complete(lab, server)
+
+
+def test_a_file_is_complete_after_a_resynchronisation_only_if_it_has_the_new_data(lab, flavour, server) -> None:
+    (source,) = served_servers(lab, "repl-diskless-sync-delay 0", count=1, flavour=flavour)
+    source.spawn()
+    lab.wait_until(lambda: source.role == "master", "the source runs")
+    source.ask("MSET", *range(200))
+    server.ask("CONFIG", "SET", "rdb-key-save-delay", "500000")
+    server.ask("REPLICAOF", "127.0.0.1", source.port)
+    lab.wait_until(lambda: server.info("replication")["master_link_status"] == "up", "it has resynchronised")
+    is_stored = not server.info("persistence")["aof_rewrite_in_progress"]  # Valkey 9.1 may keep the snapshot
+    for _ in range(2):
+        assert restarts_complete(lab, server) == is_stored == (server.ask("DBSIZE") == 100)
+
+
+def test_the_count_after_the_marker_survives_a_rewrite(lab, server) -> None:
+    lab.wait_until(file(server, "current").exists, "serve has linked the file")
+    server.ask("BGREWRITEAOF")
+    lab.wait_until(lambda: not server.info("persistence")["aof_rewrite_in_progress"], "the marker is in the base file")
+    assert restarts_complete(lab, server)
+    assert notes(server).carried == Marker(read_position(server.client), len(stream("SET a 1")))
+    link = file(server, "current")
+    server.terminate()
+    assert not link.exists()

@@ -1,0 +1,100 @@
+"""Keeps the evidence that the append-only file has every write that its server has acknowledged.
+
+That holds while the server flushes before each reply, except between a full resynchronisation and the end of the
+rewrite that follows. A record next to the file outlives a power failure, and becomes a note in the next process title.
+"""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from pathlib import Path
+from typing import Final
+
+import trio
+from msgspec.structs import replace
+
+from trio_sentinel.client.access import Access
+from trio_sentinel.client.connection import FOUND_SERVER, Connection, NoAnswer, open_connection
+from trio_sentinel.files import sync
+from trio_sentinel.model.records.title import TITLE_SETTING, Title
+from trio_sentinel.model.values import Flushing
+from trio_sentinel.serve.data_files import flushed_file, incremental_paths, resync_file
+from trio_sentinel.serve.server_conf import FLUSHING, ServerConf
+from trio_sentinel.wire.fields import Fields, fields_of, info_fields
+from trio_sentinel.wire.replies import ErrorText
+
+PERIOD_S: Final = 1.0
+"""CONFIG SET is noticed within this time ..."""
+OFF_PERIOD_S: Final = 10.0
+"""... or this one if the server does not flush, so that nothing depends on it."""
+
+
+def flushing_note(conf: ServerConf, now_s: int) -> Flushing | None:
+    """The note for a server that is about to load its files; None if it will not flush."""
+    is_complete = False
+    with suppress(OSError):
+        if conf.flushes:
+            is_complete = flushed_file(conf).read_bytes() == _identity(conf)
+        else:
+            _withdraw(conf)
+    return Flushing(now_s, is_on=True, is_file_complete=is_complete) if conf.flushes else None
+
+
+def _identity(conf: ServerConf) -> bytes:
+    """Changes if the directory is copied, and while a full resynchronisation is not stored. The server creates the
+    `resync_file` before it acknowledges anything, and leaves it behind if it is killed. Raises OSError."""
+    described = [Path(conf.aof_dir).stat().st_ino]
+    with suppress(FileNotFoundError):
+        described.append(resync_file(conf).stat().st_mtime_ns)
+    return repr(described).encode()
+
+
+async def watch_flushing(conf: ServerConf, access: Access, started_at_s: int) -> None:
+    """Keep the record and the note up to date, until cancelled."""
+    while True:
+        # RuntimeError and MemoryError: no thread can start. That must not end `serve`
+        with suppress(NoAnswer, OSError, RuntimeError, MemoryError):
+            async with open_connection(conf.here, access, resp3=False, endless=True, longest=FOUND_SERVER) as server:
+                while await _check(server, conf, started_at_s):  # noqa: ASYNC110
+                    await trio.sleep(PERIOD_S)
+            await trio.sleep(OFF_PERIOD_S - PERIOD_S)
+        await trio.sleep(PERIOD_S)
+
+
+async def _check(server: Connection, conf: ServerConf, started_at_s: int) -> bool:
+    """Returns whether the server may be flushing. Raises OSError."""
+    reply = await server.ask("CONFIG", "GET", *FLUSHING, TITLE_SETTING)
+    if isinstance(reply, ErrorText) and reply.text.startswith("BUSY"):
+        return True
+    settings = {} if isinstance(reply, ErrorText) else fields_of(reply)
+    is_on, title = FLUSHING.items() <= settings.items(), Title.of(settings)
+    if not is_on:
+        await trio.to_thread.run_sync(_withdraw, conf)
+    if (note := title.flushing or Flushing(started_at_s)).is_on != is_on:
+        await server.ask("CONFIG", "SET", TITLE_SETTING, replace(title, flushing=note._replace(is_on=is_on)).render())
+    if is_on:
+        identity = await trio.to_thread.run_sync(_identity, conf)  # first, so that INFO shows any rewrite in it
+        if isinstance(info := await server.ask("INFO", "persistence", "replication"), str):
+            await trio.to_thread.run_sync(record, conf, identity, info_fields(info))
+    return is_on
+
+
+def record(conf: ServerConf, identity: bytes, info: Fields) -> None:
+    """Update the record of a server that flushes. A file that was cut stays incomplete until its server has copied a
+    master, or has become one. Raises OSError."""
+    path, is_current = flushed_file(conf), info.get("role") == "master" or info.get("master_link_status") == "up"
+    is_settled = (info.get("aof_enabled"), info.get("aof_rewrite_in_progress"), info.get("loading")) == ("1", "0", "0")
+    if info.get("aof_rewrite_scheduled") == "1":  # a rewrite that has failed or has to wait has no `resync_file`
+        _withdraw(conf)
+    elif is_current and is_settled and not (path.exists() and path.read_bytes() == identity):
+        for written in incremental_paths(conf):  # CONFIG SET does not flush earlier writes
+            sync(written)
+        path.write_bytes(identity)
+        sync(path)
+        sync(path.parent)
+
+
+def _withdraw(conf: ServerConf) -> None:
+    with suppress(FileNotFoundError):
+        flushed_file(conf).unlink()
+        sync(flushed_file(conf).parent)
