@@ -39,6 +39,7 @@ def test_a_running_server_gets_the_settings_of_the_trial_and_doctor_compares_the
     flavour.needs_redis_7("init needs it")
     trial, server = lab.server(flavour), lab.server(flavour)
     trial.ask("CONFIG", "SET", "maxmemory", "1gb", "replica-priority", "7", "save", "60 1 5 100")
+    trial.ask("CONFIG", "SET", "appendfsync", "always")
     server.ask("CONFIG", "SET", "hz", "50")
     wanted = trio.run(LIVE.read_settings, Address(LOOPBACK, trial.port))
     assert not wanted.values.keys() & {"databases", "port", "masterauth", "min-replicas-to-write"}
@@ -51,6 +52,8 @@ def test_a_running_server_gets_the_settings_of_the_trial_and_doctor_compares_the
 
     trio.run(LIVE.configure, server.port, wanted.differences(trio.run(LIVE.config, server.port)))
     assert [server.ask("CONFIG", "GET", name)[1] for name in ("maxmemory", "hz")] == [str(2**30), "10"]
+    assert server.ask("CONFIG", "GET", "appendfsync")[1] == "always"
+    assert wanted.read_at_start(b"appendfsync always\nno-appendfsync-on-rewrite no") == wanted.read_at_start(b"")
     assert findings(sentinel, "not-as-inventory") == []
 
 
