@@ -151,7 +151,7 @@ def _time_writes(site: Site, master: Host, during: Callable[[], None]) -> tuple[
                     site.deployment.outside.inside(),
                     closing(site.connect((master.address, RELAY_PORT), "app", 60)) as conn,
                 ):
-                    while not over.is_set():
+                    while not (over.is_set() and times_ms):  # on a slow disk, connecting can take all the time
                         began_s = time.monotonic()
                         errors += conn.ask("SET", "timed", 1) != "OK"
                         times_ms.append(1000 * (time.monotonic() - began_s))
