@@ -243,7 +243,8 @@ def test_the_server_settings_follow_the_memory_limit_the_files_and_the_image(tmp
     (chart / "cases.json").write_text(json.dumps([values for values, _, _ in cases]))
     (chart / "templates" / "cases.yaml").write_text(
         'files: {{ range .Files.Get "cases.json" | fromJsonArray }}\n'
-        '{{ $root := dict "Files" $.Files "Values" (merge . (pick $.Values "tls" | deepCopy)) }}'
+        '{{ $root := dict "Files" $.Files "Release" $.Release '
+        '"Values" (merge . (pick $.Values "tls" "durability" | deepCopy)) }}'
         '{{ $_ := set . "persistence" (.persistence | default $.Values.persistence) }}'
         '- {{ include "trio-sentinel.valkey.conf" $root | toJson }}{{ end }}'
     )

@@ -66,11 +66,12 @@ def measure_ms(directory: str) -> float:
 def predict(server: Server, fsync_ms: float) -> Finding:
     """It assumes that the other servers have similar disks. A slow one is no fault while the server does not flush."""
     write_ms, is_slow = BASE_MS + FSYNCS * fsync_ms, fsync_ms > SLOW_MS
-    figures = {"ms": _rounded(fsync_ms), "write_ms": _rounded(write_ms), "rate": _rounded(1000 / write_ms)}
-    if (server.config or {}).get("appendfsync") != "always":
-        return finding("ok", server.address, because(Code.FSYNC_UNSUITED if is_slow else Code.FSYNC_UNUSED, **figures))
-    row = Code.SLOW_FSYNC if is_slow else Code.FSYNC
-    return finding("warning" if is_slow else "ok", server.address, because(row, **figures))
+    if (server.config or {}).get("appendfsync") == "always":
+        row = Code.SLOW_FSYNC if is_slow else Code.FSYNC
+    else:
+        row = Code.FSYNC_UNSUITED if is_slow else Code.FSYNC_UNUSED
+    reason = because(row, ms=_rounded(fsync_ms), write_ms=_rounded(write_ms), rate=_rounded(1000 / write_ms))
+    return finding("warning" if row is Code.SLOW_FSYNC else "ok", server.address, reason)
 
 
 def _rounded(value: float) -> str:
