@@ -10,7 +10,7 @@ import pytest
 from attrs import evolve
 
 from trio_sentinel.model.servers.durable import detach_address
-from trio_sentinel.provision import config_files
+from trio_sentinel.provision import config_files, flushing
 from trio_sentinel.provision.deployment import CRASH_AFTER_S
 from trio_sentinel.provision.inventory import read_inventory, simple_inventory
 from trio_sentinel.provision.vault import Vault
@@ -45,7 +45,7 @@ def cluster() -> Cluster:
 
 def test_the_settings_are_those_that_init_writes() -> None:
     deployment = read_inventory(simple_inventory("shop", ["10.0.0.1", "10.0.0.2", "10.0.0.3"]), "shop.toml")
-    (group,) = deployment.groups
+    (group,) = flushing.settled(deployment, known={}).groups
     (master,) = group.masters
     assert (OPTIONS.sentinels, OPTIONS.replicas + 1) == (len(group.hosts), len(master.servers))
     assert (OPTIONS.quorum, OPTIONS.durable) == (group.quorum, master.durable)
