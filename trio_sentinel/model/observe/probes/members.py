@@ -52,4 +52,7 @@ def heard(s: Situation, told: i.MembersHeard) -> tuple[str, ...] | None:
     if opinion is None or not trust.may_join(s.state, members.sender, s.peer(members.sender).address, told.proof):
         return None
     before, opinion.members, opinion.members_at_ms = opinion.members, members, s.now_ms
+    master = s.state.masters[members.master]
+    if any(s.state.same_address(one, master.address) for one in members.answering):
+        s.server(master).durability.reached_by_peer_at_ms = s.now_ms
     return None if before == members else (members.master,)

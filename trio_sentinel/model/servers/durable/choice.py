@@ -180,8 +180,9 @@ def _is_eligible(s: Situation, master: Master, replica: Address) -> bool:
 
 def _is_master_better(s: Situation, master: Master, replica: Address) -> bool:
     """Whether a complete master stays: it has more than a complete replica, or as much, and the replica's data is no
-    easier to continue from. The replicas may not reach it if most sentinels do not."""
-    if membership.is_better_reached(s, master, replica):
+    easier to continue from. If no other sentinel reaches it, as behind a firewall, the replicas may not either."""
+    known = s.server(master).durability
+    if master.peers and known.reached_by_peer_at_ms < known.seen_at_ms <= s.now_ms - membership.INFORMED_MS:
         return False
     if markers.is_from_file(master, s.server(master, replica)):
         return True

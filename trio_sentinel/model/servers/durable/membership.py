@@ -74,12 +74,6 @@ def reached_by_peers(s: Situation, master: Master, *, since_ms: Millis) -> list[
     return _among(s, members(master), [one for told in recent for one in told.answering])
 
 
-def is_better_reached(s: Situation, master: Master, replica: Address) -> bool:
-    """Whether most sentinels report that a replica answers them and the master does not, as behind a firewall."""
-    reached = (_among(s, [master.address, replica], told.answering) for _, told in _announced(s, master))
-    return is_majority(sum(one == [replica] for one in reached), master.voters)
-
-
 def _announced(s: Situation, master: Master) -> Iterator[tuple[RunId, Members]]:
     for run_id, opinion in s.observations.masters[master.name].opinions.items():
         if opinion.members is not None and is_announced(s, opinion):
