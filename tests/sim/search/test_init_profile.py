@@ -45,7 +45,7 @@ def cluster() -> Cluster:
 
 def test_the_settings_are_those_that_init_writes() -> None:
     deployment = read_inventory(simple_inventory("shop", ["10.0.0.1", "10.0.0.2", "10.0.0.3"]), "shop.toml")
-    (group,) = flushing.settled(deployment, known={}).groups
+    (group,) = flushing.settled(deployment, {}).groups
     (master,) = group.masters
     assert (OPTIONS.sentinels, OPTIONS.replicas + 1) == (len(group.hosts), len(master.servers))
     assert (OPTIONS.quorum, OPTIONS.durable) == (group.quorum, master.durable)

@@ -126,8 +126,8 @@ def test_the_time_for_which_the_sentinel_was_stopped_is_reported_once() -> None:
 
 
 def after_a_cold_start(seed: int, *, power_fails: bool, with_sentinels: bool, durable: int = 1) -> Cluster:
-    """A deployment of `init`, whose servers stopped together and came back within three seconds."""
-    cluster, rng = build(changed(draw(seed, "init"), lasting=0, durable=durable)), random.Random(seed)
+    """A deployment of `init` with `everysec`, whose servers stopped together and came back within three seconds."""
+    cluster, rng = build(changed(draw(seed, "init"), lasting=0, durable=durable, dump_ms=1000)), random.Random(seed)
     cluster.world.run_for(12_000 + rng.randrange(2000))
     for sentinel in cluster.each_up() if with_sentinels else ():
         sentinel.crash()
