@@ -7,7 +7,7 @@ import pytest
 from tests.sim.properties.defects import DEFECTS
 from trio_sentinel.model.events import WentDown
 from trio_sentinel.model.settings import MasterSettings
-from trio_sentinel.sim.fast.cluster import Cluster
+from trio_sentinel.sim.fast.cluster import Cluster, simple_cluster
 from trio_sentinel.sim.fast.server import FakeServer
 from trio_sentinel.sim.fast.world import World
 from trio_sentinel.sim.properties import detection
@@ -95,3 +95,26 @@ def test_a_restart_is_no_excuse_for_a_wrong_claim_of_silence(monkeypatch: pytest
     cluster.cut.add((SENTINEL, master.address.host))
     with pytest.raises(Broken, match="property 26"):
         cluster.world.run_for(5000)
+
+
+@pytest.mark.xfail(strict=True, raises=Broken, reason="a replica stays foreign after a switch to its own master")
+def test_a_replica_of_the_new_master_is_not_down_after_a_late_switch() -> None:
+    """A restarted sentinel has missed the failover, and takes the replica for a foreign one until it hears of that."""
+    cluster = simple_cluster(1, down_after_ms=1000)
+    master, *replicas = cluster.servers.values()
+    late, *peers = cluster.sentinels.values()
+    master.write()
+    cluster.world.run_for(70_000)
+    late.crash()
+    master.kill()
+    cluster.world.run_for(5000)
+    (replica,) = (one for one in replicas if one.master is not None)
+    replica.stream.former = None  # as after a full resynchronisation
+    cluster.network.slow[late.name, replica.master.host] = 20  # so that the replica answers first
+    for peer in peers:
+        peer.freeze(None)
+    late.start()
+    cluster.world.run_for(200)
+    for peer in peers:
+        peer.thaw()
+    cluster.world.run_for(5000)

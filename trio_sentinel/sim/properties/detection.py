@@ -15,6 +15,8 @@ from trio_sentinel.sim.properties.records import History, ReplayedSentinel, Rule
 if TYPE_CHECKING:
     from trio_sentinel.sim.fast.cluster import SimSentinel
 
+UNKNOWN_REPLICA: Final = "the server at a replica's address has another master, or data that the master has not shown"
+
 
 def _went_down(history: History, sentinel: SimSentinel, replayed: ReplayedSentinel, event: e.WentDown) -> None:
     """Properties 25 and 26: not in TILT, not twice in a row, and not soon after a PONG."""
@@ -44,8 +46,7 @@ def _down_despite_pong(history: History, sentinel: SimSentinel, master: Master, 
     if event.run_id is not None:
         return None
     if event.address is not None and event.address != master.address:
-        is_foreign = _may_be_foreign(history, sentinel, master, event.address)
-        return "the server at a replica's address has other data or another master" if is_foreign else None
+        return UNKNOWN_REPLICA if _may_be_foreign(history, sentinel, master, event.address) else None
     if _is_misdirected(sentinel, master.address) or _is_elsewhere(sentinel, master):
         return MISDIRECTED
     # Without `why`, the sentinel claims silence, and no state of the master excuses a wrong claim.
@@ -91,6 +92,8 @@ def _may_be_foreign(history: History, sentinel: SimSentinel, master: Master, rep
     server, leader = cluster.servers.get(replica), cluster.servers.get(master.address)
     if server is None or leader is None or cluster.network.names.misdirected & {replica.host, master.address.host}:
         return True
+    if (of_master := sentinel.following.get(master.link())) is None or of_master.whom[0] is not Role.MASTER:
+        return True  # no INFO has shown this sentinel the master's replication ID yet
     return server.replid != leader.replid or (shown is not None and shown.whom != (Role.REPLICA, *master.address))
 
 
