@@ -13,6 +13,7 @@ from attrs import Factory, define
 T = TypeVar("T")
 
 SHARED_ID = "two processes have had the same id"
+REMOVED = "an operator has removed the master"
 MISDIRECTED = "a name has resolved to another server"
 """Reasons to abstain that several checks have."""
 

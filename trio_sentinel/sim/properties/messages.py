@@ -11,13 +11,11 @@ from trio_sentinel.model.inputs import ConfigSaved, ConfigSaveFailed
 from trio_sentinel.model.snapshot import MasterSnapshot, Snapshot
 from trio_sentinel.model.values import Address, Epoch, RunId
 from trio_sentinel.sim.properties import operator_requests, single_events
-from trio_sentinel.sim.properties.broken import SHARED_ID, abstain, require, require_unless, required
+from trio_sentinel.sim.properties.broken import REMOVED, SHARED_ID, abstain, require, require_unless, required
 from trio_sentinel.sim.properties.records import History, IdentityHistory, ReplayedSentinel, Rules, kept_line
 
 if TYPE_CHECKING:
     from trio_sentinel.sim.fast.sentinel import SimSentinel
-
-REMOVED: Final = "an operator has removed the master"
 
 
 def restarted(history: History, sentinel: SimSentinel, my_id: RunId) -> None:

@@ -18,7 +18,7 @@ from trio_sentinel.model.state import (
     WaitingForPromotion,
 )
 from trio_sentinel.model.values import Address, Epoch, Hello
-from trio_sentinel.sim.properties.broken import abstain, require, required
+from trio_sentinel.sim.properties.broken import REMOVED, abstain, require, require_unless, required
 
 LIMIT: Final = 2**63
 """Property 6."""
@@ -64,12 +64,15 @@ def told_to_clients(who: str, folded: SentinelState, live: SentinelState) -> Non
 def told_in_hello(who: str, state: SentinelState, hello: Hello, *, late: bool) -> None:
     """Property 23, for peers. A hello that is `late` waited for the disk and may have an older configuration."""
     master = state.masters.get(hello.master)
-    if master is None or (late and (hello.config_epoch < master.config_epoch or hello.config_epoch == 0)):
-        abstain(23, "the hello has waited for the disk, or its master is removed")
-        return  # in epoch 0 a sentinel may have followed a replica since
+    if master is None:
+        abstain(23, REMOVED)
+        return
+    # In epoch 0 a sentinel may have followed a replica since.
+    is_older = late and (hello.config_epoch < master.config_epoch or hello.config_epoch == 0)
     right, told = told_address(master), hello.named
     same = (state.announced_host(right.host), right.port) == told and hello.config_epoch == master.config_epoch
-    require(same, 23, f"{who} sends {told} in epoch {hello.config_epoch}, not {right} in epoch {master.config_epoch}")
+    text = f"{who} sends {told} in epoch {hello.config_epoch}, not {right} in epoch {master.config_epoch}"
+    require_unless("a hello has waited for the disk" if is_older else None, same, 23, text)
 
 
 # ---------------------------------------------------------------- before an event
