@@ -14,7 +14,7 @@ from msgspec import Struct
 from trio_sentinel.model.majorities import is_majority
 from trio_sentinel.model.observations import LinkObservation, Observations, Opinion, ServerObservation
 from trio_sentinel.model.reasons.reason import Reason, can_vote
-from trio_sentinel.model.servers.durable import fence
+from trio_sentinel.model.servers.durable import detach_address, fence
 from trio_sentinel.model.servers.problems import problems_of
 from trio_sentinel.model.state import PHASE_WORDS, FailoverMode, Master, Peer, Reconf, Replica, SentinelState
 from trio_sentinel.model.values import Address, Epoch, Millis
@@ -151,13 +151,13 @@ def present(master: Master) -> Master | Replica:
 
 def is_withheld(state: SentinelState, observations: Observations, master: Master) -> bool:
     """Whether clients must ask another sentinel. In durable mode, the master on the minority side of a partition is
-    fenced, and the majority may have replaced it."""
+    fenced, or detached after a restart, and the majority may have replaced it."""
     observed = observations.servers.get((master.name, master.address))
     if observed is None or not may_be_withheld(state, master):
         return False
     known = observed.durability
     is_fenced = fence.is_fence(known.settings) and known.good_replicas < state.extras.confirmations(master.name)
-    return known.as_master and is_fenced
+    return (known.as_master and is_fenced) or detach_address.is_detached(observed)
 
 
 def may_be_withheld(state: SentinelState, master: Master) -> bool:

@@ -16,11 +16,13 @@ from msgspec.structs import replace
 from trio_sentinel.client.access import Access
 from trio_sentinel.client.connection import FOUND_SERVER, Connection, NoAnswer, open_connection
 from trio_sentinel.files import sync
+from trio_sentinel.interfaces import Log
 from trio_sentinel.model.records.title import TITLE_SETTING, Title
-from trio_sentinel.model.values import Flushing
-from trio_sentinel.serve.data_files import flushed_file, incremental_paths, resync_file
+from trio_sentinel.model.values import Flushing, Level
+from trio_sentinel.serve.data_files import awaits_rewrite, flushed_file, incremental_paths, resync_file
 from trio_sentinel.serve.server_conf import FLUSHING, ServerConf
 from trio_sentinel.wire.fields import Fields, fields_of, info_fields
+from trio_sentinel.wire.marker import SERVE_NEEDS
 from trio_sentinel.wire.replies import ErrorText
 
 PERIOD_S: Final = 1.0
@@ -29,15 +31,17 @@ OFF_PERIOD_S: Final = 10.0
 """... or this one if the server does not flush, so that nothing depends on it."""
 
 
-def flushing_note(conf: ServerConf, now_s: int) -> Flushing | None:
-    """The note for a server that is about to load its files; None if it will not flush."""
+def flushing_note(conf: ServerConf, now_s: int, *, was_clean: bool) -> Flushing | None:
+    """The note for a server that is about to load its files; None if it neither has flushed nor will. A clean shutdown
+    flushes with any setting."""
     is_complete = False
     with suppress(OSError):
-        if conf.flushes:
-            is_complete = flushed_file(conf).read_bytes() == _identity(conf)
-        else:
+        if conf.flushes and was_clean and not awaits_rewrite(conf):
+            _grant(conf, _identity(conf))
+        is_complete = conf.appendonly and flushed_file(conf).read_bytes() == _identity(conf)
+        if not (conf.flushes and is_complete):
             _withdraw(conf)
-    return Flushing(now_s, is_on=True, is_file_complete=is_complete) if conf.flushes else None
+    return Flushing(now_s, conf.flushes, is_complete) if conf.flushes or is_complete else None
 
 
 def _identity(conf: ServerConf) -> bytes:
@@ -49,49 +53,65 @@ def _identity(conf: ServerConf) -> bytes:
     return repr(described).encode()
 
 
-async def watch_flushing(conf: ServerConf, access: Access, started_at_s: int) -> None:
+async def watch_flushing(conf: ServerConf, access: Access, started_at_s: int, log: Log) -> None:
     """Keep the record and the note up to date, until cancelled."""
+    logged = ""
     while True:
-        # RuntimeError and MemoryError: no thread can start. That must not end `serve`
-        with suppress(NoAnswer, OSError, RuntimeError, MemoryError):
+        pause_s = OFF_PERIOD_S
+        try:
             async with open_connection(conf.here, access, resp3=False, endless=True, longest=FOUND_SERVER) as server:
                 while await _check(server, conf, started_at_s):  # noqa: ASYNC110
                     await trio.sleep(PERIOD_S)
-            await trio.sleep(OFF_PERIOD_S - PERIOD_S)
-        await trio.sleep(PERIOD_S)
+        except NoAnswer:
+            pause_s = PERIOD_S
+        except (OSError, RuntimeError, MemoryError) as error:  # as when no thread can start. That must not end `serve`
+            if conf.flushes and str(error) != logged:
+                logged = str(error)
+                log(
+                    Level.WARNING,
+                    f"Cannot record that the server flushes, so a failover may wait for all hosts: {error}",
+                )
+        await trio.sleep(pause_s)
 
 
 async def _check(server: Connection, conf: ServerConf, started_at_s: int) -> bool:
-    """Returns whether the server may be flushing. Raises OSError."""
-    reply = await server.ask("CONFIG", "GET", *FLUSHING, TITLE_SETTING)
+    """Returns whether the server may be flushing. Redis 6 rejects the query, and never counts. Raises OSError."""
+    reply = await server.ask("CONFIG", "GET", *FLUSHING)
     if isinstance(reply, ErrorText) and reply.text.startswith("BUSY"):
         return True
-    settings = {} if isinstance(reply, ErrorText) else fields_of(reply)
-    is_on, title = FLUSHING.items() <= settings.items(), Title.of(settings)
+    is_on = not isinstance(reply, ErrorText) and FLUSHING.items() <= fields_of(reply).items()
     if not is_on:
         await trio.to_thread.run_sync(_withdraw, conf)
+    if isinstance(reply := await server.ask("CONFIG", "GET", TITLE_SETTING), ErrorText):
+        raise PermissionError(f"{reply.text}. Grant its user {SERVE_NEEDS}")
+    title = Title.of(fields_of(reply))
     if (note := title.flushing or Flushing(started_at_s)).is_on != is_on:
         await server.ask("CONFIG", "SET", TITLE_SETTING, replace(title, flushing=note._replace(is_on=is_on)).render())
     if is_on:
-        identity = await trio.to_thread.run_sync(_identity, conf)  # first, so that INFO shows any rewrite in it
-        if isinstance(info := await server.ask("INFO", "persistence", "replication"), str):
-            await trio.to_thread.run_sync(record, conf, identity, info_fields(info))
+        with suppress(FileNotFoundError):  # it has no files yet
+            identity = await trio.to_thread.run_sync(_identity, conf)  # first, so that INFO shows any rewrite in it
+            if isinstance(info := await server.ask("INFO", "persistence", "replication"), str):
+                await trio.to_thread.run_sync(_record, conf, identity, info_fields(info))
     return is_on
 
 
-def record(conf: ServerConf, identity: bytes, info: Fields) -> None:
-    """Update the record of a server that flushes. A file that was cut stays incomplete until its server has copied a
-    master, or has become one. Raises OSError."""
+def _record(conf: ServerConf, identity: bytes, info: Fields) -> None:
+    """A file that was cut stays incomplete until its server has copied a master, or has become one. A rewrite that has
+    failed or has to wait has no `resync_file`, so the record is not left to `_identity` alone."""
     path, is_current = flushed_file(conf), info.get("role") == "master" or info.get("master_link_status") == "up"
     is_settled = (info.get("aof_enabled"), info.get("aof_rewrite_in_progress"), info.get("loading")) == ("1", "0", "0")
-    if info.get("aof_rewrite_scheduled") == "1":  # a rewrite that has failed or has to wait has no `resync_file`
+    if info.get("aof_rewrite_scheduled") == "1" or (path.exists() and path.read_bytes() != identity):
         _withdraw(conf)
-    elif is_current and is_settled and not (path.exists() and path.read_bytes() == identity):
-        for written in incremental_paths(conf):  # CONFIG SET does not flush earlier writes
-            sync(written)
-        path.write_bytes(identity)
-        sync(path)
-        sync(path.parent)
+    elif is_current and is_settled and not path.exists():
+        _grant(conf, identity)
+
+
+def _grant(conf: ServerConf, identity: bytes) -> None:
+    for written in incremental_paths(conf):  # CONFIG SET does not flush earlier writes
+        sync(written)
+    flushed_file(conf).write_bytes(identity)
+    sync(flushed_file(conf))
+    sync(flushed_file(conf).parent)
 
 
 def _withdraw(conf: ServerConf) -> None:

@@ -15,7 +15,7 @@ import trio
 
 from trio_sentinel.files import sync
 from trio_sentinel.model.values import Marker
-from trio_sentinel.serve.aof_tail import read_tail_in_time
+from trio_sentinel.serve.aof_tail import TIMEOUT_S, read_tail_in_time
 from trio_sentinel.serve.data_files import carried_files, incremental_paths
 from trio_sentinel.serve.server_conf import ServerConf
 
@@ -24,7 +24,7 @@ PERIOD_S: Final = 1.0
 
 async def carried_count(conf: ServerConf) -> Marker | None:
     """The last marker of an earlier incremental file, and the writes after it in that file."""
-    await _follow(conf)
+    await _finish(conf)
     with suppress(OSError, msgspec.DecodeError):
         return msgspec.json.decode(carried_files(conf)[1].read_bytes(), type=Marker)
     return None
@@ -37,9 +37,16 @@ async def follow_rewrites(conf: ServerConf) -> None:
             await trio.sleep(PERIOD_S)
             await _follow(conf)
     finally:
-        with trio.CancelScope(shield=True), suppress(OSError):
-            await _follow(conf)
-            carried_files(conf)[0].unlink()
+        await _finish(conf)
+
+
+async def _finish(conf: ServerConf) -> None:
+    link, _ = carried_files(conf)
+    with suppress(OSError):
+        if link.exists():
+            with trio.move_on_after(TIMEOUT_S, shield=True):
+                await _follow(conf)
+            link.unlink()
 
 
 async def _follow(conf: ServerConf) -> None:

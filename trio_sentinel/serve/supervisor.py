@@ -131,14 +131,17 @@ class Supervisor:
                     saw_exit, was_clean = was_stop_noted(plan.conf), was_stop_clean(plan.conf)
                     master = await self._prepare(sentinels)
                     position = None if master is None else await position_note(plan.conf, saw_exit=saw_exit)
+                    carried, now_s = await carried_count(plan.conf), int(time.time())
                     notes = Title(
                         position=position,
-                        carried=await carried_count(plan.conf) if position and position.marker is None else None,
-                        flushing=flushing_note(plan.conf, int(time.time())),
+                        carried=carried if position and position.marker is None else None,
+                        flushing=flushing_note(
+                            plan.conf, now_s, was_clean=was_clean and bool(position and position.is_whole)
+                        ),
                         unrestored=self._not_restored.note if self._not_restored else None,
                         relay_port=plan.relay_port or None,
                     )
-                    notes = notes.with_clean_start(int(time.time())) if was_clean else notes
+                    notes = notes.with_clean_start(now_s) if was_clean else notes
             except StartupError as error:
                 self._log(Level.WARNING, str(error))
                 return REFUSED
@@ -159,12 +162,11 @@ class Supervisor:
             elif plan.conf.appendonly and plan.conf.here.port:
                 own = replace(plan.servers, timeout_s=OWN_SERVER_S)
                 nursery.start_soon(report_positions, plan.conf, own, self._log)
-                nursery.start_soon(watch_flushing, plan.conf, own, int(time.time()))
-                nursery.start_soon(follow_rewrites, plan.conf)
+                nursery.start_soon(watch_flushing, plan.conf, own, int(time.time()), self._log)
                 if plan.salvage is not None:
                     nursery.start_soon(record_checkpoints, plan.conf, own)
             async with move_on_when(wait_any, server.wait, self._stop.wait):
-                await self._after_start(sentinels, master)
+                await self._after_start(sentinels, master, nursery)
         await wait_any(server.wait, self._stop.wait)
         if server.poll() is None:
             return status_of(await self._shut_down(server))
@@ -195,8 +197,15 @@ class Supervisor:
             self._plan = configured
             note_start(configured.conf)
 
-    async def _after_start(self, sentinels: Sentinels, master: Address | None) -> None:
+    async def _carry_counts(self, sentinels: Sentinels, lasting: trio.Nursery) -> None:
+        """Only durable mode has markers to count from."""
+        if (standing := await sentinels.standing(ask_replicas=False)) is None or standing.durable:
+            lasting.start_soon(follow_rewrites, self._plan.conf)
+
+    async def _after_start(self, sentinels: Sentinels, master: Address | None, lasting: trio.Nursery) -> None:
         async with trio.open_nursery() as nursery:
+            if self._plan.conf.appendonly:
+                nursery.start_soon(self._carry_counts, sentinels, lasting)
             nursery.start_soon(end_drain, sentinels, self._plan.conf)
             if master is None:
                 await become_master(sentinels, self._plan.conf, self._log)

@@ -27,7 +27,7 @@ def file(server, suffix: str) -> Path:
 
 @pytest.fixture
 def server(lab, flavour):
-    server = served_replica(lab, flavour)
+    server = served_replica(lab, flavour, toml='[durable]\n"*" = 1\n')
     assert notes(server).flushing[1:] == (True, False), "it ran without serve"
     server.ask("REPLICAOF", "NO", "ONE")
     lab.wait_until(file(server, "flushed").exists, "serve has seen it flush")
@@ -82,3 +82,13 @@ def test_the_count_after_the_marker_survives_a_rewrite(lab, server) -> None:
     link = file(server, "current")
     server.terminate()
     assert not link.exists()
+
+
+def test_a_clean_shutdown_needs_no_record(lab, server) -> None:
+    record = file(server, "flushed")
+    server.ask("SET", "b", "22")
+    server.terminate()
+    record.unlink()
+    server.spawn()
+    lab.wait_until(lambda: server.info("persistence")["loading"] == 0, "it has loaded its files")
+    assert notes(server).flushing.is_file_complete

@@ -62,7 +62,7 @@ def test_a_replica_reports_the_writes_after_the_marker_in_its_file(lab: Lab, fla
     assert title_after_restart(lab, server).startswith("{title} mine position=base+0")
 
 
-def served_replica(lab: Lab, flavour: Flavour, *lines: str) -> ServedServer:
+def served_replica(lab: Lab, flavour: Flavour, *lines: str, toml: str = "") -> ServedServer:
     """It has a marker and one more write in its file, and runs under `serve` as the replica of an absent master."""
     flavour.needs_redis_7("serve counts only in a multi-part append-only file")
     (server,) = served_servers(lab, "appendonly yes", "appendfsync always", *lines, count=1, flavour=flavour)
@@ -70,7 +70,10 @@ def served_replica(lab: Lab, flavour: Flavour, *lines: str) -> ServedServer:
     lab.wait_until(lambda: server.role == "master", "it runs without serve")
     server.ask("EVAL", marker.WRITE, "1", marker.KEY, "7")
     server.ask("SET", "a", "1")
-    server.follow([lab.sentinel(Kind.OURS, Monitor(lab.ports.claim(), down_after_ms=60_000)).port])
+    sentinel = lab.sentinel(Kind.OURS, Monitor(lab.ports.claim(), down_after_ms=60_000, quorum=1), start=False)
+    sentinel.conf_path.with_name("sentinel.toml").write_text(toml)
+    lab.start(sentinel)
+    server.follow([sentinel.port])
     title_after_restart(lab, server)
     return server
 

@@ -85,6 +85,7 @@ class World(NamedTuple):
     after_failover: bool = False
     flushes: bool = False
     """Then a power failure is like `Fate.CRASH`."""
+    ends_with_flushall: bool = False
 
     @property
     def confirmed(self) -> int:
@@ -135,7 +136,9 @@ def marker_reading(world: World, number: int):
     elif world.is_served and not one.is_rewritten:
         title += Title(applied=Applied(facts(number, 0)["run_id"], offset(one.has), position, tail_bytes)).render()
     title += Title(flushing=Flushing(5, True, not one.is_outdated)).render() * world.flushes
-    return marker.with_notes(None if one.is_evicted else position, title)
+    return marker.with_notes(
+        None if one.is_evicted or (world.ends_with_flushall and one.has == WRITES) else position, title
+    )
 
 
 def fail_over(kit, numbers) -> dict:
@@ -223,6 +226,8 @@ def outcome(world: World) -> Outcome:
         if one.has_diverged:
             stream = {"replid": OLD_REPLID, "repl_offset": offset(UNCONFIRMED)} if one.fate is Fate.RUNS else {}
             info = replace(info, aof_bytes=offset(UNCONFIRMED), **stream)
+        if world.ends_with_flushall and one.has == WRITES:
+            info = replace(info, keys=0)
         if world.flushes:
             inputs.append(
                 i.SettingHeard(ServerLink(NAME, place), TITLE_SETTING, Title(flushing=Flushing(5, True)).render())

@@ -80,6 +80,7 @@ SETS = {
         after_failover=True,
         flushes=True,
     ),
+    "three after FLUSHALL": lambda: worlds(1, *FLUSHED, LAGS, 2, flushes=True, ends_with_flushall=True),
     "five that flush": lambda: worlds(2, *FLUSHED, LAGS[:2], 4, flushes=True),
     "five": lambda: worlds(2, (SILENT, GONE, POWER, RUNS), (SILENT, POWER, RUNS), LAGS[::2], 4),
 }
@@ -97,7 +98,7 @@ def unsafe(world, found):
     if chosen.has < min(max(one.has for one in world.servers), world.confirmed):
         if found.is_proven:
             return "a wrong proof"
-        if world.flushes and not world.servers[0].is_outdated:
+        if world.flushes:
             return "a flushed write is lost"
     best = max(answering, key=lambda one: (one.has, not one.is_rewritten))
     if chosen.has < min(best.has, world.confirmed):
@@ -246,6 +247,16 @@ def test_a_replica_that_has_joined_an_older_snapshot_does_not_outrank_the_master
 ) -> None:
     replica = One(RUNS, had, is_superseded, is_rewritten=True, has_resynchronised=True)
     assert outcome(World(1, is_served, (master, One(CRASH, 15), replica))).chosen is master
+
+
+def test_an_outdated_file_of_the_master_does_not_outrank_flushed_ones() -> None:
+    master, replica = One(CRASH, is_evicted=True, is_rewritten=True, is_outdated=True), One(CRASH, is_rewritten=True)
+    assert outcome(World(1, True, (master, replica, replica), flushes=True)).chosen == replica
+
+
+def test_a_flushed_file_of_the_master_needs_no_marker() -> None:
+    master = One(CRASH, is_evicted=True, is_rewritten=True)
+    assert outcome(World(1, True, (master, One(CRASH, 21), One(RUNS, 15)), flushes=True)) == (master, False, True)
 
 
 def test_a_superseded_replica_has_not_kept_up() -> None:

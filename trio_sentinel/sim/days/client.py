@@ -11,9 +11,11 @@ from typing import Any, ClassVar, Final
 from attrs import Factory, define, frozen
 
 from trio_sentinel.model import effects as fx
+from trio_sentinel.model.engine import Engine
 from trio_sentinel.model.events import Event, MasterSwitched
 from trio_sentinel.model.inputs import PingAnswered
 from trio_sentinel.model.values import Address, Channel, ServerLink
+from trio_sentinel.model.views import is_withheld
 from trio_sentinel.sim.fast.cluster import Cluster, FakeServer, SimSentinel, Write
 from trio_sentinel.sim.fast.network import Connection
 from trio_sentinel.sim.search.runs import CLIENTS
@@ -89,8 +91,10 @@ class Client:
     def _find_master(self) -> Address | None:
         for sentinel in (self._preferred, *self.cluster.sentinels.values()):
             if sentinel is not None and sentinel.runs and (master := sentinel.master(NAME)) is not None:
-                self._preferred = sentinel
-                return master.current_address
+                engine = sentinel.engine
+                if not (isinstance(engine, Engine) and is_withheld(engine.state, engine.observations, master)):
+                    self._preferred = sentinel
+                    return master.current_address
         return None
 
     def _send(self, connection: Connection) -> None:

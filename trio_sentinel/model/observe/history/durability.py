@@ -55,7 +55,8 @@ def note_intact(s: Situation, master: Master, observed: ServerObservation) -> No
         _note_catch_up_points(s, master, observed, data.point)
     elif not (known.intact or data.as_master or observed.master_link_down_ms == NEVER_SYNCED_MS):
         # Flushing includes diskless replication, in which no replica joins a snapshot that was begun earlier.
-        has_caught_up = flushing.is_on(observed) or has_reached(s, master, observed, known.catch_up_point)
+        is_diskless = flushing.is_on(s.server(master) if s.server(master).durability.settings else observed)
+        has_caught_up = is_diskless or has_reached(s, master, observed, known.catch_up_point)
         known.intact = not known.has_restarted or has_caught_up
 
 

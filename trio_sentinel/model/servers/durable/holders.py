@@ -55,7 +55,8 @@ def _condition(s: Situation, master: Master, address: Address, detached: Collect
     # master's own file, through which every confirmed write has gone.
     sources = (s.server(master, one) for one in (address, master.address) if one in detached)
     is_current = address in master.ledger.superseded or any(markers.is_current(s, master, one) for one in sources)
-    if flushing.has_flushed_file(observed) and (is_current or address in dict(master.ledger.out_of_sync)):
+    is_plausible = is_current or address in dict(master.ledger.out_of_sync) or not markers.marker_of(master, observed)
+    if flushing.has_flushed_file(observed) and is_plausible:
         return Holder.INTACT
     return Holder.FROM_FILE if is_current and not flushing.is_on(observed) else Holder.DAMAGED
 

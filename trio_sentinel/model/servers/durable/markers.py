@@ -59,7 +59,10 @@ def for_promotion(s: Situation, master: Master, address: Address, epoch: Epoch) 
 def is_from_file(master: Master, observed: ServerObservation) -> bool:
     """Whether a server has started from an append-only file, and has not been in a master's stream since."""
     data = observed.data
-    if data is None or data.aof_bytes is None or data.empty or observed.durability.intact:
+    if data is None or data.aof_bytes is None or observed.durability.intact:
+        return False
+    may_be_marked = not is_read(observed) or _at_start(observed, observed.durability.marker) is not None
+    if data.empty and not (data.aof_bytes > data.aof_base_bytes and may_be_marked):  # FLUSHALL is a write too
         return False
     return not has_replicated(observed) and {observed.replid, observed.replid2}.isdisjoint(master.ledger.replids)
 

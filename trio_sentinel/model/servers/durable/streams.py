@@ -16,7 +16,9 @@ def covering(s: Situation, master: Master, addresses: list[Address], unknown: in
     """The servers that lack no confirmed write of the others. `unknown` confirmations can have come from elsewhere."""
     candidates = [s.server(master, one) for one in addresses]
     intact = [one for one in candidates if one.durability.intact and not membership.is_blank(s, master, one)]
-    holders = intact if unknown <= s.confirmations(master) else [one for one in candidates if one.keys != 0]
+    holders = (
+        intact if unknown <= s.confirmations(master) else [one for one in candidates if one.keys != 0 or one in intact]
+    )
     forks = s.lineage(master).forks
     has = {one: ancestry(forks, one.point) for one in candidates if one.point is not None}
     held = [has[one] for one in holders]
