@@ -4,10 +4,22 @@ from __future__ import annotations
 
 import pytest
 
-from tests.sim.test_durable import assert_recovers, cut, deployment, happened, report, servers, start, with_files
+from tests.sim.test_durable import (
+    assert_recovers,
+    cut,
+    deployment,
+    happened,
+    lose_power,
+    report,
+    servers,
+    start,
+    with_files,
+)
 from trio_sentinel.model import events as e
+from trio_sentinel.model.servers.durable import completeness
 from trio_sentinel.sim.fast.hardware import Hardware
 from trio_sentinel.sim.fast.server import FakeServer
+from trio_sentinel.sim.properties.broken import Broken
 from trio_sentinel.wire.notifications import TABLE
 
 pytestmark = pytest.mark.slow
@@ -133,3 +145,12 @@ def test_one_server_without_a_file_delays_no_failover() -> None:
     made.advance_until(lambda: has_master(made))
     assert rewriting.rewrites_aof
     assert_recovers(made)
+
+
+def test_the_checker_finds_a_wrong_proof_even_where_the_loss_is_excused(monkeypatch) -> None:
+    monkeypatch.setattr(completeness, "compare", lambda copies, *_: completeness.Comparison([copies[0].address]))
+    made = with_files()
+    lose_power(made, servers(made)[2])
+    start(made, *servers(made))
+    with pytest.raises(Broken, match="was proven"):
+        made.advance(10)

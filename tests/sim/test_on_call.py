@@ -83,9 +83,6 @@ def test_without_the_fallback_a_lost_host_leaves_no_master(monkeypatch) -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.xfail(
-    strict=True, reason="the step for a sentinel that cannot save has no fallback for a host that is off"
-)
 def test_a_disk_that_is_beyond_repair_does_not_hide_a_host_that_can_be_started(monkeypatch) -> None:
     options = evolve(options_of(1), faults_ms=1000, write_ms=2000)
     cluster = Cluster(World(options.seed), options.latency_ms)

@@ -49,9 +49,9 @@ def test_a_plan_without_its_file_is_no_search(option: str, capsys: pytest.Captur
     [
         ("--seed 1 --config x", "argument --seed: not allowed with --config"),
         ("--seed 1 --replay {}", "argument --replay: not allowed with --seed"),
-        ("--last 3", "argument --last: requires --seed or --replay"),
-        ("--details", "argument --details: requires --seed or --replay"),
-        ("--last 0", "argument --last: requires --seed or --replay"),
+        ("--last 3", "argument --last: requires --seed or --replay or --schedule"),
+        ("--details", "argument --details: requires --seed or --replay or --schedule"),
+        ("--last 0", "argument --last: requires --seed or --replay or --schedule"),
         ("--seeds 1..3 --runs 3", "argument --runs: not allowed with --seeds"),
         ("--seed 1 --seeds 1..3", "argument --seeds: not allowed with --seed"),
         ("--seeds 5..4", "argument --seeds: must be A..B, with 0 <= A <= B, not '5..4'"),

@@ -97,7 +97,6 @@ def test_a_restart_is_no_excuse_for_a_wrong_claim_of_silence(monkeypatch: pytest
         cluster.world.run_for(5000)
 
 
-@pytest.mark.xfail(strict=True, raises=Broken, reason="a replica stays foreign after a switch to its own master")
 def test_a_replica_of_the_new_master_is_not_down_after_a_late_switch() -> None:
     """A restarted sentinel has missed the failover, and takes the replica for a foreign one until it hears of that."""
     cluster = simple_cluster(1, down_after_ms=1000)

@@ -9,7 +9,7 @@ from trio_sentinel.model.observations import NEVER_MS
 from trio_sentinel.model.observe.history import durability
 from trio_sentinel.model.observe.probes import stranded_clients
 from trio_sentinel.model.peers import candidacy
-from trio_sentinel.model.servers.durable import completeness
+from trio_sentinel.model.servers.durable import completeness, copies
 from trio_sentinel.serve import rules
 from trio_sentinel.sim.fast import relay
 from trio_sentinel.sim.fast.data import Dataset
@@ -73,7 +73,7 @@ def test_a_replica_that_has_just_resynchronised_outranks_the_masters_cut_file(
     report = run_options(options)
     assert report.broken is None
     assert not any(map(was_reachable, report.overwritten))
-    monkeypatch.setattr(completeness, "_has_kept_up", lambda s, master, observed, _: observed.durability.intact)
+    monkeypatch.setattr(copies, "_evidence", lambda *_: completeness.Evidence.NONE)
     assert any(map(was_reachable, run_options(options).overwritten))
 
 

@@ -104,6 +104,7 @@ def test_the_page_names_every_field() -> None:
     }
     drain = Switchover(until_ms=1, origin=Origin(), drained="db1")
     full: list[e.Event] = [
+        e.MasterReinstated(subject=MASTER, epoch=1, retry_at_ms=0, doubt="30 bytes of writes"),
         e.WentDown(subject=MASTER, address=ONE, run_id=None, why="it refuses the login", failing_ms=5000, at_ms=0),
         e.WentDown(subject=MASTER, address=ONE, run_id=None, never_worked=True, at_ms=0),
         e.FailoverAborted(subject=MASTER, reason=e.Abort.NOT_ELECTED, retry_at_ms=1, at_ms=0),

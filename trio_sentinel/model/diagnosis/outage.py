@@ -223,7 +223,8 @@ def _without_election(s: Situation, master: Master, blockers: Reasons) -> Iterat
     if too_few and "majority" in too_few.fields:
         yield diagnosis(too_few, _at_sentinel(Step.LOWER_QUORUM, s, master, quorum=too_few.fields["majority"]))
     if cause := _first(blockers, codes(Code.DISK, Code.DISK_SILENT, Code.DESCRIPTORS, Code.NO_MORE_EPOCHS)) or too_few:
-        yield from_hint(cause)
+        others = step(Step.START_SENTINELS, sentinels=listed(missing))  # their votes can replace this one's
+        yield diagnosis(cause, joined([others, steps.step_of(cause)])) if missing else from_hint(cause)
     if cause := blockers.get(Code.NOT_AGREED.code):
         if not s.state.ip(host := master.address.host):
             yield diagnosis(because(Code.NAME_UNRESOLVED, host=host), step(Step.FIX_DNS, hosts=host))

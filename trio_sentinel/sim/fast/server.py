@@ -267,7 +267,8 @@ class FakeServer(Node):
     @property
     def title(self) -> bytes:
         """``proc-title-template``"""
-        position = FileEnd(None, 0) if self.tail_is_counted and self.disk.mode is Persistence.AOF else None
+        has_new_file = self.tail_is_counted and self.disk.mode is Persistence.AOF and self.life == 1
+        position = FileEnd(None, 0) if has_new_file else None
         if self.note is not None:
             start = None if self.note.is_rewritten else self.note.position
             now_s = self.started_at_ms // 1000

@@ -3,8 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from functools import partial
 from typing import TYPE_CHECKING, Final
 
+from trio_sentinel.model.events import Event, MasterReinstated, ReplicaSelected
+from trio_sentinel.model.values import Address
 from trio_sentinel.sim.properties.broken import require
 
 if TYPE_CHECKING:
@@ -19,6 +22,23 @@ def begin(cluster: Cluster) -> None:
     confirm writes (46) or answer reads through a relay (48)."""
     if cluster.extras.durable and cluster.extras.detect.wait_for_fence:
         cluster.world.every(LOOK_EVERY_MS, lambda: one_writable_master(cluster))
+    if cluster.extras.durable:
+        cluster.subscribers.append(partial(_check_proof, cluster, set()))
+
+
+def _check_proof(cluster: Cluster, discarded: set[int], _: SimSentinel, event: Event) -> None:
+    """No promise excuses a wrong proof (46). `discarded` are the writes that earlier choices have passed over."""
+    if not isinstance(event, ReplicaSelected | MasterReinstated) or (meter := cluster.network.meter) is None:
+        return
+    if (chosen := cluster.servers.get(Address(event.subject.host, event.subject.port))) is None:
+        return
+    home = cluster.master_names.get(chosen.address)
+    others = (cluster.servers[address] for address, its in cluster.master_names.items() if its == home)
+    lacking = {one: {id(its) for its in meter.only_on(one, chosen) if its.confirmed} - discarded for one in others}
+    compared = [str(one.address) for one, its in lacking.items() if its and one.up and one.master == chosen.master]
+    text = f"the choice of {chosen.address} was proven, but {', '.join(compared)} has further confirmed writes"
+    require(event.doubt != "" or not compared, 46, text)
+    discarded.update(*lacking.values())
 
 
 def one_writable_master(cluster: Cluster) -> None:
@@ -39,7 +59,7 @@ def why_no_failover(cluster: Cluster, name: str, deciding: Sequence[SimSentinel]
     clear = [
         server
         for server in servers
-        if server.runs and server.obeys
+        if server.runs and server.obeys and not server.is_stopping
         if all(cluster.network.is_clear(one.address.host, server.address.host) for one in deciding)
     ]
     if not listed <= cluster.servers.keys():

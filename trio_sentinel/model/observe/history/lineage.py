@@ -92,6 +92,9 @@ def adopt(s: Situation, master: Master, address: Address) -> None:
     _remember(lineage.histories, observed.replid, observed.replid2)
     _remember(lineage.processes, observed.run_id)
     observed.foreign_reason, lineage.in_doubt = "", False
+    for replica in (s.server(master, one) for one in master.replicas):
+        if replica.replid in lineage.histories:  # it may have been judged before this ID was known
+            replica.foreign_reason = ""
 
 
 def follow_hello(s: Situation, master: Master) -> None:
