@@ -12,7 +12,7 @@ from contextlib import suppress
 from attrs import frozen
 
 from tests.lab.harness.generated import NAME, Host
-from tests.lab.harness.machines import SENTINEL_PORT
+from tests.lab.harness.machines import SENTINEL_PORT, SERVER_PORT
 from tests.lab.harness.waiting import wait_until
 from tests.lab.harness.writer import Writer
 from tests.lab.size.site import SETTLE_S, STOCK, UNSERVED, Site
@@ -102,7 +102,10 @@ def reboot(scene: Scene) -> None:
 
 def power_failure(scene: Scene) -> None:
     hosts = scene.site.hosts
-    synced = {file: file.stat().st_size for host in hosts for file in host.data.glob("appendonlydir/*.incr.aof")}
+    unflushed = [
+        one for one in hosts if "always" not in scene.site.ask(one, SERVER_PORT, "CONFIG", "GET", "appendfsync")
+    ]
+    synced = {file: file.stat().st_size for host in unflushed for file in host.data.glob("appendonlydir/*.incr.aof")}
     time.sleep(UNSYNCED_S)
     with ThreadPoolExecutor(len(hosts)) as pool:
         list(pool.map(Host.power_off, hosts))

@@ -30,7 +30,7 @@ from tests.unit.model.given import MASTER, NAME, master_info
 from trio_sentinel.model.diagnosis.explain import situation_at
 from trio_sentinel.model.servers.data import positions
 from trio_sentinel.model.servers.durable import copies, fence, holders, markers, membership, rule
-from trio_sentinel.model.servers.durable.completeness import Evidence
+from trio_sentinel.model.servers.durable.completeness import Copy, Evidence, compare
 from trio_sentinel.model.servers.durable.rule import Holder
 
 SILENT, GONE, POWER, DELAYED, CRASH, RUNS = Fate
@@ -257,6 +257,15 @@ def test_an_outdated_file_of_the_master_does_not_outrank_flushed_ones() -> None:
 def test_a_flushed_file_of_the_master_needs_no_marker() -> None:
     master = One(CRASH, is_evicted=True, is_rewritten=True)
     assert outcome(World(1, True, (master, One(CRASH, 21), One(RUNS, 15)), flushes=True)) == (master, False, True)
+
+
+@pytest.mark.parametrize(("epochs", "complete"), [((3, 4), [address(1)]), ((4, 4), [])])
+def test_only_a_later_epoch_decides_between_streams_that_offsets_cannot_order(epochs, complete) -> None:
+    ends = [markers.Range(*[(epoch, 0, 100 - number, 0)] * 2) for number, epoch in enumerate(epochs)]
+    running = [
+        Copy(address(at), False, False, False, True, Holder.INTACT, its, Evidence.NONE) for at, its in enumerate(ends)
+    ]
+    assert compare(running, [Holder.INTACT] * 2, 3, 1, lambda some, _: some * (len(some) == 1)).complete == complete
 
 
 def test_a_superseded_replica_has_not_kept_up() -> None:

@@ -63,7 +63,10 @@ def compare(
     doubted = sum(one.holder not in (None, rule.Holder.INTACT) for one in copies)
     assert unknown >= doubted, "a server that the rule doubts is no witness here either"
     if len(running) == len(copies) or unknown <= replicas:  # then no file has a confirmed write alone
-        return Comparison(by_offsets([one.address for one in running], unknown))
+        # Offsets cannot be followed through a master's restart from its file. Its promotion has a later epoch, though.
+        epochs = {one.address: one.range or UNKNOWN for one in running}
+        newest = [one for one, its in epochs.items() if all(its.high[0] >= other.low[0] for other in epochs.values())]
+        return Comparison(by_offsets(list(epochs), unknown) or by_offsets(newest, unknown))
     ranges = {one: one.range for one in copies if one.range is not None}
     if not all(one in ranges or one.is_empty for one in copies):
         return Comparison()
