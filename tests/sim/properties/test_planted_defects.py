@@ -36,12 +36,15 @@ def found_by(broken: str) -> str:
 
 @pytest.mark.parametrize("name", [name for name in DEFECTS if name not in MEASURED])
 @pytest.mark.long
-def test_a_planted_mistake_is_found(name: str, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_planted_mistake_is_found(name: str) -> None:
+    """A run that fails without the mistake too shows nothing."""
     defect = DEFECTS[name]
-    defect.plant(monkeypatch)
     for n in range(MAX_SEEDS):
-        report = run_options(short_run(FIRST + n, defect.weights, **dict(defect.others)))
-        if report.broken is not None:
+        options = short_run(FIRST + n, defect.weights, **dict(defect.others))
+        with pytest.MonkeyPatch.context() as patch:
+            defect.plant(patch)
+            report = run_options(options)
+        if report.broken and (found_by(report.broken) in defect.properties or not run_options(options).broken):
             assert found_by(report.broken) in defect.properties, report.broken
             print(f"{name} | {found_by(report.broken)} | {n + 1} | {report.broken}")
             return
@@ -75,3 +78,10 @@ def test_without_a_planted_mistake_nothing_is_found() -> None:
     for defect in list(DEFECTS.values())[::6]:
         report = run_options(short_run(FIRST, defect.weights, **dict(defect.others)))
         assert report.broken is None, report.line
+
+
+@pytest.mark.long
+@pytest.mark.xfail(reason="a promoted replica that restarts amid resets is taken for foreign", raises=AssertionError)
+def test_a_member_is_recognised_after_many_resets() -> None:
+    name, seed = "a reset undoes a promotion", 6
+    assert run_options(short_run(seed, DEFECTS[name].weights, **dict(DEFECTS[name].others))).broken is None

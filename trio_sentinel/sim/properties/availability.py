@@ -215,6 +215,8 @@ def may_be_migrating(cluster: Cluster, name: str) -> bool:
         server = None if line is None else cluster.servers.get(line.address)
         if line is None or server is None or server.master is None or not server.master.port or not server.runs:
             return False
+        if (source := cluster.servers.get(server.master)) is not None and source.runs and source.master is None:
+            return False  # they can follow it to that master
         return not (line.config_epoch or line.ledger.entries or server.master in (line.address, *line.replicas))
 
     new = sum(map(is_new, cluster.sentinels.values()))
