@@ -293,6 +293,15 @@ def test_messages_in_which_a_salvage_found_no_write_are_no_loss() -> None:
     assert after(kit, follower("B", 5000)).verdict == "unknown"
 
 
+def test_the_offset_of_a_master_without_a_backlog_does_not_show_that_it_lost_nothing() -> None:
+    kit = healthy()
+    fork = {"run_id": SECOND, "replid": "C", "replid2": "A", "replid2_until": FORK + 1, "keys": 10}
+    kit.info(R2, master_info(written_offset=FORK, **fork))
+    kit.info(R2, replica_info(repl_offset=FORK, master_link_up=False, **fork))
+    loss = after(kit, replica_info(run_id=SECOND, replid="A", repl_offset=FORK + 900, keys=9), server=R2)
+    assert loss.verdict == "unknown"
+
+
 @pytest.mark.parametrize(("at_master", "verdict"), [((7, 3), "lost"), ((7, 4), "possible")])
 def test_a_few_writes_after_a_promotion_by_hand_are_lost_if_the_master_was_idle(
     at_master: tuple[int, int], verdict: str
@@ -301,7 +310,7 @@ def test_a_few_writes_after_a_promotion_by_hand_are_lost_if_the_master_was_idle(
     kit.info(R2, replica_info(run_id=SECOND, replid="A", repl_offset=FORK, keys=9, changes=(5, 0)))
     kit.info(MASTER, old_master(FORK + 900, replicas=(R1,), changes=at_master))
     fork = {"run_id": SECOND, "replid": "C", "replid2": "A", "replid2_until": FORK + 401, "keys": 10, "changes": (5, 1)}
-    kit.info(R2, master_info(written_offset=FORK + 450, **fork))
+    kit.info(R2, master_info(written_offset=FORK + 450, backlog_from=0, **fork))
     kit.info(R2, replica_info(repl_offset=FORK + 450, master_link_up=False, **fork))
     loss = after(kit, replica_info(run_id=SECOND, replid="A", repl_offset=FORK + 900, keys=9), server=R2)
     assert loss.verdict == verdict

@@ -141,6 +141,7 @@ class Network:
         self.full: set[str] = set()
         """Hosts whose processes accept no new connections, because too many wait. New packets are dropped."""
         self.refusals: dict[tuple[str, Address], Refusals] = {}
+        self._accepted_at_ms: dict[tuple[str, Address], int] = {}
         self.processes: dict[Address, Process] = {}
         self.names = Names()
         self.proven = False
@@ -284,6 +285,7 @@ class Network:
         """Whether an attempt from `here` that arrives now is accepted. Remembers those that are refused."""
         key = here, process.address
         if listens and (here, process.address.host) not in self.rejecting:
+            self._accepted_at_ms[key] = self.world.now_ms
             return True
         known = self.refusals.setdefault(key, Refusals(self.world.now_ms, self.world.now_ms))
         known.last_ms, known.lives = self.world.now_ms, listens
@@ -296,7 +298,10 @@ class Network:
             connection.closed = True
             connection.owner.lost(connection, REFUSED)
         else:
-            self.refusals.pop((connection.here, connection.target), None)
+            key = connection.here, connection.target
+            known, accepted_at_ms = self.refusals.pop(key, None), self._accepted_at_ms.get(key, 0)
+            if known is not None and known.last_ms > accepted_at_ms:  # the process ended while this reply was in flight
+                known.since_ms, self.refusals[key] = max(known.since_ms, accepted_at_ms), known
             connection.open = True
             connection.owner.opened(connection)
             if connection.is_turned_away and not self._is_over(connection):

@@ -158,6 +158,10 @@ class Meter:
             states = (one.servers[server] for one in record.moments if one.at_ms <= by_ms)
             previous = list(dict.fromkeys(one.life for one in states if one.up))[-2:-1]
             its = [one for one in its if one.tenure.began.servers[server].life in previous]
+        # A later promotion can bring back what an earlier one has passed over.
+        terms = [one.tenure for one in record.writes if one.tenure.began.at_ms <= by_ms]
+        if terms and (last := max(terms, key=lambda one: one.began.at_ms)).origin.is_promotion:
+            its = [one for one in its if not last.began.servers[last.address].has(one)]
         return [one for one in its if classify(record, one, self._tenures[final]).at_ms <= by_ms]
 
     def only_on(self, server: Server, other: Server) -> list[Accepted]:

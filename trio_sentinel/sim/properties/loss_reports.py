@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final
 
 from trio_sentinel.model.events import DataLossAssessed
-from trio_sentinel.model.servers.data.file_starts import STOPPED_CLEANLY
+from trio_sentinel.model.servers.data.file_starts import FLUSHED, STOPPED_CLEANLY
 from trio_sentinel.model.values import Address
 from trio_sentinel.sim.properties.broken import require
 
@@ -24,7 +24,7 @@ def end(cluster: Cluster) -> None:
         if meter is None or not isinstance(event, DataLossAssessed) or event.loss.confirmed != "kept":
             continue
         server, loss = Address(event.subject.host, event.subject.port), event.loss
-        is_about_id = bool(loss.replid) and (loss.verdict != "none" or loss.why == STOPPED_CLEANLY)
+        is_about_id = bool(loss.replid) and (loss.verdict != "none" or loss.why in (STOPPED_CLEANLY, FLUSHED))
         name = cluster.master_names.get(server, event.subject.master)  # a sentinel may monitor it under a second name
         lost = meter.given_up(name, None if is_about_id else server, loss.replid, by_ms=recorded.at_ms)
         denied = [write for write in lost if write.confirmed or loss.verdict == "none"]

@@ -45,16 +45,20 @@ def note(s: Situation, master: Master, observed: ServerObservation, reading: Inf
     if offset > held.offset:
         held.offset, held.reached_at_ms, held.non_write_bytes = offset, s.now_ms, data.non_write_bytes
     held.had_keys = held.had_keys or not data.empty
+    # A replica that is promoted straight from its dump has a parent ID but no backlog, so its offset stands still.
+    has_backlog = reading.replid2 is not None and reading.backlog_from is not None
     if data.as_master:
         held.wrote, held.final = True, False
-        held.counted = held.counted or bool(reading.replicas) or reading.replid2 is not None  # it has a backlog
+        held.counted = held.counted or bool(reading.replicas) or has_backlog
         if min(reading.heard_ago_ms or (0,)) <= positions.MAX_LAG_MS and reading.replicas:
             _mark(s, master, reading.replid, Mark(offset, observed.info_asked_at_ms, reading.removed_keys))
     elif reading.master_link_up:
         held.counted, held.final = held.counted or not held.wrote, False
         held.restarted = held.restarted and held.wrote
     else:
-        held.counted = held.counted or (reading.replid2 is not None and not held.restarted)
+        held.counted = held.counted or (
+            reading.replid2 is not None and not held.restarted and (has_backlog or not held.wrote)
+        )
         held.final = held.wrote or s.follows(observed, master.current_address)
 
 
