@@ -52,6 +52,7 @@ PAIRED_DAYS: Final = {
 DURABLE_DAYS: Final = {
     "days on which Redis Sentinel is writable in the end": r"Redis Sentinel ends writable +(.*)",
     "of those, durable mode is not, and its wait protects nothing": r"\n  findings +(.*)",
+    "of those, the same with three sets of random numbers": r"nothing protected +(.*?\))",
     "of those, durable mode is not, and its wait protects something": r"protective waits to the end +(.*)",
     "days on which durable mode is more than 3 s slower": r"more than 3 s slower +(.*)",
     "of those, no replica could confirm the writes that Redis Sentinel allows": r"protecting the fence +(.*)",

@@ -39,6 +39,7 @@ from trio_sentinel.model.observe.probes import (
     info,
     markers,
     members,
+    new_connections,
     overrides,
     ping,
     questions,
@@ -171,6 +172,8 @@ def _run_server_timer(s: Situation, observed: ServerObservation, effects: list[E
         if observed.ping_since_ms is not None:
             look_ms = links.close_silent_command(s, observed, down_after_ms, effects)
             look_ms = min(look_ms, links.close_blocked_command(s, master, observed, effects))
+        if observed.has_new_info:
+            new_connections.reconnect(s, master, observed, effects)
         idle_until_ms = links.close_silent_pubsub(s, observed, effects)
     waits = bool(s.connect_queue.masters) and _waits_for_others(s, master, observed)
     if not (observed.command.open and observed.pubsub.open) and not waits:

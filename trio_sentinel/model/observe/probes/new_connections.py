@@ -1,0 +1,38 @@
+"""Tests whether a durable master still accepts connections when its replicas fail to connect.
+
+A firewall, or a full connection table, spares the connections that are open. Over those the master looks healthy, while
+the fence refuses every write. So the sentinel reconnects, and the usual rules mark the master as down if that fails.
+"""
+
+from __future__ import annotations
+
+from trio_sentinel.model.effects import Effect
+from trio_sentinel.model.observations import NEVER_SYNCED_MS, ServerObservation
+from trio_sentinel.model.observe import links
+from trio_sentinel.model.servers.durable import choice
+from trio_sentinel.model.servers.overrides import pause_of
+from trio_sentinel.model.situation import Situation
+from trio_sentinel.model.state import Master
+
+
+def reconnect(s: Situation, master: Master, observed: ServerObservation, effects: list[Effect]) -> None:
+    """It runs after each INFO. The connection may be the last one, so it is risked only if a failover could follow."""
+    needed = s.confirmations(master)
+    if len(observed.listed) >= needed or not (observed.is_configured_master and observed.command.open):
+        return
+    is_calm = s.is_healthy(master) and master.failover is None and pause_of(s, master) is None
+    is_old = s.now_ms - (observed.command.opened_at_ms or 0) > s.state.timing.min_link_reconnect_period_ms
+    if not (is_calm and is_old) or observed.next_login:  # a changed password is no fault of the master
+        return
+    failing = sum(_fails_to_connect(s, master, s.server(master, one)) for one in choice.reachable(s, master))
+    if failing > needed and choice.expected(s, master, master_lost=True).address is not None:
+        effects += links.close_link(s, observed, "its replicas cannot connect to it")
+
+
+def _fails_to_connect(s: Situation, master: Master, replica: ServerObservation) -> bool:
+    if replica.master_link_up or replica.syncing or not s.follows(replica, master.address):
+        return False
+    tried_ms = (replica.info_at_ms or 0) - replica.conf_changed_at_ms
+    if replica.master_link_down_ms != NEVER_SYNCED_MS:
+        tried_ms = min(tried_ms, replica.master_link_down_ms)
+    return tried_ms >= master.settings.down_after_ms
