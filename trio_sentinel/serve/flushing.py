@@ -19,7 +19,7 @@ from trio_sentinel.files import sync
 from trio_sentinel.interfaces import Log
 from trio_sentinel.model.records.title import TITLE_SETTING, Title
 from trio_sentinel.model.values import Flushing, Level
-from trio_sentinel.serve.data_files import awaits_rewrite, flushed_file, incremental_paths, resync_file
+from trio_sentinel.serve.data_files import flushed_file, incremental_paths, resync_file
 from trio_sentinel.serve.server_conf import FLUSHING, ServerConf
 from trio_sentinel.wire.fields import Fields, fields_of, info_fields
 from trio_sentinel.wire.marker import SERVE_NEEDS
@@ -31,13 +31,11 @@ OFF_PERIOD_S: Final = 10.0
 """... or this one if the server does not flush, so that nothing depends on it."""
 
 
-def flushing_note(conf: ServerConf, now_s: int, *, was_clean: bool) -> Flushing | None:
+def flushing_note(conf: ServerConf, now_s: int) -> Flushing | None:
     """The note for a server that is about to load its files; None if it neither has flushed nor will. A clean shutdown
-    flushes with any setting."""
+    proves nothing, because the file may have been incomplete before it."""
     is_complete = False
     with suppress(OSError):
-        if conf.flushes and was_clean and not awaits_rewrite(conf):
-            _grant(conf, _identity(conf))
         is_complete = conf.appendonly and flushed_file(conf).read_bytes() == _identity(conf)
         if not (conf.flushes and is_complete):
             _withdraw(conf)

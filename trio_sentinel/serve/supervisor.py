@@ -135,9 +135,7 @@ class Supervisor:
                     notes = Title(
                         position=position,
                         carried=carried if position and position.marker is None else None,
-                        flushing=flushing_note(
-                            plan.conf, now_s, was_clean=was_clean and bool(position and position.is_whole)
-                        ),
+                        flushing=flushing_note(plan.conf, now_s),
                         unrestored=self._not_restored.note if self._not_restored else None,
                         relay_port=plan.relay_port or None,
                     )

@@ -84,11 +84,13 @@ def test_the_count_after_the_marker_survives_a_rewrite(lab, server) -> None:
     assert not link.exists()
 
 
-def test_a_clean_shutdown_needs_no_record(lab, server) -> None:
+@pytest.mark.parametrize("was_complete", [True, False])
+def test_a_clean_shutdown_leaves_a_file_as_complete_as_it_was(lab, server, was_complete) -> None:
     record = file(server, "flushed")
     server.ask("SET", "b", "22")
     server.terminate()
-    record.unlink()
+    if not was_complete:
+        record.unlink()
     server.spawn()
     lab.wait_until(lambda: server.info("persistence")["loading"] == 0, "it has loaded its files")
-    assert notes(server).flushing.is_file_complete
+    assert notes(server).flushing.is_file_complete == was_complete

@@ -28,10 +28,12 @@ from tests.unit.model.durable_worlds import (
 )
 from tests.unit.model.given import MASTER, NAME, master_info
 from trio_sentinel.model.diagnosis.explain import situation_at
+from trio_sentinel.model.records.title import TITLE_SETTING, Title
 from trio_sentinel.model.servers.data import positions
 from trio_sentinel.model.servers.durable import copies, fence, holders, markers, membership, rule
 from trio_sentinel.model.servers.durable.completeness import Copy, Evidence, compare
 from trio_sentinel.model.servers.durable.rule import Holder
+from trio_sentinel.model.values import Flushing
 
 SILENT, GONE, POWER, DELAYED, CRASH, RUNS = Fate
 SUPERSEDED = (One(SILENT, 1, is_superseded=True), One(CRASH, 1, is_superseded=True))
@@ -254,18 +256,35 @@ def test_an_outdated_file_of_the_master_does_not_outrank_flushed_ones() -> None:
     assert outcome(World(1, True, (master, replica, replica), flushes=True)).chosen == replica
 
 
+@pytest.mark.xfail(reason="an empty file without a marker is taken for a new disk", raises=AssertionError)
+def test_flushall_survives_a_rewrite_before_the_next_marker() -> None:
+    emptied = One(CRASH, is_rewritten=True)
+    world = World(1, True, (emptied, emptied, One(CRASH, 15)), flushes=True, ends_with_flushall=True)
+    assert outcome(world).chosen == emptied
+
+
 def test_a_flushed_file_of_the_master_needs_no_marker() -> None:
     master = One(CRASH, is_evicted=True, is_rewritten=True)
     assert outcome(World(1, True, (master, One(CRASH, 21), One(RUNS, 15)), flushes=True)) == (master, False, True)
 
 
-@pytest.mark.parametrize(("epochs", "complete"), [((3, 4), [address(1)]), ((4, 4), [])])
+@pytest.mark.parametrize(("epochs", "complete"), [((3, 4), [address(1)]), ((4, 4), []), ((3, 51), [])])
 def test_only_a_later_epoch_decides_between_streams_that_offsets_cannot_order(epochs, complete) -> None:
     ends = [markers.Range(*[(epoch, 0, 100 - number, 0)] * 2) for number, epoch in enumerate(epochs)]
     running = [
         Copy(address(at), False, False, False, True, Holder.INTACT, its, Evidence.NONE) for at, its in enumerate(ends)
     ]
-    assert compare(running, [Holder.INTACT] * 2, 3, 1, lambda some, _: some * (len(some) == 1)).complete == complete
+    assert compare(running, [Holder.INTACT] * 2, 3, 1, 5, lambda some, _: some * (len(some) == 1)).complete == complete
+
+
+@pytest.mark.parametrize("has_aof", [True, False])
+def test_a_link_to_a_flushing_master_shows_that_a_replica_has_caught_up_only_after_a_snapshot(has_aof) -> None:
+    kit = healthy_day(1, ((0, False, False),) * 2)
+    seen = kit.engine.observations.servers
+    seen[NAME, MASTER].durability.settings[TITLE_SETTING] = Title(flushing=Flushing(5, True)).render()
+    restarted = replace(running_info(1, 1), **facts(1, 1, life=1))
+    kit.info(address(1), restarted if has_aof else replace(restarted, aof_bytes=None))
+    assert seen[NAME, address(1)].durability.intact == has_aof
 
 
 def test_a_superseded_replica_has_not_kept_up() -> None:

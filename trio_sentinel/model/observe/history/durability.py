@@ -55,8 +55,10 @@ def note_intact(s: Situation, master: Master, observed: ServerObservation) -> No
         _note_catch_up_points(s, master, observed, data.point)
     elif not (known.intact or data.as_master or observed.master_link_down_ms == NEVER_SYNCED_MS):
         # Flushing includes diskless replication, in which no replica joins a snapshot that was begun earlier.
+        # One that restarts from a dump needs no snapshot, though, so its link is up before it has caught up.
         is_diskless = flushing.is_on(s.server(master) if s.server(master).durability.settings else observed)
-        has_caught_up = is_diskless or has_reached(s, master, observed, known.catch_up_point)
+        has_new_snapshot = is_diskless and data.aof_bytes is not None
+        has_caught_up = has_new_snapshot or has_reached(s, master, observed, known.catch_up_point)
         known.intact = not known.has_restarted or has_caught_up
 
 

@@ -118,10 +118,10 @@ def choose(s: Situation, master: Master, detached: Collection[Address]) -> Choic
     # 6. With flushing, each new write must reach a disk.
     if are_counted and (rewriting := flushing.without_a_disk(s, master, best.address)):
         return Choice(None, because(Code.AWAITS_REWRITE, servers=_listed(rewriting)))
-    doubts = [Phrase.BYTES_OF_WRITES(size=size(at_most_bytes)) if at_most_bytes else Phrase.SINCE_MARKER()] * bool(
-        rivals
-    )
-    doubts += [Phrase.LAST_SECOND(servers=_listed(missing))] * (not rule.may_choose(counted, replicas, waited=False))
+    overlap = Phrase.BYTES_OF_WRITES(size=size(at_most_bytes)) if at_most_bytes else Phrase.SINCE_MARKER()
+    doubts = [overlap] if rivals else []
+    if not rule.may_choose(counted, replicas, waited=False):
+        doubts.append(Phrase.LAST_SECOND(servers=_listed(missing)))
     return replace(best, doubt=", and ".join(doubts))
 
 

@@ -12,7 +12,7 @@ from typing import NamedTuple
 
 from trio_sentinel.model.servers.durable import rule
 from trio_sentinel.model.servers.durable.markers import UNKNOWN, Range
-from trio_sentinel.model.values import Address
+from trio_sentinel.model.values import Address, Epoch
 
 
 class Evidence(enum.IntEnum):
@@ -54,6 +54,7 @@ def compare(
     holders: Collection[rule.Holder],
     everyone: int,
     replicas: int,
+    epoch: Epoch,
     by_offsets: Callable[[list[Address], int], list[Address]],
 ) -> Comparison:
     """A confirmed write is on `replicas` + 1 of `everyone`, so all but `replicas` intact servers are witnesses of it.
@@ -66,6 +67,7 @@ def compare(
         # Offsets cannot be followed through a master's restart from its file. Its promotion has a later epoch, though.
         epochs = {one.address: one.range or UNKNOWN for one in running}
         newest = [one for one, its in epochs.items() if all(its.high[0] >= other.low[0] for other in epochs.values())]
+        newest = [one for one in newest if epochs[one].low[0] <= epoch]  # a higher one has come with a backup
         return Comparison(by_offsets(list(epochs), unknown) or by_offsets(newest, unknown))
     ranges = {one: one.range for one in copies if one.range is not None}
     if not all(one in ranges or one.is_empty for one in copies):

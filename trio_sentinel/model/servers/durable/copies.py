@@ -39,7 +39,8 @@ def compare(s: Situation, master: Master, detached: Collection[Address], known: 
     ]
     replicas, by_offsets = s.confirmations(master), partial(streams.covering, s, master)
     everyone = sum(membership.weight(one, replicas) for one in membership.everyone(s, master))
-    return completeness.compare(copies, holders.counted(known, replicas), everyone, replicas, by_offsets)
+    counted = holders.counted(known, replicas)
+    return completeness.compare(copies, counted, everyone, replicas, s.state.current_epoch, by_offsets)
 
 
 def _evidence(s: Situation, master: Master, observed: ServerObservation, holder: Holder | None) -> Evidence:
