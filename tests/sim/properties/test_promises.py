@@ -8,6 +8,7 @@ from attrs import evolve
 from trio_sentinel.sim.cli.command import main
 from trio_sentinel.sim.days.common import day_of
 from trio_sentinel.sim.fast.cluster import FakeServer
+from trio_sentinel.sim.fast.hardware import Hardware
 from trio_sentinel.sim.fast.persistence import Disk
 from trio_sentinel.sim.meter.records import Origin
 from trio_sentinel.sim.properties.broken import Broken, Judgements, judging
@@ -105,6 +106,43 @@ def test_destroyed_disks_excuse_a_write_only_if_no_copy_is_left() -> None:
     one.restart(one.master, empty=True)
     one.promote_lagging()
     one.assert_one_write_has_no_excuse()
+
+
+def test_a_disk_that_is_destroyed_after_it_was_passed_over_is_no_excuse() -> None:
+    scene = Scene()
+    scene.restart(scene.master, empty=True)
+    scene.promote_lagging()
+    scene.restart(scene.holder, empty=True)
+    scene.assert_one_write_has_no_excuse()
+
+
+@pytest.mark.parametrize(("dump_ms", "is_stored"), [(1000, False), (1000, True), (0, False)])
+def test_only_everysec_excuses_a_crash_before_a_resynchronisation_is_stored(dump_ms: int, is_stored: bool) -> None:
+    scene = Scene(dump_ms=dump_ms, valkey=False)
+    scene.holder.hardware = Hardware(data_bytes=100_000_000)
+    scene.holder.stream.replid = "another replication ID"
+    scene.holder.lose_link()
+    for _ in range(200):
+        scene.wait(0 if scene.holder.rewrites_aof else 100)
+    assert scene.holder.rewrites_aof
+    scene.wait(5000 if is_stored else 0)
+    scene.restart(scene.holder)
+    scene.promote_lagging()
+    if dump_ms and not is_stored:
+        assert scene.excuses() == [durability.NOT_REWRITTEN]
+    else:
+        scene.assert_one_write_has_no_excuse()
+
+
+def test_a_salvage_before_a_wrong_promotion_is_not_an_operators_choice() -> None:
+    manual, salvaged = Scene(), Scene()
+    manual.master.follow(manual.lagging.address)
+    manual.lagging.follow(None)
+    assert manual.excuses() == [durability.BY_OPERATOR]
+    salvaged.lagging.follow(None)
+    salvaged.lagging.obey_replicaof(salvaged.master.address)
+    salvaged.promote_lagging()
+    salvaged.assert_one_write_has_no_excuse()
 
 
 def test_a_rescue_accepts_the_loss_and_a_forced_failover_does_not() -> None:

@@ -20,7 +20,7 @@ class Exposure:
     power_failed_after_ms: int | None
     """The time from its confirmation to the first power failure of a server that had it."""
     awaited_rewrite: bool
-    """Whether such a server lost power before it had rewritten its file after a full resynchronisation."""
+    """Whether such a server crashed or lost power before it had rewritten its file after a full resynchronisation."""
     restarted: int
     """How many servers had restarted, and had not caught up again."""
 
@@ -34,12 +34,13 @@ def exposure(record: Record, write: Accepted, discarded_at_ms: int, *, by_operat
         for address, before in earlier.servers.items()
         if before.keeps(write)
     ]
-    failures = [(at_ms, before) for at_ms, before, after in changes if before.up and not after.host_up]
+    failed_at_ms = [at_ms for at_ms, before, after in changes if before.up and not after.host_up]
     last = [one for one in moments if one.at_ms == discarded_at_ms]
+    is_kept = is_kept or any(server.keeps(write) for one in last[-1:] for server in one.servers.values())
     return Exposure(
         by_operator=by_operator,
         is_destroyed=not is_kept and any(not before.up and not after.keeps(write) for _, before, after in changes),
-        power_failed_after_ms=failures[0][0] - write.confirmed_at_ms if failures else None,
-        awaited_rewrite=any(before.awaits_rewrite for _, before in failures),
+        power_failed_after_ms=failed_at_ms[0] - write.confirmed_at_ms if failed_at_ms else None,
+        awaited_rewrite=any(before.awaits_rewrite and not after.up for _, before, after in changes),
         restarted=max((sum(server.has_restarted for server in one.servers.values()) for one in last), default=0),
     )

@@ -142,9 +142,10 @@ def losses(record: Record, final_master: Address, final: Tenure) -> Iterator[Los
 
 
 def _is_accepted(write: Accepted, final: Tenure) -> bool:
-    """Whether an operator chose the first master that went on without a write."""
+    """Whether an operator chose the first master that went on without a write. A REPLICAOF NO ONE that no client or
+    replica has used decides nothing: a salvage sends one too."""
     later = (one for one in _lacking(write, final) if one.rank > write.tenure.rank or one.began.at_ms >= write.at_ms)
-    first = next(later, None)
+    first = next((one for one in later if one.origin is not Origin.REPLICAOF or one.used or one is final), None)
     return first is not None and first.origin in (Origin.RESCUE, Origin.REPLICAOF, Origin.RESTORE)
 
 

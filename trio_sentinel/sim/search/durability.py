@@ -16,7 +16,7 @@ UNFLUSHED_MS: Final = 2000
 BY_OPERATOR: Final = "an operator accepted the loss"
 DESTROYED: Final = "a disk was destroyed, and no other server kept the write"
 UNFLUSHED: Final = "everysec: a server lost power within 2 s of the write"
-NOT_REWRITTEN: Final = "everysec: a server lost power while its file awaited a rewrite"
+NOT_REWRITTEN: Final = "everysec: a server restarted before it had stored a full resynchronisation"
 RESTARTED: Final = "without serve or append-only files: more than W servers restarted before they caught up"
 
 
