@@ -298,3 +298,13 @@ def test_only_commands_to_foreign_servers_are_counted(scene: Scene) -> None:
     report = Report(options=Options(seed=1))
     fill(report, scene.cluster)
     assert report.foreign_commands == {"REPLICAOF to 10.77.0.1:6379": 1, "CLIENT PAUSE to 10.77.0.1:6379": 1}
+
+
+def test_writes_that_a_later_promotion_brings_back_are_not_given_up_until_they_are_lost_again(scene: Scene) -> None:
+    replid, times_ms = scene.master.replid, []
+    scene.leave_one_behind()
+    for promoted in (scene.one, scene.other, scene.one):
+        scene.fail_over(promoted)
+        scene.write(promoted, 1)
+        times_ms.append(scene.cluster.world.now_ms - 1)
+    assert [len(scene.meter.given_up("mymaster", None, replid, by_ms=at_ms)) for at_ms in times_ms] == [3, 0, 3]
